@@ -29,7 +29,7 @@ The accounts are phxsql_agent, phxsql_copy and the account with which mysqld rep
 agent. Client accounts are not affected.`,
 		Args: noArgs,
 	}, io.out, func(ctx context.Context, c *api.Client, _ []string) (api.RotateResult, error) {
-		return c.RotateAccounts(ctx, api.RotateRequest{By: c.By})
+		return api.RotateAccounts.Call(ctx, c, api.RotateRequest{By: c.By})
 	}, renderRotation)
 }
 
@@ -47,7 +47,7 @@ func accountsListCommand(io stdio) *cobra.Command {
 		Short: "List the client accounts",
 		Args:  noArgs,
 	}, io.out, func(ctx context.Context, c *api.Client, _ []string) (api.AccountList, error) {
-		return c.Accounts(ctx)
+		return api.ListAccounts.Call(ctx, c)
 	}, renderAccounts)
 }
 
@@ -89,9 +89,9 @@ source server. Without @HOST, it then applies to all accounts that have this nam
 		if err != nil {
 			return api.ResetResult{}, err
 		}
-		st, err := c.Following().FollowStatus(ctx)
+		st, err := api.GetFollowStatus.Call(ctx, c)
 		importing := err == nil && st.State != api.FollowNobody // other errors are reported by the request below
-		return c.ResetAccount(ctx, api.ResetRequest{Account: args[0], Password: text, Admin: admin, OfSource: importing, By: c.By})
+		return api.ResetAccount.Call(ctx, c, api.ResetRequest{Account: args[0], Password: text, Admin: admin, OfSource: importing, By: c.By})
 	}, renderReset)
 	password.flags(cmd)
 	cmd.Flags().BoolVar(&admin, "admin", false, "grant administrator privileges, and create the account if it does not exist")

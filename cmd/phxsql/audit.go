@@ -37,7 +37,7 @@ func auditNowCommand(io stdio) *cobra.Command {
 					watcher.Go(func() { showAuditProgress(ctx, c, io) })
 				}
 				began := time.Now()
-				res, err := c.AuditNow(ctx, api.AuditRequest{AcceptMaster: accept})
+				res, err := api.RunAudit.Call(ctx, c, api.AuditRequest{AcceptMaster: accept})
 				stop()
 				watcher.Wait()
 				if err != nil && cmd.Context().Err() == nil && time.Since(began) > auditResumable {

@@ -85,7 +85,7 @@ reads it directly and needs no cluster.`,
 func listBackups(ctx context.Context, t *target, b *backupTarget) (list api.BackupList, err error) {
 	if b.from == "" {
 		err = t.use(func(c *api.Client) error {
-			list, err = c.Backups(ctx)
+			list, err = api.ListBackups.Call(ctx, c)
 			return err
 		})
 		return list, err
@@ -238,7 +238,7 @@ func backupNowCommand(std stdio) *cobra.Command {
 		Short: "Start a full backup now",
 		Args:  noArgs,
 	}, std.out, func(ctx context.Context, c *api.Client, _ []string) (api.BackupResult, error) {
-		return c.BackupNow(ctx, api.BackupRequest{By: c.By})
+		return api.StartBackup.Call(ctx, c, api.BackupRequest{By: c.By})
 	}, func(w io.Writer, res api.BackupResult) error {
 		_, err := fmt.Fprintf(w, "node %d is taking a full backup: 'phxsql status' shows the progress\n", res.Member)
 		return err

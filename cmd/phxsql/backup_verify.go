@@ -43,7 +43,7 @@ trial could not be completed.`,
 				if wait {
 					return verifyAndWait(cmd.Context(), c, std, output)
 				}
-				res, err := c.VerifyBackup(cmd.Context(), api.BackupRequest{By: c.By})
+				res, err := api.VerifyBackup.Call(cmd.Context(), c, api.BackupRequest{By: c.By})
 				if err != nil {
 					return err
 				}
@@ -88,7 +88,7 @@ func verifyAndWait(ctx context.Context, c *api.Client, std stdio, output format)
 
 // verifyOnce requests a trial restore and polls the status for its result.
 func verifyOnce(ctx context.Context, c *api.Client, show func(restore.Progress)) (*api.BackupVerification, error) {
-	request, err := c.VerifyBackup(ctx, api.BackupRequest{By: c.By})
+	request, err := api.VerifyBackup.Call(ctx, c, api.BackupRequest{By: c.By})
 	if err != nil {
 		return nil, err
 	}

@@ -37,7 +37,7 @@ func printEvents(ctx context.Context, c *api.Client, w io.Writer, output format,
 	var after uint64
 	var wait time.Duration
 	for {
-		res, err := c.Events(ctx, after, wait)
+		res, err := api.GetEvents.Call(ctx, c, api.EventsQuery{After: after, Wait: wait})
 		if err != nil {
 			if follow && ctx.Err() != nil {
 				return nil

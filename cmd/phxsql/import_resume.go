@@ -60,14 +60,14 @@ func importResumeCommand(io stdio, action string, cmd *cobra.Command) *cobra.Com
 				return st, err
 			}
 		}
-		before, err := c.Following().FollowStatus(ctx)
+		before, err := api.GetFollowStatus.Call(ctx, c)
 		if err != nil {
 			return st, err
 		}
 		if req.By = c.By; req.GTID == "" && before.Paused != nil {
 			req.GTID = before.Paused.GTID
 		}
-		if st, err = c.Following().ResumeFollow(ctx, req); err == nil && st.Paused != nil && st.Paused.GTID == req.GTID {
+		if st, err = api.ResumeFollow.Call(ctx, c, req); err == nil && st.Paused != nil && st.Paused.GTID == req.GTID {
 			err = hint.Add(errors.New("the transaction failed again: "+singleLine(string(st.Paused.Reason))),
 				"the import is still paused; see 'phxsql import status'")
 		}

@@ -20,7 +20,7 @@ func importStatusCommand(io stdio) *cobra.Command {
 transaction at which it is paused, if any. The initial copy reports its progress where it runs.`,
 		Args: noArgs,
 	}, io.out, func(ctx context.Context, c *api.Client, _ []string) (api.FollowStatus, error) {
-		return c.Following().FollowStatus(ctx)
+		return api.GetFollowStatus.Call(ctx, c)
 	}, renderFollow)
 }
 

@@ -38,7 +38,7 @@ standard input; otherwise it is generated randomly, printed once and not stored.
 				return err
 			}
 			return o.use(func(c *api.Client) error {
-				res, err := c.Init(cmd.Context(), req)
+				res, err := api.InitCluster.Call(cmd.Context(), c, req)
 				if err != nil {
 					return err
 				}

@@ -52,7 +52,7 @@ func (o *dumpOptions) dump(ctx context.Context, f func(api.LogEntry) error) erro
 	if o.dir != "" {
 		return dumpDir(o.dir, from, to, f)
 	}
-	return o.use(func(c *api.Client) error { return c.LogDump(ctx, from, to, f) })
+	return o.use(func(c *api.Client) error { return api.DumpLog.Call(ctx, c, api.LogRange{From: from, To: to}, f) })
 }
 
 func printEntry(w io.Writer, e api.LogEntry) error {

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/apiserver"
 )
 
 // findNode has three changes in its log, and records the query that it receives.
 type findNode struct {
-	*fakeNode
 	query *api.LogQuery
 }
 
@@ -36,7 +36,7 @@ func (n findNode) FindChanges(_ context.Context, q api.LogQuery, f func(api.LogC
 
 func TestLogFind(t *testing.T) {
 	var query api.LogQuery
-	cfg := node(t, findNode{&fakeNode{}, &query})
+	cfg := node(t, &fakeNode{}, apiserver.HandleStream(api.FindChanges, findNode{&query}.FindChanges))
 	code, out, errOut := phxsql(t, "", "log", "find", "--config", cfg, "--table", "shop.orders", "--key", "42", "--from", "2026-12-18 10:42:07 +01:00")
 	for _, want := range []string{
 		"  update  shop.orders  id=42  note=NULL -> 'it\\'s\\x1b[2J'  doc='{}' -> (partial update)\n",

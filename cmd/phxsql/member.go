@@ -77,7 +77,7 @@ func addMember(ctx context.Context, c *api.Client, node string, req api.AddReque
 		return res, hint.Usage("only one member can be added at a time", "write ID=HOST:PORT")
 	}
 	req.ID, req.Peer = ms[0].ID, ms[0].Peer
-	if res, err = c.AddMember(ctx, req); err != nil || !wait {
+	if res, err = api.AddMember.Call(ctx, c, req); err != nil || !wait {
 		return res, err
 	}
 	if err := showProgress(ctx, progress, c, req.ID, req.Role); err != nil {
@@ -118,7 +118,7 @@ refused if the cluster would lose its quorum. The removed node's data is not del
 machine can rejoin only as a new node, with a new ID and an empty data directory.`,
 		Args: oneArg,
 	}, io.out, func(ctx context.Context, c *api.Client, args []string) (api.MembersResult, error) {
-		return c.RemoveMember(ctx, api.RemoveRequest{Member: args[0], Force: force})
+		return api.RemoveMember.Call(ctx, c, api.RemoveRequest{Member: args[0], Force: force})
 	}, renderMembers)
 	cmd.PostRun = func(*cobra.Command, []string) {
 		fmt.Fprintln(io.err,
@@ -144,6 +144,6 @@ change its role: replace it instead.`,
 			return nil
 		},
 	}, io.out, func(ctx context.Context, c *api.Client, args []string) (api.MembersResult, error) {
-		return c.ChangeRole(ctx, api.RoleRequest{Member: args[0], Role: args[1]})
+		return api.ChangeRole.Call(ctx, c, api.RoleRequest{Member: args[0], Role: args[1]})
 	}, renderMembers)
 }

@@ -34,7 +34,7 @@ machines can then be stopped.`,
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
 		hosts := config.SplitHosts(args[0])
-		err := api.SetHosts(ctx, c, hosts)
+		_, err := api.SetHosts.Call(ctx, c, api.HostsRequest{Hosts: hosts})
 		if err == nil {
 			return awaitRemovals(ctx, c, hosts)
 		}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -13,12 +12,13 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/apiserver"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// fakeNode is the api.Node that the commands under test connect to.
+// fakeNode is the node that the commands under test connect to.
 type fakeNode struct {
 	status  Status
 	err     error
@@ -44,9 +44,9 @@ func (f *fakeNode) Init(_ context.Context, r api.InitRequest) (api.InitResult, e
 	return res, f.err
 }
 
-func (f *fakeNode) Switchover(_ context.Context, to string) error {
-	f.to = to
-	return f.err
+func (f *fakeNode) Switchover(_ context.Context, r api.SwitchoverRequest) (api.SwitchoverResult, error) {
+	f.to = r.To
+	return api.SwitchoverResult{}, f.err
 }
 
 func (f *fakeNode) AddMember(_ context.Context, r api.AddRequest) (api.MembersResult, error) {
@@ -54,13 +54,13 @@ func (f *fakeNode) AddMember(_ context.Context, r api.AddRequest) (api.MembersRe
 	return api.MembersResult{Cluster: "c", Members: []api.Member{{ID: r.ID, Role: "learner", Peer: r.Peer, Name: "new"}}}, nil
 }
 
-func (f *fakeNode) RemoveMember(_ context.Context, who string, force bool) (api.MembersResult, error) {
-	f.request = api.RemoveRequest{Member: who, Force: force}
+func (f *fakeNode) RemoveMember(_ context.Context, r api.RemoveRequest) (api.MembersResult, error) {
+	f.request = r
 	return api.MembersResult{Cluster: "c"}, nil
 }
 
-func (f *fakeNode) ChangeRole(_ context.Context, who, role string) (api.MembersResult, error) {
-	f.request = api.RoleRequest{Member: who, Role: role}
+func (f *fakeNode) ChangeRole(_ context.Context, r api.RoleRequest) (api.MembersResult, error) {
+	f.request = r
 	return api.MembersResult{Cluster: "c"}, nil
 }
 
@@ -82,10 +82,6 @@ func (f *fakeNode) RevokeToken(_ context.Context, r api.RevokeRequest) (api.Toke
 	return api.TokenInfo{ID: r.ID, State: api.TokenRevoked}, nil
 }
 
-func (*fakeNode) Redeem(context.Context, api.RedeemRequest) (api.RedeemResult, error) {
-	return api.RedeemResult{}, nil
-}
-
 func (f *fakeNode) Settings(context.Context) (api.SettingsResult, error) { return f.settings, f.err }
 
 func (f *fakeNode) SettingsHistory(context.Context) (api.SettingsHistory, error) {
@@ -97,9 +93,9 @@ func (f *fakeNode) ChangeSettings(_ context.Context, req api.SettingsRequest) (a
 	return f.settings, f.err
 }
 
-func (f *fakeNode) RestartMember(_ context.Context, who string) error {
-	f.to = who
-	return f.err
+func (f *fakeNode) RestartMember(_ context.Context, r api.RestartRequest) (api.RestartResult, error) {
+	f.to = r.Member
+	return api.RestartResult(r), f.err
 }
 
 func (f *fakeNode) Accounts(context.Context) (api.AccountList, error) {
@@ -115,11 +111,9 @@ func (f *fakeNode) RotateAccounts(_ context.Context, req api.RotateRequest) (api
 	return api.RotateResult{At: 7, Done: []paxos.NodeID{1}, Waiting: []paxos.NodeID{2}}, f.err
 }
 
-func (*fakeNode) CopyStream(context.Context) (net.Conn, error) { return nil, errors.New("none") }
-
-func (f *fakeNode) LogDump(_ context.Context, from, _ paxos.Instance, fn func(api.LogEntry) error) error {
+func (f *fakeNode) LogDump(_ context.Context, r api.LogRange, fn func(api.LogEntry) error) error {
 	for _, e := range sampleEntries() {
-		if e.Instance < from {
+		if e.Instance < r.From {
 			continue
 		}
 		if err := fn(e); err != nil {
@@ -129,8 +123,30 @@ func (f *fakeNode) LogDump(_ context.Context, from, _ paxos.Instance, fn func(ap
 	return f.err
 }
 
-// node serves a fake node on loopback and returns the path of a configuration file for it.
-func node(t *testing.T, n api.Node) string {
+func (f *fakeNode) handlers() []apiserver.Handler {
+	return []apiserver.Handler{
+		apiserver.Handle(api.InitCluster, f.Init),
+		apiserver.Handle(api.Switchover, f.Switchover),
+		apiserver.Handle(api.AddMember, f.AddMember),
+		apiserver.Handle(api.RemoveMember, f.RemoveMember),
+		apiserver.Handle(api.ChangeRole, f.ChangeRole),
+		apiserver.Handle(api.RestartMember, f.RestartMember),
+		apiserver.HandleResource(api.ListTokens, f.Tokens),
+		apiserver.Handle(api.CreateToken, f.CreateToken),
+		apiserver.Handle(api.RevokeToken, f.RevokeToken),
+		apiserver.HandleResource(api.GetSettings, f.Settings),
+		apiserver.HandleResource(api.GetSettingsHistory, f.SettingsHistory),
+		apiserver.Handle(api.ChangeSettings, f.ChangeSettings),
+		apiserver.HandleResource(api.ListAccounts, f.Accounts),
+		apiserver.Handle(api.ResetAccount, f.ResetAccount),
+		apiserver.Handle(api.RotateAccounts, f.RotateAccounts),
+		apiserver.HandleStream(api.DumpLog, f.LogDump),
+	}
+}
+
+// node serves a fake node and further handlers on loopback, and returns the path of a configuration
+// file for it.
+func node(t *testing.T, n *fakeNode, further ...apiserver.Handler) string {
 	t.Helper()
 	dir := t.TempDir()
 	secret, err := identity.CreateSecret(filepath.Join(dir, "secret"))
@@ -151,7 +167,10 @@ func node(t *testing.T, n api.Node) string {
 		t.Fatal(err)
 	}
 	log.Warn("lease lost", telemetry.KeyEpoch, 4)
-	s := api.NewServer(api.ServerOptions{Node: n, Events: es, TLS: func() *tls.Config { return api.ServerTLS(cred) }})
+	s := apiserver.New(apiserver.Options{
+		Status: n.Status, Handlers: append(n.handlers(), further...), VerifyToken: n.Bearer,
+		Events: es, TLS: func() *tls.Config { return api.ServerTLS(cred) },
+	})
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- s.Serve(ctx, l) }()

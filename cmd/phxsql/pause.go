@@ -26,7 +26,7 @@ ends it.`,
 		if length < time.Second {
 			return api.PauseResult{}, hint.Usage(fmt.Sprintf("--for is %v", length), "use at least 1s")
 		}
-		return c.Pause(ctx, api.PauseRequest{For: api.Seconds(length), By: c.By})
+		return api.Pause.Call(ctx, c, api.PauseRequest{For: api.Seconds(length), By: c.By})
 	}, func(w io.Writer, res api.PauseResult) error {
 		_, err := fmt.Fprintf(w, "member %d remains the master until %s; 'phxsql resume' ends the pause\n", res.Master, res.Until.Local().Format(time.DateTime))
 		return err
@@ -41,7 +41,7 @@ func resumeCommand(std stdio) *cobra.Command {
 		Short: "Resume automatic failover",
 		Args:  noArgs,
 	}, std.out, func(ctx context.Context, c *api.Client, _ []string) (api.PauseResult, error) {
-		return c.Pause(ctx, api.PauseRequest{By: c.By})
+		return api.Pause.Call(ctx, c, api.PauseRequest{By: c.By})
 	}, func(w io.Writer, _ api.PauseResult) error {
 		_, err := fmt.Fprintln(w, "failover is enabled again")
 		return err

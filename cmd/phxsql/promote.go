@@ -21,7 +21,7 @@ lost. Without --accept-data-loss, the command only says what is at stake.`,
 		Args: oneArg,
 	}, std.out, func(ctx context.Context, c *api.Client, args []string) (api.PromoteResult, error) {
 		req.Member = args[0]
-		return api.Promote(ctx, c, req)
+		return api.Promote.Call(ctx, c, req)
 	}, func(w io.Writer, res api.PromoteResult) error {
 		_, err := fmt.Fprintf(w, "the master is %s, although %s\n", req.Member, singleLine(res.Reason))
 		return err

@@ -24,7 +24,7 @@ A second list shows the readers for which the log is retained while they are dis
 'phxsql readers keep'.`,
 		Args: noArgs,
 	}, io.out, func(ctx context.Context, c *api.Client, _ []string) (api.ReaderList, error) {
-		return c.Readers(ctx)
+		return api.ListReaders.Call(ctx, c)
 	}, renderReaders)
 	cmd.AddCommand(apiCommand(&cobra.Command{
 		Use:   "keep NAME",
@@ -38,14 +38,14 @@ the whole log is retained.`,
 		Example: "  phxsql readers keep debezium",
 		Args:    oneArg,
 	}, io.out, func(ctx context.Context, c *api.Client, args []string) (api.KeptReader, error) {
-		return api.KeepReader(ctx, c, api.KeepRequest{Name: args[0], By: c.By})
+		return api.KeepReader.Call(ctx, c, api.KeepRequest{Name: args[0], By: c.By})
 	}, renderKept))
 	cmd.AddCommand(apiCommand(&cobra.Command{
 		Use:   "forget NAME",
 		Short: "Stop retaining the log for a reader",
 		Args:  oneArg,
 	}, io.out, func(ctx context.Context, c *api.Client, args []string) (api.KeptReader, error) {
-		return api.ForgetReader(ctx, c, api.KeepRequest{Name: args[0], By: c.By})
+		return api.ForgetReader.Call(ctx, c, api.KeepRequest{Name: args[0], By: c.By})
 	}, renderForgotten))
 	return cmd
 }

@@ -7,10 +7,11 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/apiserver"
 )
 
 // readNode has a replica that reads its binary log.
-type readNode struct{ *fakeNode }
+type readNode struct{}
 
 func (readNode) Readers(context.Context) (api.ReaderList, error) {
 	return api.ReaderList{Readers: []api.Reader{{
@@ -31,7 +32,9 @@ func (readNode) ForgetReader(_ context.Context, req api.KeepRequest) (api.KeptRe
 }
 
 func TestReaders(t *testing.T) {
-	cfg := node(t, readNode{&fakeNode{}})
+	var n readNode
+	cfg := node(t, &fakeNode{}, apiserver.HandleResource(api.ListReaders, n.Readers),
+		apiserver.Handle(api.KeepReader, n.KeepReader), apiserver.Handle(api.ForgetReader, n.ForgetReader))
 	for _, c := range []struct{ args, want string }{
 		{"", "2:4711   cdc@%    orders x  binlog.000007:1234  3.0 MiB  1h30m\n"},
 		{"", "incomplete: member 3 is silent\n"},

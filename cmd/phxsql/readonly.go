@@ -28,7 +28,7 @@ Use it before a planned switchover to a standby cluster. 'phxsql import finish' 
 			return nil
 		},
 	}, std.out, func(ctx context.Context, c *api.Client, args []string) (api.ReadOnlyResult, error) {
-		return c.SetReadOnly(ctx, api.ReadOnlyRequest{Enabled: new(args[0] == "on"), By: c.By})
+		return api.SetReadOnly.Call(ctx, c, api.ReadOnlyRequest{Enabled: new(args[0] == "on"), By: c.By})
 	}, func(w io.Writer, res api.ReadOnlyResult) error {
 		text := "the cluster accepts writes"
 		if res.Enabled {

@@ -26,7 +26,7 @@ the client is connected.`,
   phxsql sessions end 1:4711`,
 		Args: noArgs,
 	}, io.out, func(ctx context.Context, c *api.Client, _ []string) (api.SessionList, error) {
-		return c.Sessions(ctx)
+		return api.ListSessions.Call(ctx, c)
 	}, renderSessions)
 	cmd.AddCommand(apiCommand(&cobra.Command{
 		Use:   "end SESSION",
@@ -37,7 +37,7 @@ the client is connected.`,
 		if err != nil {
 			return api.EndResult{}, err
 		}
-		return c.EndSession(ctx, api.EndRequest{Server: member, ID: id, By: c.By})
+		return api.EndSession.Call(ctx, c, api.EndRequest{Server: member, ID: id, By: c.By})
 	}, renderEnded))
 	return cmd
 }

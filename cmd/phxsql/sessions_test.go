@@ -6,11 +6,12 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/apiserver"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 )
 
 // busyNode has a client that runs a statement of several lines.
-type busyNode struct{ *fakeNode }
+type busyNode struct{}
 
 func (busyNode) Sessions(context.Context) (api.SessionList, error) {
 	return api.SessionList{Sessions: []api.Session{{
@@ -24,7 +25,8 @@ func (busyNode) EndSession(_ context.Context, req api.EndRequest) (api.EndResult
 }
 
 func TestSessions(t *testing.T) {
-	cfg := node(t, busyNode{&fakeNode{}})
+	var n busyNode
+	cfg := node(t, &fakeNode{}, apiserver.HandleResource(api.ListSessions, n.Sessions), apiserver.HandleEndSession(n.EndSession))
 	for _, c := range []struct {
 		args, want string
 		code       int

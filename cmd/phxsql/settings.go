@@ -30,7 +30,7 @@ answers. FROM is the origin of a value: "cluster" is a cluster-wide value, which
 members' configuration files, and "file" is that node's configuration file.`,
 		Args: noArgs,
 	}, io.out, func(ctx context.Context, c *api.Client, _ []string) (api.SettingsResult, error) {
-		return c.Settings(ctx)
+		return api.GetSettings.Call(ctx, c)
 	}, renderSettings)
 }
 
@@ -53,7 +53,7 @@ configuration files. 'phxsql config show' lists the keys.`,
 			return api.SettingsResult{}, err
 		}
 		keys = slices.Collect(maps.Keys(set))
-		return c.ChangeSettings(ctx, api.SettingsRequest{Set: set, By: c.By})
+		return api.ChangeSettings.Call(ctx, c, api.SettingsRequest{Set: set, By: c.By})
 	}, renderChanged(&keys))
 }
 
@@ -91,7 +91,7 @@ func configUnsetCommand(io stdio) *cobra.Command {
 		Args:  cobra.MinimumNArgs(1),
 	}, io.out, func(ctx context.Context, c *api.Client, args []string) (api.SettingsResult, error) {
 		keys = args
-		return c.ChangeSettings(ctx, api.SettingsRequest{Unset: args, By: c.By})
+		return api.ChangeSettings.Call(ctx, c, api.SettingsRequest{Unset: args, By: c.By})
 	}, renderChanged(&keys))
 }
 
@@ -99,7 +99,7 @@ func configHistoryCommand(io stdio) *cobra.Command {
 	return apiCommand(&cobra.Command{
 		Use: "history", Short: "Show who changed which settings, and when", Args: noArgs,
 	}, io.out, func(ctx context.Context, c *api.Client, _ []string) (api.SettingsHistory, error) {
-		return c.SettingsHistory(ctx)
+		return api.GetSettingsHistory.Call(ctx, c)
 	}, renderHistory)
 }
 

@@ -19,7 +19,7 @@ func switchoverCommand(io stdio) *cobra.Command {
 		Args:  noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return t.use(func(c *api.Client) error {
-				res, err := c.Switchover(cmd.Context(), to)
+				res, err := api.Switchover.Call(cmd.Context(), c, api.SwitchoverRequest{To: to})
 				if err != nil {
 					return err
 				}

@@ -39,7 +39,7 @@ its --lifetime has elapsed.`,
 		if lifetime == 0 && api.AccessOf(req.Role) == api.AccessOpen {
 			req.Lifetime = api.Seconds(time.Hour)
 		}
-		return c.CreateToken(ctx, req)
+		return api.CreateToken.Call(ctx, c, req)
 	}, func(w io.Writer, res api.TokenResult) error {
 		if api.AccessOf(res.Role) == api.AccessOpen {
 			fmt.Fprintln(std.err, "token "+res.ID+" admits one "+cmp.Or(res.Role, "machine")+", until "+localTime(res.Expires))
@@ -64,7 +64,7 @@ func tokenListCommand(std stdio) *cobra.Command {
 shown only when it is created.`,
 		Args: noArgs,
 	}, std.out, func(ctx context.Context, c *api.Client, _ []string) (api.TokenList, error) {
-		return c.Tokens(ctx)
+		return api.ListTokens.Call(ctx, c)
 	}, renderTokens)
 }
 
@@ -75,7 +75,7 @@ func tokenRevokeCommand(std stdio) *cobra.Command {
 		Example: "  phxsql token list\n  phxsql token revoke 0a1b2c3d",
 		Args:    oneArg,
 	}, std.out, func(ctx context.Context, c *api.Client, args []string) (api.TokenInfo, error) {
-		return c.RevokeToken(ctx, api.RevokeRequest{ID: args[0], By: c.By})
+		return api.RevokeToken.Call(ctx, c, api.RevokeRequest{ID: args[0], By: c.By})
 	}, func(w io.Writer, t api.TokenInfo) error {
 		_, err := fmt.Fprintf(w, "token %s is %s\n", t.ID, t.State)
 		return err

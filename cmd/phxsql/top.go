@@ -45,7 +45,7 @@ wait for a lock, run a statement or have an open transaction. Statements count w
 				return hint.Usage(fmt.Sprintf("--limit is %d and --last is %v", o.limit, o.last), "use a limit from 1 to 100, and a period of up to 24h")
 			}
 			return o.use(func(c *api.Client) error {
-				return o.show(cmd.Context(), std.out, func(w io.Writer) error { return showTop(cmd.Context(), api.Activity{Client: c}, o, w) })
+				return o.show(cmd.Context(), std.out, func(w io.Writer) error { return showTop(cmd.Context(), c, o, w) })
 			})
 		},
 	}
@@ -57,12 +57,12 @@ wait for a lock, run a statement or have an open transaction. Statements count w
 	return cmd
 }
 
-func showTop(ctx context.Context, c api.Activity, o topOptions, w io.Writer) (err error) {
+func showTop(ctx context.Context, c *api.Client, o topOptions, w io.Writer) (err error) {
 	var res topResult
-	if res.Top, err = c.TopSQL(ctx, o.last); err != nil {
+	if res.Top, err = api.GetTopSQL.Call(ctx, c, api.RangeQuery{Last: new(o.last)}); err != nil {
 		return err
 	}
-	if res.Sessions, err = c.ActiveSessions(ctx, api.SessionQuery{Limit: o.limit}); err != nil {
+	if res.Sessions, err = api.ListActiveSessions.Call(ctx, c, api.SessionQuery{Limit: o.limit}); err != nil {
 		return err
 	}
 	list := slices.DeleteFunc(res.Top.Statements, func(s api.StatementStats) bool { return s.System && !o.system })

@@ -42,7 +42,7 @@ nothing and exits with status 1. Transactions that are already reverted are skip
 	}, std.out, func(ctx context.Context, c *api.Client, args []string) (api.UndoResult, error) {
 		var err error
 		req.GTIDs, req.By = strings.Join(args, ","), c.By
-		res, err = c.Undo(ctx, req)
+		res, err = api.Undo.Call(ctx, c, req)
 		return res, err
 	}, func(w io.Writer, res api.UndoResult) error { return renderUndo(w, res, req.Partial) })
 	cmd.PostRunE = func(*cobra.Command, []string) error { return undoConflicts(res, req.Partial) }

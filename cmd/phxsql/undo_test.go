@@ -6,11 +6,11 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/apiserver"
 )
 
 // undoNode reports one revertible row and one conflicting row.
 type undoNode struct {
-	*fakeNode
 	request *api.UndoRequest
 }
 
@@ -26,7 +26,7 @@ func (n undoNode) Undo(_ context.Context, req api.UndoRequest) (api.UndoResult, 
 
 func TestUndo(t *testing.T) {
 	var request api.UndoRequest
-	cfg := node(t, undoNode{&fakeNode{}, &request})
+	cfg := node(t, &fakeNode{}, apiserver.Handle(api.Undo, undoNode{&request}.Undo))
 	const one = "6e3b1a5e-7c1d-11f0-8a52-0242ac120002:7"
 	code, out, errOut := phxsql(t, "", "undo", one, "--config", cfg)
 	if want := `not done: delete  shop.orders  id=7  (the row has changed since)

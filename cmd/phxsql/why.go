@@ -26,7 +26,7 @@ rolled back, with evidence that none of them had been acknowledged.`,
 			return noArgs(cmd, args)
 		},
 	}, std.out, func(ctx context.Context, c *api.Client, _ []string) (api.WhyResult, error) {
-		res, err := c.Why(ctx, 0)
+		res, err := api.GetWhy.Call(ctx, c, api.WhyQuery{})
 		res.Accounts = res.Accounts[max(0, len(res.Accounts)-last):]
 		return res, err
 	}, func(w io.Writer, res api.WhyResult) error {

@@ -1,68 +1,107 @@
 package agent
 
 import (
+	"context"
 	"crypto/tls"
 	"path/filepath"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/apiserver"
 	"github.com/phxsql/phxsql/internal/admin/console"
-	"github.com/phxsql/phxsql/internal/cluster/accounts"
-	"github.com/phxsql/phxsql/internal/cluster/eventlog"
-	"github.com/phxsql/phxsql/internal/cluster/membership"
-	"github.com/phxsql/phxsql/internal/cluster/rebuild"
-	"github.com/phxsql/phxsql/internal/cluster/restart"
-	"github.com/phxsql/phxsql/internal/cluster/sessions"
-	"github.com/phxsql/phxsql/internal/cluster/settings"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/recovery/undo"
 )
 
-// adminNode implements the admin API by embedding the component that serves each group of calls.
-type adminNode struct {
-	*Agent
-	*rebuild.Rebuilder
-	*membership.Service
-	*membership.TokenService
-	*accounts.Keeper
-	*restart.Restarter
-	*eventlog.Log
-	*sessions.Clients
-	api.ReaderKeeper
-	*settings.Shared
-	*switchovers
-	*backups
-	*undo.Changes
-	api.Follower
-	api.ReadOnlySetter
-	api.FailbackKeeper
-	api.ActivityKeeper
-	api.Discoverer
-	api.ReadinessReporter
+// adminHandlers connects each route of the admin API to the component that implements it.
+func (a *Agent) adminHandlers() []apiserver.Handler {
+	return []apiserver.Handler{
+		apiserver.HandleReadiness(readyProbe{a}.NotReady),
+
+		apiserver.HandleWhy(a.events.Newest),
+		apiserver.Handle(api.GetLoadHistory, func(_ context.Context, q api.RangeQuery) (api.History, error) {
+			return a.activity.History(q.TimeRange), nil
+		}),
+		apiserver.Handle(api.GetTopSQL, func(ctx context.Context, q api.RangeQuery) (api.TopSQL, error) {
+			return a.activity.TopSQL(ctx, q.TimeRange), nil
+		}),
+
+		apiserver.HandleResource(api.ListSessions, a.sessions.Sessions),
+		apiserver.Handle(api.ListActiveSessions, func(ctx context.Context, q api.SessionQuery) (api.ActiveSessions, error) {
+			return a.activity.ActiveSessions(ctx, q), nil
+		}),
+		apiserver.HandleEndSession(a.sessions.EndSession),
+
+		apiserver.HandleStream(api.DumpLog, func(ctx context.Context, r api.LogRange, send func(api.LogEntry) error) error {
+			return a.LogDump(ctx, r.From, r.To, send)
+		}),
+		apiserver.HandleStream(api.FindChanges, a.changes.FindChanges),
+		apiserver.Handle(api.Undo, a.changes.Undo),
+		apiserver.HandleResource(api.ListReaders, a.readers.Readers),
+		apiserver.Handle(api.KeepReader, a.readers.KeepReader),
+		apiserver.Handle(api.ForgetReader, a.readers.ForgetReader),
+
+		apiserver.Handle(api.Switchover, func(ctx context.Context, r api.SwitchoverRequest) (api.SwitchoverResult, error) {
+			start := time.Now()
+			err := a.switchovers.Switchover(ctx, r.To)
+			return api.SwitchoverResult{Took: api.Seconds(time.Since(start))}, err
+		}),
+		apiserver.Handle(api.Promote, a.switchovers.Promote),
+		apiserver.Handle(api.Pause, a.settings.Pause),
+		apiserver.Handle(api.SetReadOnly, a.readOnly.SetReadOnly),
+		apiserver.Handle(api.RunAudit, a.AuditNow),
+
+		apiserver.Handle(api.InitCluster, a.members.Init),
+		apiserver.Handle(api.AddMember, a.members.AddMember),
+		apiserver.Handle(api.RemoveMember, func(ctx context.Context, r api.RemoveRequest) (api.MembersResult, error) {
+			return a.members.RemoveMember(ctx, r.Member, r.Force)
+		}),
+		apiserver.Handle(api.ChangeRole, func(ctx context.Context, r api.RoleRequest) (api.MembersResult, error) {
+			return a.members.ChangeRole(ctx, r.Member, r.Role)
+		}),
+		apiserver.Handle(api.SetHosts, a.bootstrap.SetHosts),
+		apiserver.Handle(api.RestartMember, func(ctx context.Context, r api.RestartRequest) (api.RestartResult, error) {
+			return api.RestartResult(r), a.restart.RestartMember(ctx, r.Member)
+		}),
+		apiserver.HandleResource(api.ListEngines, a.restart.Engines),
+		apiserver.Handle(api.AllowSeries, a.restart.AllowSeries),
+		apiserver.HandleDiscovery(func([]string) (api.Discovery, error) { return a.bootstrap.Discovery() }),
+		apiserver.HandleClone(a.rebuild.CopyStream),
+
+		apiserver.HandleResource(api.GetSettings, a.settings.Settings),
+		apiserver.HandleResource(api.GetSettingsHistory, a.settings.SettingsHistory),
+		apiserver.Handle(api.ChangeSettings, a.settings.ChangeSettings),
+
+		apiserver.HandleResource(api.ListAccounts, a.accounts.Accounts),
+		apiserver.Handle(api.ResetAccount, a.accounts.ResetAccount),
+		apiserver.Handle(api.RotateAccounts, a.accounts.RotateAccounts),
+		apiserver.HandleResource(api.ListTokens, a.tokens.Tokens),
+		apiserver.Handle(api.CreateToken, a.tokens.CreateToken),
+		apiserver.Handle(api.RevokeToken, a.tokens.RevokeToken),
+		apiserver.HandleJoin(a.tokens.Redeem),
+
+		apiserver.HandleResource(api.ListBackups, a.backups.Backups),
+		apiserver.Handle(api.StartBackup, a.backups.BackupNow),
+		apiserver.Handle(api.VerifyBackup, a.backups.VerifyBackup),
+
+		apiserver.HandleResource(api.GetFollowStatus, a.replicator.FollowStatus),
+		apiserver.Handle(api.StartFollow, a.replicator.StartFollow),
+		apiserver.Handle(api.FinishFollow, a.replicator.FinishFollow),
+		apiserver.Handle(api.ResumeFollow, a.replicator.ResumeFollow),
+		apiserver.Handle(api.AbortFollow, a.replicator.AbortFollow),
+		apiserver.Handle(api.SetFormerSource, a.failback.SetFormerSource),
+	}
 }
 
-var _ interface {
-	api.Node
-	api.Auditor
-	api.Historian
-	api.SessionKeeper
-	api.Guard
-	api.BackupKeeper
-	api.LogFinder
-	api.Undoer
-	api.Promoter
-} = adminNode{}
-
 // newAdminServer returns the server of the admin API.
-func (a *Agent) newAdminServer() *api.Server {
-	so := api.ServerOptions{Node: adminNode{a, a.rebuild, a.members, a.tokens, a.accounts, a.restart, a.events, a.sessions, a.readers,
-		a.settings, a.switchovers, a.backups, a.changes, a.replicator, a.readOnly, a.failback, a.activity, a.bootstrap, readyProbe{a}},
-		Events: a.opt.Events, Logger: a.log, TLS: func() tlsConfig { return adminTLS(a) }}
+func (a *Agent) newAdminServer() *apiserver.Server {
+	so := apiserver.Options{Status: a.Status, Handlers: a.adminHandlers(), VerifyToken: a.tokens.Bearer,
+		Events: a.opt.Events, Logger: a.log, TLS: func() *tls.Config { return adminTLS(a) }}
 	so.Console = console.Files()
 	if !a.cfg.Cluster.TrustSecret {
-		so.Vouch = a.keys.VerifyClient
+		so.VerifyCertificate = a.keys.VerifyClient
 	}
 	so.OpenMetrics = func() bool { return a.settings.Now().Admin.OpenMetrics }
 	if a.opt.Registry != nil {
@@ -79,7 +118,7 @@ func (a *Agent) newAdminServer() *api.Server {
 	} else {
 		so.Actions = actions
 	}
-	return api.NewServer(so)
+	return apiserver.New(so)
 }
 
 // adminTLS returns the TLS configuration of the admin port. It also serves browsers, unless client

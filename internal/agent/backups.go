@@ -128,12 +128,12 @@ func (b *backups) archived() paxos.Instance {
 	return through
 }
 
-// BackupNow implements api.BackupKeeper.
+// BackupNow serves api.StartBackup.
 func (b *backups) BackupNow(ctx context.Context, req api.BackupRequest) (api.BackupResult, error) {
 	return b.askSender(ctx, callBackupNow, req)
 }
 
-// VerifyBackup implements api.BackupKeeper.
+// VerifyBackup serves api.VerifyBackup.
 func (b *backups) VerifyBackup(ctx context.Context, req api.BackupRequest) (api.BackupResult, error) {
 	return b.askSender(ctx, callVerifyBackup, req)
 }

@@ -68,7 +68,7 @@ func (b *binlogReaders) Readers(ctx context.Context) (api.ReaderList, error) {
 	lists, failed := peers.AskOthers[[]api.Reader](ctx, b.peers, callReaders, peers.Nothing{})
 	list := api.ReaderList{Readers: slices.Concat(append(lists, b.localReaders())...), Kept: b.kept.List()}
 	for _, err := range failed {
-		list.Silent = append(list.Silent, err.Error())
+		list.Silent = append(list.Silent, api.OneLine(err.Error()))
 	}
 	slices.SortFunc(list.Readers, func(a, b api.Reader) int {
 		return cmp.Or(cmp.Compare(a.Server, b.Server), cmp.Compare(a.ID, b.ID))

@@ -62,7 +62,7 @@ func findsRows(t *testing.T, n *node, db *sql.DB) {
 	for _, key := range []string{"2", "3"} {
 		var last api.LogChange
 		q := api.LogQuery{Tables: []string{"shop.kinds"}, Keys: []string{key}}
-		if err := n.client.FindChanges(t.Context(), q, func(c api.LogChange) error {
+		if err := api.FindChanges.Call(t.Context(), n.client, q, func(c api.LogChange) error {
 			if !c.Incomplete {
 				last = c
 			}

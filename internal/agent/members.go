@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"crypto/tls"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -14,8 +13,6 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
-
-type tlsConfig = *tls.Config
 
 // announcement returns the status that this node sends to its peers.
 func (a *Agent) announcement() (peers.Announcement, bool) {

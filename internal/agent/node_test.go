@@ -125,13 +125,13 @@ func TestNode(t *testing.T) {
 	req := api.InitRequest{Members: []api.InitMember{{ID: 1, Peer: cfg.Listen.Peer}}, User: "app", Password: "correct horse"}
 	interrupted := req
 	interrupted.User, interrupted.Password = "", "" // as if init had ended here
-	if _, err := n.client.Init(ctx, interrupted); err != nil {
+	if _, err := api.InitCluster.Call(ctx, n.client, interrupted); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := n.client.Init(ctx, req); err != nil {
+	if _, err := api.InitCluster.Call(ctx, n.client, req); err != nil {
 		t.Fatalf("an init that was interrupted cannot be repeated: %v", err)
 	}
-	if _, err := n.client.Init(ctx, req); err == nil || !strings.Contains(err.Error(), "belongs to cluster") {
+	if _, err := api.InitCluster.Call(ctx, n.client, req); err == nil || !strings.Contains(err.Error(), "belongs to cluster") {
 		t.Errorf("a second init: %v", err)
 	}
 	db, err := sql.Open("mysql", fmt.Sprintf("app:correct horse@tcp(%s)/", cfg.Listen.RW))
@@ -147,6 +147,7 @@ func TestNode(t *testing.T) {
 
 	plantGrants(t, ctx, cfg, db)
 	first := n.waitMaster(t, 0)
+	t.Run("EveryRouteIsServed", func(t *testing.T) { servesEveryRoute(t, cfg.Listen.Admin) })
 	if err := syscall.Kill(first.Engine.PID, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
@@ -162,7 +163,7 @@ func TestNode(t *testing.T) {
 	findsRows(t, n, db)
 	undoesTransactions(t, ctx, n, db)
 	// Rotate to passwords derived from the cluster's secret, which is replaced below.
-	if res, err := n.client.RotateAccounts(ctx, api.RotateRequest{}); err != nil || len(res.Done) != 1 {
+	if res, err := api.RotateAccounts.Call(ctx, n.client, api.RotateRequest{}); err != nil || len(res.Done) != 1 {
 		t.Errorf("rotation: %+v, %v", res, err)
 	}
 	if err := n.end(); err != nil {
@@ -185,7 +186,7 @@ func TestNode(t *testing.T) {
 		t.Errorf("%d rows after a restart, %v", rows, err)
 	}
 	kinds := map[string]int{}
-	if err := n.client.LogDump(ctx, 0, 0, func(e api.LogEntry) error { kinds[e.Kind]++; return nil }); err != nil {
+	if err := api.DumpLog.Call(ctx, n.client, api.LogRange{}, func(e api.LogEntry) error { kinds[e.Kind]++; return nil }); err != nil {
 		t.Fatal(err)
 	}
 	if kinds["epoch"] != 3 || kinds["membership"] != 1 || kinds["transactions"] < 5 {

@@ -41,7 +41,7 @@ func newReadOnlyMode(a *Agent) *readOnlyMode {
 	return m
 }
 
-// SetReadOnly implements api.ReadOnlySetter.
+// SetReadOnly serves api.SetReadOnly.
 func (m *readOnlyMode) SetReadOnly(ctx context.Context, req api.ReadOnlyRequest) (api.ReadOnlyResult, error) {
 	var res api.ReadOnlyResult
 	err := m.peers.CallLeader(ctx, callReadOnly, req, &res)

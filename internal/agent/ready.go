@@ -50,11 +50,11 @@ func (v readyView) reason() string {
 	return ""
 }
 
-// readyProbe implements api.ReadinessReporter. It uses the state of connections, which shows the
+// readyProbe serves api.GetReadiness. It uses the state of connections, which shows the
 // death of a process at once, and the lease, which shows a partition.
 type readyProbe struct{ a *Agent }
 
-// NotReady implements api.ReadinessReporter.
+// NotReady serves api.GetReadiness.
 func (p readyProbe) NotReady(context.Context) string {
 	a := p.a
 	s, lead := a.loop.Last(), a.group.Leader()

@@ -34,8 +34,7 @@ func (u *undoTester) last(table string, statements ...string) string {
 	u.exec(statements...)
 	u.exec("COMMIT")
 	var name string
-	if err := u.node.client.FindChanges(u.Context(), api.LogQuery{Tables: []string{table}},
-		func(c api.LogChange) error { name = c.GTID; return nil }); err != nil {
+	if err := api.FindChanges.Call(u.Context(), u.node.client, api.LogQuery{Tables: []string{table}}, func(c api.LogChange) error { name = c.GTID; return nil }); err != nil {
 		u.Fatal(err)
 	}
 	return name
@@ -52,7 +51,7 @@ func (u *undoTester) rows(query string) string {
 
 func (u *undoTester) undo(req api.UndoRequest, rows, changed int) api.UndoResult {
 	u.Helper()
-	res, err := u.node.client.Undo(u.Context(), req)
+	res, err := api.Undo.Call(u.Context(), u.node.client, req)
 	if err != nil || res.Rows != rows || res.Changed != changed || res.Committed != req.Commit || len(res.Steps) != rows+changed {
 		u.Fatalf("undo of %s: %v, %+v", req.GTIDs, err, res)
 	}
@@ -118,7 +117,7 @@ func (u *undoTester) changedSince() {
 		"INSERT INTO since VALUES (4, 'again')", "UPDATE since SET x = 'f' WHERE id = 5")
 	u.undo(api.UndoRequest{GTIDs: wrong}, 1, 5) // row 4 has two changes
 	var refused *api.Error
-	_, err := u.node.client.Undo(u.Context(), api.UndoRequest{GTIDs: wrong, Commit: true})
+	_, err := api.Undo.Call(u.Context(), u.node.client, api.UndoRequest{GTIDs: wrong, Commit: true})
 	if got := u.rows(all); got != "1=aa,2=new,4=again,5=f" || !errors.As(err, &refused) ||
 		refused.Name != "undo_conflict" || !strings.Contains(refused.Reason, "shop.since id=2") {
 		u.Errorf("after an undo with conflicts: %s; %v", got, err)
@@ -139,13 +138,13 @@ func (u *undoTester) withForeignKeys() {
 	made := u.last("shop.parent", "INSERT INTO parent VALUES (1), (2)")
 	u.exec("INSERT INTO child VALUES (10, 1), (11, 1)")
 	var refused *api.Error
-	if _, err := u.node.client.Undo(u.Context(), api.UndoRequest{GTIDs: made, Commit: true}); !errors.As(err, &refused) ||
+	if _, err := api.Undo.Call(u.Context(), u.node.client, api.UndoRequest{GTIDs: made, Commit: true}); !errors.As(err, &refused) ||
 		refused.Name != "cannot_undo" || !strings.Contains(refused.Reason, "child") {
 		u.Errorf("undo deletes a parent row that has children: %v", err)
 	}
 	const all = "SELECT CONCAT_WS('/', (SELECT GROUP_CONCAT(id) FROM shop.parent), (SELECT GROUP_CONCAT(id ORDER BY id) FROM shop.child), (SELECT COUNT(*) FROM shop.seen))"
 	gone := u.last("shop.parent", "DELETE FROM parent WHERE id = 1")
-	if _, err := u.node.client.Undo(u.Context(), api.UndoRequest{GTIDs: gone, Commit: true}); err != nil {
+	if _, err := api.Undo.Call(u.Context(), u.node.client, api.UndoRequest{GTIDs: gone, Commit: true}); err != nil {
 		if errors.As(err, &refused) && strings.Contains(refused.Reason, "did not log cascades") {
 			return // a release that does not log cascades
 		}
@@ -163,7 +162,7 @@ func (u *undoTester) findsStatements() {
 		"XA START 'z'", "INSERT gone.t VALUES (1), (2)", "XA END 'z'", "XA PREPARE 'z'",
 		"XA ROLLBACK 'z'", "TRUNCATE gone.t", "DROP DATABASE gone")
 	var found []string
-	err := u.node.client.FindChanges(u.Context(), api.LogQuery{Tables: []string{"gone.t"}, Keys: []string{"1"}}, func(c api.LogChange) error {
+	err := api.FindChanges.Call(u.Context(), u.node.client, api.LogQuery{Tables: []string{"gone.t"}, Keys: []string{"1"}}, func(c api.LogChange) error {
 		found = append(found, cmp.Or(c.Text, c.Kind))
 		return nil
 	})
@@ -181,7 +180,7 @@ func (u *undoTester) refusals() {
 		ddl: "more than row changes", changed: "columns of shop.since are not what they were", "6e3b1a5e-7c1d-11f0-8a52-0242ac120002:1": "does not contain",
 	} {
 		var refused *api.Error
-		if _, err := u.node.client.Undo(u.Context(), api.UndoRequest{GTIDs: gtids}); !errors.As(err, &refused) ||
+		if _, err := api.Undo.Call(u.Context(), u.node.client, api.UndoRequest{GTIDs: gtids}); !errors.As(err, &refused) ||
 			!strings.Contains(refused.Reason, why) || refused.Hint == "" {
 			u.Errorf("%s: %v", why, err)
 		}

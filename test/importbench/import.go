@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
@@ -57,7 +58,7 @@ func (b *bench) finish(ctx context.Context, w *writers) error {
 	began, printed := time.Now(), time.Now()
 	rows := int64(0)
 	if err := drill.Eventually(ctx, func() error {
-		st, err := b.cluster.API().Following().FollowStatus(ctx)
+		st, err := api.GetFollowStatus.Call(ctx, b.cluster.API())
 		c := st.Compared
 		if c != nil && time.Since(printed) > progressInterval {
 			printed = time.Now()

@@ -1,9 +1,7 @@
 package api
 
 import (
-	"context"
 	"fmt"
-	"net/http"
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -24,17 +22,9 @@ type RotateResult struct {
 	Waiting []paxos.NodeID `json:"waiting"`
 }
 
-const rotatePath = "/v1/accounts/rotate"
-
 func (r *RotateRequest) check() error    { return checkBy(r.By) }
-func (r *RotateRequest) logAttrs() []any { return []any{telemetry.KeyUser, r.By} }
 
-// RotateAccounts asks for new passwords of the agents' accounts on all members.
-func (c *Client) RotateAccounts(ctx context.Context, req RotateRequest) (RotateResult, error) {
-	var res RotateResult
-	err := c.do(ctx, "POST", rotatePath, nil, req, &res)
-	return res, err
-}
+func (r *RotateRequest) logAttrs() []any { return []any{telemetry.KeyUser, r.By} }
 
 // Account is a client account. User and Host are in MySQL's notation.
 type Account struct {
@@ -76,11 +66,6 @@ type ResetResult struct {
 	Others []Account `json:"others,omitempty"`
 }
 
-const (
-	accountsPath = "/v1/accounts"
-	resetPath    = "/v1/accounts/reset"
-)
-
 // maxSourcePassword is MySQL's limit for caching_sha2_password, in bytes.
 const maxSourcePassword = 256
 
@@ -112,30 +97,4 @@ func (r *ResetRequest) check() error {
 
 func (r *ResetRequest) logAttrs() []any {
 	return []any{telemetry.KeyName, r.Account, telemetry.KeyUser, r.By}
-}
-
-func (s *Server) accountRoutes(route func(method, path string, h http.HandlerFunc)) {
-	n := s.o.Node
-	route("POST", rotatePath, post(s, "account rotation requested", switchTimeout, n.RotateAccounts))
-	route("POST", resetPath, post(s, "account reset requested", tokenTimeout, n.ResetAccount))
-	route("GET", accountsPath, func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), statusTimeout)
-		defer cancel()
-		list, err := n.Accounts(ctx)
-		s.respond(w, r, list, err)
-	})
-}
-
-// Accounts lists the client accounts.
-func (c *Client) Accounts(ctx context.Context) (AccountList, error) {
-	var list AccountList
-	err := c.do(ctx, "GET", accountsPath, nil, nil, &list)
-	return list, err
-}
-
-// ResetAccount resets the password of a client account.
-func (c *Client) ResetAccount(ctx context.Context, req ResetRequest) (ResetResult, error) {
-	var res ResetResult
-	err := c.do(ctx, "POST", resetPath, nil, req, &res)
-	return res, err
 }

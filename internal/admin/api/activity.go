@@ -1,25 +1,11 @@
 package api
 
 import (
-	"context"
 	"fmt"
-	"net/http"
-	"net/url"
-	"strconv"
 	"time"
 
 	"github.com/phxsql/phxsql/paxos"
 )
-
-// ActivityKeeper is a node that records the load of the cluster. It needs no quorum.
-type ActivityKeeper interface {
-	// History returns the load of all members in a time range.
-	History(r TimeRange) History
-	// TopSQL returns the statements that took the most time on all members that answer.
-	TopSQL(ctx context.Context, r TimeRange) TopSQL
-	// ActiveSessions returns the sessions of all members that answer, the most notable first.
-	ActiveSessions(ctx context.Context, q SessionQuery) ActiveSessions
-}
 
 // TimeRange includes From and excludes To.
 type TimeRange struct {
@@ -146,93 +132,54 @@ type ActiveSession struct {
 }
 
 const (
-	loadHistoryPath    = "/v1/history"
-	topSQLPath         = "/v1/top"
-	activeSessionsPath = "/v1/sessions/active"
-
 	// HistoryLength is how far back History and TopSQL reach.
 	HistoryLength = 24 * time.Hour
 	// MaxActiveSessions is the limit of SessionQuery.Limit, and its default.
 	MaxActiveSessions = 200
 )
 
-func activityRoutes(s *Server, route func(method, path string, h http.HandlerFunc)) {
-	k, ok := s.o.Node.(ActivityKeeper)
-	if !ok {
-		return
+func (q *SessionQuery) params() []param { return []param{{"filter", &q.Filter}, {"limit", &q.Limit}} }
+
+func (q *SessionQuery) check() error {
+	if q.Limit == 0 || q.Limit > MaxActiveSessions {
+		q.Limit = MaxActiveSessions
 	}
-	ranged := func(path string, get func(context.Context, TimeRange) any) {
-		route("GET", path, func(w http.ResponseWriter, r *http.Request) {
-			span, err := readTimeRange(r.URL.Query(), time.Now())
-			if err != nil {
-				s.fail(w, r, err)
-				return
-			}
-			writeJSON(w, r, http.StatusOK, get(r.Context(), span))
-		})
-	}
-	ranged(loadHistoryPath, func(_ context.Context, span TimeRange) any { return k.History(span) })
-	ranged(topSQLPath, func(ctx context.Context, span TimeRange) any { return k.TopSQL(ctx, span) })
-	route("GET", activeSessionsPath, func(w http.ResponseWriter, r *http.Request) {
-		limit, err := number(r.URL.Query(), "limit")
-		if err != nil {
-			s.fail(w, r, err)
-			return
-		}
-		if limit == 0 || limit > MaxActiveSessions {
-			limit = MaxActiveSessions
-		}
-		list := k.ActiveSessions(r.Context(), SessionQuery{Filter: r.URL.Query().Get("filter"), Limit: int(limit)})
-		writeJSON(w, r, http.StatusOK, list)
-	})
+	return nil
 }
 
-// readTimeRange reads from and to, or last, and limits the range to HistoryLength before now.
-func readTimeRange(q url.Values, now time.Time) (r TimeRange, err error) {
-	if r.From, err = timestamp(q, "from"); err != nil {
-		return r, err
-	}
-	if r.To, err = timestamp(q, "to"); err != nil {
-		return r, err
-	}
-	if r.To.IsZero() || r.To.After(now) {
-		r.To = now
+// RangeQuery selects a time range by From and To, or by Last. The default is the last five minutes. A
+// handler receives it with From and To set, and limited to HistoryLength before now.
+type RangeQuery struct {
+	TimeRange
+	// Last is the length of the range that ends at To.
+	Last *time.Duration
+}
+
+func (q *RangeQuery) params() []param {
+	return []param{{"from", &q.From}, {"to", &q.To}, {"last", &q.Last}}
+}
+
+func (q *RangeQuery) check() error { return q.resolve(time.Now()) }
+
+func (q *RangeQuery) resolve(now time.Time) error {
+	if q.To.IsZero() || q.To.After(now) {
+		q.To = now
 	}
 	last := 5 * time.Minute
-	if text := q.Get("last"); text != "" {
-		if last, err = time.ParseDuration(text); err != nil || last <= 0 || !r.From.IsZero() {
-			return r, BadRequest("bad_request", fmt.Sprintf("last is %q: use a duration such as 5m, without from", text), "")
+	if q.Last != nil {
+		if last = *q.Last; last <= 0 || !q.From.IsZero() {
+			return BadRequest("bad_request", fmt.Sprintf("last is %q: use a duration such as 5m, without from", last), "")
 		}
 	}
-	if r.From.IsZero() {
-		r.From = r.To.Add(-last)
+	if q.From.IsZero() {
+		q.From = q.To.Add(-last)
 	}
-	if oldest := now.Add(-HistoryLength); r.From.Before(oldest) {
-		r.From = oldest
+	if oldest := now.Add(-HistoryLength); q.From.Before(oldest) {
+		q.From = oldest
 	}
-	if !r.From.Before(r.To) {
-		return r, BadRequest("bad_range", "the time range is empty or outside the last 24 hours", "")
+	if !q.From.Before(q.To) {
+		return BadRequest("bad_range", "the time range is empty or outside the last 24 hours", "")
 	}
-	return TimeRange{r.From.UTC(), r.To.UTC()}, nil
-}
-
-// Activity is the part of a Client that queries the load of the cluster.
-type Activity struct{ *Client }
-
-// History asks for the load of the members in the last period.
-func (c Activity) History(ctx context.Context, last time.Duration) (res History, err error) {
-	err = c.do(ctx, "GET", loadHistoryPath, url.Values{"last": {last.String()}}, nil, &res)
-	return res, err
-}
-
-// TopSQL asks for the statements that took the most time in the last period.
-func (c Activity) TopSQL(ctx context.Context, last time.Duration) (res TopSQL, err error) {
-	err = c.do(ctx, "GET", topSQLPath, url.Values{"last": {last.String()}}, nil, &res)
-	return res, err
-}
-
-// ActiveSessions asks for the most notable sessions.
-func (c Activity) ActiveSessions(ctx context.Context, q SessionQuery) (res ActiveSessions, err error) {
-	err = c.do(ctx, "GET", activeSessionsPath, url.Values{"filter": {q.Filter}, "limit": {strconv.Itoa(q.Limit)}}, nil, &res)
-	return res, err
+	q.From, q.To = q.From.UTC(), q.To.UTC()
+	return nil
 }

@@ -19,7 +19,11 @@ func TestTimeRanges(t *testing.T) {
 		"to=2025-01-01T00:00:00Z":                                  {},
 	} {
 		q, _ := url.ParseQuery(query)
-		r, err := readTimeRange(q, now)
+		var r RangeQuery
+		err := decodeParams(&r, q)
+		if err == nil {
+			err = r.resolve(now)
+		}
 		if got := [2]time.Duration{now.Sub(r.From), now.Sub(r.To)}; (err != nil) != (want[0] == 0) || err == nil && got != want {
 			t.Errorf("%q: %v, %v", query, got, err)
 		}

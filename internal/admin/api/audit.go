@@ -1,26 +1,22 @@
 package api
 
 import (
-	"context"
-	"net/http"
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
-
-// Auditor is a node that compares the rows and accounts of all members.
-type Auditor interface {
-	// AuditNow checks all tables once and returns the findings. It can be called on any member.
-	AuditNow(ctx context.Context, req AuditRequest) (AuditResult, error)
-}
 
 // AuditRequest holds the options of a consistency check.
 type AuditRequest struct {
 	// AcceptMaster lists tables, as schema.table or "*" for all, in which followers are repaired even
 	// if they agree with each other against the master.
 	AcceptMaster []string `json:"accept_master,omitempty"`
+}
+
+func (r *AuditRequest) check() error { return nil }
+func (r *AuditRequest) logAttrs() []any {
+	return []any{"accept_master", strings.Join(r.AcceptMaster, ",")}
 }
 
 // AllTables stands for every table in AuditRequest.AcceptMaster.
@@ -91,30 +87,4 @@ type Repaired struct {
 	Rows  uint64    `json:"rows"`
 	Table string    `json:"table"` // the most recently repaired table
 	At    time.Time `json:"at"`
-}
-
-func (s *Server) auditNow(w http.ResponseWriter, r *http.Request) {
-	a, ok := s.o.Node.(Auditor)
-	if !ok {
-		s.fail(w, r, NotFound("no_audit", "this node does not run consistency checks", ""))
-		return
-	}
-	var req AuditRequest
-	if r.ContentLength != 0 { // the body is optional
-		if err := readJSON(w, r, &req); err != nil {
-			s.fail(w, r, err)
-			return
-		}
-	}
-	addDetail(r.Context(), "accept_master", strings.Join(req.AcceptMaster, ","))
-	s.log.Info("audit requested", telemetry.KeyClient, r.RemoteAddr)
-	res, err := a.AuditNow(r.Context(), req) // its duration depends on the data; each round has a limit
-	s.respond(w, r, res, err)
-}
-
-// AuditNow compares the rows and accounts of all members once.
-func (c *Client) AuditNow(ctx context.Context, req AuditRequest) (AuditResult, error) {
-	var res AuditResult
-	err := c.do(ctx, "POST", "/v1/audit", nil, req, &res)
-	return res, err
 }

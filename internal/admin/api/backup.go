@@ -1,8 +1,6 @@
 package api
 
 import (
-	"context"
-	"net/http"
 	"slices"
 	"time"
 
@@ -133,16 +131,6 @@ type RestoreProgress struct {
 	At time.Time `json:"at,omitzero"`
 }
 
-// BackupKeeper is a node that knows the backups of the cluster.
-type BackupKeeper interface {
-	// Backups lists the target. It can be called on any member.
-	Backups(ctx context.Context) (BackupList, error)
-	// BackupNow starts a full backup on the member that writes backups.
-	BackupNow(ctx context.Context, req BackupRequest) (BackupResult, error)
-	// VerifyBackup starts a trial restore of the latest backup on that member.
-	VerifyBackup(ctx context.Context, req BackupRequest) (BackupResult, error)
-}
-
 // BackupList lists the backups in a target, by cluster.
 type BackupList struct {
 	Target   string          `json:"target"`
@@ -195,50 +183,6 @@ type BackupResult struct {
 	Requested time.Time `json:"requested,omitzero"`
 }
 
-const (
-	backupsPath   = "/v1/backups"
-	backupNowPath = "/v1/backups/now"
-	verifyPath    = "/v1/backups/verify"
-	// backupsTimeout limits the listing of a backup target.
-	backupsTimeout = 2 * time.Minute
-)
-
 func (r *BackupRequest) check() error { return checkBy(r.By) }
 
 func (r *BackupRequest) logAttrs() []any { return []any{telemetry.KeyUser, r.By} }
-
-func (s *Server) backupRoutes(route func(method, path string, h http.HandlerFunc)) {
-	k, ok := s.o.Node.(BackupKeeper)
-	if !ok {
-		return
-	}
-	route("GET", backupsPath, func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), backupsTimeout)
-		defer cancel()
-		list, err := k.Backups(ctx)
-		s.respond(w, r, list, err)
-	})
-	route("POST", backupNowPath, post(s, "backup requested", tokenTimeout, k.BackupNow))
-	route("POST", verifyPath, post(s, "trial restore requested", tokenTimeout, k.VerifyBackup))
-}
-
-// Backups lists the restorable periods.
-func (c *Client) Backups(ctx context.Context) (BackupList, error) {
-	var list BackupList
-	err := c.do(ctx, "GET", backupsPath, nil, nil, &list)
-	return list, err
-}
-
-// BackupNow starts a full backup.
-func (c *Client) BackupNow(ctx context.Context, req BackupRequest) (BackupResult, error) {
-	var res BackupResult
-	err := c.do(ctx, "POST", backupNowPath, nil, req, &res)
-	return res, err
-}
-
-// VerifyBackup starts a trial restore of the latest backup.
-func (c *Client) VerifyBackup(ctx context.Context, req BackupRequest) (BackupResult, error) {
-	var res BackupResult
-	err := c.do(ctx, "POST", verifyPath, nil, req, &res)
-	return res, err
-}

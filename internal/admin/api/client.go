@@ -13,15 +13,24 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/identity"
-	"github.com/phxsql/phxsql/paxos"
 )
+
+// The limits of the server that concern its clients.
+const (
+	// MaxBody is the size limit of a request's body, in bytes.
+	MaxBody = 1 << 20
+	// MaxConnections is the limit of connections from one address.
+	MaxConnections = 128
+)
+
+// ByHeader is the HTTP header that carries Client.By.
+const ByHeader = "Phxsql-By"
 
 // The limits of the client.
 const (
@@ -88,85 +97,9 @@ func (c *Client) Close() {
 	}
 }
 
-// Status asks for the status of the cluster.
+// Status calls GetStatus. It lets a Client stand in for a node wherever only the status is read.
 func (c *Client) Status(ctx context.Context) (Status, error) {
-	var st Status
-	err := c.do(ctx, "GET", "/v1/status", nil, nil, &st)
-	return st, err
-}
-
-// Init creates a cluster.
-func (c *Client) Init(ctx context.Context, req InitRequest) (InitResult, error) {
-	var res InitResult
-	err := c.do(ctx, "POST", "/v1/init", nil, req, &res)
-	return res, err
-}
-
-// Switchover hands the master role over to another member.
-func (c *Client) Switchover(ctx context.Context, to string) (SwitchoverResult, error) {
-	var res SwitchoverResult
-	err := c.do(ctx, "POST", "/v1/switchover", nil, SwitchoverRequest{To: to}, &res)
-	return res, err
-}
-
-// Events returns the events after a sequence number, and waits for one if there are none.
-func (c *Client) Events(ctx context.Context, after uint64, wait time.Duration) (EventsResult, error) {
-	var res EventsResult
-	q := url.Values{"after": {strconv.FormatUint(after, 10)}, "wait": {wait.String()}}
-	err := c.do(ctx, "GET", "/v1/events", q, nil, &res)
-	return res, err
-}
-
-// LogDump calls f for each log entry in the range from..to. A from of 0 is the oldest entry, and a
-// to of 0 the newest.
-func (c *Client) LogDump(ctx context.Context, from, to paxos.Instance, f func(LogEntry) error) error {
-	q := url.Values{"from": {strconv.FormatUint(uint64(from), 10)}, "to": {strconv.FormatUint(uint64(to), 10)}}
-	resp, err := c.send(ctx, "GET", "/v1/log", q, nil)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return readError(resp)
-	}
-	return readLines(resp.Body, f)
-}
-
-func readLines(body io.Reader, f func(LogEntry) error) error {
-	d := json.NewDecoder(body)
-	for {
-		var l logLine
-		err := d.Decode(&l)
-		switch {
-		case err != nil:
-			return fmt.Errorf("read log stream: interrupted: %w", err)
-		case l.Error != nil:
-			l.Error.Status = http.StatusInternalServerError // the HTTP status was sent before the error occurred
-			return l.Error
-		case l.End:
-			return nil
-		case l.Entry != nil:
-			if err := f(*l.Entry); err != nil {
-				return err
-			}
-		}
-	}
-}
-
-// do sends a request and decodes the response into out.
-func (c *Client) do(ctx context.Context, method, path string, q url.Values, in, out any) error {
-	resp, err := c.send(ctx, method, path, q, in)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return readError(resp)
-	}
-	if err := json.NewDecoder(io.LimitReader(resp.Body, maxResponse)).Decode(out); err != nil {
-		return fmt.Errorf("read response of %s: %w", path, err)
-	}
-	return nil
+	return GetStatus.Call(ctx, c)
 }
 
 // send tries the addresses in turn until one is reachable. A request that was sent is not retried,
@@ -225,7 +158,7 @@ func (c *Client) try(ctx context.Context, method, to string, body []byte, limit 
 	}
 	req.Header.Set("Content-Type", "application/json")
 	if c.By != "" {
-		req.Header.Set(byHeader, c.By)
+		req.Header.Set(ByHeader, c.By)
 	}
 	if c.Token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.Token)
@@ -331,7 +264,7 @@ func unreachable(failed []error) error {
 	case handshakeTimedOut(err), errors.Is(err, errNoResponse):
 		e.Hint = "the node accepts connections but does not respond: check its log and its disk, then restart it; " + otherMemberHint
 	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
-		e.Hint = fmt.Sprintf("the node closed the connection: it has stopped, or this machine has %d requests in progress there; %s", maxConns, otherMemberHint)
+		e.Hint = fmt.Sprintf("the node closed the connection: it has stopped, or this machine has %d requests in progress there; %s", MaxConnections, otherMemberHint)
 	case errors.Is(err, context.DeadlineExceeded):
 		e.Name, e.Hint = "timeout", "the node did not respond in time; the outcome is unknown"
 	case errors.Is(err, context.Canceled):
@@ -341,14 +274,17 @@ func unreachable(failed []error) error {
 }
 
 func readError(resp *http.Response) error {
-	b, err := io.ReadAll(io.LimitReader(resp.Body, maxBody))
+	b, err := io.ReadAll(io.LimitReader(resp.Body, MaxBody))
 	if err != nil {
 		return fmt.Errorf("read error of status %d: %w", resp.StatusCode, err)
 	}
-	var body errorBody
+	var body ErrorBody
 	if json.Unmarshal(b, &body) != nil || body.Error == nil {
 		return fmt.Errorf("query node: status %d: %q", resp.StatusCode, display.Prefix(string(b), maxQuoted))
 	}
 	body.Error.Status = resp.StatusCode
 	return body.Error
 }
+
+// maxQuoted limits, in bytes, the text from a peer or from the log that a record or message repeats.
+const maxQuoted = 200

@@ -17,17 +17,6 @@ type CallerInfo struct {
 	Role string `json:"role"`
 }
 
-func consoleRoutes(s *Server, route func(method, path string, h http.HandlerFunc)) {
-	route("GET", "/v1/caller", func(w http.ResponseWriter, r *http.Request) {
-		c, _ := r.Context().Value(callerKey{}).(Caller)
-		writeJSON(w, r, http.StatusOK, CallerInfo{c.Name, c.Role.String()})
-	})
-	if s.o.Console != nil {
-		route("GET", ConsolePath, s.o.Console.ServeHTTP)
-		s.mux.Handle("GET /{$}", http.RedirectHandler(ConsolePath, http.StatusFound))
-	}
-}
-
 // ForBrowsers extends ServerTLS to clients that cannot verify the node's Ed25519 certificate. They get
 // the certificate of the client ports, and authenticate with tokens only.
 func ForBrowsers(cfg, ports *tls.Config) *tls.Config {
@@ -52,6 +41,3 @@ func Forward(ctx context.Context, c *Client, addrs []string, method string, u *u
 	other.addrs = addrs
 	return other.send(ctx, method, u.Path, u.Query(), body)
 }
-
-// WriteError writes err in the admin API's error format.
-func WriteError(w http.ResponseWriter, r *http.Request, err error) { writeError(w, r, toError(err)) }

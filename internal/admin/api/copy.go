@@ -13,43 +13,17 @@ import (
 	"time"
 )
 
-// copyProtocol is the HTTP Upgrade protocol that carries clone traffic between two agents: raw
+// CopyProtocol is the HTTP Upgrade protocol that carries clone traffic between two agents: raw
 // bytes in both directions, inside the TLS connection of the admin port.
-const copyProtocol = "phxsql-copy"
-
-const copyPath = "/v1/copy"
+const CopyProtocol = "phxsql-copy"
 
 // copyWriteTimeout aborts a clone stream on which a write blocks for this long.
 const copyWriteTimeout = 2 * time.Minute
 
-// copyStream serves the donor's side of a clone stream.
-func (s *Server) copyStream(w http.ResponseWriter, r *http.Request) {
-	if r.Header.Get("Upgrade") != copyProtocol {
-		s.fail(w, r, BadRequest("no_upgrade", "this route is for other members only", ""))
-		return
-	}
-	server, err := s.o.Node.CopyStream(r.Context())
-	if err != nil {
-		s.fail(w, r, err)
-		return
-	}
-	defer server.Close()
-	c, buf, err := http.NewResponseController(w).Hijack()
-	if err != nil {
-		s.fail(w, r, err)
-		return
-	}
-	defer c.Close()
-	stop := context.AfterFunc(r.Context(), func() { _ = c.Close() })
-	defer stop()
-	_ = c.SetDeadline(time.Time{})
-	if _, err := io.WriteString(c, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+copyProtocol+"\r\n\r\n"); err != nil {
-		return
-	}
-	_ = Pipe(&buffered{c, buf.Reader}, server, nil) // the recipient reports errors
-}
+// BufferedConn returns a connection that reads through r, which may hold bytes that arrived with the
+// HTTP header.
+func BufferedConn(c net.Conn, r *bufio.Reader) net.Conn { return &buffered{c, r} }
 
-// buffered is a connection that first returns the bytes already buffered in r.
 type buffered struct {
 	net.Conn
 	r *bufio.Reader
@@ -65,10 +39,10 @@ func DialCopy(ctx context.Context, addr string, t *tls.Config) (net.Conn, error)
 		return nil, fmt.Errorf("connect to the donor: %w", err)
 	}
 	_ = c.SetDeadline(time.Now().Add(statusTimeout))
-	req, err := http.NewRequestWithContext(ctx, "POST", "http://"+addr+copyPath, http.NoBody)
+	req, err := http.NewRequestWithContext(ctx, OpenClone.Method, "http://"+addr+OpenClone.Path, http.NoBody)
 	if err == nil {
 		req.Header.Set("Connection", "Upgrade")
-		req.Header.Set("Upgrade", copyProtocol)
+		req.Header.Set("Upgrade", CopyProtocol)
 		err = req.Write(c)
 	}
 	var resp *http.Response
@@ -84,7 +58,7 @@ func DialCopy(ctx context.Context, addr string, t *tls.Config) (net.Conn, error)
 		return nil, fmt.Errorf("connect to the donor: %w", err)
 	}
 	_ = c.SetDeadline(time.Time{})
-	return &buffered{c, r}, nil
+	return BufferedConn(c, r), nil
 }
 
 // Pipe copies bytes in both directions until one side closes or a write times out. It adds the

@@ -1,10 +1,7 @@
 package api
 
 import (
-	"context"
 	"fmt"
-	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -54,32 +51,5 @@ func (c *CutOff) Problem() Problem {
 		"cut_off",
 		fmt.Sprintf("this node reaches %s of the %d other voters, and has had no quorum %s: clients of its read-write port are refused, its data is becoming stale, and the others may have a master", heard, c.OtherVoters, since),
 		ask + "If none responds, start them or repair the network; only if a majority is permanently lost, see 'phxsql recover --help'",
-	}
-}
-
-// cutOff returns the CutOff of the node's status, or nil if the node is not partitioned.
-func (s *Server) cutOff(ctx context.Context) *CutOff {
-	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
-	defer cancel()
-	st, err := s.o.Node.Status(ctx)
-	if err != nil {
-		return nil
-	}
-	return st.CutOff
-}
-
-// leaderless are the errors with which a node refuses a request because it knows no leader or
-// master.
-var leaderless = []string{"no_leader", "no_master", "not_master"}
-
-// explainPartition rewrites a leaderless error on a partitioned node, to say that a master may
-// exist that this node cannot reach.
-func (s *Server) explainPartition(r *http.Request, e *Error) {
-	if !slices.Contains(leaderless, e.Name) {
-		return
-	}
-	if c := s.cutOff(context.WithoutCancel(r.Context())); c != nil {
-		p := c.Problem()
-		e.Reason, e.Hint = p.Reason, p.Hint
 	}
 }

@@ -1,21 +1,20 @@
 package api
 
 import (
-	"context"
-	"crypto/tls"
-	"log/slog"
-	"net/http"
-	"net/url"
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
 
-const (
-	discoveryPath = "/v1/discovery"
-	hostsPath     = "/v1/members/set"
-)
+// DiscoveryQuery asks a node for its Discovery.
+type DiscoveryQuery struct {
+	// Known are the hosts of the caller's cluster, so that a node with an empty disk learns of them.
+	Known []string
+}
+
+func (q *DiscoveryQuery) params() []param { return []param{{"known", &q.Known}} }
+func (q *DiscoveryQuery) check() error    { return nil }
 
 // Discovery is what a node with bootstrap.members tells the other nodes.
 type Discovery struct {
@@ -68,71 +67,9 @@ type HostsRequest struct {
 }
 
 func (r *HostsRequest) check() error { return nil }
+
 func (r *HostsRequest) logAttrs() []any {
 	return []any{telemetry.KeyMembers, strings.Join(r.Hosts, ",")}
-}
-
-// Discoverer is a node that can manage its membership by itself.
-type Discoverer interface {
-	Discovery() (Discovery, error)
-	// SetHosts returns when the list is committed. The membership follows in the background.
-	SetHosts(ctx context.Context, req HostsRequest) (HostsRequest, error)
-}
-
-func (s *Server) discoveryRoutes(route func(method, path string, h http.HandlerFunc)) {
-	if n, ok := s.o.Node.(Discoverer); ok {
-		route("GET", discoveryPath, discoveryHandler(func([]string) (Discovery, error) { return n.Discovery() }))
-		route("POST", hostsPath, post(s, "member list change requested", tokenTimeout, n.SetHosts))
-	}
-}
-
-// discoveryHandler requires the cluster secret, but no member's key: a node with a new disk has none.
-func discoveryHandler(report func(known []string) (Discovery, error)) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
-			writeError(w, r, Unauthenticated("unauthenticated", "this route requires a cluster certificate", "it is used only by nodes"))
-			return
-		}
-		if d, err := report(r.URL.Query()["known"]); err != nil {
-			writeError(w, r, toError(err))
-		} else {
-			writeJSON(w, r, http.StatusOK, d)
-		}
-	}
-}
-
-// NewBootstrapServer returns the server of a node that has no ID yet. It answers probes and
-// discovery, and refuses all other requests with the problem that waiting returns. report receives
-// the hosts that were passed to Discover.
-func NewBootstrapServer(t func() *tls.Config, log *slog.Logger, report func(known []string) Discovery, waiting func() Problem) *Server {
-	s := &Server{o: ServerOptions{TLS: t}, log: log, mux: http.NewServeMux(), bodyTimeout: bodyLimit}
-	s.mux.HandleFunc("GET /livez", live)
-	s.mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, r *http.Request) {
-		writeJSON(w, r, http.StatusOK, Health{OK: true, State: StateBlank})
-	})
-	s.mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) { writeProbe(w, r, waiting().Name) })
-	s.mux.HandleFunc("GET "+discoveryPath, discoveryHandler(func(known []string) (Discovery, error) { return report(known), nil }))
-	s.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		p := waiting()
-		if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
-			p.Reason, p.Hint = "this node does not belong to a cluster yet", "see its log"
-		}
-		writeError(w, r, Unavailable(p.Name, p.Reason, p.Hint))
-	})
-	return s
-}
-
-// Discover asks a node for its report. A member names the hosts of its cluster, so that a node with an
-// empty disk learns of them.
-func Discover(ctx context.Context, c *Client, known []string) (Discovery, error) {
-	var d Discovery
-	err := c.do(ctx, "GET", discoveryPath, url.Values{"known": known}, nil, &d)
-	return d, err
-}
-
-// SetHosts sets the intended members.
-func SetHosts(ctx context.Context, c *Client, hosts []string) error {
-	return c.do(ctx, "POST", hostsPath, nil, HostsRequest{hosts}, new(HostsRequest))
 }
 
 // CheckAccount validates the name and password of a cluster's first account.

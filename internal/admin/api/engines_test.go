@@ -1,13 +1,6 @@
 package api
 
-import (
-	"context"
-	"testing"
-)
-
-func (*fullNode) AllowSeries(_ context.Context, req SeriesRequest) (SeriesRequest, error) {
-	return req, nil
-}
+import "testing"
 
 func TestSeriesRequestNamesASeries(t *testing.T) {
 	for req, valid := range map[SeriesRequest]bool{{2, "9.7"}: true, {0, "9.7"}: false, {2, ""}: false, {2, "9.7.4"}: false, {2, "latest"}: false} {

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Error is the wire form of a refusal or a failure. A Node returns one, wrapped or not, to choose
+// Error is the wire form of a refusal or a failure. A handler returns one, wrapped or not, to choose
 // the name, the hint and the HTTP status; any other error becomes "internal".
 type Error struct {
 	// Status is the HTTP status.
@@ -26,6 +26,11 @@ func (e *Error) Unwrap() error { return e.cause }
 
 // ErrorHint returns what to do next.
 func (e *Error) ErrorHint() string { return e.Hint }
+
+// ErrorBody is the response body of a failed request.
+type ErrorBody struct {
+	Error *Error `json:"error"`
+}
 
 // BadRequest is the error for a request that is invalid in any state of the cluster.
 func BadRequest(name, reason, hint string) *Error {
@@ -59,8 +64,8 @@ func (e *Error) Because(cause error) *Error {
 	return &c
 }
 
-// toError turns any error into one that can be sent.
-func toError(err error) *Error {
+// ToError turns any error into one that can be sent.
+func ToError(err error) *Error {
 	var e *Error
 	switch {
 	case errors.As(err, &e):
@@ -71,22 +76,15 @@ func toError(err error) *Error {
 		return &out
 	case errors.Is(err, context.DeadlineExceeded):
 		return &Error{Status: http.StatusGatewayTimeout, Problem: Problem{
-			"timeout", joinLines(err.Error()), "the outcome is unknown: check the status, then try again"}}
+			"timeout", OneLine(err.Error()), "the outcome is unknown: check the status, then try again"}}
 	}
 	return &Error{Status: http.StatusInternalServerError, Problem: Problem{
-		"internal", joinLines(err.Error()), HintOf(err)}}
+		"internal", OneLine(err.Error()), HintOf(err)}}
 }
 
-// joinLines joins the lines of a reason. Joined errors have one line each, which would look like
+// OneLine joins the lines of a reason. Joined errors have one line each, which would look like
 // several messages when printed.
-func joinLines(text string) string { return strings.ReplaceAll(text, "\n", "; ") }
-
-// joinLinesOfEach applies joinLines to each element of list.
-func joinLinesOfEach(list []string) {
-	for i := range list {
-		list[i] = joinLines(list[i])
-	}
-}
+func OneLine(text string) string { return strings.ReplaceAll(text, "\n", "; ") }
 
 // HintOf returns the hint of the first error in err's chain that has one.
 func HintOf(err error) string {

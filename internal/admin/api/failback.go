@@ -1,9 +1,6 @@
 package api
 
 import (
-	"context"
-	"net/http"
-
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
@@ -31,27 +28,4 @@ func (r *FormerSource) check() error {
 
 func (r *FormerSource) logAttrs() []any {
 	return []any{telemetry.KeyName, r.UUID, telemetry.KeyUser, r.By}
-}
-
-// FailbackKeeper is a Node that can serve its cluster's former source. It can be called on any
-// member.
-type FailbackKeeper interface {
-	// SetFormerSource updates the description of the source that was recorded at the cut-over, and
-	// returns the result of the cut-over.
-	SetFormerSource(ctx context.Context, req FormerSource) (FollowResult, error)
-}
-
-const failbackPath = "/v1/failback"
-
-func (s *Server) failbackRoute(route func(method, path string, h http.HandlerFunc)) {
-	if n, ok := s.o.Node.(FailbackKeeper); ok {
-		route("POST", failbackPath, post(s, "failback requested", switchTimeout, n.SetFormerSource))
-	}
-}
-
-// SetFormerSource prepares the cluster to serve the server that it was migrated from.
-func (c *Client) SetFormerSource(ctx context.Context, req FormerSource) (FollowResult, error) {
-	var res FollowResult
-	err := c.do(ctx, "POST", failbackPath, nil, req, &res)
-	return res, err
 }

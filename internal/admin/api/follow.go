@@ -1,10 +1,8 @@
 package api
 
 import (
-	"context"
 	"fmt"
 	"net"
-	"net/http"
 	"slices"
 	"strconv"
 	"time"
@@ -13,21 +11,6 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
-
-// Follower is a node whose cluster can replicate from an external MySQL server.
-type Follower interface {
-	// StartFollow starts replication from a position in the source's binary log. It returns when
-	// the leader is reading there.
-	StartFollow(ctx context.Context, req FollowStart) (FollowStatus, error)
-	// FollowStatus returns the replication status without waiting for other nodes.
-	FollowStatus(ctx context.Context) (FollowStatus, error)
-	// FinishFollow performs the cut-over, and returns when a master serves.
-	FinishFollow(ctx context.Context, req FollowFinish) (FollowResult, error)
-	// AbortFollow stops replication and leaves the source server unchanged.
-	AbortFollow(ctx context.Context, req FollowAbort) (FollowStatus, error)
-	// ResumeFollow continues an import that is paused.
-	ResumeFollow(ctx context.Context, req FollowResume) (FollowStatus, error)
-}
 
 // FollowStart names the source server and the position at which replication starts.
 type FollowStart struct {
@@ -239,14 +222,6 @@ type FollowAbort struct {
 	By string `json:"by,omitempty"`
 }
 
-const (
-	followPath       = "/v1/follow"
-	followStartPath  = "/v1/follow/start"
-	followFinishPath = "/v1/follow/finish"
-	followAbortPath  = "/v1/follow/abort"
-	followResumePath = "/v1/follow/resume"
-)
-
 // maxOthers limits FollowStart.Others. It exceeds the size of a cluster.
 const maxOthers = 16
 
@@ -281,64 +256,9 @@ func (r *FollowStart) logAttrs() []any {
 }
 
 func (r *FollowFinish) check() error    { return checkBy(r.By) }
+
 func (r *FollowFinish) logAttrs() []any { return []any{telemetry.KeyUser, r.By} }
+
 func (r *FollowAbort) check() error     { return checkBy(r.By) }
+
 func (r *FollowAbort) logAttrs() []any  { return []any{telemetry.KeyUser, r.By} }
-
-func (s *Server) followRoutes(route func(method, path string, h http.HandlerFunc)) {
-	k, ok := s.o.Node.(Follower)
-	if !ok {
-		return
-	}
-	route("GET", followPath, func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), statusTimeout)
-		defer cancel()
-		st, err := k.FollowStatus(ctx)
-		s.respond(w, r, st, err)
-	})
-	route("POST", followStartPath, post(s, "import requested", switchTimeout, k.StartFollow))
-	route("POST", followFinishPath, post(s, "cut-over requested", 10*time.Minute, k.FinishFollow))
-	route("POST", followAbortPath, post(s, "import abort requested", 10*time.Minute, k.AbortFollow))
-	route("POST", followResumePath, post(s, "import resumption requested", switchTimeout, k.ResumeFollow))
-}
-
-// Following is the part of a client that controls replication from a source server.
-type Following struct{ c *Client }
-
-// Following returns the client's methods for replication from a source server.
-func (c *Client) Following() Following { return Following{c} }
-
-// StartFollow starts replication from a source server.
-func (f Following) StartFollow(ctx context.Context, req FollowStart) (FollowStatus, error) {
-	var res FollowStatus
-	err := f.c.do(ctx, "POST", followStartPath, nil, req, &res)
-	return res, err
-}
-
-// FollowStatus returns the replication status.
-func (f Following) FollowStatus(ctx context.Context) (FollowStatus, error) {
-	var res FollowStatus
-	err := f.c.do(ctx, "GET", followPath, nil, nil, &res)
-	return res, err
-}
-
-// FinishFollow performs the cut-over.
-func (f Following) FinishFollow(ctx context.Context, req FollowFinish) (FollowResult, error) {
-	var res FollowResult
-	err := f.c.do(ctx, "POST", followFinishPath, nil, req, &res)
-	return res, err
-}
-
-// ResumeFollow continues an import that is paused.
-func (f Following) ResumeFollow(ctx context.Context, req FollowResume) (FollowStatus, error) {
-	var res FollowStatus
-	err := f.c.do(ctx, "POST", followResumePath, nil, req, &res)
-	return res, err
-}
-
-// AbortFollow stops replication.
-func (f Following) AbortFollow(ctx context.Context, req FollowAbort) (FollowStatus, error) {
-	var res FollowStatus
-	err := f.c.do(ctx, "POST", followAbortPath, nil, req, &res)
-	return res, err
-}

@@ -1,23 +1,12 @@
 package api
 
 import (
-	"context"
-	"encoding/json"
 	"fmt"
-	"io"
-	"net/http"
-	"net/url"
 	"strings"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
-
-// LogFinder is a node that can search its log for changes.
-type LogFinder interface {
-	// FindChanges calls f for each matching change, in log order.
-	FindChanges(ctx context.Context, q LogQuery, f func(LogChange) error) error
-}
 
 // LogQuery selects changes. An empty field matches everything.
 type LogQuery struct {
@@ -68,55 +57,11 @@ type LogValue struct {
 	Partial bool `json:"partial,omitempty"`
 }
 
-const findPath = "/v1/log/find"
-
-// findLine is one line of a stream of changes.
-type findLine struct {
-	Change *LogChange `json:"change,omitempty"`
-	Error  *Error     `json:"error,omitempty"`
-	End    bool       `json:"end,omitempty"`
+func (q *LogQuery) params() []param {
+	return []param{{"table", &q.Tables}, {"key", &q.Keys}, {"gtids", &q.GTIDs}, {"from", &q.From}, {"to", &q.To}}
 }
 
-func (s *Server) findRoutes(route func(method, path string, h http.HandlerFunc)) {
-	if k, ok := s.o.Node.(LogFinder); ok {
-		route("GET", findPath, func(w http.ResponseWriter, r *http.Request) { s.find(w, r, k) })
-	}
-}
-
-// find streams changes, one JSON object per line. It sends the header immediately, because a search
-// may take a long time to find its first result.
-func (s *Server) find(w http.ResponseWriter, r *http.Request, k LogFinder) {
-	q, err := readLogQuery(r.URL.Query())
-	if err != nil {
-		s.fail(w, r, err)
-		return
-	}
-	rc := http.NewResponseController(w)
-	w.Header().Set("Content-Type", "application/x-ndjson")
-	w.WriteHeader(http.StatusOK)
-	_ = rc.Flush() // like deadlines, unsupported in tests without a connection
-	enc := json.NewEncoder(w)
-	line := func(l findLine) error {
-		_ = rc.SetWriteDeadline(time.Now().Add(streamWriteTimeout))
-		return enc.Encode(l)
-	}
-	if err := k.FindChanges(r.Context(), q, func(c LogChange) error { return line(findLine{Change: &c}) }); err != nil {
-		_ = line(findLine{Error: toError(err)})
-		return
-	}
-	_ = line(findLine{End: true})
-}
-
-func readLogQuery(v url.Values) (q LogQuery, err error) {
-	q = LogQuery{GTIDs: v.Get("gtids"), Tables: v["table"], Keys: v["key"]}
-	if q.From, err = timestamp(v, "from"); err != nil {
-		return q, err
-	}
-	if q.To, err = timestamp(v, "to"); err != nil {
-		return q, err
-	}
-	return q, q.Check()
-}
+func (q *LogQuery) check() error { return q.Check() }
 
 // Check validates the query.
 func (q *LogQuery) Check() error {
@@ -136,44 +81,4 @@ func (q *LogQuery) Check() error {
 
 func badGTIDs(text string) error {
 	return BadRequest("bad_gtid", fmt.Sprintf("%q is not a GTID set", text), "use UUID:NUMBER, as shown by 'phxsql log dump' and @@gtid_executed")
-}
-
-// FindChanges calls f for each matching change in the log of the responding node.
-func (c *Client) FindChanges(ctx context.Context, q LogQuery, f func(LogChange) error) error {
-	v := url.Values{"gtids": {q.GTIDs}, "table": q.Tables, "key": q.Keys}
-	for name, at := range map[string]time.Time{"from": q.From, "to": q.To} {
-		if !at.IsZero() {
-			v.Set(name, at.Format(time.RFC3339Nano))
-		}
-	}
-	resp, err := c.send(ctx, "GET", findPath, v, nil)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return readError(resp)
-	}
-	return readChanges(resp.Body, f)
-}
-
-func readChanges(body io.Reader, f func(LogChange) error) error {
-	d := json.NewDecoder(body)
-	for {
-		var l findLine
-		err := d.Decode(&l)
-		switch {
-		case err != nil:
-			return fmt.Errorf("read search results: the stream was interrupted: %w", err)
-		case l.Error != nil:
-			l.Error.Status = http.StatusInternalServerError // the HTTP status was sent before the error occurred
-			return l.Error
-		case l.End:
-			return nil
-		case l.Change != nil:
-			if err := f(*l.Change); err != nil {
-				return err
-			}
-		}
-	}
 }

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"net"
 
 	"github.com/phxsql/phxsql/internal/platform/identity"
@@ -46,6 +45,7 @@ type RemoveRequest struct {
 }
 
 func (r *RemoveRequest) check() error    { return requireMember(r.Member) }
+
 func (r *RemoveRequest) logAttrs() []any { return []any{telemetry.KeyName, r.Member} }
 
 // RoleRequest promotes a learner to voter, or demotes a voter to learner.
@@ -55,6 +55,7 @@ type RoleRequest struct {
 }
 
 func (r *RoleRequest) check() error { return requireMember(r.Member) }
+
 func (r *RoleRequest) logAttrs() []any {
 	return []any{telemetry.KeyName, r.Member, telemetry.KeyState, r.Role}
 }
@@ -95,26 +96,3 @@ func requireMember(member string) error {
 	}
 	return nil
 }
-
-// ChangeRole makes a learner a voter, or a voter a learner.
-func (c *Client) ChangeRole(ctx context.Context, req RoleRequest) (MembersResult, error) {
-	var res MembersResult
-	err := c.do(ctx, "POST", rolePath, nil, req, &res)
-	return res, err
-}
-
-// AddMember admits a node.
-func (c *Client) AddMember(ctx context.Context, req AddRequest) (MembersResult, error) {
-	var res MembersResult
-	err := c.do(ctx, "POST", "/v1/members/add", nil, req, &res)
-	return res, err
-}
-
-// RemoveMember removes a member.
-func (c *Client) RemoveMember(ctx context.Context, req RemoveRequest) (MembersResult, error) {
-	var res MembersResult
-	err := c.do(ctx, "POST", "/v1/members/remove", nil, req, &res)
-	return res, err
-}
-
-const rolePath = "/v1/members/role"

@@ -1,8 +1,6 @@
 package api
 
 import (
-	"context"
-	"net/http"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -18,6 +16,7 @@ type PauseRequest struct {
 }
 
 func (r *PauseRequest) check() error { return checkBy(r.By) }
+
 func (r *PauseRequest) logAttrs() []any {
 	return []any{telemetry.KeyDuration, time.Duration(r.For), telemetry.KeyUser, r.By}
 }
@@ -27,24 +26,4 @@ func (r *PauseRequest) logAttrs() []any {
 type PauseResult struct {
 	Master paxos.NodeID `json:"master,omitempty"`
 	Until  time.Time    `json:"until,omitzero"`
-}
-
-// Pauser is a Node that can suspend automatic failover. It can be called on any member.
-type Pauser interface {
-	Pause(ctx context.Context, req PauseRequest) (PauseResult, error)
-}
-
-const pausePath = "/v1/pause"
-
-func (s *Server) pauseRoute(route func(method, path string, h http.HandlerFunc)) {
-	if p, ok := s.o.Node.(Pauser); ok {
-		route("POST", pausePath, post(s, "pause requested", switchTimeout, p.Pause))
-	}
-}
-
-// Pause suspends or resumes automatic failover.
-func (c *Client) Pause(ctx context.Context, req PauseRequest) (PauseResult, error) {
-	var res PauseResult
-	err := c.do(ctx, "POST", pausePath, nil, req, &res)
-	return res, err
 }

@@ -1,16 +1,6 @@
 package api
 
-import (
-	"context"
-	"net/http"
-)
-
-// ReadinessReporter is a node that can tell whether it is ready.
-type ReadinessReporter interface {
-	// NotReady returns "" if the node serves clients and another member may be restarted, and
-	// otherwise the reason. Anyone may read it.
-	NotReady(ctx context.Context) string
-}
+import "time"
 
 // Probe is the response of /livez and /readyz.
 type Probe struct {
@@ -18,21 +8,23 @@ type Probe struct {
 	Reason string `json:"reason,omitempty"`
 }
 
-// probeRoutes are for schedulers, such as Kubernetes.
-func probeRoutes(node Node, route func(method, path string, h http.HandlerFunc)) {
-	route("GET", "/livez", live)
-	if n, ok := node.(ReadinessReporter); ok {
-		route("GET", "/readyz", func(w http.ResponseWriter, r *http.Request) { writeProbe(w, r, n.NotReady(r.Context())) })
-	}
+// Health is the response of /healthz, /primary and /replica.
+type Health struct {
+	OK    bool  `json:"ok"`
+	State State `json:"state"`
 }
 
-// live does not depend on mysqld or on other members: a restart of the node would repair neither.
-func live(w http.ResponseWriter, r *http.Request) { writeProbe(w, r, "") }
+// ReplicaQuery holds the condition of /replica.
+type ReplicaQuery struct {
+	// MaxLag is the highest replication lag that the caller accepts; nil is no limit.
+	MaxLag *time.Duration
+}
 
-func writeProbe(w http.ResponseWriter, r *http.Request, reason string) {
-	code := http.StatusOK
-	if reason != "" {
-		code = http.StatusServiceUnavailable
+func (q *ReplicaQuery) params() []param { return []param{{"max_lag", &q.MaxLag}} }
+
+func (q *ReplicaQuery) check() error {
+	if q.MaxLag != nil && *q.MaxLag == 0 {
+		return BadRequest("bad_request", "max_lag is 0", "use a positive duration, such as max_lag=5s")
 	}
-	writeJSON(w, r, code, Probe{OK: reason == "", Reason: reason})
+	return nil
 }

@@ -1,9 +1,6 @@
 package api
 
 import (
-	"context"
-	"net/http"
-
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -30,24 +27,4 @@ func (r *PromoteRequest) logAttrs() []any {
 type PromoteResult struct {
 	Master paxos.NodeID `json:"master"`
 	Reason string       `json:"reason"`
-}
-
-// Promoter is a Node that can force a promotion. It can be called on any member.
-type Promoter interface {
-	Promote(ctx context.Context, req PromoteRequest) (PromoteResult, error)
-}
-
-const promotePath = "/v1/promote"
-
-func (s *Server) promoteRoute(route func(method, path string, h http.HandlerFunc)) {
-	if p, ok := s.o.Node.(Promoter); ok {
-		route("POST", promotePath, post(s, "forced promotion requested", switchTimeout, p.Promote))
-	}
-}
-
-// Promote makes an ineligible member the master.
-func Promote(ctx context.Context, c *Client, req PromoteRequest) (PromoteResult, error) {
-	var res PromoteResult
-	err := c.do(ctx, "POST", promotePath, nil, req, &res)
-	return res, err
 }

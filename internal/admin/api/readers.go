@@ -1,9 +1,7 @@
 package api
 
 import (
-	"context"
 	"fmt"
-	"net/http"
 	"strings"
 	"time"
 	"unicode"
@@ -12,16 +10,6 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
-
-// ReaderKeeper is a node that knows the readers of the cluster's binary log.
-type ReaderKeeper interface {
-	// Readers lists the readers on all running members.
-	Readers(ctx context.Context) (ReaderList, error)
-	// KeepReader retains the log for a reader, and ForgetReader stops that. They can be called on
-	// any member.
-	KeepReader(ctx context.Context, req KeepRequest) (KeptReader, error)
-	ForgetReader(ctx context.Context, req KeepRequest) (KeptReader, error)
-}
 
 // Reader is a client that is currently reading the binary log.
 type Reader struct {
@@ -96,47 +84,4 @@ type ReaderList struct {
 	Kept []KeptReader `json:"kept"`
 	// Silent are members whose readers are not known, with the reasons.
 	Silent []string `json:"silent,omitempty"`
-}
-
-const (
-	readersPath      = "/v1/readers"
-	keepReaderPath   = "/v1/readers/keep"
-	forgetReaderPath = "/v1/readers/forget"
-)
-
-func (s *Server) readerRoutes(route func(method, path string, h http.HandlerFunc)) {
-	k, ok := s.o.Node.(ReaderKeeper)
-	if !ok {
-		return
-	}
-	route("GET", readersPath, func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), statusTimeout)
-		defer cancel()
-		list, err := k.Readers(ctx)
-		joinLinesOfEach(list.Silent)
-		s.respond(w, r, list, err)
-	})
-	route("POST", keepReaderPath, post(s, "log retention for a reader requested", tokenTimeout, k.KeepReader))
-	route("POST", forgetReaderPath, post(s, "reader removal requested", tokenTimeout, k.ForgetReader))
-}
-
-// Readers asks for the readers of the cluster's binary log.
-func (c *Client) Readers(ctx context.Context) (ReaderList, error) {
-	var list ReaderList
-	err := c.do(ctx, "GET", readersPath, nil, nil, &list)
-	return list, err
-}
-
-// KeepReader makes the cluster retain the log for a reader.
-func KeepReader(ctx context.Context, c *Client, req KeepRequest) (KeptReader, error) {
-	var res KeptReader
-	err := c.do(ctx, "POST", keepReaderPath, nil, req, &res)
-	return res, err
-}
-
-// ForgetReader stops retaining the log for a reader.
-func ForgetReader(ctx context.Context, c *Client, req KeepRequest) (KeptReader, error) {
-	var res KeptReader
-	err := c.do(ctx, "POST", forgetReaderPath, nil, req, &res)
-	return res, err
 }

@@ -1,11 +1,6 @@
 package api
 
-import (
-	"context"
-	"net/http"
-
-	"github.com/phxsql/phxsql/internal/platform/telemetry"
-)
+import "github.com/phxsql/phxsql/internal/platform/telemetry"
 
 // ReadOnlyRequest turns the cluster's read-only mode on or off.
 type ReadOnlyRequest struct {
@@ -41,25 +36,4 @@ type ReadOnlyResult struct {
 type EventName struct {
 	Schema string `json:"schema"`
 	Name   string `json:"name"`
-}
-
-// ReadOnlySetter is a Node whose cluster has a read-only mode. It can be called on any member.
-type ReadOnlySetter interface {
-	// SetReadOnly returns when the master is in the requested mode. It may be repeated.
-	SetReadOnly(ctx context.Context, req ReadOnlyRequest) (ReadOnlyResult, error)
-}
-
-const readOnlyPath = "/v1/read-only"
-
-func (s *Server) readOnlyRoute(route func(method, path string, h http.HandlerFunc)) {
-	if n, ok := s.o.Node.(ReadOnlySetter); ok {
-		route("POST", readOnlyPath, post(s, "read-only mode requested", switchTimeout, n.SetReadOnly))
-	}
-}
-
-// SetReadOnly turns the cluster's read-only mode on or off.
-func (c *Client) SetReadOnly(ctx context.Context, req ReadOnlyRequest) (ReadOnlyResult, error) {
-	var res ReadOnlyResult
-	err := c.do(ctx, "POST", readOnlyPath, nil, req, &res)
-	return res, err
 }

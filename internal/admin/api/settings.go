@@ -1,9 +1,7 @@
 package api
 
 import (
-	"context"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -66,41 +64,25 @@ type SettingsHistory struct {
 	Changes []SettingsChange `json:"changes"`
 }
 
-const (
-	configPath  = "/v1/config"
-	historyPath = "/v1/config/history"
-	changePath  = "/v1/config/change"
-	maxBy       = 200 // characters of SettingsRequest.By
-)
-
-func (s *Server) settingsRoutes(route func(method, path string, h http.HandlerFunc)) {
-	route("GET", configPath, func(w http.ResponseWriter, r *http.Request) {
-		res, err := s.o.Node.Settings(r.Context())
-		s.respond(w, r, res, err)
-	})
-	route("GET", historyPath, func(w http.ResponseWriter, r *http.Request) {
-		res, err := s.o.Node.SettingsHistory(r.Context())
-		s.respond(w, r, res, err)
-	})
-	route("POST", changePath, post(s, "settings change requested", switchTimeout, s.changeSettings))
-}
+// MaxBy limits a caller's self-reported identity, in bytes.
+const MaxBy = 200
 
 // accountSettings run SQL in clients' sessions, or change their privileges.
 var accountSettings = []string{"init_connect", "mandatory_roles", "activate_all_roles_on_login", "activate_mandatory_roles"}
 
-func (s *Server) changeSettings(ctx context.Context, req SettingsRequest) (SettingsResult, error) {
-	c, _ := ctx.Value(callerKey{}).(Caller)
-	for _, key := range slices.Concat(slices.Collect(maps.Keys(req.Set)), req.Unset) {
+// role returns AccessMembers if the request changes one of accountSettings.
+func (r *SettingsRequest) role() Access {
+	for _, key := range slices.Concat(slices.Collect(maps.Keys(r.Set)), r.Unset) {
 		name, isOption := strings.CutPrefix(strings.ToLower(key), "mysqld.")
 		if !isOption {
 			name, isOption = strings.CutPrefix(name, "engine.options.")
 		}
 		abbreviates := func(setting string) bool { return strings.HasPrefix(setting, sqltext.CanonicalOption(name)) } // mysqld accepts that
-		if isOption && c.Role < AccessMembers && slices.ContainsFunc(accountSettings, abbreviates) {
-			return SettingsResult{}, c.forbidden(AccessMembers)
+		if isOption && slices.ContainsFunc(accountSettings, abbreviates) {
+			return AccessMembers
 		}
 	}
-	return s.o.Node.ChangeSettings(ctx, req)
+	return AccessOperate
 }
 
 func (r *SettingsRequest) check() error {
@@ -114,29 +96,8 @@ func (r *SettingsRequest) logAttrs() []any { return []any{telemetry.KeyUser, r.B
 
 // checkBy limits the length of a caller's self-reported identity.
 func checkBy(by string) error {
-	if len(by) > maxBy {
+	if len(by) > MaxBy {
 		return BadRequest("bad_by", "the requester's name is too long", "")
 	}
 	return nil
-}
-
-// Settings asks for the settings.
-func (c *Client) Settings(ctx context.Context) (SettingsResult, error) {
-	var res SettingsResult
-	err := c.do(ctx, "GET", configPath, nil, nil, &res)
-	return res, err
-}
-
-// SettingsHistory asks for the changes of the settings.
-func (c *Client) SettingsHistory(ctx context.Context) (SettingsHistory, error) {
-	var res SettingsHistory
-	err := c.do(ctx, "GET", historyPath, nil, nil, &res)
-	return res, err
-}
-
-// ChangeSettings changes settings of the whole cluster.
-func (c *Client) ChangeSettings(ctx context.Context, req SettingsRequest) (SettingsResult, error) {
-	var res SettingsResult
-	err := c.do(ctx, "POST", changePath, nil, req, &res)
-	return res, err
 }

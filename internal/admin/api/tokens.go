@@ -1,17 +1,11 @@
 package api
 
 import (
-	"context"
 	"fmt"
-	"net/http"
-	"net/url"
 	"regexp"
-	"strconv"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/paxos"
 )
 
 // TokenRequest asks for a token.
@@ -105,100 +99,29 @@ type RedeemRequest struct {
 	For *AddRequest `json:"-"`
 }
 
-// query encodes the joining node as query parameters.
-func (r *AddRequest) query() url.Values {
-	return url.Values{"id": {strconv.FormatUint(uint64(r.ID), 10)}, "peer": {r.Peer}, "role": {r.Role}, "replace": {r.Replace}, "key": {string(r.Key)}}
+// params allocates For, which check resets if the parameters name no node.
+func (r *RedeemRequest) params() []param {
+	if r.For == nil {
+		r.For = &AddRequest{}
+	}
+	n := r.For
+	return []param{{"id", (*uint64)(&n.ID)}, {"peer", &n.Peer}, {"role", &n.Role}, {"replace", &n.Replace}, {"key", (*string)(&n.Key)}}
 }
 
-// parseJoiningNode decodes the output of query. It returns nil if the parameters name no node.
-func parseJoiningNode(q url.Values) (*AddRequest, error) {
-	id, err := number(q, "id")
-	if err != nil || id == 0 {
-		return nil, err
+func (r *RedeemRequest) check() error {
+	if r.For == nil || r.For.ID == 0 {
+		r.For = nil
+		return nil
 	}
-	r := &AddRequest{ID: paxos.NodeID(id), Peer: q.Get("peer"), Role: q.Get("role"), Replace: q.Get("replace"), Key: identity.PublicKey(q.Get("key"))}
-	return r, r.check()
+	return r.For.check()
 }
+
+func (r *RedeemRequest) logAttrs() []any { return nil }
 
 // RedeemResult is what a node needs to join.
 type RedeemResult struct {
 	Secret string `json:"secret"` // content of the cluster's secret file
 }
 
-const (
-	tokensPath = "/v1/tokens"
-	revokePath = "/v1/tokens/revoke"
-	joinPath   = "/v1/join"
-)
-
-func (s *Server) tokenRoutes(route func(method, path string, h http.HandlerFunc)) {
-	route("GET", tokensPath, func(w http.ResponseWriter, r *http.Request) {
-		res, err := s.o.Node.Tokens(r.Context())
-		s.respond(w, r, res, err)
-	})
-	route("POST", tokensPath, post(s, "token requested", tokenTimeout, s.o.Node.CreateToken))
-	route("POST", revokePath, post(s, "token revocation requested", tokenTimeout, s.o.Node.RevokeToken))
-}
-
 // TokenRepeated names the refusal of a used token to a node that has been admitted already.
 const TokenRepeated = "token_repeated"
-
-// redeem requires no certificate: the join token authenticates the caller.
-func (s *Server) redeem(w http.ResponseWriter, r *http.Request) {
-	if r.TLS == nil {
-		s.fail(w, r, BadRequest("no_tls", "a token is never sent without TLS", ""))
-		return
-	}
-	var req RedeemRequest
-	err := readJSON(w, r, &req)
-	if err == nil {
-		req.For, err = parseJoiningNode(r.URL.Query())
-	}
-	if err != nil {
-		s.fail(w, r, err)
-		return
-	}
-	ctx, cancel := context.WithTimeout(r.Context(), tokenTimeout)
-	defer cancel()
-	res, err := s.o.Node.Redeem(ctx, req)
-	if err != nil && toError(err).Name == TokenRepeated { // expected, because the join command re-executes itself
-		s.log.Info("token presented again", telemetry.KeyClient, r.RemoteAddr)
-	} else if err != nil {
-		s.log.Warn("token refused", telemetry.KeyClient, r.RemoteAddr, telemetry.KeyError, err, telemetry.KeyHint, HintOf(err))
-	} else {
-		s.log.Info("token accepted", telemetry.KeyClient, r.RemoteAddr)
-	}
-	s.respond(w, r, res, err)
-}
-
-// CreateToken asks for a token.
-func (c *Client) CreateToken(ctx context.Context, req TokenRequest) (TokenResult, error) {
-	var res TokenResult
-	err := c.do(ctx, "POST", tokensPath, nil, req, &res)
-	return res, err
-}
-
-// Redeem exchanges a token.
-func (c *Client) Redeem(ctx context.Context, req RedeemRequest) (RedeemResult, error) {
-	var res RedeemResult
-	var q url.Values
-	if req.For != nil {
-		q = req.For.query()
-	}
-	err := c.do(ctx, "POST", joinPath, q, req, &res)
-	return res, err
-}
-
-// Tokens lists the tokens.
-func (c *Client) Tokens(ctx context.Context) (TokenList, error) {
-	var res TokenList
-	err := c.do(ctx, "GET", tokensPath, nil, nil, &res)
-	return res, err
-}
-
-// RevokeToken revokes a token.
-func (c *Client) RevokeToken(ctx context.Context, req RevokeRequest) (TokenInfo, error) {
-	var res TokenInfo
-	err := c.do(ctx, "POST", revokePath, nil, req, &res)
-	return res, err
-}

@@ -274,12 +274,31 @@ type SwitchoverRequest struct {
 }
 
 func (r *SwitchoverRequest) check() error    { return nil }
+
 func (r *SwitchoverRequest) logAttrs() []any { return []any{telemetry.KeyTo, r.To} }
 
 // SwitchoverResult describes a completed switchover.
 type SwitchoverResult struct {
 	// Took is the time from the request until the new master served clients.
 	Took Seconds `json:"took_seconds"`
+}
+
+// LogRange is an inclusive range of entries of the replicated log.
+type LogRange struct {
+	// A From of 0 is the oldest retained entry, and a To of 0 the latest one that is chosen when the
+	// request arrives.
+	From, To paxos.Instance
+}
+
+func (r *LogRange) params() []param {
+	return []param{{"from", (*uint64)(&r.From)}, {"to", (*uint64)(&r.To)}}
+}
+
+func (r *LogRange) check() error {
+	if r.To != 0 && r.From > r.To {
+		return BadRequest("bad_range", fmt.Sprintf("from %d is after to %d", r.From, r.To), "")
+	}
+	return nil
 }
 
 // LogEntry is a readable form of one entry of the replicated log.
@@ -312,10 +331,4 @@ type LogTxn struct {
 	Bytes int    `json:"bytes"`
 	// Committed is the commit time by the master's clock; zero if unknown.
 	Committed time.Time `json:"committed,omitzero"`
-}
-
-// Health is the response of /healthz, /primary and /replica.
-type Health struct {
-	OK    bool  `json:"ok"`
-	State State `json:"state"`
 }

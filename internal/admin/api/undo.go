@@ -1,19 +1,9 @@
 package api
 
 import (
-	"context"
-	"net/http"
-	"time"
-
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
-
-// Undoer is a node that reverts transactions.
-type Undoer interface {
-	// Undo can be called on any member; the cluster must have a master.
-	Undo(ctx context.Context, req UndoRequest) (UndoResult, error)
-}
 
 // UndoRequest selects the transactions to revert.
 type UndoRequest struct {
@@ -56,11 +46,6 @@ type UndoStep struct {
 // UndoConflictHint lists the ways to resolve a conflict.
 const UndoConflictHint = "add the later transactions to the undo, discard their changes with --overwrite, or skip these rows with --partial"
 
-const (
-	undoPath    = "/v1/undo"
-	undoTimeout = time.Hour
-)
-
 func (r *UndoRequest) check() error {
 	if set, err := gtid.ParseSet(r.GTIDs); err != nil || set.Empty() {
 		return badGTIDs(r.GTIDs)
@@ -82,17 +67,4 @@ func (r *UndoRequest) action() string {
 		return "partial"
 	}
 	return "commit"
-}
-
-func (s *Server) undoRoutes(route func(method, path string, h http.HandlerFunc)) {
-	if k, ok := s.o.Node.(Undoer); ok {
-		route("POST", undoPath, post(s, "undo requested", undoTimeout, k.Undo))
-	}
-}
-
-// Undo reverts transactions, or previews that.
-func (c *Client) Undo(ctx context.Context, req UndoRequest) (UndoResult, error) {
-	var res UndoResult
-	err := c.do(ctx, "POST", undoPath, nil, req, &res)
-	return res, err
 }

@@ -15,22 +15,14 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/apiserver"
 )
 
 const (
 	// linkLifetime is how long an unused sign-in link is valid.
 	linkLifetime = time.Hour
-	maxBody      = 1 << 20
 	signInPath   = api.ConsolePath + "session"
 )
-
-// forwarded are the routes that the console uses. Browsers cannot reach other routes, such as those
-// that issue tokens.
-var forwarded = []string{
-	"GET /v1/caller", "GET /v1/status", "GET /v1/why", "GET /v1/history", "GET /v1/top", "GET /v1/sessions/active",
-	"GET /v1/backups", "GET /v1/log/find", "GET /v1/config", "GET /v1/config/history", "GET /v1/readers",
-	"POST /v1/sessions/end", "POST /v1/backups/now", "POST /v1/backups/verify", "POST /v1/undo", "POST /v1/switchover", "POST /v1/config/change",
-}
 
 // Gateway serves the console over plain HTTP on a loopback address, which needs no certificate. One
 // browser exchanges the code in its link for a key that is valid until the Gateway stops.
@@ -67,8 +59,10 @@ func (g *Gateway) Serve(ctx context.Context) error {
 	mux.Handle("GET /{$}", http.RedirectHandler(api.ConsolePath, http.StatusFound))
 	mux.Handle("GET "+api.ConsolePath, Files())
 	mux.HandleFunc("POST "+signInPath, g.signIn)
-	for _, route := range forwarded {
-		mux.HandleFunc(route, g.forward)
+	for _, route := range api.Routes() {
+		if route.Console {
+			mux.HandleFunc(route.Pattern(), g.forward)
+		}
 	}
 	s := &http.Server{Handler: sameSite(mux), ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10}
 	defer context.AfterFunc(ctx, func() { _ = s.Close() })()
@@ -87,7 +81,7 @@ func sameSite(next http.Handler) http.Handler {
 			http.Error(w, "open the console at 127.0.0.1 or localhost", http.StatusForbidden)
 			return
 		}
-		r.Body = http.MaxBytesReader(w, r.Body, maxBody)
+		r.Body = http.MaxBytesReader(w, r.Body, api.MaxBody)
 		next.ServeHTTP(w, r)
 	}))
 }
@@ -109,7 +103,7 @@ func (g *Gateway) signIn(w http.ResponseWriter, r *http.Request) {
 	}
 	g.mu.Unlock()
 	if !valid {
-		api.WriteError(w, r, errSignIn("this link has been used or has expired"))
+		apiserver.WriteError(w, r, errSignIn("this link has been used or has expired"))
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
@@ -118,20 +112,20 @@ func (g *Gateway) signIn(w http.ResponseWriter, r *http.Request) {
 
 func (g *Gateway) forward(w http.ResponseWriter, r *http.Request) {
 	if !hasBearer(r, g.key) {
-		api.WriteError(w, r, errSignIn("this browser is not signed in"))
+		apiserver.WriteError(w, r, errSignIn("this browser is not signed in"))
 		return
 	}
 	var body any
 	if r.Method == http.MethodPost {
 		b, err := io.ReadAll(r.Body)
 		if body = json.RawMessage(b); err != nil || !json.Valid(b) {
-			api.WriteError(w, r, api.BadRequest("bad_request", "the request is not JSON of at most 1 MiB", ""))
+			apiserver.WriteError(w, r, api.BadRequest("bad_request", "the request is not JSON of at most 1 MiB", ""))
 			return
 		}
 	}
 	resp, err := g.members.send(r, body)
 	if err != nil {
-		api.WriteError(w, r, api.Unavailable("unreachable", err.Error(), api.HintOf(err)))
+		apiserver.WriteError(w, r, api.Unavailable("unreachable", err.Error(), api.HintOf(err)))
 		return
 	}
 	defer resp.Body.Close()

@@ -54,7 +54,7 @@ type Options struct {
 	Record     func(events.Event)
 }
 
-// Recorder implements api.ActivityKeeper. It is safe for concurrent use.
+// Recorder records the load of the cluster, and needs no quorum. It is safe for concurrent use.
 type Recorder struct {
 	o        Options
 	started  time.Time
@@ -150,7 +150,7 @@ func (r *Recorder) fetchHistory(ctx context.Context) {
 	}
 }
 
-// History implements api.ActivityKeeper.
+// History serves api.GetLoadHistory.
 func (r *Recorder) History(span api.TimeRange) api.History {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -201,7 +201,7 @@ func (r *Recorder) ownTop(ctx context.Context, _ paxos.NodeID, q topQuery) (a to
 	return a, nil
 }
 
-// TopSQL implements api.ActivityKeeper.
+// TopSQL serves api.GetTopSQL.
 func (r *Recorder) TopSQL(ctx context.Context, span api.TimeRange) api.TopSQL {
 	q := newTopQuery(span, time.Now())
 	res, all := api.TopSQL{TimeRange: q.TimeRange, Step: api.Seconds(q.Step)}, ranking{}
@@ -216,7 +216,7 @@ func (r *Recorder) TopSQL(ctx context.Context, span api.TimeRange) api.TopSQL {
 	return res
 }
 
-// ActiveSessions implements api.ActivityKeeper.
+// ActiveSessions serves api.ListActiveSessions.
 func (r *Recorder) ActiveSessions(ctx context.Context, q api.SessionQuery) api.ActiveSessions {
 	answers, failed := askServers[api.ActiveSessions](ctx, r.o, callSessions, q)
 	res := api.ActiveSessions{Sessions: []api.ActiveSession{}, Incomplete: failed}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/apiserver"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/membership"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
@@ -57,7 +58,7 @@ func Await(ctx context.Context, cfg config.Config, origin Origin, log *slog.Logg
 	if err != nil {
 		return 0, fmt.Errorf("listen: %w", err)
 	}
-	server := api.NewBootstrapServer(func() *tls.Config { return api.ServerTLS(w.creds) }, log, w.learn, func() api.Problem { return *w.problem.Load() })
+	server := apiserver.NewBootstrap(func() *tls.Config { return api.ServerTLS(w.creds) }, log, w.learn, func() api.Problem { return *w.problem.Load() })
 	ctx, stop := context.WithCancelCause(ctx)
 	var serving sync.WaitGroup
 	defer serving.Wait()

@@ -35,7 +35,9 @@ func survey(ctx context.Context, c *api.Client, cfg *config.Config, self api.Dis
 			got[i] = self
 			continue
 		}
-		wg.Go(func() { got[i], errs[i] = api.Discover(ctx, c.At(onHost(h, cfg.Listen.Admin)), known) })
+		wg.Go(func() {
+			got[i], errs[i] = api.Discover.Call(ctx, c.At(onHost(h, cfg.Listen.Admin)), api.DiscoveryQuery{Known: known})
+		})
 	}
 	wg.Wait()
 	rs := reports{}

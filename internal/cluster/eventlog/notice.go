@@ -87,9 +87,6 @@ func (l *Log) Place(ctx context.Context, kind entry.Kind, text []byte) error {
 	return err
 }
 
-// Why returns the newest events that this node knows, oldest first.
-func (l *Log) Why(_ context.Context, n int) ([]events.Event, error) { return l.Newest(n), nil }
-
 // Begin records how the node's previous process ended, if it was the master at the time.
 func (l *Log) Begin() {
 	past := l.past

@@ -68,7 +68,7 @@ func (s *Service) joinStep(ctx context.Context, w Join) (done bool, err error) {
 		s.asked = time.Now()
 		c := api.NewClient(w.Seeds, api.ClientTLS(s.o.Credentials))
 		defer c.Close()
-		_, err := c.AddMember(ctx, api.AddRequest{
+		_, err := api.AddMember.Call(ctx, c, api.AddRequest{
 			ID: s.o.Self, Peer: s.o.Peer, Name: s.o.Name, Role: w.Role, Replace: replaceText(w.Replace),
 		})
 		return false, err

@@ -38,7 +38,7 @@ func (r *Restarter) installed(ctx context.Context) (next, latest string, err err
 	return in.Version.Release(), upgrade.Version.Release(), err
 }
 
-// AllowSeries implements api.EngineKeeper. It can be called on any member.
+// AllowSeries serves api.AllowSeries. It can be called on any member.
 func (r *Restarter) AllowSeries(ctx context.Context, req api.SeriesRequest) (api.SeriesRequest, error) {
 	return req, r.o.Peers.Call(ctx, req.Member, callAllowSeries, req, nil)
 }
@@ -70,6 +70,7 @@ func (r *Restarter) Engines(ctx context.Context) ([]api.MemberEngine, error) {
 			if err := r.o.Peers.Call(ctx, m.ID, callNextEngine, peers.Nothing{}, &all[i]); err != nil {
 				all[i] = api.MemberEngine{Problem: err.Error()}
 			}
+			all[i].Problem = api.OneLine(all[i].Problem)
 			all[i].Member = m.ID
 		})
 	}

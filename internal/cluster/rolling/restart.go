@@ -52,7 +52,7 @@ type Options struct {
 // Restart restarts all members in turn, the master last. It refuses to start if that would upgrade
 // a member to a later MySQL series.
 func Restart(ctx context.Context, c *api.Client, o Options) (Result, error) {
-	if engines, err := api.Engines(ctx, c); err == nil { // earlier releases lack the route
+	if engines, err := api.ListEngines.Call(ctx, c); err == nil { // earlier releases lack the route
 		if err := refuseNewSeries(engines); err != nil {
 			return Result{}, err
 		}
@@ -158,12 +158,12 @@ func (r *restarter) restartOne(ctx context.Context, before api.MemberStatus) (ti
 		return 0, err
 	}
 	if series := r.series[before.ID]; series != "" {
-		if err := api.AllowSeries(ctx, r.client, api.SeriesRequest{Member: before.ID, Series: series}); err != nil {
+		if _, err := api.AllowSeries.Call(ctx, r.client, api.SeriesRequest{Member: before.ID, Series: series}); err != nil {
 			return 0, err
 		}
 	}
 	began := time.Now()
-	if err := r.client.RestartMember(ctx, fmt.Sprint(before.ID)); err != nil {
+	if _, err := api.RestartMember.Call(ctx, r.client, api.RestartRequest{Member: fmt.Sprint(before.ID)}); err != nil {
 		return 0, err
 	}
 	if err := r.awaitReady(ctx, before); err != nil {
@@ -184,7 +184,7 @@ func (r *restarter) makeFollower(ctx context.Context, m api.MemberStatus) error 
 		if master, ok := st.CurrentMaster(); !ok || master.ID != m.ID {
 			return nil
 		}
-		res, err := r.client.Switchover(ctx, "")
+		res, err := api.Switchover.Call(ctx, r.client, api.SwitchoverRequest{})
 		if err == nil {
 			fmt.Fprintf(r.Out, "switched over from %s to another member (%v)\n", m.DisplayName(), time.Duration(res.Took).Round(time.Millisecond))
 			return nil

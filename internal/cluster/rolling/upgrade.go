@@ -24,7 +24,7 @@ func (u *Upgrade) Run(ctx context.Context, c *api.Client) error {
 	if err != nil {
 		return err
 	}
-	engines, err := api.Engines(ctx, c)
+	engines, err := api.ListEngines.Call(ctx, c)
 	if err != nil {
 		return err
 	}

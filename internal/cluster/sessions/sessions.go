@@ -100,7 +100,7 @@ func (c *Clients) Sessions(ctx context.Context) (api.SessionList, error) {
 	}
 	list := api.SessionList{Sessions: slices.Concat(append(lists, own)...)}
 	for _, err := range failed {
-		list.Silent = append(list.Silent, err.Error())
+		list.Silent = append(list.Silent, api.OneLine(err.Error()))
 	}
 	slices.SortFunc(list.Sessions, func(a, b api.Session) int {
 		return cmp.Or(cmp.Compare(a.Server, b.Server), cmp.Compare(a.ID, b.ID))

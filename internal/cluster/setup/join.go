@@ -153,7 +153,7 @@ func (o *Join) presentToken(ctx context.Context, t identity.Token, node *api.Add
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(ctx, redeemTimeout)
 	defer cancel()
-	res, err := c.Redeem(ctx, api.RedeemRequest{Token: t.String(), For: node})
+	res, err := api.Join.Call(ctx, c, api.RedeemRequest{Token: t.String(), For: node})
 	return res.Secret, err
 }
 

@@ -49,7 +49,7 @@ func (s Source) startReplication(ctx context.Context, c *api.Client, at importer
 	if req.GTIDs = at.GTIDs; at.GTIDs == "" {
 		req.File, req.Position = at.File, at.Offset
 	}
-	return c.Following().StartFollow(ctx, req)
+	return api.StartFollow.Call(ctx, c, req)
 }
 
 // importAccount is an administrator of the cluster that exists only while a command needs it.
@@ -88,7 +88,7 @@ const masterWaitTimeout = 30 * time.Second
 // createImportAccount retries its request while there is no master or the master does not respond.
 func createImportAccount(ctx context.Context, c *api.Client, password string) error {
 	for began := time.Now(); ; {
-		_, err := c.ResetAccount(ctx, api.ResetRequest{Account: importAccount, Password: password, Admin: true, By: c.By})
+		_, err := api.ResetAccount.Call(ctx, c, api.ResetRequest{Account: importAccount, Password: password, Admin: true, By: c.By})
 		failed, answered := errors.AsType[*api.Error](err)
 		if !answered || failed.Status < http.StatusInternalServerError || time.Since(began) > masterWaitTimeout ||
 			retry.Sleep(ctx, 200*time.Millisecond) != nil {
@@ -107,7 +107,7 @@ const dropAccountTimeout = 5 * time.Second
 
 // refuseReplicating returns an error if the cluster replicates from a source server, and so has no master.
 func refuseReplicating(ctx context.Context, c *api.Client) error {
-	st, err := c.Following().FollowStatus(ctx)
+	st, err := api.GetFollowStatus.Call(ctx, c)
 	if refused, ok := errors.AsType[*api.Error](err); ok && refused.Status == http.StatusNotFound {
 		return nil // a node that cannot replicate; --copy-only does not need it
 	}

@@ -18,13 +18,13 @@ import (
 // is not replicating, it does only the latter. onWait is called while the cut-over waits for the
 // comparison of the rows.
 func Finish(ctx context.Context, c *api.Client, req api.FollowFinish, onWait func(*api.FollowCompared)) (res api.FollowResult, err error) {
-	st, err := c.Following().FollowStatus(ctx)
+	st, err := api.GetFollowStatus.Call(ctx, c)
 	if err != nil {
 		return res, err
 	}
 	if st.State != api.FollowNobody {
 		req.By = c.By
-		if res, err = finishWhenCompared(ctx, c.Following(), req, onWait); err != nil {
+		if res, err = finishWhenCompared(ctx, c, req, onWait); err != nil {
 			return res, err
 		}
 	}
@@ -35,13 +35,13 @@ func Finish(ctx context.Context, c *api.Client, req api.FollowFinish, onWait fun
 const compareStallTimeout = 2 * time.Minute
 
 // finishWhenCompared repeats the request while the rows are being compared. Each refusal takes seconds.
-func finishWhenCompared(ctx context.Context, f api.Following, req api.FollowFinish, onWait func(*api.FollowCompared)) (api.FollowResult, error) {
+func finishWhenCompared(ctx context.Context, f *api.Client, req api.FollowFinish, onWait func(*api.FollowCompared)) (api.FollowResult, error) {
 	for rows, lastProgress := int64(0), time.Now(); ; {
-		res, err := f.FinishFollow(ctx, req)
+		res, err := api.FinishFollow.Call(ctx, f, req)
 		if refused, ok := errors.AsType[*api.Error](err); !ok || refused.Name != api.NotCompared || time.Since(lastProgress) > compareStallTimeout {
 			return res, err
 		}
-		if st, err := f.FollowStatus(ctx); err == nil && st.Compared != nil {
+		if st, err := api.GetFollowStatus.Call(ctx, f); err == nil && st.Compared != nil {
 			if st.Compared.Rows > rows {
 				rows, lastProgress = st.Compared.Rows, time.Now()
 			}
@@ -59,13 +59,13 @@ type Aborted struct {
 // Abort stops replication. If remove is set, it also drops everything that the import has created.
 // warn is called with an error that does not prevent the abort.
 func Abort(ctx context.Context, c *api.Client, remove bool, warn func(error)) (done Aborted, err error) {
-	st, err := c.Following().FollowStatus(ctx)
+	st, err := api.GetFollowStatus.Call(ctx, c)
 	if err != nil {
 		return done, err
 	}
 	if st.State != api.FollowNobody {
 		done.Source = st.Source
-		if st, err = c.Following().AbortFollow(ctx, api.FollowAbort{By: c.By}); err != nil {
+		if st, err = api.AbortFollow.Call(ctx, c, api.FollowAbort{By: c.By}); err != nil {
 			return done, err
 		}
 		if st.Problem != nil {

@@ -41,7 +41,7 @@ func StartFailback(ctx context.Context, c *api.Client, s *failback.Server, via s
 	if about.By = c.By; s.NeedsNativePassword() {
 		about.NativeHash, password = wire.BridgedPassword(link.Password)
 	}
-	cutover, err := c.SetFormerSource(ctx, about)
+	cutover, err := api.SetFormerSource.Call(ctx, c, about)
 	if err != nil {
 		return res, err
 	}
@@ -50,7 +50,7 @@ func StartFailback(ctx context.Context, c *api.Client, s *failback.Server, via s
 			return res, err
 		}
 	}
-	if _, err := api.KeepReader(ctx, c, api.KeepRequest{Name: failback.User, By: c.By}); err != nil {
+	if _, err := api.KeepReader.Call(ctx, c, api.KeepRequest{Name: failback.User, By: c.By}); err != nil {
 		return res, err
 	}
 	from := failback.Position{File: cutover.File, Offset: cutover.Position}
@@ -98,7 +98,7 @@ func checkUnchanged(ctx context.Context, s *failback.Server, atCutover string) e
 
 // readsCluster reports whether the server is connected to this cluster as a replica.
 func readsCluster(ctx context.Context, c *api.Client, s *failback.Server) bool {
-	list, err := c.Readers(ctx)
+	list, err := api.ListReaders.Call(ctx, c)
 	return err == nil && slices.ContainsFunc(list.Readers, func(r api.Reader) bool { return r.Name == s.About.UUID })
 }
 
@@ -184,7 +184,7 @@ func StopFailback(ctx context.Context, c *api.Client) (dropped bool, err error) 
 
 // forgetFailback lets the cluster trim the log that the source server has not read.
 func forgetFailback(ctx context.Context, c *api.Client) error {
-	_, err := api.ForgetReader(ctx, c, api.KeepRequest{Name: failback.User, By: c.By})
+	_, err := api.ForgetReader.Call(ctx, c, api.KeepRequest{Name: failback.User, By: c.By})
 	if refused := new(api.Error); errors.As(err, &refused) && refused.Status == http.StatusNotFound {
 		return nil
 	}
@@ -192,5 +192,5 @@ func forgetFailback(ctx context.Context, c *api.Client) error {
 }
 
 func setReadOnly(ctx context.Context, c *api.Client, on bool) (api.ReadOnlyResult, error) {
-	return c.SetReadOnly(ctx, api.ReadOnlyRequest{Enabled: &on, By: c.By})
+	return api.SetReadOnly.Call(ctx, c, api.ReadOnlyRequest{Enabled: &on, By: c.By})
 }

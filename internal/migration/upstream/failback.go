@@ -110,7 +110,7 @@ func (b *Failback) NativeHash(user string) []byte {
 
 var errNoCutover = api.Refused("no_cutover", "the cluster has not taken over from another server", "run 'phxsql import finish' first")
 
-// SetFormerSource implements api.FailbackKeeper.
+// SetFormerSource serves api.SetFormerSource.
 func (b *Failback) SetFormerSource(ctx context.Context, req api.FormerSource) (api.FollowResult, error) {
 	var at paxos.Instance
 	if err := b.peers.CallLeader(ctx, callFormer, req, &at); err != nil {

@@ -14,7 +14,7 @@ func NoTarget() error {
 	return api.Refused("no_backup_target", "this cluster has no backup target", "phxsql config set backup.target=... backup.public_key=...")
 }
 
-// Backups lists the backups in the target; see api.BackupKeeper.
+// Backups lists the backups in the target.
 func (b *Backup) Backups(ctx context.Context) (api.BackupList, error) {
 	c := b.o.Config()
 	list := api.BackupList{Target: c.Target}

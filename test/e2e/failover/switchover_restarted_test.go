@@ -26,7 +26,7 @@ func TestSwitchoverToARestartedMember(t *testing.T) {
 		if err := errors.Join(target.Stop(ctx), target.Start(), c.WaitHealthy(ctx)); err != nil {
 			t.Fatal(err)
 		}
-		_, err := c.API().Switchover(ctx, strconv.Itoa(target.ID))
+		_, err := api.Switchover.Call(ctx, c.API(), api.SwitchoverRequest{To: strconv.Itoa(target.ID)})
 		return target, err
 	}
 	first, err := switchToRestarted("6s")
@@ -37,7 +37,7 @@ func TestSwitchoverToARestartedMember(t *testing.T) {
 	if refusal, ok := errors.AsType[*api.Error](err); !ok || refusal.Name != "target_restarted" || fixture.Master(t, c, ctx) != first {
 		t.Fatalf("want target_restarted and the same master, got %v", err)
 	}
-	if _, err := c.API().Switchover(ctx, ""); err != nil || fixture.Master(t, c, ctx) == second {
+	if _, err := api.Switchover.Call(ctx, c.API(), api.SwitchoverRequest{}); err != nil || fixture.Master(t, c, ctx) == second {
 		t.Fatalf("the member that can be elected did not take over: %v", err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/inventory"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
@@ -141,7 +142,7 @@ func (r *failbackRun) write(statements ...string) {
 // holds the initial copy, is never sent: a position in it is refused, and auto-positioning skips
 // it.
 func (r *failbackRun) replicateManually() {
-	st, err := r.cluster.API().Following().FollowStatus(r.ctx)
+	st, err := api.GetFollowStatus.Call(r.ctx, r.cluster.API())
 	if err != nil {
 		r.t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/lab/netlab"
@@ -120,7 +121,7 @@ func TestImportSurvivesPartitions(t *testing.T) {
 	m.cut(true)
 	before := m.client.acked.Load()
 	if err := drill.Eventually(m.ctx, func() error {
-		st, err := m.c.API().Following().FollowStatus(m.ctx)
+		st, err := api.GetFollowStatus.Call(m.ctx, m.c.API())
 		if err != nil || st.Connected || st.Problem == nil || m.client.acked.Load() < before+10 {
 			return fmt.Errorf("%+v, %w", st, err)
 		}

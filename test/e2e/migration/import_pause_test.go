@@ -50,7 +50,7 @@ func (m importFixture) refused(want string, args ...string) {
 func (m importFixture) paused(text string) (st api.FollowStatus) {
 	m.t.Helper()
 	testenv.EventuallyNil(m.t, "a pause at "+text, func() (err error) {
-		st, err = m.c.API().Following().FollowStatus(m.t.Context())
+		st, err = api.GetFollowStatus.Call(m.t.Context(), m.c.API())
 		if err != nil || st.Paused == nil || !strings.Contains(string(st.Paused.Statement)+string(st.Paused.Reason), text) {
 			return fmt.Errorf("%+v, %+v, %+v: %w", st, st.Paused, st.Problem, err)
 		}
@@ -74,7 +74,7 @@ func (m importFixture) has(query, want string) {
 	for _, n := range m.c.Nodes {
 		testenv.EventuallyNil(m.t, query, func() error {
 			if err := fixture.CheckValue(m.c, n, query, want); err != nil {
-				st, _ := m.c.API().Following().FollowStatus(m.t.Context())
+				st, _ := api.GetFollowStatus.Call(m.t.Context(), m.c.API())
 				return fmt.Errorf("%w; %+v, %+v, %+v", err, st, st.Paused, st.Problem)
 			}
 			return nil

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
@@ -101,7 +102,7 @@ func TestImportWithOneCommand(t *testing.T) {
 func awaitSourceComparison(t *testing.T, ctx context.Context, c *drill.Cluster, want string) {
 	t.Helper()
 	if err := drill.Eventually(ctx, func() error {
-		st, err := c.API().Following().FollowStatus(ctx)
+		st, err := api.GetFollowStatus.Call(ctx, c.API())
 		if is := st.Compared; err != nil || is == nil || is.Done.IsZero() || strings.Join(is.Differ, "\n") != want {
 			return fmt.Errorf("%+v, %+v, %w", is, st.Problem, err)
 		}

@@ -105,7 +105,7 @@ func (c *command) running() bool {
 }
 
 func (m *migration) status() (api.FollowStatus, error) {
-	return m.to.API().Following().FollowStatus(m.ctx)
+	return api.GetFollowStatus.Call(m.ctx, m.to.API())
 }
 
 // settledStatus returns the import status, and retries while a member restarts.

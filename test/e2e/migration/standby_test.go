@@ -143,7 +143,7 @@ func startWriter(t *testing.T, addr string) *writer {
 // lag. It does not wait for a comparison, which a table lock would block.
 func finishWhenCaughtUp(ctx context.Context, c *drill.Cluster) (res api.FollowResult, err error) {
 	_ = drill.Eventually(ctx, func() error {
-		res, err = c.API().Following().FinishFollow(ctx, api.FollowFinish{Accept: []string{api.NotCompared}})
+		res, err = api.FinishFollow.Call(ctx, c.API(), api.FollowFinish{Accept: []string{api.NotCompared}})
 		if refused, ok := errors.AsType[*api.Error](err); ok && refused.Name == "behind" {
 			return err
 		}
@@ -176,7 +176,7 @@ func TestMigrationWithoutGTIDsSurvivesKills(t *testing.T) {
 	if err := c.Exec(ctx, "CREATE USER mover IDENTIFIED BY 'secret-1'", "GRANT ALL ON *.* TO mover"); err != nil {
 		t.Fatal(err)
 	}
-	if st, err := c.API().Following().StartFollow(ctx, old.startRequest()); err != nil || !st.Connected {
+	if st, err := api.StartFollow.Call(ctx, c.API(), old.startRequest()); err != nil || !st.Connected {
 		t.Fatalf("%+v: %v", st, err)
 	}
 	var w *writer
@@ -217,7 +217,7 @@ func TestMigrationWithoutGTIDsSurvivesKills(t *testing.T) {
 			}
 			return nil
 		}); err != nil {
-			st, _ := c.API().Following().FollowStatus(ctx)
+			st, _ := api.GetFollowStatus.Call(ctx, c.API())
 			t.Fatalf("%s: %v; %+v, %+v", what, err, st, st.Problem)
 		}
 	}
@@ -311,7 +311,7 @@ func TestMigrationWithoutGTIDsSurvivesKills(t *testing.T) {
 // is in progress and blocked by a lock.
 func cutOverWithKills(t *testing.T, ctx context.Context, c *drill.Cluster, old *sourceServer) api.FollowResult {
 	t.Helper()
-	following := c.API().Following()
+	following := c.API()
 	lock, err := old.DB.Conn(ctx)
 	if err != nil {
 		t.Fatal(err)
@@ -327,7 +327,7 @@ func cutOverWithKills(t *testing.T, ctx context.Context, c *drill.Cluster, old *
 		asked <- err
 	}()
 	if err := drill.Eventually(ctx, func() error {
-		if st, err := following.FollowStatus(ctx); err != nil || st.State != api.FollowFinishing {
+		if st, err := api.GetFollowStatus.Call(ctx, following); err != nil || st.State != api.FollowFinishing {
 			return fmt.Errorf("%+v, %w", st, err)
 		}
 		return nil
@@ -342,9 +342,9 @@ func cutOverWithKills(t *testing.T, ctx context.Context, c *drill.Cluster, old *
 	t.Logf("the first request returned: %v", <-asked)
 	var res api.FollowResult
 	if err := drill.Eventually(ctx, func() error {
-		st, err := following.FollowStatus(ctx)
+		st, err := api.GetFollowStatus.Call(ctx, following)
 		if err == nil && st.State == api.FollowRuns { // the cut-over timed out, so request it again
-			_, err = following.FinishFollow(ctx, api.FollowFinish{})
+			_, err = api.FinishFollow.Call(ctx, following, api.FollowFinish{})
 		}
 		if err != nil || st.Ended == nil {
 			return fmt.Errorf("%+v, %w", st, err)
@@ -454,7 +454,7 @@ func TestStandbyClusterTakesOver(t *testing.T) {
 			}
 			return nil
 		}); err != nil {
-			st, _ := c.API().Following().FollowStatus(ctx)
+			st, _ := api.GetFollowStatus.Call(ctx, c.API())
 			t.Fatalf("%v; %+v, %+v", err, st, st.Problem)
 		}
 	}
@@ -465,7 +465,7 @@ func TestStandbyClusterTakesOver(t *testing.T) {
 			t.Fatal(err)
 		}
 		n, _ := strconv.Atoi(port)
-		st, err := c.API().Following().StartFollow(ctx, api.FollowStart{Host: host, Port: n, User: "site", Password: "secret-1", GTIDs: gtids, Back: back})
+		st, err := api.StartFollow.Call(ctx, c.API(), api.FollowStart{Host: host, Port: n, User: "site", Password: "secret-1", GTIDs: gtids, Back: back})
 		if err == nil && !st.Connected {
 			t.Fatalf("not connected: %+v, %+v", st, st.Problem)
 		}
@@ -484,7 +484,7 @@ func TestStandbyClusterTakesOver(t *testing.T) {
 		}); err != nil {
 			t.Fatal(err)
 		}
-		res, err := c.API().Following().FinishFollow(ctx, api.FollowFinish{Force: true})
+		res, err := api.FinishFollow.Call(ctx, c.API(), api.FollowFinish{Force: true})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
@@ -87,7 +88,7 @@ func restoreRepaired(t *testing.T, s *fixture.Backup) {
 	}
 	s.At = time.Now()
 	s.Await(t)
-	list, err := s.Cluster.API().Backups(ctx)
+	list, err := api.ListBackups.Call(ctx, s.Cluster.API())
 	if err != nil {
 		t.Fatal(err)
 	}

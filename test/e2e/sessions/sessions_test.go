@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/sessiondiff"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
@@ -190,7 +191,7 @@ func sessionFault(c *drill.Cluster, name string) sessiondiff.Fault {
 		}
 		if planned {
 			release(300 * time.Millisecond)
-			_, err = c.API().Switchover(ctx, fmt.Sprint(nodes[1].ID))
+			_, err = api.Switchover.Call(ctx, c.API(), api.SwitchoverRequest{To: fmt.Sprint(nodes[1].ID)})
 			return err
 		}
 		if err := errors.Join(killDuringCommands(nodes, name, release), c.Heal()); err != nil {

@@ -1,0 +1,93 @@
+package api
+
+import (
+	"fmt"
+	"math"
+	"net/url"
+	"reflect"
+	"strconv"
+	"time"
+)
+
+// param is a query parameter of a request.
+type param struct {
+	name string
+	// field points to a string, []string, uint64, int, time.Time, time.Duration or *time.Duration. Its
+	// zero value stands for an absent parameter. Numbers and durations must not be negative.
+	field any
+}
+
+// paramsOf returns the query parameters of a request. Most POST requests have none.
+func paramsOf(req any) []param {
+	if r, ok := req.(interface{ params() []param }); ok {
+		return r.params()
+	}
+	return nil
+}
+
+func paramNames(req any) (names []string) {
+	for _, p := range paramsOf(req) {
+		names = append(names, p.name)
+	}
+	return names
+}
+
+func encodeParams(req any) url.Values {
+	query := url.Values{}
+	for _, p := range paramsOf(req) {
+		v := reflect.ValueOf(p.field).Elem()
+		if v.IsZero() {
+			continue
+		}
+		switch value := v.Interface().(type) {
+		case []string:
+			query[p.name] = value
+		case time.Time:
+			query.Set(p.name, value.Format(time.RFC3339Nano))
+		default:
+			query.Set(p.name, fmt.Sprint(value))
+		}
+	}
+	return query
+}
+
+func decodeParams(req any, query url.Values) error {
+	for _, p := range paramsOf(req) {
+		if list, ok := p.field.(*[]string); ok {
+			*list = query[p.name]
+		} else if text := query.Get(p.name); text != "" {
+			if expected, ok := p.parse(text); !ok {
+				return BadRequest("bad_request", fmt.Sprintf("%s is %q, not %s", p.name, text, expected), "")
+			}
+		}
+	}
+	return nil
+}
+
+// parse sets the field. It returns a description of valid values, and whether text is one.
+func (p param) parse(text string) (expected string, ok bool) {
+	var err error
+	switch field := p.field.(type) {
+	case *string:
+		*field = text
+		return "text", true
+	case *uint64:
+		*field, err = strconv.ParseUint(text, 10, 64)
+		return "a number", err == nil
+	case *int:
+		var n uint64
+		n, err = strconv.ParseUint(text, 10, 64)
+		*field = int(min(n, math.MaxInt))
+		return "a number", err == nil
+	case *time.Time:
+		*field, err = time.Parse(time.RFC3339Nano, text)
+		return "a time such as 2026-12-18T10:42:07Z", err == nil
+	case *time.Duration:
+		*field, err = time.ParseDuration(text)
+		return "a duration such as 10s", err == nil && *field >= 0
+	case **time.Duration:
+		*field = new(time.Duration)
+		return param{p.name, *field}.parse(text)
+	}
+	panic(fmt.Sprintf("api: the parameter %s has the unsupported type %T", p.name, p.field))
+}

@@ -1,0 +1,42 @@
+package apiserver
+
+import (
+	"context"
+	"crypto/tls"
+	"log/slog"
+	"net/http"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+)
+
+// HandleDiscovery serves api.Discover. It requires the cluster secret, but no member's key: a node
+// with a new disk has none. report receives the hosts that the caller knows.
+func HandleDiscovery(report func(known []string) (api.Discovery, error)) Handler {
+	return Handler{api.Discover.Route, func(s *Server, w http.ResponseWriter, r *http.Request) {
+		if !hasCertificate(r) {
+			WriteError(w, r, api.Unauthenticated("unauthenticated", "this route requires a cluster certificate", "it is used only by nodes"))
+			return
+		}
+		call(s, w, r, api.Discover, func(_ context.Context, q api.DiscoveryQuery) (api.Discovery, error) { return report(q.Known) })
+	}}
+}
+
+// NewBootstrap returns the server of a node that has no ID yet. It answers probes and discovery, and
+// refuses all other requests with the problem that waiting returns.
+func NewBootstrap(t func() *tls.Config, log *slog.Logger, report func(known []string) api.Discovery, waiting func() api.Problem) *Server {
+	s := &Server{o: Options{TLS: t}, log: log, mux: http.NewServeMux(), bodyTimeout: bodyLimit}
+	s.register([]Handler{
+		{api.GetLiveness.Route, (*Server).live},
+		HandleResource(api.GetHealth, func(context.Context) (api.Health, error) { return api.Health{OK: true, State: api.StateBlank}, nil }),
+		HandleReadiness(func(context.Context) string { return waiting().Name }),
+		HandleDiscovery(func(known []string) (api.Discovery, error) { return report(known), nil }),
+	})
+	s.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+		p := waiting()
+		if !hasCertificate(r) {
+			p.Reason, p.Hint = "this node does not belong to a cluster yet", "see its log"
+		}
+		WriteError(w, r, api.Unavailable(p.Name, p.Reason, p.Hint))
+	})
+	return s
+}

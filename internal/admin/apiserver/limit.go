@@ -1,0 +1,95 @@
+package apiserver
+
+import (
+	"crypto/tls"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+)
+
+// bodyLimit is how long a client may take to send the body of a request.
+const bodyLimit = 10 * time.Second
+
+// withBodyTimeout sets a deadline for receiving each request's body. readJSON clears it once the
+// body has arrived, so that the operation itself may take longer.
+func withBodyTimeout(next http.Handler, limit time.Duration) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.ContentLength != 0 {
+			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(limit)) // tests have no connection
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// sharedListener lets no address hold more than api.MaxConnections connections. At the limit, a new one replaces
+// the oldest one without a request in progress; if there is none, it is closed.
+type sharedListener struct {
+	net.Listener
+	mu   sync.Mutex
+	held map[string][]*sharedConn // by address, oldest first
+}
+
+// Accept returns the next connection that the per-address limit permits.
+func (l *sharedListener) Accept() (net.Conn, error) {
+	for {
+		raw, err := l.Listener.Accept()
+		if err != nil {
+			return nil, err
+		}
+		c := &sharedConn{Conn: raw, listener: l}
+		if c.host, _, err = net.SplitHostPort(raw.RemoteAddr().String()); err != nil {
+			c.host = raw.RemoteAddr().String()
+		}
+		excess := l.add(c)
+		if excess != nil {
+			_ = excess.Close()
+		}
+		if excess != c {
+			return c, nil
+		}
+	}
+}
+
+// add returns the connection to close if the address is now above its limit. That may be the new one.
+func (l *sharedListener) add(c *sharedConn) *sharedConn {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	list := append(l.held[c.host], c)
+	if l.held[c.host] = list; len(list) <= api.MaxConnections {
+		return nil
+	}
+	return list[slices.IndexFunc(list, func(c *sharedConn) bool { return !c.busy.Load() })]
+}
+
+// trackRequests is the ConnState hook of the HTTP server.
+func trackRequests(c net.Conn, state http.ConnState) {
+	if secure, ok := c.(*tls.Conn); ok {
+		c = secure.NetConn()
+	}
+	if shared, ok := c.(*sharedConn); ok {
+		shared.busy.Store(state == http.StateActive || state == http.StateHijacked)
+	}
+}
+
+type sharedConn struct {
+	net.Conn
+	listener *sharedListener
+	host     string
+	busy     atomic.Bool
+}
+
+// Close closes the connection and releases its slot.
+func (c *sharedConn) Close() error {
+	l := c.listener
+	l.mu.Lock()
+	if l.held[c.host] = slices.DeleteFunc(l.held[c.host], func(other *sharedConn) bool { return other == c }); len(l.held[c.host]) == 0 {
+		delete(l.held, c.host)
+	}
+	l.mu.Unlock()
+	return c.Conn.Close()
+}

@@ -1,0 +1,77 @@
+package apiserver
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+)
+
+// health responds with 200 while this node is in a steady state: blank, witness, follower or
+// master.
+func (s *Server) health(w http.ResponseWriter, r *http.Request) {
+	m := s.self(r)
+	writeHealth(w, r, m, m.State == api.StateBlank || m.State == api.StateWitness || m.State == api.StateFollower || m.State == api.StateMaster)
+}
+
+// primary responds with 200 on the master. The node that replicates from a source server also
+// qualifies: its read-write port forwards to the source.
+func (s *Server) primary(w http.ResponseWriter, r *http.Request) {
+	m := s.self(r)
+	writeHealth(w, r, m, m.Master || m.Follow != nil && m.Follow.Connected && m.Follow.State == api.FollowRuns)
+}
+
+// replica responds with 200 on a follower that responds and is within the requested lag.
+func (s *Server) replica(w http.ResponseWriter, r *http.Request) {
+	var q api.ReplicaQuery
+	if err := api.GetReplica.Parse(&q, r.URL.Query()); err != nil {
+		s.fail(w, r, err)
+		return
+	}
+	m := s.self(r)
+	writeHealth(w, r, m, m.State == api.StateFollower && !m.Hangs() && (q.MaxLag == nil || withinLag(m, *q.MaxLag)))
+}
+
+// self returns this node's own entry in the status. Its state is StateUnknown if the status is not
+// available in time.
+func (s *Server) self(r *http.Request) api.MemberStatus {
+	if st, err := s.status(r.Context()); err == nil {
+		for _, m := range st.Members {
+			if m.ID == st.Self {
+				return m
+			}
+		}
+	}
+	return api.MemberStatus{State: api.StateUnknown}
+}
+
+func writeHealth(w http.ResponseWriter, r *http.Request, m api.MemberStatus, ok bool) {
+	code := http.StatusOK
+	if !ok {
+		code = http.StatusServiceUnavailable
+	}
+	writeJSON(w, r, code, api.Health{OK: ok, State: m.State})
+}
+
+// withinLag reports whether a follower's replication lag is within the limit. A follower that knows
+// no leader cannot determine its lag.
+func withinLag(m api.MemberStatus, limit time.Duration) bool {
+	return m.Lease.Holder != 0 && time.Duration(m.LagSeconds) <= limit
+}
+
+func (*Server) live(w http.ResponseWriter, r *http.Request) { writeProbe(w, r, "") }
+
+// HandleReadiness serves api.GetReadiness. notReady returns "" if the node serves clients and another
+// member may be restarted, and otherwise the reason. Anyone may read it.
+func HandleReadiness(notReady func(context.Context) string) Handler {
+	return Handler{api.GetReadiness.Route, func(_ *Server, w http.ResponseWriter, r *http.Request) { writeProbe(w, r, notReady(r.Context())) }}
+}
+
+func writeProbe(w http.ResponseWriter, r *http.Request, reason string) {
+	code := http.StatusOK
+	if reason != "" {
+		code = http.StatusServiceUnavailable
+	}
+	writeJSON(w, r, code, api.Probe{OK: reason == "", Reason: reason})
+}

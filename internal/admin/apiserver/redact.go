@@ -1,0 +1,151 @@
+package apiserver
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"reflect"
+	"regexp"
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/events"
+	"github.com/phxsql/phxsql/internal/platform/rowdata"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// The role look must not see row data. Every response passes through visibleTo, which finds the
+// fields to redact by their types, at any depth. The text of problems, events and log records is
+// built from errors, so it is redacted unless it is listed here as never quoting a mysqld error.
+var (
+	publicProblems = []string{
+		"address_taken", "address_unreachable", "blank", "certificate_expired", "client_addresses", "commit_stalled", "cut_off",
+		"data_disk_fails", "data_disk_full", "data_stalled", "disk_low", "diverged", "duplicate_node", "engine_stalled", "history_conflict",
+		"id_taken", "joining", "log_disk_full", "log_fills_disk", "log_large", "log_stalled", "lost_state", "member_alive",
+		"member_unreachable", "mixed_vendors", "no_leader", "no_lease", "no_master", "other_cluster", "other_secret", "paused",
+		"reader_lost", "removed", "replication_stands", "secret_changes", "time_zone_missing", "too_many_members", "unreachable",
+		"writes_refused", "wrong_cluster", "wrong_key", "wrong_log", "wrong_secret", "wrong_series",
+	}
+	publicKinds  = []events.Kind{events.Repaired, events.Outvoted, events.ReaderLost}
+	publicCauses = []events.Cause{
+		events.CauseSwitchover, events.CauseStop, events.CauseLease, events.CauseAgent, events.CauseMachine, events.CauseSilent,
+		events.CauseRefused, events.CauseCutOff, events.CauseFirst, events.CauseUnknown, events.CauseGaveAway,
+	}
+	publicLogKeys = []string{
+		telemetry.KeyAddr, telemetry.KeyAttempt, telemetry.KeyBallot, telemetry.KeyBytes, telemetry.KeyClient, telemetry.KeyCluster,
+		telemetry.KeyComponent, telemetry.KeyConn, telemetry.KeyCount, telemetry.KeyDir, telemetry.KeyDuration, telemetry.KeyEngine,
+		telemetry.KeyEpoch, telemetry.KeyFile, telemetry.KeyFrom, telemetry.KeyGTIDs, telemetry.KeyHint, telemetry.KeyInstance,
+		telemetry.KeyLeader, telemetry.KeyLeftOut, telemetry.KeyMember, telemetry.KeyMembers, telemetry.KeyName, telemetry.KeyNode,
+		telemetry.KeyOffset, telemetry.KeyPID, telemetry.KeyProblem, telemetry.KeyQuietTill, telemetry.KeySegment, telemetry.KeyServerUUID,
+		telemetry.KeyState, telemetry.KeyTo, telemetry.KeyUser, telemetry.KeyVersion, telemetry.KeyWait, "by", "crashes", "port", "took",
+	}
+)
+
+// endpointCredentials matches access keys in the endpoint of a backup target, which earlier releases
+// accepted.
+var endpointCredentials = regexp.MustCompile(`(?i)(endpoint=(?:https?(?:://|%3A%2F%2F))?)[^&\s]*(?:@|%40)`)
+
+// visibleTo returns a response as the caller of a request may see it. It does not modify the response,
+// which can share memory with the node's state.
+func visibleTo(ctx context.Context, response any) any {
+	if callerOf(ctx).Role != api.AccessLook {
+		return response
+	}
+	v := reflect.ValueOf(&response).Elem()
+	redact(v)
+	return response
+}
+
+// redact changes an addressable value in place. It first copies whatever the value refers to.
+func redact(v reflect.Value) {
+	if redactByType(v.Addr().Interface()) || v.IsZero() {
+		return
+	}
+	switch v.Kind() {
+	case reflect.Struct:
+		for field, value := range v.Fields() {
+			if field.IsExported() {
+				redact(value)
+			}
+		}
+	case reflect.Pointer:
+		v.Set(redactedCopy(v.Elem()).Addr())
+	case reflect.Interface:
+		v.Set(redactedCopy(v.Elem()))
+	case reflect.Slice:
+		v.Set(reflect.AppendSlice(reflect.MakeSlice(v.Type(), 0, v.Len()), v))
+		fallthrough
+	case reflect.Array:
+		for i := range v.Len() {
+			redact(v.Index(i))
+		}
+	case reflect.Map:
+		m := reflect.MakeMapWithSize(v.Type(), v.Len())
+		for key, value := range v.Seq2() {
+			m.SetMapIndex(key, redactedCopy(value))
+		}
+		v.Set(m)
+	default:
+	}
+}
+
+func redactedCopy(v reflect.Value) reflect.Value {
+	c := reflect.New(v.Type()).Elem()
+	c.Set(v)
+	redact(c)
+	return c
+}
+
+// redactByType has the rule for each type that can hold row data. It reports whether the fields of the
+// value need no further redaction.
+func redactByType(pointer any) (done bool) {
+	switch v := pointer.(type) {
+	case *string:
+		*v = endpointCredentials.ReplaceAllString(*v, "$1")
+	case *rowdata.Value:
+		*v = ""
+	case *[]rowdata.Value:
+		*v = nil
+	case *rowdata.Message:
+		redactUnless(false, v)
+	case *api.Problem:
+		redactUnless(slices.Contains(publicProblems, v.Name), &v.Reason)
+	case *api.Error: // a refusal describes the request
+		redactUnless(v.Status < http.StatusInternalServerError || slices.Contains(publicProblems, v.Name), &v.Reason)
+		return true
+	case *events.Event:
+		redactUnless(slices.Contains(publicKinds, v.Kind) || slices.Contains(publicCauses, v.Cause), &v.Reason)
+	case *events.Account:
+		public := slices.Contains(publicCauses, v.Cause)
+		redactUnless(public, &v.Why)
+		redactUnless(public || v.Old != v.New, &v.Seen) // a master that succeeds itself repeats why it ended
+	case *telemetry.EventAttr:
+		redactUnless(slices.Contains(publicLogKeys, v.Key), &v.Value)
+	case *api.LogEntry: // Describer writes the details of these kinds; the others quote the entry
+		if v.Kind != paxos.Membership.String() && v.Kind != entry.Chunk.String() {
+			v.Detail = ""
+		}
+	case *api.SettingsChange: // internal keys hold state, such as the statement at which an import is paused
+		v.Set = maps.Clone(v.Set)
+		for key := range v.Set {
+			if !slices.Contains(v.Public, key) {
+				v.Set[key] = rowdata.Redacted
+			}
+		}
+	case *api.FollowCompared:
+		list := v.AllDifferences()
+		for i := range list {
+			list[i].Keys = ""
+		}
+		v.SetDifferences(list)
+	}
+	return false
+}
+
+func redactUnless[T ~string](public bool, text *T) {
+	if !public && *text != "" {
+		*text = rowdata.Redacted
+	}
+}
