@@ -422,14 +422,21 @@ func deposedTail(t *testing.T, r *rig) {
 // limit, is replicated in chunks, although the tail's connection breaks while chunks are pending.
 func largeTransactions(t *testing.T, r *rig, follower *server) {
 	m := r.master
-	m.exec("SET SESSION cte_max_recursion_depth = 1000")
-	m.exec("BEGIN")
-	m.exec("INSERT INTO t.a (w, v) VALUES (1, REPEAT('abcdefgh', 5 << 20))") // 40 MB
-	m.exec("INSERT INTO t.a (w, v) WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 160) " +
-		"SELECT i, REPEAT(CHAR(64 + i % 26), 1 << 20) FROM n")
+	writer := m.conns(1) // killDump needs the server's main session while this one waits in COMMIT
+	for _, statement := range []string{
+		"SET SESSION cte_max_recursion_depth = 1000",
+		"BEGIN",
+		"INSERT INTO t.a (w, v) VALUES (1, REPEAT('abcdefgh', 5 << 20))", // 40 MB
+		"INSERT INTO t.a (w, v) WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 160) " +
+			"SELECT i, REPEAT(CHAR(64 + i % 26), 1 << 20) FROM n",
+	} {
+		if _, err := writer.Exec(statement); err != nil {
+			t.Fatal(err)
+		}
+	}
 	r.log.Hold(true)
 	done := make(chan error, 1)
-	go func() { _, err := m.DB.Exec("COMMIT"); done <- err }()
+	go func() { _, err := writer.Exec("COMMIT"); done <- err }()
 	testenv.Eventually(t, "chunks wait", func() bool { return r.log.Queued() > 50 })
 	r.killDump()
 	r.log.Hold(false)
