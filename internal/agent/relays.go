@@ -179,10 +179,10 @@ func (a *Agent) sourceRefused(err error) {
 
 func (a *Agent) newTail(ctx context.Context, epoch uint64) *relay.Tail {
 	user, password := a.db.Agent()
-	var cpus proc.Saturation
+	var cpus proc.RunQueue
 	return relay.NewTail(a.revocations.Watch(a.intake), a.journal, relay.TailOptions{
 		Socket: a.db.Socket(), User: user, Password: password, ReplicaID: tailServerID, ReplicaUUID: deriveUUID(a.secret, "tail"),
 		Epoch: epoch, Node: uint64(a.cfg.Node.ID), Errant: a.db.errant.Harmless, Amender: a.inputs.NewAmender(ctx), Logger: a.component("tail"),
-		Saturated: func() bool { return a.settings.Now().Replication.GroupCommit && cpus.Sample() },
+		Saturated: func() bool { return a.settings.Now().Replication.GroupCommit && cpus.Long() },
 	})
 }

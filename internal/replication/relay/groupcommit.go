@@ -8,21 +8,27 @@ import (
 
 const (
 	// groupSpacing, divided by the number of CPUs, is the longest time from one group to the next.
-	groupSpacing = 12 * time.Millisecond
-	// groupSample is the period over which the load and the writers are observed.
+	groupSpacing = 64 * time.Millisecond
+	// groupRecheck is how often a waiting group checks whether the CPUs are still saturated.
+	groupRecheck = time.Millisecond
+	// groupSample is the period over which the writing sessions are counted.
 	groupSample = 100 * time.Millisecond
 	// writersPerWaiter limits the share of writers that wait for a group to 1/writersPerWaiter.
 	writersPerWaiter = 3
-	// After maxMisses consecutive waits without a new commit, the number of groups that skip the
-	// wait doubles with each further one, up to maxSkipped.
-	maxMisses, maxSkipped = 3, 256
+	// After maxMisses consecutive waits that time out without a new commit, the number of groups that
+	// skip the wait doubles with each further one, up to maxSkipped.
+	maxMisses, maxSkipped = 3, 1024
 )
 
 // groupCommit decides how long commits wait for others, to share one round of consensus. A round costs
-// about as much CPU time as a small transaction, so waiting raises the throughput if CPU time limits it.
-// Otherwise it only adds latency. Commits therefore wait only while all CPUs are busy, most writers are
-// still working, and waiting has recently brought further commits, which it does not if they all need
-// the same lock.
+// more CPU time than a small transaction, so waiting raises the throughput if CPU time limits it.
+// Otherwise it only adds latency. Commits therefore wait only while threads are queued for the CPUs,
+// and stop as soon as that ends. An average of the load would not do: mysqld releases sessions in
+// groups of its own, so nearly all sessions can be blocked behind a few waiting commits.
+//
+// Other processes may be what keeps the CPUs busy. Commits therefore also require that most writers
+// are still working, and that waiting has recently brought further commits, which it does not if they
+// all need the same lock.
 type groupCommit struct {
 	saturated func() bool // nil disables waiting
 	spacing   time.Duration
@@ -30,7 +36,7 @@ type groupCommit struct {
 	sampled  time.Time
 	writers  [4]uint64 // bitmap of the connection IDs, modulo 256, seen since sampled
 	target   int       // the size at which a group does not wait
-	proposed time.Time // of the previous group
+	proposed time.Time // when the previous group was proposed
 	waiting  int       // the size of the group when it began to wait; 0 if it has not
 	misses   int
 	skip     int // groups that do not wait
@@ -44,17 +50,19 @@ func (g *groupCommit) noteWriter(connection uint32) {
 	g.writers[connection/64%4] |= 1 << (connection % 64)
 }
 
-// wait reports until when a group of the given size waits for another transaction.
-func (g *groupCommit) wait(now time.Time, size int) (until time.Time, waits bool) {
-	until = g.proposed.Add(g.spacing)
-	if size >= g.target || g.skip > 0 || !now.Before(until) {
-		return until, false
+// waits reports whether a group of the given size waits for another transaction. The caller must ask
+// again when one has arrived, or after groupRecheck.
+func (g *groupCommit) waits(now time.Time, size int) bool {
+	if size >= g.target || g.skip > 0 || g.timedOut(now) || g.saturated == nil || !g.saturated() {
+		return false
 	}
 	if g.waiting == 0 {
 		g.waiting = size
 	}
-	return until, true
+	return true
 }
+
+func (g *groupCommit) timedOut(now time.Time) bool { return now.Sub(g.proposed) >= g.spacing }
 
 // propose records that a group of the given size is proposed.
 func (g *groupCommit) propose(now time.Time, size int) {
@@ -63,7 +71,7 @@ func (g *groupCommit) propose(now time.Time, size int) {
 		g.skip = max(0, g.skip-1)
 	case size > g.waiting:
 		g.misses = 0
-	default:
+	case g.timedOut(now):
 		if g.misses++; g.misses >= maxMisses {
 			g.skip = min(maxSkipped, 1<<min(g.misses, 16))
 		}
@@ -74,7 +82,7 @@ func (g *groupCommit) propose(now time.Time, size int) {
 		for _, word := range g.writers {
 			writers += bits.OnesCount64(word)
 		}
-		if g.target = writers / writersPerWaiter; g.target < 2 || g.saturated == nil || !g.saturated() || age > 4*groupSample {
+		if g.target = writers / writersPerWaiter; age > 4*groupSample {
 			g.target = 0
 		}
 		g.sampled, g.writers = now, [4]uint64{}

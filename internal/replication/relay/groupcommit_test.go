@@ -1,53 +1,65 @@
 package relay
 
 import (
-	"slices"
 	"testing"
 	"time"
 )
 
-// simulateGroups runs writers in a closed loop, and returns the mean size of the groups and the mean wait.
-// Their work is serial, as on one busy CPU. With locked, the next one also waits for the previous commit.
-func simulateGroups(writers int, saturated, locked bool) (size float64, wait time.Duration) {
-	const work, commits = 500 * time.Microsecond, 20_000
-	g := groupCommit{saturated: func() bool { return saturated }, spacing: 6 * time.Millisecond}
-	now, groups := time.Unix(1, 0), 0
+// groupLoad describes sessions that commit in a closed loop. Their work is serial, as on one CPU.
+type groupLoad struct {
+	writers int
+	// working is the number of commits that can arrive before a group is proposed. The other sessions
+	// wait for a lock, or behind that group in mysqld's commit queue.
+	working int
+	// busy reports whether the CPUs are saturated, given the number of sessions that are working.
+	busy func(working int) bool
+}
+
+// simulate returns the mean size of the groups, the mean wait of a commit, and the time per commit in
+// which no session worked.
+func (l groupLoad) simulate() (size float64, wait, idle time.Duration) {
+	const work, commits = 500 * time.Microsecond, 200_000
 	var group []time.Time
+	g := groupCommit{saturated: func() bool { return l.busy(l.working - len(group)) }, spacing: groupSpacing / 2}
+	now, groups := time.Unix(1, 0), 0
 	for i := range commits {
 		now = now.Add(work)
-		g.noteWriter(uint32(i % writers))
+		g.noteWriter(uint32(i % l.writers))
 		group = append(group, now)
-		until, waits := g.wait(now, len(group))
-		if waits && !locked && len(group) < writers && now.Add(work).Before(until) {
+		if len(group) < l.working && g.waits(now, len(group)) {
 			continue
 		}
-		if waits {
-			now = until
+		for g.waits(now, len(group)) {
+			now, idle = now.Add(groupRecheck), idle+groupRecheck
 		}
 		g.propose(now, len(group))
 		for _, arrived := range group {
 			wait += now.Sub(arrived)
 		}
-		group, groups = slices.Delete(group, 0, len(group)), groups+1
+		group, groups = group[:0], groups+1
 	}
-	return commits / float64(groups), wait / commits
+	return commits / float64(groups), wait / commits, idle / commits
 }
 
 func TestCommitsWaitOnlyIfThatSavesCPUTime(t *testing.T) {
+	never := func(int) bool { return false }
+	always := func(int) bool { return true }
+	bySessions := func(working int) bool { return working > 2 }
 	for name, c := range map[string]struct {
-		writers           int
-		saturated, locked bool
-		minSize           float64
-		maxWait           time.Duration
+		groupLoad
+		minSize          float64
+		maxWait, maxIdle time.Duration
 	}{
-		"many writers":    {64, true, false, 10, 4 * time.Millisecond},
-		"16 writers":      {16, true, false, 4, 2 * time.Millisecond},
-		"an idle CPU":     {64, false, false, 1, 0},
-		"three writers":   {3, true, false, 1, 0},
-		"one row for all": {64, true, true, 1, 50 * time.Microsecond},
+		"64 writers":                          {groupLoad{64, 64, bySessions}, 20, 6 * time.Millisecond, 0},
+		"16 writers":                          {groupLoad{16, 16, bySessions}, 4, 2 * time.Millisecond, 0},
+		"most writers in the commit queue":    {groupLoad{64, 8, bySessions}, 5, 2 * time.Millisecond, 0},
+		"idle CPUs":                           {groupLoad{64, 64, never}, 1, 0, 0},
+		"three writers and other busy work":   {groupLoad{3, 3, always}, 1, 0, 0},
+		"one row for all":                     {groupLoad{64, 1, bySessions}, 1, 0, 0},
+		"one row for all and other busy work": {groupLoad{64, 1, always}, 1, 50 * time.Microsecond, 50 * time.Microsecond},
 	} {
-		if size, wait := simulateGroups(c.writers, c.saturated, c.locked); size < c.minSize || wait > c.maxWait {
-			t.Errorf("%s: groups of %.1f wait for %v", name, size, wait)
+		if size, wait, idle := c.simulate(); size < c.minSize || wait > c.maxWait || idle > c.maxIdle {
+			t.Errorf("%s: groups of %.1f wait for %v, and no session works for %v per commit", name, size, wait, idle)
 		}
 	}
 }

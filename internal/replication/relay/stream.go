@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
@@ -94,12 +95,16 @@ func (s *stream) idle() bool {
 
 // awaitMore reports whether another event has arrived in the time that the group may wait.
 func (s *stream) awaitMore() bool {
-	until, waits := s.group.wait(time.Now(), len(s.bl.Txns()))
-	if !waits || s.conn.SetReadDeadline(until) != nil {
-		return false
+	for now := time.Now(); s.group.waits(now, len(s.bl.Txns())); now = time.Now() {
+		if s.conn.SetReadDeadline(now.Add(groupRecheck)) != nil {
+			return false
+		}
+		_, err := s.br.Peek(packetHead + binlog.HeaderSize)
+		if s.conn.SetReadDeadline(time.Time{}) != nil || !errors.Is(err, os.ErrDeadlineExceeded) {
+			return err == nil // the next read returns an error again
+		}
 	}
-	_, err := s.br.Peek(packetHead + binlog.HeaderSize) // any other error is returned again
-	return s.conn.SetReadDeadline(time.Time{}) == nil && err == nil
+	return false
 }
 
 // next reads one event.

@@ -71,8 +71,8 @@ type TailOptions struct {
 	Errant ErrantFunc
 	// Amender, if set, sees each transaction before it is proposed.
 	Amender Amender
-	// Saturated, if set, reports whether all CPUs were busy since its previous call. Commits then wait
-	// briefly for each other; see groupCommit.
+	// Saturated, if set, reports whether threads are queued for the CPUs. Commits then wait briefly for
+	// each other; see groupCommit.
 	Saturated func() bool
 
 	Logger *slog.Logger

@@ -1,0 +1,51 @@
+package proc
+
+import (
+	"bytes"
+	"os"
+	"strconv"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// runQueueMaxAge is how long a reading of the run queues is reused.
+const runQueueMaxAge = 200 * time.Microsecond
+
+// machine holds /proc/loadavg open, and counts the online CPUs. The kernel reports runnable threads
+// only for the whole machine, so the process's CPU affinity does not apply.
+var machine = sync.OnceValues(func() (loadavg, cpus int) {
+	stat, _ := os.ReadFile("/proc/stat")
+	loadavg, err := syscall.Open("/proc/loadavg", syscall.O_RDONLY|syscall.O_CLOEXEC, 0)
+	if err != nil {
+		return -1, 0
+	}
+	return loadavg, bytes.Count(stat, []byte("\ncpu")) // the first line is the sum of all CPUs
+})
+
+// RunQueue detects whether threads are waiting for a CPU. The zero value is ready to use. It is not
+// safe for concurrent use.
+type RunQueue struct {
+	long bool
+	read time.Time
+}
+
+// Long reports whether the machine has more than two runnable threads per CPU at this moment. It
+// reports false if that is not known.
+func (q *RunQueue) Long() bool {
+	if now := time.Now(); now.Sub(q.read) >= runQueueMaxAge {
+		var text [128]byte
+		loadavg, cpus := machine()
+		n, err := syscall.Pread(loadavg, text[:], 0)
+		q.long, q.read = err == nil && cpus > 0 && runnable(text[:n]) > 2*cpus, now
+	}
+	return q.long
+}
+
+// runnable returns the number of runnable threads in the text of /proc/loadavg, which is the number
+// before the slash. It returns 0 for any other text.
+func runnable(loadavg []byte) int {
+	head, _, _ := bytes.Cut(loadavg, []byte("/"))
+	n, _ := strconv.Atoi(string(head[bytes.LastIndexByte(head, ' ')+1:]))
+	return n
+}
