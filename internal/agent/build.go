@@ -229,6 +229,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 	po.Interceptor = proxy.Interceptors{a.readers, sessions.Killer(a.peers)}
 	a.frontend.configureProxy(&po)
 	po.Fresh, po.SettleGTIDs = freshness.New(a.group, a.journal, a.db).Wait, a.db.Batches.Settle
+	po.HurryGTIDs = a.db.Batches.Ledger().Hurry
 	po.Outcomes = outcome.New(a.journal.Journal, a.group, a.db.Tables, a.db.AwaitExecuted)
 	a.programs = newPrograms(a)
 	po.Programs, po.Revocations, po.Guard = a.programs, a.revocations, a.inputs

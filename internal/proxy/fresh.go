@@ -87,25 +87,40 @@ func (p *readPolicy) await(s *session, c *state.Command) error {
 
 // settleGTIDs ensures that a command on the read-only port sees a GTID set without the gaps that
 // batched apply leaves. The set cannot change under a global read lock, so it is also completed for
-// the command that follows the lock.
+// the command that follows the lock. A command that only waits for the set cannot see gaps, so batches
+// continue, and their GTIDs are added without delay.
 func (d *dispatcher) settleGTIDs(c *state.Command) error {
 	s := d.s
-	settle := s.port.proxy.opt.SettleGTIDs
-	if s.port.rw || settle == nil {
+	opt := &s.port.proxy.opt
+	if s.port.rw || opt.SettleGTIDs == nil {
 		return nil
 	}
+	effects := c.Analysis.Effects | c.Indirect(opt.Programs)
+	if effects&statement.WaitsForGTIDs != 0 && opt.HurryGTIDs != nil {
+		go d.afterCommand(opt.HurryGTIDs())
+	}
 	locks := c.Analysis.Has(statement.FlushWithLock)
-	if !locks && !d.readLocked && (c.Analysis.Effects|c.Indirect(s.port.proxy.opt.Programs))&statement.ReadsGTIDs == 0 {
+	if !locks && !d.readLocked && effects&statement.ReadsGTIDs == 0 {
 		return nil
 	}
 	socket.Leave(s.socket)
 	ctx, cancel := s.context(s.port.proxy.limits.Load().hold)
 	defer cancel()
-	if err := settle(ctx); err != nil {
+	if err := opt.SettleGTIDs(ctx); err != nil {
 		return new(failure(codeTimeout, stateGeneral, "this node cannot report its GTID set now: "+err.Error()))
 	}
 	d.readLocked = locks
 	return nil
+}
+
+// afterCommand calls f when the current command has been answered, or the session has ended.
+func (d *dispatcher) afterCommand(f func()) {
+	defer f()
+	d.s.mu.Lock()
+	defer d.s.mu.Unlock()
+	for d.s.ending == nil && !d.ready() {
+		d.s.changed.Wait()
+	}
 }
 
 func readsData(c *state.Command) bool {

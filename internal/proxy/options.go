@@ -56,6 +56,9 @@ type Options struct {
 	Fresh func(ctx context.Context, lag time.Duration) error
 	// SettleGTIDs, if set, is called before a statement that reads the GTID set of a follower.
 	SettleGTIDs func(ctx context.Context) error
+	// HurryGTIDs, if set, is called before a statement that waits for the GTID set of a follower. Its
+	// result is called when the statement has ended.
+	HurryGTIDs func() (done func())
 	// DialServer connects to the local server so that the server sees the client's own address. It
 	// is used after SetClientAddresses enables it. Otherwise the server sees every client as
 	// 'user'@'localhost'.

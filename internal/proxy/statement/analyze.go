@@ -256,7 +256,7 @@ func (s *scanner) function() {
 	case name.Is("row_count"):
 		*e |= ReadsRowCount
 	case name.Is("wait_for_executed_gtid_set"):
-		*e |= ReadsGTIDs
+		*e |= WaitsForGTIDs
 	case name.Is("found_rows"):
 		*e |= ReadsFoundRows
 	case name.Is("get_lock", "service_get_read_locks", "service_get_write_locks"):

@@ -38,8 +38,10 @@ const (
 
 	// SetsReadPolicy marks an assignment that names ReadPolicyVariable.
 	SetsReadPolicy
-	// ReadsGTIDs marks a statement that may read the server's GTID set, or waits for it.
+	// ReadsGTIDs marks a statement that may read the server's GTID set.
 	ReadsGTIDs
+	// WaitsForGTIDs marks a call of WAIT_FOR_EXECUTED_GTID_SET.
+	WaitsForGTIDs
 
 	// All are the effects of an unknown text.
 	All = SetsReadPolicy - 1

@@ -27,6 +27,8 @@ var examples = []struct {
 	{"SHOW VARIABLES WHERE Variable_name <> 'version'", Show, ReadsGTIDs, 0},
 	{"SHOW VARIABLES WHERE Variable_name IN ('gtid_mode', 'version') OR Variable_name LIKE 'ssl%'", Show, 0, 0},
 	{"SELECT * FROM performance_schema.global_variables", Select, ReadsGTIDs, 0},
+	{"SELECT WAIT_FOR_EXECUTED_GTID_SET(?, 1)", Select, WaitsForGTIDs, 0},
+	{"SELECT WAIT_FOR_EXECUTED_GTID_SET(?), @@gtid_executed", Select, WaitsForGTIDs | ReadsGTIDs, 0},
 	{"ROLLBACK WORK TO s", Show, 0, 0},
 	{"/*!40101 SET @phxsql_reads = 'any', @b = @b + 1 */", Set, SetsReadPolicy, 2},
 	{`SET sql_mode = 'NO_BACKSLASH_ESCAPES'; DO '\', @a := FOUND_ROWS()`, Compound, uncertain | ReadsFoundRows, 0},
