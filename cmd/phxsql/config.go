@@ -16,6 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/membership"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 func configCommand(std stdio) *cobra.Command {
@@ -130,7 +131,7 @@ func checkBinding(c config.Config) config.Faults {
 func checkCreation(c config.Config) (faults config.Faults) {
 	add := func(key string, err error) {
 		if err != nil {
-			faults = append(faults, config.Fault{Key: key, Reason: err.Error(), Hint: api.HintOf(err)})
+			faults = append(faults, config.Fault{Key: key, Reason: err.Error(), Hint: hint.Of(err)})
 		}
 	}
 	switch b := c.Bootstrap; {

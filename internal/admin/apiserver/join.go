@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
@@ -24,7 +25,7 @@ func HandleJoin(redeem func(context.Context, api.RedeemRequest) (api.RedeemResul
 			case api.ToError(err).Name == api.TokenRepeated: // expected, because the join command re-executes itself
 				s.log.Info("token presented again", telemetry.KeyClient, r.RemoteAddr)
 			default:
-				s.log.Warn("token refused", telemetry.KeyClient, r.RemoteAddr, telemetry.KeyError, err, telemetry.KeyHint, api.HintOf(err))
+				s.log.Warn("token refused", telemetry.KeyClient, r.RemoteAddr, telemetry.KeyError, err, telemetry.KeyHint, hint.Of(err))
 			}
 			return res, err
 		})

@@ -21,6 +21,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
@@ -190,8 +191,8 @@ func TestErrorsKeepNameHintAndCode(t *testing.T) {
 		if !errors.As(err, &e) || e.Problem != c.want || e.Status != c.code {
 			t.Errorf("%v came as %+v", c.err, err)
 		}
-		if e != nil && api.HintOf(err) != c.want.Hint {
-			t.Errorf("hint %q", api.HintOf(err))
+		if e != nil && hint.Of(err) != c.want.Hint {
+			t.Errorf("hint %q", hint.Of(err))
 		}
 	}
 }
@@ -448,7 +449,7 @@ func TestClientTriesTheNextMember(t *testing.T) {
 	if !errors.As(err, &e) || e.Name != "unreachable" || !strings.Contains(e.Reason, dead) || e.Hint == "" {
 		t.Errorf("got %v", err)
 	}
-	if _, err = client(t).Status(t.Context()); api.HintOf(err) == "" {
+	if _, err = client(t).Status(t.Context()); hint.Of(err) == "" {
 		t.Errorf("without an address: %v", err)
 	}
 }
@@ -467,7 +468,7 @@ func TestClientSkipsNodeAfterHandshakeTimeout(t *testing.T) {
 	if st, err := c.Status(t.Context()); err != nil || st.Self != 2 {
 		t.Errorf("%+v, %v", st, err)
 	}
-	if _, err := c.At(hung.Addr().String()).Status(t.Context()); !strings.Contains(api.HintOf(err), "does not respond") {
-		t.Errorf("%v, hint: %s", err, api.HintOf(err)) // the hint must not suggest starting a running node
+	if _, err := c.At(hung.Addr().String()).Status(t.Context()); !strings.Contains(hint.Of(err), "does not respond") {
+		t.Errorf("%v, hint: %s", err, hint.Of(err)) // the hint must not suggest starting a running node
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/apiserver"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 const (
@@ -125,7 +126,7 @@ func (g *Gateway) forward(w http.ResponseWriter, r *http.Request) {
 	}
 	resp, err := g.members.send(r, body)
 	if err != nil {
-		apiserver.WriteError(w, r, api.Unavailable("unreachable", err.Error(), api.HintOf(err)))
+		apiserver.WriteError(w, r, api.Unavailable("unreachable", err.Error(), hint.Of(err)))
 		return
 	}
 	defer resp.Body.Close()
