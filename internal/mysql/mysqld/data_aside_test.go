@@ -34,15 +34,15 @@ func TestDamagedDataIsSetAside(t *testing.T) {
 		t.Fatal("a server runs on damaged data")
 	}
 
-	good := s.cfg.Options
-	s.cfg.Options = map[string]string{"no_such_option": "1"}
+	good := s.Options.cfg.Options
+	s.Options.cfg.Options = map[string]string{"no_such_option": "1"}
 	if err := s.SetAside(sqltest.Context(t)); err == nil {
 		t.Error("data was set aside for a configuration error")
 	}
 	if _, err := os.Stat(system); err != nil {
 		t.Errorf("the data are gone: %v", err)
 	}
-	s.cfg.Options = good
+	s.Options.cfg.Options = good
 
 	if err := s.SetAside(sqltest.Context(t)); err != nil {
 		t.Fatal(err)
