@@ -119,7 +119,8 @@ func (e *environment) cleanUp() {
 func readFlags() (settings, error) {
 	var s settings
 	threads := flag.String("threads", "1,16,64,200", "numbers of client threads")
-	tests := flag.String("tests", "oltp_insert,oltp_write_only,oltp_read_write,oltp_point_select,tpcc", "workloads: sysbench scripts, and tpcc")
+	tests := flag.String("tests", "oltp_insert,oltp_write_only,oltp_read_write,oltp_point_select,tpcc",
+		"workloads: tpcc, and sysbench scripts, which can be followed by :OPTION=VALUE for each option")
 	systems := flag.String("systems", "phxsql,witness,standalone,semisync-lax", systemsHelp)
 	flag.StringVar(&s.program, "program", "bin/phxsql", "the phxsql binary")
 	flag.StringVar(&s.dataCache, "data", "", "directory in which loaded data sets are kept for later runs")

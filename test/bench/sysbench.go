@@ -12,9 +12,13 @@ import (
 
 func (e *environment) sysbench(ctx context.Context, sys system, test string, threads int, args ...string) *exec.Cmd {
 	host, port, user, password := sys.address()
-	base := []string{test, "--db-driver=mysql", "--mysql-host=" + host, "--mysql-port=" + port, "--mysql-user=" + user, "--mysql-password=" + password,
+	options := strings.Split(test, ":")
+	base := []string{options[0], "--db-driver=mysql", "--mysql-host=" + host, "--mysql-port=" + port, "--mysql-user=" + user, "--mysql-password=" + password,
 		"--mysql-db=" + database, "--mysql-ssl=off", "--tables=" + strconv.Itoa(e.tables), "--table-size=" + strconv.Itoa(e.rows), "--rand-type=uniform",
 		"--threads=" + strconv.Itoa(threads)}
+	for _, option := range options[1:] {
+		base = append(base, "--"+option)
+	}
 	if d, ok := sys.(*direct); ok {
 		base = append(base, "--mysql-host=localhost", "--mysql-socket="+d.socket)
 	}
