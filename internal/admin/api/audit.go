@@ -58,10 +58,10 @@ type AuditProgress struct {
 }
 
 // AuditResumesHint is for a pass that has failed after its first checkpoint.
-const AuditResumesHint = "the master resumes the check by itself if audit.enabled is set; 'phxsql status' shows its progress, and 'phxsql why' its result"
+const AuditResumesHint = "the master resumes the check automatically if audit.enabled is set; 'phxsql status' shows its progress, and 'phxsql why' its result"
 
 // AdviceHint explains how to resolve the differences in AuditResult.Advice.
-const AdviceHint = "GRANT it on the master, and REVOKE it again if the account is not to have it: then all members agree"
+const AdviceHint = "GRANT the privilege on the master, and then REVOKE it if the account should not have it; this makes all members consistent"
 
 // AuditDivergence describes a member whose rows or accounts differed from the master's.
 type AuditDivergence struct {

@@ -39,7 +39,7 @@ func (c *CutOff) Problem() Problem {
 	if c.Leader != 0 {
 		return Problem{
 			"cut_off",
-			fmt.Sprintf("this node has not heard from member %d %s, which the others follow: clients of its read-write port are refused, and its data is becoming stale", c.Leader, since),
+			fmt.Sprintf("this node has had no contact with member %d %s, although the others follow it: clients of its read-write port are refused, and its data is becoming stale", c.Leader, since),
 			ask + "Repair the network between the two machines",
 		}
 	}

@@ -125,7 +125,7 @@ func (r *FollowResume) check() error {
 	case r.Action != ResumeRetry && r.Action != ResumeSkip && r.Action != ResumeReplace:
 		return BadRequest("bad_action", fmt.Sprintf("unknown action %q", r.Action), "use retry, skip or replace")
 	case r.Action == ResumeReplace && r.Statement == "", r.Action == ResumeSkip && r.Statement != "":
-		return BadRequest("bad_statement", "the action replace needs a statement, and skip takes none", "")
+		return BadRequest("bad_statement", "replace requires a statement, and skip does not accept one", "")
 	}
 	return checkBy(r.By)
 }
@@ -255,10 +255,10 @@ func (r *FollowStart) logAttrs() []any {
 	return []any{telemetry.KeyFrom, r.Address(), telemetry.KeyGTIDs, r.GTIDs, telemetry.KeyFile, r.File, telemetry.KeyUser, r.By}
 }
 
-func (r *FollowFinish) check() error    { return checkBy(r.By) }
+func (r *FollowFinish) check() error { return checkBy(r.By) }
 
 func (r *FollowFinish) logAttrs() []any { return []any{telemetry.KeyUser, r.By} }
 
-func (r *FollowAbort) check() error     { return checkBy(r.By) }
+func (r *FollowAbort) check() error { return checkBy(r.By) }
 
-func (r *FollowAbort) logAttrs() []any  { return []any{telemetry.KeyUser, r.By} }
+func (r *FollowAbort) logAttrs() []any { return []any{telemetry.KeyUser, r.By} }

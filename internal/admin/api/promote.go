@@ -14,7 +14,7 @@ type PromoteRequest struct {
 
 func (r *PromoteRequest) check() error {
 	if r.Member == "" {
-		return BadRequest("no_member", "the request names no member", "'phxsql status' lists the members")
+		return BadRequest("no_member", "the request does not specify a member", "'phxsql status' lists the members")
 	}
 	return nil
 }

@@ -63,7 +63,7 @@ func newStatusMetrics(status func(context.Context) (api.Status, error)) promethe
 		{"phxsql_backup_restorable", "1 if backups are running, their end can be restored and the last trial restore did not fail.", nil},
 		{"phxsql_backup_tried_age_seconds", "Time since the last successful trial restore; absent before the first one.", nil},
 		{"phxsql_certificate_expiry_timestamp_seconds", "Expiry time of this node's peer certificate, in seconds since the Unix epoch.", nil},
-		{"phxsql_member_up", "1 while this node has recently heard from the member.", []string{"member", "name"}},
+		{"phxsql_member_up", "1 while this node has had recent contact with the member.", []string{"member", "name"}},
 	} {
 		m.Descriptions[d.name] = prometheus.NewDesc(d.name, d.help, d.labels, nil)
 	}

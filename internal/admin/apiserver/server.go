@@ -139,7 +139,7 @@ func (s *Server) noRoute(w http.ResponseWriter, r *http.Request, handlers []Hand
 	}
 	allow := strings.Join(methods, ", ")
 	w.Header().Set("Allow", allow)
-	e := api.BadRequest("wrong_method", fmt.Sprintf("%s takes %s, not %s", r.URL.Path, allow, r.Method), "")
+	e := api.BadRequest("wrong_method", fmt.Sprintf("%s requires %s, not %s", r.URL.Path, allow, r.Method), "")
 	e.Status = http.StatusMethodNotAllowed
 	s.fail(w, r, e)
 }
@@ -220,7 +220,7 @@ func WriteError(w http.ResponseWriter, r *http.Request, err error) {
 func writeJSON(w http.ResponseWriter, r *http.Request, code int, v any) {
 	b, err := json.Marshal(visibleTo(r.Context(), v))
 	if err != nil {
-		panic(fmt.Sprintf("api: encode answer: %v", err)) // our own types: cannot fail
+		panic(fmt.Sprintf("api: encode response: %v", err)) // our own types: cannot fail
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)

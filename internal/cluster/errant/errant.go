@@ -188,7 +188,7 @@ func (e *Keeper) onRequest(ctx context.Context, _ paxos.NodeID, req request) (pe
 	own := e.o.Server()
 	for s := range set.Sources() {
 		if s.UUID == own {
-			return peers.Nothing{}, fmt.Errorf("%v is this server's own", s.UUID)
+			return peers.Nothing{}, fmt.Errorf("%v originated on this server", s.UUID)
 		}
 	}
 	return peers.Nothing{}, e.o.Binlog.ExecuteEmpty(ctx, set)

@@ -272,10 +272,10 @@ func (s *Rebuilder) RepositionLog(ctx context.Context) (bool, error) {
 	}
 	if best == nil {
 		if len(locations) == 0 {
-			return false, hint.Add(fmt.Errorf("find where the log continues: %w", errors.Join(failed...)),
+			return false, hint.Add(fmt.Errorf("find the log position after the copy: %w", errors.Join(failed...)),
 				"retried automatically; at least one other member must be up")
 		}
-		s.o.Logger.Info("no log continues from the server's data", telemetry.KeyCount, len(locations))
+		s.o.Logger.Info("no member's log continues from the server's data", telemetry.KeyCount, len(locations))
 		return false, nil
 	}
 	return true, s.installBase(ctx, best)

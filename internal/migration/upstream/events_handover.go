@@ -35,7 +35,7 @@ func (m *mirror) handOverEvents(ctx context.Context, stopped bool) handover {
 	case !es.SchedulerOff && stopped:
 		h.apply = releaseEvents("true")
 	case !es.SchedulerOff:
-		n = notice("events_disabled", "the source still takes writes and runs its events, so they are disabled in the cluster", enabled,
+		n = notice("events_disabled", "the source still accepts writes and runs its events, so they are disabled in the cluster", enabled,
 			"stop them on the source, then run "+enable)
 	case len(es.Own) > 0: // the scheduler is needed
 		n = notice(schedulerOff, "the source's event scheduler was off, so its events are disabled in the cluster", enabled, "to run them: "+enable)

@@ -158,7 +158,7 @@ func (r *eventReader) definition(q query) []byte {
 		t.omitted = [2]string{q.display(), why}
 		return nil
 	case failed != 0:
-		t.refuse(q, fmt.Sprintf("the statement failed on the source with error %d after it had taken effect in part", failed))
+		t.refuse(q, fmt.Sprintf("the statement failed on the source with error %d after it had partially taken effect", failed))
 	case r.version < rewrite.NewUTF8MB4Default && q.ddl.Kind != ddl.Table && rewrite.ConvertsToUTF8MB4(q.Text, q.Mode):
 		t.refuse(q, "the statement converts to utf8mb4, whose default collation has changed; add COLLATE utf8mb4_general_ci where that matters")
 	}

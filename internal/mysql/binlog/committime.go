@@ -27,7 +27,7 @@ func CommitTime(events []byte) (time.Time, error) {
 		micros = (&serialReader{b: value}).unsigned()
 	}
 	if !ok {
-		return time.Time{}, fmt.Errorf("read commit time: there is none: %w", ErrMalformed)
+		return time.Time{}, fmt.Errorf("read commit time: the event has none: %w", ErrMalformed)
 	}
 	return time.UnixMicro(int64(micros)).UTC(), nil
 }

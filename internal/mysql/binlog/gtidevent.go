@@ -151,7 +151,7 @@ func parseTagged(b []byte) (Transaction, error) {
 	}
 	const needed = 1<<fieldUUID | 1<<fieldGNO | 1<<fieldTag | 1<<fieldLength
 	if r.bad || seen&needed != needed || t.GTID.Tag != "" && !gtid.ValidTag(t.GTID.Tag) {
-		return Transaction{}, fmt.Errorf("fields are missing or cut short: %w", ErrMalformed)
+		return Transaction{}, fmt.Errorf("fields are missing or truncated: %w", ErrMalformed)
 	}
 	return t, nil
 }

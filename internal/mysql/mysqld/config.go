@@ -94,7 +94,7 @@ func (c Config) check() error {
 	var errs []error
 	fault := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	if c.Install.Server == "" {
-		fault("configure mysqld: no engine is given")
+		fault("configure mysqld: no engine is specified")
 	}
 	if c.ServerID == 0 {
 		fault("configure mysqld: the server id must not be 0")

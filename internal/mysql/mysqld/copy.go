@@ -236,7 +236,7 @@ func (c *Copies) Adopt(ctx context.Context, keep bool) error {
 		return fmt.Errorf("adopt copy: %w", ErrRunning)
 	}
 	if !c.cfg.copyComplete() {
-		return errors.New("adopt copy: there is no complete one")
+		return errors.New("adopt copy: no complete copy exists")
 	}
 	if err := c.cfg.killOrphans(ctx); err != nil {
 		return fmt.Errorf("adopt copy: %w", err)

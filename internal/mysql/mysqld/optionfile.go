@@ -180,7 +180,7 @@ func (c Config) identity(f *optionFile) {
 }
 
 func (c Config) replication(f *optionFile) {
-	f.comment("replication: the restart recipe depends on every line")
+	f.comment("replication: crash recovery depends on all of these options")
 	f.set("gtid_mode", "ON")
 	f.set("enforce_gtid_consistency", "ON")
 	f.set("log_bin", binlogName)

@@ -39,7 +39,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		return nil
 	case <-ctx.Done():
 	}
-	s.log.Warn("mysqld does not stop: killed", "pid", p.pid)
+	s.log.Warn("mysqld killed because it did not stop", "pid", p.pid)
 	return p.kill()
 }
 

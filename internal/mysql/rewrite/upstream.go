@@ -6,7 +6,7 @@ import (
 )
 
 // Needless is the skip reason for a statement that does not affect replicated data.
-const Needless = "it changes nothing here"
+const Needless = "it has no effect in the cluster"
 
 // Followed returns the statement that members execute in place of one from the binary log of a
 // source server. If why is not empty, the statement must be skipped, because it would stop

@@ -131,12 +131,12 @@ func (r *review) tableLike(source sqltext.Tokens) error {
 	for _, c := range columnsOf(sqltext.Tokenize(string(fields[1]), sqltext.Mode{ANSIQuotes: true})) {
 		if c.Is(1, "enum", "set") && slices.ContainsFunc(c[:c.SkipParentheses(2)], func(t sqltext.Token) bool { return strings.Contains(t.Text, "?") }) {
 			return unreplicable("CREATE TABLE ... LIKE of a temporary table does not replicate ENUM and SET members with 4-byte characters, which "+
-				c[0].Value()+" may have", "write out the definition")
+				c[0].Value()+" may have", "specify the definition explicitly")
 		}
 	}
 	if ansi || !utf8 && !charset.IsASCII(fields[1]) || literal && bytes.Contains(fields[1], []byte(`\`)) {
 		return unreplicable("CREATE TABLE ... LIKE of this temporary table is not replicated exactly in this SQL mode and character set",
-			"use utf8mb4 without ANSI and NO_BACKSLASH_ESCAPES, or write out the definition")
+			"use utf8mb4 without ANSI and NO_BACKSLASH_ESCAPES, or specify the definition explicitly")
 	}
 	return nil
 }

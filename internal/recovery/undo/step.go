@@ -43,7 +43,7 @@ func (l *layout) match(t *target) {
 }
 
 func (t *target) schemaChanged(column string, how error) error {
-	return refuse(restoreHint, "the columns of %v are not what they were in the transaction: %s %w", t.name, sqltext.Name(column), how)
+	return refuse(restoreHint, "the columns of %v have changed since the transaction: %s %w", t.name, sqltext.Name(column), how)
 }
 
 // step is the inverse of a logged row change, encoded for the current definition.

@@ -262,7 +262,7 @@ func (d *dump) run(ctx context.Context) error {
 		d.last.setThrough(d.from.Next() - 1)
 		if !d.begun {
 			if d.last.get() != d.r.from {
-				return fatal("%s: nothing is at %s:%d", noFile, fileName(d.r.from.File), d.r.from.Pos)
+				return fatal("%s: no event starts at %s:%d", noFile, fileName(d.r.from.File), d.r.from.Pos)
 			}
 			if err := d.begin(d.r.from.Pos); err != nil {
 				return err

@@ -20,7 +20,7 @@ import (
 const infoSize = 2048
 
 // errStop ends a scan of the log early.
-var errStop = errors.New("nothing more is wanted")
+var errStop = errors.New("stop scanning")
 
 // listing writes the rows of SHOW BINLOG EVENTS.
 type listing struct {

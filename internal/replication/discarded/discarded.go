@@ -42,7 +42,7 @@ func Scan(r io.Reader, f func(Txn) error) (head int64, err error) {
 	s := scanner{r: bufio.NewReaderSize(r, 1<<20)}
 	magic := make([]byte, binlog.MagicSize)
 	if _, err := io.ReadFull(s.r, magic); err != nil || string(magic) != "\xfebin" {
-		return 0, fmt.Errorf("scan binary log: it does not begin as one: %w", binlog.ErrMalformed)
+		return 0, fmt.Errorf("scan binary log: invalid magic number: %w", binlog.ErrMalformed)
 	}
 	s.at, head = int64(len(magic)), int64(len(magic))
 	for {

@@ -23,7 +23,7 @@ type Commit struct {
 }
 
 // ErrForgotten means that the requested position is older than the journal's retained state.
-var ErrForgotten = errors.New("the log does not reach back that far")
+var ErrForgotten = errors.New("that part of the log has been trimmed")
 
 // epochs lists the first instances of the latest epochs, in order.
 type epochs []paxos.Instance
@@ -90,7 +90,7 @@ func Commits(ctx context.Context, j *Journal, after, before paxos.Instance) (fro
 	}
 	j.mu.Unlock()
 	if w == nil {
-		return 0, nil, fmt.Errorf("read the transactions behind instance %d: %w", after, ErrForgotten)
+		return 0, nil, fmt.Errorf("read the transactions after instance %d: %w", after, ErrForgotten)
 	}
 	for i := from; i < before; i++ {
 		if err := ctx.Err(); err != nil {

@@ -27,7 +27,7 @@ func (s *stream) beginTxn(h binlog.Header) error {
 		s.mode = skipping
 	case s.t.before.Contains(tx.GTID):
 		// The log has a different transaction with this GTID. Acknowledging this one would lose it.
-		return fmt.Errorf("read dump: %w: %v is in the log from before", ErrDiverged, tx.GTID)
+		return fmt.Errorf("read dump: %w: %v is already in the log", ErrDiverged, tx.GTID)
 	case tx.Length > uint64(s.t.o.ChunkSize):
 		if err := s.proposeGroup(); err != nil {
 			return err

@@ -40,7 +40,7 @@ func (d *dump) shouldSendEmpty(t *entry.Txn, r io.Reader, first []byte) (bool, e
 		if d.lost, err = d.cursor.Undecided(); err != nil {
 			return false, err
 		}
-		d.s.logger.Info("xa_prepare_missing", "undecided", d.lost.Count(), "reason", "replicas keep decisions only; the undecided are sent again")
+		d.s.logger.Info("xa_prepare_missing", "undecided", d.lost.Count(), "reason", "replicas keep only committed or rolled-back XA transactions; prepared ones are sent again")
 	}
 	return !d.lost.Contains(t.GTID), nil
 }
@@ -61,7 +61,7 @@ func (d *dump) fillTrimmedGaps(forgotten *gtid.Set) error {
 	if forgotten.Empty() {
 		return nil
 	}
-	d.s.logger.Info("transactions_not_repeated", "count", forgotten.Count(), "reason", "they are trimmed, the replica has later ones")
+	d.s.logger.Info("transactions_not_repeated", "count", forgotten.Count(), "reason", "they have been trimmed, and the replica has later ones")
 	now, id := time.Now(), d.s.o.ServerID
 	for g := range forgotten.All() {
 		b := queryevent.EmptyTransaction(g, id, now, uint32(d.out.pos))
