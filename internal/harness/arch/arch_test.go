@@ -163,6 +163,16 @@ func TestOnlyMainImportsAgent(t *testing.T) {
 	}
 }
 
+// Feature packages use the API's types and errors. Only those that open an HTTP port import its server.
+func TestFeaturesDoNotImportAPIServer(t *testing.T) {
+	servers := map[string]bool{"internal/agent": true, "internal/cluster/bootstrap": true, "internal/admin/console": true}
+	for name, p := range packages(t) {
+		if p.imports[module+"internal/admin/apiserver"] && !servers[name] {
+			t.Errorf("%s imports internal/admin/apiserver: return the types and errors of package api instead", name)
+		}
+	}
+}
+
 // clockFree lists the packages that receive the time as an argument and never read a clock.
 var clockFree = []string{"paxos", "internal/consensus/replica", "internal/cluster/decide"}
 
