@@ -71,7 +71,7 @@ func (o *findOptions) query() (api.LogQuery, error) {
 	}
 	if err == nil {
 		if wrong := q.Check(); wrong != nil {
-			err = hint.Usage(wrong.Error(), api.HintOf(wrong))
+			err = hint.Usage(wrong.Error(), hint.Of(wrong))
 		}
 	}
 	return q, err

@@ -35,7 +35,7 @@ nothing and exits with status 1. Transactions that are already reverted are skip
 			}
 			q := api.LogQuery{GTIDs: strings.Join(args, ",")}
 			if err := q.Check(); err != nil {
-				return hint.Usage(err.Error(), api.HintOf(err))
+				return hint.Usage(err.Error(), hint.Of(err))
 			}
 			return nil
 		},
