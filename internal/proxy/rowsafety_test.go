@@ -67,6 +67,7 @@ func TestStatementsThatFollowersCannotApplyAreRefused(t *testing.T) {
 		{true, []string{keyless, "CREATE FUNCTION f() RETURNS INT DETERMINISTIC BEGIN DELETE FROM parent; RETURN 1; END", onDelete + "DO f()"}},
 		{true, []string{keyless, onDelete + "INSERT INTO other VALUES (1)", "CREATE TRIGGER h AFTER INSERT ON other FOR EACH ROW DELETE FROM parent"}},
 		{true, []string{keyless, onDelete + "UPDATE parent SET n = 1", "CREATE TRIGGER h BEFORE UPDATE ON parent FOR EACH ROW SET NEW.id = 5"}},
+		{true, []string{plain, onDelete + prune, "ALTER TABLE child ADD (x INT, " + cascades + ")"}},
 		{true, []string{keyless, onDelete + "DELETE FROM other", "ALTER TABLE parent ADD CONSTRAINT k FOREIGN KEY (n) REFERENCES other (id) ON DELETE CASCADE"}},
 		{true, []string{"CREATE TABLE child (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES parent (id) ON DELETE SET NULL)", onDelete + prune,
 			"ALTER TABLE child DROP PRIMARY KEY"}},
