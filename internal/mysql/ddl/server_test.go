@@ -153,7 +153,11 @@ func (g *generator) word(w string) string {
 	case w == "$c", w == "$d", (w == "$o" || o.schema == g.current) && g.rng.IntN(3) > 0:
 		return g.identifier(o.name)
 	}
-	return g.identifier(o.schema) + g.pick(".", " . ") + g.identifier(o.name)
+	schema, dot, name := g.identifier(o.schema), g.pick(".", " . "), g.identifier(o.name)
+	if schema != o.schema && name == "1st" { // after a quote, the server reads .1 as a number
+		dot = ". "
+	}
+	return schema + dot + name
 }
 
 var templateWord = regexp.MustCompile(`'[^']*'\S*|\S+`)

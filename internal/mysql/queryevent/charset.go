@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/charset"
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
@@ -80,7 +81,7 @@ func (st queryStatus) escapeLetters(part string) string {
 func unescapeHead(text []byte, mode sqltext.Mode, again bool) {
 	head := sqltext.Head(string(text), mode, headTokens)
 	open := head.Find(0, "(")
-	if !head.Is(head.Object(), "procedure", "function") || open < 0 {
+	if kind := ddl.Parse(head).Kind; kind != ddl.Procedure && kind != ddl.Function || open < 0 {
 		return
 	}
 	parts, _ := routineParts(string(text), head[open].From, mode)
@@ -119,18 +120,18 @@ func serverParts(text string, client sqltext.Mode) ([]span, bool) {
 	server := client
 	server.Encoding = sqltext.UTF8
 	s := sqltext.Head(text, server, headTokens)
-	switch object := s.Object(); {
-	case s.Is(0, "drop"):
-	case s.Is(object, "view"):
+	switch d := ddl.Parse(s); {
+	case d.Verb == ddl.Drop:
+	case d.Kind == ddl.View:
 		s = sqltext.Tokenize(text, server) // the column list can be long
-		as := s.Find(object, "as")
+		as := s.Find(d.Keyword, "as")
 		return []span{{0, s.At(as).From - 1}}, as >= 0
-	case s.Is(object, "procedure", "function"):
-		if open := s.Find(object, "("); open >= 0 {
+	case d.Kind == ddl.Procedure, d.Kind == ddl.Function:
+		if open := s.Find(d.Keyword, "("); open >= 0 {
 			return routineParts(text, s[open].From, client)
 		}
-	case s.Is(object, "trigger", "event"):
-		return []span{{0, s[object].From - 1}}, true
+	case d.Kind == ddl.Trigger, d.Kind == ddl.Event:
+		return []span{{0, s[d.Keyword].From - 1}}, true
 	}
 	return nil, false
 }
