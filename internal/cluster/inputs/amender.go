@@ -70,18 +70,18 @@ func tableKey(b []byte, schema, name []byte) []byte {
 
 // Amend implements relay.Amender.
 func (a *Amender) Amend(ctx context.Context, logged []byte, whole bool) (relay.Amendment, error) {
-	events := rowevent.Uncompressed(logged)
+	events := binlog.Uncompressed(logged)
 	first, ok := queryevent.First(events)
 	if !ok {
 		clear(a.unwritten)
 		return relay.Amendment{}, nil
 	}
 	rest := events[len(first):]
-	if m, ok := rowevent.ReadMapHead(firstEvent(rest)); ok && isScratch(string(m.Schema), string(m.Name)) {
+	next, _, _ := binlog.Cut(rest) // nil if there is no complete event
+	if m, ok := rowevent.ReadMapHead(next); ok && isScratch(string(m.Schema), string(m.Name)) {
 		return a.m.redirectRows(m, events)
 	}
-	second, _ := queryevent.First(rest)
-	changesRows := queryevent.Begins(first) && !createsTable(second)
+	changesRows := queryevent.Begins(first) && !createsTable(next)
 	var amended []byte
 	var err error
 	switch {
@@ -111,9 +111,6 @@ func (a *Amender) Amend(ctx context.Context, logged []byte, whole bool) (relay.A
 
 // createsTable recognizes the second event of CREATE TABLE ... SELECT, whose table is locked until it commits.
 func createsTable(event []byte) bool {
-	if event == nil {
-		return false
-	}
 	q, ok := queryevent.Parse(event)
 	return ok && q.DDL().Is(ddl.Create, ddl.Table)
 }
@@ -133,22 +130,12 @@ func withValues(event []byte, values variables) []byte {
 	return queryevent.WithVariables(event, values)
 }
 
-// firstEvent returns the first event, or nil if it is incomplete.
-func firstEvent(events []byte) []byte {
-	h, err := binlog.ParseHeader(events)
-	if err != nil || int(h.Size) > len(events) {
-		return nil
-	}
-	return events[:h.Size]
-}
-
 // rows returns the BEGIN event with a time zone, or nil if the transaction needs none or has one.
 // Without one, a replica uses the zone of whichever transaction it has applied before.
 func (a *Amender) rows(ctx context.Context, begin, rest []byte, whole bool) []byte {
 	var tables []table.Name
 	needed := !queryevent.HasTimeZone(begin) || a.m.wasRezoned(queryevent.Connection(begin))
-	for event := firstEvent(rest); event != nil; event = firstEvent(rest) {
-		rest = rest[len(event):]
+	for event := range binlog.LeadingEvents(rest) {
 		m, ok := rowevent.ReadMapHead(event)
 		if !ok {
 			continue
@@ -262,9 +249,9 @@ func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]by
 
 // checkDefinition refuses DDL that bypassed the Guard, if the session's value of a pinned variable
 // differs from the global value that followers use for later changes to those rows.
-func (a *Amender) checkDefinition(ctx context.Context, event []byte, text string) error {
+func (a *Amender) checkDefinition(ctx context.Context, event binlog.Event, text string) error {
 	server := a.m.o.Server
-	if h, _ := binlog.ParseHeader(event); h.ServerID != server.ServerID() {
+	if event.Header().ServerID != server.ServerID() {
 		return nil
 	}
 	for i, affects := range affectedBy(text) {

@@ -143,7 +143,7 @@ func (t *transaction) finish(isolated bool) ([]byte, error) {
 		head = gtidEvent(tx, t.serverID, t.at, t.body.size)
 	}
 	if empty {
-		return queryevent.AppendEmpty(nil, head, t.serverID, t.at)
+		return queryevent.EmptyReplacement(head, t.at)
 	}
 	return head, nil
 }

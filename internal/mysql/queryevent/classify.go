@@ -12,18 +12,11 @@ import (
 // row changes between BEGIN and COMMIT or an XA transaction. A truncated query event counts as a
 // statement.
 func IsStatement(events []byte) bool {
-	h, err := binlog.ParseHeader(events)
-	if err != nil || int(h.Size) > len(events) {
-		return false
-	}
-	events = events[h.Size:]
-	if h, err = binlog.ParseHeader(events); err != nil || h.Type != binlog.Query || h.Size < binlog.HeaderSize+binlog.ChecksumSize {
-		return false
-	}
-	if int(h.Size) > len(events) {
+	body, truncated := leadingQuery(events)
+	if truncated {
 		return true
 	}
-	text := queryBytes(events[binlog.HeaderSize : h.Size-binlog.ChecksumSize])
+	text := queryBytes(body)
 	return text != nil && !bytes.EqualFold(text, []byte("BEGIN")) && !bytes.HasPrefix(text, []byte("XA "))
 }
 
@@ -37,11 +30,7 @@ func ChangesNothing(text string) bool {
 // DDLOf is Query.DDL for the transaction that begins with events. It returns the zero value if the
 // transaction does not begin with a statement.
 func DDLOf(events []byte) ddl.Statement {
-	h, err := binlog.ParseHeader(events)
-	if err != nil || int(h.Size) > len(events) || h.Type != binlog.GTID && h.Type != binlog.GTIDTagged {
-		return ddl.Statement{}
-	}
-	q, _ := Parse(events[h.Size:])
+	q, _ := Parse(binlog.AfterGTID(events))
 	return q.DDL()
 }
 

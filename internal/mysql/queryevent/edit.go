@@ -58,26 +58,24 @@ func WithText(event []byte, text string) []byte { return replaceText(event, text
 // WithUTF8Text is WithText for a statement in UTF-8, whatever the client's character set was.
 func WithUTF8Text(event []byte, text string) []byte { return replaceText(event, text, true) }
 
-func replaceText(event []byte, text string, utf8 bool) []byte {
-	h, _ := binlog.ParseHeader(event)
-	old := event[binlog.HeaderSize : len(event)-binlog.ChecksumSize]
+func replaceText(event binlog.Event, text string, utf8 bool) []byte {
+	old := event.Body()
 	body := append(append([]byte(nil), old[:len(old)-len(queryBytes(old))]...), text...)
 	binary.LittleEndian.PutUint16(body[9:], 0)
 	if st := readStatus(body); utf8 && st.client != nil && !charset.IsASCII(text) {
 		binary.LittleEndian.PutUint16(st.client, utf8mb4General)
 	}
-	return binlog.AppendEvent(nil, h, body, 0)
+	return binlog.AppendEvent(nil, event.Header(), body, 0)
 }
 
 // AllowingZeroDates returns the event without NO_ZERO_DATE and NO_ZERO_IN_DATE in its sql_mode.
-func AllowingZeroDates(event []byte) []byte {
+func AllowingZeroDates(event binlog.Event) []byte {
 	const noZeroDates = 3 << 23
-	h, _ := binlog.ParseHeader(event)
-	body := bytes.Clone(event[binlog.HeaderSize : len(event)-binlog.ChecksumSize])
+	body := bytes.Clone(event.Body())
 	if st := readStatus(body); st.sqlModeAt != nil {
 		binary.LittleEndian.PutUint64(st.sqlModeAt, st.sqlMode&^noZeroDates)
 	}
-	return binlog.AppendEvent(nil, h, body, 0)
+	return binlog.AppendEvent(nil, event.Header(), body, 0)
 }
 
 // ToUTF8 converts a part of the statement from the client's character set. Bytes that it

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
 )
 
@@ -32,20 +31,8 @@ type EventChange struct {
 // ReadEventChange returns the effect on scheduled events of the transaction that begins with head.
 // A prefix of a long statement is enough, because the clauses precede the body.
 func ReadEventChange(head []byte) (EventChange, bool) {
-	h, err := binlog.ParseHeader(head)
-	if err != nil || int(h.Size) > len(head) || h.Type != binlog.GTID && h.Type != binlog.GTIDTagged {
-		return EventChange{}, false
-	}
-	head = head[h.Size:]
-	h, err = binlog.ParseHeader(head)
-	if err != nil || h.Type != binlog.Query || h.Size < binlog.HeaderSize+binlog.ChecksumSize {
-		return EventChange{}, false
-	}
-	body := head[binlog.HeaderSize:min(len(head), int(h.Size))]
-	if len(head) >= int(h.Size) {
-		body = body[:len(body)-binlog.ChecksumSize]
-	}
-	text := queryBytes(body)
+	body, _ := leadingQuery(head)
+	schema, text := SplitBody(body)
 	if len(text) < len("DROP") || text[0] == 'B' || text[0] == 'b' { // most are BEGIN
 		return EventChange{}, false
 	}
@@ -53,8 +40,7 @@ func ReadEventChange(head []byte) (EventChange, bool) {
 	if !st.effective {
 		return EventChange{}, false // such as CREATE EVENT IF NOT EXISTS for an existing event
 	}
-	end := len(body) - len(text) - 1
-	return parseEventChange(string(text), string(body[end-int(body[8]):end]), st)
+	return parseEventChange(string(text), string(schema), st)
 }
 
 // parseEventChange reads CREATE EVENT, ALTER EVENT, DROP EVENT and DROP DATABASE (reference
