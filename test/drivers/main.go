@@ -181,7 +181,7 @@ func (b *bench) switchOver(ctx context.Context) error {
 	if _, err := b.cluster.Run(ctx, "switchover", "--to", fmt.Sprint(to.ID)); err != nil {
 		return err
 	}
-	return b.cluster.WaitRoles(ctx)
+	return b.cluster.WaitServing(ctx)
 }
 
 // kill kills the master. If the clients are connected to that node, it switches over first.

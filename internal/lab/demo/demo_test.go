@@ -16,7 +16,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
@@ -56,7 +55,7 @@ func runFakeRunner(dir string) {
 	}
 	defer k.release()
 	os.Setenv("PHXSQL_DEMO_TEST", "node")
-	s := &supervisor{l: l, program: os.Args[0], say: func(string, ...any) {}, pause: time.Millisecond}
+	s := &supervisor{l: l, program: os.Args[0], logf: func(string, ...any) {}, pause: time.Millisecond}
 	s.run(ctx)
 }
 
@@ -154,7 +153,7 @@ func TestPortConflictIsReportedBeforeCreatingFiles(t *testing.T) {
 	l := newLayout(t, 1)
 	l.BasePort = port - 16 // node 1's read-write port
 	err = Prepare(t.Context(), Options{Layout: l})
-	if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("demo.test (pid %d) has %d", os.Getpid(), port)) {
+	if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("demo.test (pid %d) uses %d", os.Getpid(), port)) {
 		t.Errorf("got %v", err)
 	}
 	if hint := hint.Of(err); !strings.Contains(hint, "--base-port") {
@@ -179,11 +178,11 @@ func TestOneRunnerAtATime(t *testing.T) {
 		t.Errorf("%d, %v, %v", pid, running, err)
 	}
 	if _, err := l.takeLock(); !strings.Contains(hint.Of(err), "demo stop") {
-		t.Errorf("a second one: %v", err)
+		t.Errorf("second lock: %v", err)
 	}
 	k.release()
 	if _, running, _ := l.Running(); running {
-		t.Error("running after its end")
+		t.Error("running after the lock was released")
 	}
 }
 
@@ -194,23 +193,23 @@ func TestKilledNodeIsRestarted(t *testing.T) {
 		t.Fatal(err)
 	}
 	var mu sync.Mutex
-	var said []string
-	say := func(format string, args ...any) {
+	var logged []string
+	logf := func(format string, args ...any) {
 		mu.Lock()
 		defer mu.Unlock()
-		said = append(said, fmt.Sprintf(format, args...))
+		logged = append(logged, fmt.Sprintf(format, args...))
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		(&supervisor{l: l, program: os.Args[0], say: say, pause: time.Millisecond}).run(ctx)
+		(&supervisor{l: l, program: os.Args[0], logf: logf, pause: time.Millisecond}).run(ctx)
 	}()
 	started := func(i, times int) func() bool {
 		return func() bool {
-			b, _ := os.ReadFile(l.LogPath(i))
+			b, _ := os.ReadFile(l.node(i).LogFile)
 			pid, err := l.PID(i)
-			return err == nil && pid > 0 && strings.Count(string(b), "started server --config "+l.ConfigPath(i)) == times
+			return err == nil && pid > 0 && strings.Count(string(b), "started server --config "+l.node(i).ConfigFile) == times
 		}
 	}
 	testenv.Eventually(t, "node 1 starts", started(1, 1))
@@ -226,7 +225,7 @@ func TestKilledNodeIsRestarted(t *testing.T) {
 	cancel()
 	<-done
 	for i, want := range map[int]int{1: 1, 2: 1} {
-		b, err := os.ReadFile(l.LogPath(i))
+		b, err := os.ReadFile(l.node(i).LogFile)
 		if err != nil || strings.Count(string(b), "stopped") != want {
 			t.Errorf("node %d was not stopped gracefully: %s %v", i, b, err)
 		}
@@ -234,8 +233,8 @@ func TestKilledNodeIsRestarted(t *testing.T) {
 			t.Errorf("node %d left its pid: %v", i, err)
 		}
 	}
-	if len(said) != 1 || !strings.Contains(said[0], "node1 exited (signal: killed)") {
-		t.Errorf("said %q", said)
+	if len(logged) != 1 || !strings.Contains(logged[0], "node1 exited (signal: killed)") {
+		t.Errorf("logged %q", logged)
 	}
 }
 
@@ -244,11 +243,11 @@ func TestCrashLoopingNodeIsNotRestarted(t *testing.T) {
 	if err := l.write(); err != nil {
 		t.Fatal(err)
 	}
-	var said []string
-	s := &supervisor{l: l, program: "/bin/false", say: func(f string, a ...any) { said = append(said, fmt.Sprintf(f, a...)) }}
+	var logged []string
+	s := &supervisor{l: l, program: "/bin/false", logf: func(f string, a ...any) { logged = append(logged, fmt.Sprintf(f, a...)) }}
 	s.run(t.Context())
-	if n := len(said); n != maxFailedStarts || !strings.Contains(said[n-1], "is not restarted") {
-		t.Errorf("said %q", said)
+	if n := len(logged); n != maxFailedStarts || !strings.Contains(logged[n-1], "is not restarted") {
+		t.Errorf("logged %q", logged)
 	}
 }
 
@@ -318,20 +317,4 @@ func TestNoOrphansWhenTheRunnerIsKilled(t *testing.T) {
 	}
 	<-ended
 	testenv.Eventually(t, "the nodes end with their runner", func() bool { return !alive(one) && !alive(two) })
-}
-
-func TestNotServing(t *testing.T) {
-	m := func(name string, s api.State, master bool) api.MemberStatus {
-		return api.MemberStatus{Name: name, State: s, Master: master}
-	}
-	for want, ms := range map[string][]api.MemberStatus{
-		"":                    {m("a", api.StateMaster, true), m("b", api.StateFollower, false)},
-		"there is no master":  {m("a", api.StateFollower, false)},
-		"b is starting: slow": {m("a", api.StateMaster, true), {Name: "b", State: api.StateStarting, Problems: []api.Problem{{Reason: "slow"}}}},
-		"a is promoting":      {m("a", api.StatePromoting, false), m("b", api.StateFollower, false)},
-	} {
-		if got := notServing(api.Status{Members: ms}); got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
-	}
 }

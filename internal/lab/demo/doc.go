@@ -1,9 +1,8 @@
 // Package demo runs a cluster on one machine, on loopback. Each node is a real process with its own
 // mysqld, log, ports and configuration.
 //
-// The package is not part of a cluster. It writes configuration files, starts "phxsql server" for
-// each, initializes the cluster through the admin API, and restarts nodes that exit so that users
-// can watch them rejoin. It uses only the configuration files and the admin API.
+// The package is not part of a cluster. It starts and initializes the nodes with package launch,
+// and restarts nodes that exit so that users can watch them rejoin.
 //
 // Layout of a demo directory:
 //

@@ -12,9 +12,9 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/lab/launch"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
-	"github.com/phxsql/phxsql/paxos"
 )
 
 // The defaults and limits of a demo.
@@ -34,35 +34,39 @@ type Layout struct {
 
 func (l Layout) path(name string) string { return filepath.Join(l.Dir, name) }
 
-// ConfigPath returns the path of a node's configuration file.
-func (l Layout) ConfigPath(i int) string { return l.path(fmt.Sprintf("node%d.toml", i)) }
+// node returns the default addresses and the files of a node.
+func (l Layout) node(i int) launch.Node { return launch.NewNode(l.Dir, i, l.Addresses(i)) }
 
-// LogPath is the file that a node logs to.
-func (l Layout) LogPath(i int) string { return l.path(fmt.Sprintf("node%d.log", i)) }
+func (l Layout) nodes() []launch.Node {
+	var nodes []launch.Node
+	for i := 1; i <= l.Nodes; i++ {
+		nodes = append(nodes, l.node(i))
+	}
+	return nodes
+}
 
-// PIDPath is the file with the process id of a node.
+// PIDPath returns the path of the file that holds the process ID of a node.
 func (l Layout) PIDPath(i int) string { return l.path(fmt.Sprintf("node%d.pid", i)) }
 
 // SecretPath returns the path of the cluster secret.
-func (l Layout) SecretPath() string { return l.path("cluster.secret") }
+func (l Layout) SecretPath() string { return l.path(launch.SecretName) }
 
-// ClientPath is the option file for MySQL clients.
+// ClientPath returns the path of the option file for MySQL clients.
 func (l Layout) ClientPath() string { return l.path("client.cnf") }
 
-// MySQLPath is the script that runs the mysql client.
+// MySQLPath returns the path of the script that runs the mysql client.
 func (l Layout) MySQLPath() string { return l.path("mysql") }
 
 func (l Layout) statePath() string { return l.path("demo.json") }
 
 // Addresses returns the listen addresses of a node.
 func (l Layout) Addresses(i int) config.Addresses {
-	at := func(last int) string {
-		return net.JoinHostPort("127.0.0.1", strconv.Itoa(l.BasePort+10*i+last))
-	}
-	return config.Addresses{RW: at(6), RO: at(7), Peer: at(8), Admin: at(9)}
+	const host = "127.0.0.1"
+	rw := l.RWPort(i)
+	return launch.Addresses(host, host, [4]int{rw, rw + 1, rw + 2, rw + 3})
 }
 
-// RWPort is the read-write port of a node.
+// RWPort returns the read-write port of a node.
 func (l Layout) RWPort(i int) int { return l.BasePort + 10*i + 6 }
 
 // PID returns the process ID with which a node was last started.
@@ -174,38 +178,18 @@ func (l Layout) mustBeEmpty() error {
 // writeConfig writes a node's configuration. It keeps an existing file, because the user may have
 // edited it.
 func (l Layout) writeConfig(i int) error {
-	path := l.ConfigPath(i)
-	if _, err := os.Stat(path); err == nil {
-		_, err = config.Load(path)
-		return err
+	n := l.node(i)
+	if _, err := os.Stat(n.ConfigFile); err != nil {
+		if err := n.WriteConfig(launch.Settings{}); err != nil {
+			return err
+		}
 	}
-	a := l.Addresses(i)
-	text := fmt.Sprintf(`# Node %d of a demo. 'phxsql config sample' shows all keys.
-[node]
-id = %d
-data_dir = "node%d"
-
-[listen]
-rw = %q
-ro = %q
-peer = %q
-admin = %q
-
-[cluster]
-secret_file = "cluster.secret"
-
-[engine]
-buffer_pool_size = "64MiB"
-`, i, i, i, a.RW, a.RO, a.Peer, a.Admin)
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		return fmt.Errorf("write configuration: %w", err)
-	}
-	_, err := config.Load(path)
+	_, err := l.Config(i)
 	return err
 }
 
 // Config returns the configuration of a node.
-func (l Layout) Config(i int) (config.Config, error) { return config.Load(l.ConfigPath(i)) }
+func (l Layout) Config(i int) (config.Config, error) { return config.Load(l.node(i).ConfigFile) }
 
 // checkMachine reports every problem that would prevent the nodes from starting, except for ports
 // in use.
@@ -260,7 +244,7 @@ func (l Layout) checkPorts() error {
 	}
 	var parts []string
 	for _, holder := range holders {
-		parts = append(parts, holder+" has "+strings.Join(ports[holder], ", "))
+		parts = append(parts, holder+" uses "+strings.Join(ports[holder], ", "))
 	}
 	return hint.Add(errors.New("the demo's ports are not free: "+strings.Join(parts, "; ")),
 		"stop that process, or use another --base-port (and another --dir for a second demo)")
@@ -273,13 +257,4 @@ func (l Layout) listenAddresses(i int) config.Addresses {
 		return c.Listen
 	}
 	return l.Addresses(i)
-}
-
-// IDs returns the node IDs in ascending order.
-func (l Layout) IDs() []paxos.NodeID {
-	var ids []paxos.NodeID
-	for i := 1; i <= l.Nodes; i++ {
-		ids = append(ids, paxos.NodeID(i))
-	}
-	return ids
 }

@@ -3,11 +3,9 @@ package demo
 import (
 	"context"
 	"crypto/rand"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"os"
 	"os/exec"
 	"strings"
@@ -17,11 +15,10 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/console"
+	"github.com/phxsql/phxsql/internal/lab/launch"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/platform/hint"
-	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/retry"
-	"github.com/phxsql/phxsql/paxos"
 )
 
 // startTimeout is how long the nodes may take to become ready. The first start also initializes
@@ -108,7 +105,7 @@ func Run(ctx context.Context, o Options) error {
 	}
 	run, cancel := context.WithCancel(ctx)
 	defer cancel()
-	s := &supervisor{l: o.Layout, program: o.Program, say: o.Logf, pause: restartAfter}
+	s := &supervisor{l: o.Layout, program: o.Program, logf: o.Logf, pause: restartAfter}
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -121,7 +118,7 @@ func Run(ctx context.Context, o Options) error {
 		select {
 		case <-ctx.Done():
 		case <-ended:
-			err = hint.Add(errors.New("no node is left"), "see "+o.Layout.path("node*.log"))
+			err = hint.Add(errors.New("all nodes have exited"), "see "+o.Layout.path("node*.log"))
 		}
 	}
 	if ctx.Err() != nil {
@@ -183,7 +180,7 @@ func Detach(ctx context.Context, o Options, args []string) error {
 func waitReady(ctx context.Context, l Layout) (link string, err error) {
 	for {
 		b, err := os.ReadFile(l.path(readyFile))
-		if link, whole := strings.CutSuffix(string(b), "\n"); whole || err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if link, complete := strings.CutSuffix(string(b), "\n"); complete || err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return link, err
 		}
 		if err := retry.Sleep(ctx, 20*time.Millisecond); err != nil {
@@ -201,7 +198,7 @@ func bringUp(ctx context.Context, o Options, background *sync.WaitGroup) error {
 	}
 	if st.Cluster == "" {
 		o.Logf("initializing the cluster")
-		if err := initCluster(ctx, o.Layout); err != nil {
+		if err := initCluster(ctx, o); err != nil {
 			return err
 		}
 		if st, err = waitServing(ctx, o, true); err != nil {
@@ -223,42 +220,22 @@ func bringUp(ctx context.Context, o Options, background *sync.WaitGroup) error {
 
 // serveConsole serves the web console on a free port, and returns its link.
 func serveConsole(ctx context.Context, o Options, background *sync.WaitGroup) (string, error) {
-	_, client, err := o.Layout.clients()
+	clients, err := launch.Connect(o.Layout.SecretPath(), o.Layout.nodes())
 	if err != nil {
 		return "", err
 	}
-	client.By = "demo console"
-	g, err := console.Listen(0, client)
+	clients.Any.By = "demo console"
+	g, err := console.Listen(0, clients.Any)
 	if err != nil {
 		return "", err
 	}
 	background.Go(func() {
-		defer client.Close()
+		defer clients.Close()
 		if err := g.Serve(ctx); err != nil {
 			o.Logf("%v", err)
 		}
 	})
 	return g.Link(), nil
-}
-
-// clients returns a client for each node, and one that uses any node that responds.
-func (l Layout) clients() (each []*api.Client, any *api.Client, err error) {
-	secret, err := identity.LoadSecret(l.SecretPath())
-	if err != nil {
-		return nil, nil, err
-	}
-	var addrs []string
-	own := map[string]*tls.Config{}
-	for i := 1; i <= l.Nodes; i++ {
-		cred, err := secret.CredentialsWith(paxos.NodeID(i), identity.CertOptions{Key: identity.KeyIn(l.path(fmt.Sprintf("node%d", i)))})
-		if err != nil {
-			return nil, nil, err
-		}
-		a := l.Addresses(i).Admin
-		addrs, own[a] = append(addrs, a), api.ClientTLS(cred)
-		each = append(each, api.NewClient([]string{a}, own[a]))
-	}
-	return each, api.NewClientAs(addrs, nil, own), nil
 }
 
 // waitServing returns the status once every node responds and serves. Unless cluster is set, it
@@ -267,19 +244,16 @@ func waitServing(ctx context.Context, o Options, cluster bool) (api.Status, erro
 	l := o.Layout
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	each, any, err := l.clients()
+	clients, err := launch.Connect(l.SecretPath(), l.nodes())
 	if err != nil {
 		return api.Status{}, err
 	}
-	defer any.Close()
-	for _, c := range each {
-		defer c.Close()
-	}
+	defer clients.Close()
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
 	why, reported := "the nodes have not responded yet", time.Now()
 	for {
-		st, missing := poll(ctx, each, cluster)
+		st, missing := poll(ctx, clients.Each, cluster)
 		if missing == "" {
 			return st, nil
 		}
@@ -316,8 +290,8 @@ func poll(ctx context.Context, each []*api.Client, cluster bool) (api.Status, st
 			blank++
 			continue
 		}
-		if m := notServing(st); m != "" {
-			return last, fmt.Sprintf("node%d reports: %s", i+1, m)
+		if _, err := launch.Serving(st.Members); err != nil {
+			return last, fmt.Sprintf("node%d reports: %v", i+1, err)
 		}
 		last = st
 	}
@@ -330,53 +304,18 @@ func poll(ctx context.Context, each []*api.Client, cluster bool) (api.Status, st
 	return last, fmt.Sprintf("%d of the nodes have not joined the cluster", blank)
 }
 
-// notServing returns why the cluster is not serving according to one node's status, or "".
-func notServing(st api.Status) string {
-	master := false
-	for _, m := range st.Members {
-		master = master || m.Master
-		if m.State != api.StateMaster && m.State != api.StateFollower {
-			why := ""
-			if len(m.Problems) > 0 {
-				why = ": " + m.Problems[0].Reason
-			}
-			return fmt.Sprintf("%s is %s%s", m.Name, m.State, why)
-		}
-	}
-	if !master {
-		return "there is no master"
-	}
-	return ""
-}
-
 // initCluster creates the cluster and the account, and stores the password in a file that only this
 // user can read. The password is stored first, so that it is known even if the response is lost.
-func initCluster(ctx context.Context, l Layout) error {
+func initCluster(ctx context.Context, o Options) error {
 	password := rand.Text()
-	if err := l.writeClient(password); err != nil {
+	if err := o.Layout.writeClient(password); err != nil {
 		return err
 	}
-	_, any, err := l.clients()
-	if err != nil {
-		return err
-	}
-	defer any.Close()
-	req := api.InitRequest{User: clientUser, Password: password}
-	for i := 1; i <= l.Nodes; i++ {
-		req.Members = append(req.Members, api.InitMember{ID: l.IDs()[i-1], Peer: l.Addresses(i).Peer})
-	}
-	if _, err := any.Init(ctx, req); err != nil {
-		return fmt.Errorf("create cluster: %w", err)
-	}
-	return nil
+	return launch.Init(ctx, o.Program, o.Layout.nodes(), clientUser, password)
 }
 
 func (l Layout) writeClient(password string) error {
-	_, port, err := net.SplitHostPort(l.Addresses(1).RW)
-	if err != nil {
-		return err
-	}
-	text := fmt.Sprintf("[client]\nhost = 127.0.0.1\nport = %s\nuser = %s\npassword = %s\n", port, clientUser, password)
+	text := fmt.Sprintf("[client]\nhost = 127.0.0.1\nport = %d\nuser = %s\npassword = %s\n", l.RWPort(1), clientUser, password)
 	if err := os.WriteFile(l.ClientPath(), []byte(text), 0o600); err != nil {
 		return fmt.Errorf("write client option file: %w", err)
 	}

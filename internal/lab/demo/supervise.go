@@ -2,15 +2,13 @@ package demo
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"os"
-	"os/exec"
-	"runtime"
 	"strconv"
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/lab/launch"
 )
 
 // The timings of the supervisor.
@@ -25,7 +23,7 @@ const (
 type supervisor struct {
 	l       Layout
 	program string // the phxsql binary
-	say     func(format string, args ...any)
+	logf    func(format string, args ...any)
 	pause   time.Duration // delay before restarting a node
 }
 
@@ -34,13 +32,7 @@ type supervisor struct {
 func (s *supervisor) run(ctx context.Context) {
 	var wg sync.WaitGroup
 	for i := 1; i <= s.l.Nodes; i++ {
-		wg.Go(func() {
-			// The parent-death signal is sent when the thread that started the child exits, so that
-			// thread must outlive the child.
-			runtime.LockOSThread()
-			defer runtime.UnlockOSThread()
-			s.supervise(ctx, i)
-		})
+		wg.Go(func() { s.supervise(ctx, i) })
 	}
 	wg.Wait()
 }
@@ -50,7 +42,7 @@ func (s *supervisor) supervise(ctx context.Context, i int) {
 	failedStarts := 0
 	for ctx.Err() == nil {
 		start := time.Now()
-		how := s.runOnce(ctx, i)
+		status := s.runOnce(ctx, i)
 		if ctx.Err() != nil {
 			return
 		}
@@ -59,10 +51,10 @@ func (s *supervisor) supervise(ctx context.Context, i int) {
 			failedStarts = 0
 		}
 		if failedStarts >= maxFailedStarts {
-			s.say("node%d exited (%s) %d times in a row and is not restarted; see %s", i, how, failedStarts, s.l.LogPath(i))
+			s.logf("node%d exited (%s) %d times in a row and is not restarted; see %s", i, status, failedStarts, s.l.node(i).LogFile)
 			return
 		}
-		s.say("node%d exited (%s); restarting it in %v", i, how, s.pause)
+		s.logf("node%d exited (%s); restarting it in %v", i, status, s.pause)
 		select {
 		case <-ctx.Done():
 			return
@@ -73,33 +65,25 @@ func (s *supervisor) supervise(ctx context.Context, i int) {
 
 // runOnce runs a node until it exits or ctx ends, and returns a description of its exit status.
 func (s *supervisor) runOnce(ctx context.Context, i int) string {
-	log, err := os.OpenFile(s.l.LogPath(i), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	n := s.l.node(i)
+	p, err := launch.Start(launch.Command{
+		Program: s.program, Args: []string{"server", "--config", n.ConfigFile}, LogFile: n.LogFile, ParentDeath: syscall.SIGTERM,
+	})
 	if err != nil {
 		return err.Error()
 	}
-	defer log.Close()
-	cmd := exec.CommandContext(ctx, s.program, "server", "--config", s.l.ConfigPath(i))
-	cmd.Stdout, cmd.Stderr = log, log
-	// With a separate process group, a terminal's Ctrl-C reaches only the supervisor, which stops
-	// the nodes gracefully. Pdeathsig ensures that no node outlives the supervisor.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	cmd.WaitDelay = stopTimeout
-	if err := cmd.Start(); err != nil {
-		return err.Error()
+	if err := os.WriteFile(s.l.PIDPath(i), []byte(strconv.Itoa(p.PID())+"\n"), 0o600); err != nil {
+		s.logf("node%d: write its process ID: %v", i, err)
 	}
-	pid := strconv.Itoa(cmd.Process.Pid)
-	if err := os.WriteFile(s.l.PIDPath(i), []byte(pid+"\n"), 0o600); err != nil {
-		s.say("node%d: write its process id: %v", i, err)
+	defer os.Remove(s.l.PIDPath(i))
+	select {
+	case <-p.Exited():
+	case <-ctx.Done():
+		stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
+		defer cancel()
+		if p.Stop(stop) != nil {
+			p.Kill()
+		}
 	}
-	err = cmd.Wait()
-	_ = os.Remove(s.l.PIDPath(i))
-	var exit *exec.ExitError
-	switch {
-	case err == nil:
-		return "exit 0"
-	case errors.As(err, &exit):
-		return exit.String()
-	}
-	return fmt.Sprint(err)
+	return p.ExitStatus()
 }

@@ -85,7 +85,7 @@ func findAlarms(path string, explained func(alarm string) bool) ([]string, error
 // checkAlarms records the violations that the agents have logged.
 func (r *run) checkAlarms() error {
 	for _, n := range r.c.Nodes {
-		found, err := findAlarms(n.Log(), r.explained)
+		found, err := findAlarms(n.LogFile, r.explained)
 		if err != nil {
 			return err
 		}

@@ -2,30 +2,26 @@ package drill
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/rand"
-	"crypto/tls"
 	"database/sql"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	mysql "github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/consensus/host"
+	"github.com/phxsql/phxsql/internal/lab/launch"
 	"github.com/phxsql/phxsql/internal/lab/netlab"
 	"github.com/phxsql/phxsql/internal/platform/identity"
-	"github.com/phxsql/phxsql/paxos"
 )
 
 // pollInterval is how often a condition of the cluster is checked.
@@ -64,7 +60,7 @@ type Cluster struct {
 	User     string
 	Password string
 	Env      []string // added to the environment of the commands of Run
-	client   *api.Client
+	clients  *launch.Clients
 	net      *netlab.Lab
 	// awaitCommit waits until a workload's next write is acknowledged. A drill sets it.
 	awaitCommit func(context.Context) error
@@ -79,7 +75,7 @@ func New(opt Options) (*Cluster, error) {
 	if err := os.MkdirAll(opt.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create cluster directory: %w", err)
 	}
-	if _, err := identity.CreateSecret(c.path("cluster.secret")); err != nil {
+	if _, err := identity.CreateSecret(c.path(launch.SecretName)); err != nil {
 		return nil, err
 	}
 	if opt.Namespaces {
@@ -89,7 +85,7 @@ func New(opt Options) (*Cluster, error) {
 		}
 	}
 	for i := 1; i <= opt.Nodes; i++ {
-		n, err := c.newNode(i, "cluster.secret")
+		n, err := c.newNode(i, launch.SecretName)
 		if err != nil {
 			c.Close()
 			return nil, err
@@ -112,28 +108,26 @@ func (c *Cluster) path(name string) string { return filepath.Join(c.opt.Dir, nam
 // newNode chooses a node's addresses and writes its configuration. The certificate lifetime is
 // short, so that longer runs also exercise renewal.
 func (c *Cluster) newNode(i int, secret string) (*Node, error) {
-	n := &Node{ID: i, cluster: c, config: c.path(fmt.Sprintf("node%d.toml", i)),
-		dir: c.path(fmt.Sprintf("node%d", i)), clock: clock{path: c.path(fmt.Sprintf("node%d.clock", i))}}
-	client, peer := netlab.Loopback(), netlab.Loopback()
-	ports := []int{3306, 3307, 3308, 3309}
-	if c.net != nil {
-		client, peer = c.net.ClientAddr(i), c.net.PeerAddr(i)
-	} else {
-		var err error
-		if ports, err = netlab.FreePorts(client, 4); err != nil {
-			return nil, err
-		}
+	listen, err := c.addresses(i)
+	if err != nil {
+		return nil, err
 	}
-	at := func(h string, p int) string { return net.JoinHostPort(h, strconv.Itoa(p)) }
-	n.RW, n.RO, n.Peer, n.Admin = at(client, ports[0]), at(client, ports[1]), at(peer, ports[2]), at(client, ports[3])
-	text := fmt.Sprintf("[node]\nid = %d\ndata_dir = %q\n[listen]\nrw = %q\nro = %q\npeer = %q\nadmin = %q\n[cluster]\nsecret_file = %q\ncertificate_lifetime = \"30s\"\n[engine]\nbuffer_pool_size = %q\n%s\n",
-		i, n.dir, n.RW, n.RO, n.Peer, n.Admin, c.path(secret), cmp.Or(c.opt.BufferPool, "64MiB"), c.opt.Extra)
+	n := &Node{Node: launch.NewNode(c.opt.Dir, i, listen), cluster: c, clock: clock{path: c.path(fmt.Sprintf("node%d.clock", i))}}
+	n.SecretFile = c.path(secret)
 	if c.opt.Clocks {
 		if err := n.clock.set(host.Skew{}); err != nil {
 			return nil, err
 		}
 	}
-	return n, os.WriteFile(n.config, []byte(text), 0o600)
+	return n, n.WriteConfig(launch.Settings{BufferPool: c.opt.BufferPool, Cluster: "certificate_lifetime = \"30s\"\n", Extra: c.opt.Extra})
+}
+
+// addresses returns the default ports in a node's network namespace, or else free loopback ports.
+func (c *Cluster) addresses(i int) (config.Addresses, error) {
+	if c.net == nil {
+		return launch.FreeAddresses()
+	}
+	return launch.Addresses(c.net.ClientAddr(i), c.net.PeerAddr(i), [4]int{3306, 3307, 3308, 3309}), nil
 }
 
 // Add creates a node outside the cluster. It has only a configuration file, and not the cluster
@@ -150,37 +144,21 @@ func (c *Cluster) Add(id int) (*Node, error) {
 // Forget kills a node and removes it from c.Nodes.
 func (c *Cluster) Forget(n *Node) error {
 	err := n.KillAll()
-	n.client.Close()
 	c.Nodes = slices.DeleteFunc(c.Nodes, func(o *Node) bool { return o == n })
-	return errors.Join(err, c.Reconnect(), os.Remove(n.config))
+	return errors.Join(err, c.Reconnect(), os.Remove(n.ConfigFile))
 }
 
-// Reconnect recreates the API clients for the current nodes with the current cluster secret. Each
-// client authenticates with the credentials of the node that it calls, as an operator on that node
-// would.
+// Reconnect recreates the API clients for the current nodes with the current cluster secret.
 func (c *Cluster) Reconnect() error {
-	secret, err := identity.LoadSecret(c.path("cluster.secret"))
+	clients, err := launch.Connect(c.path(launch.SecretName), c.Nodes.specs())
 	if err != nil {
 		return err
 	}
-	var admin []string
-	own := map[string]*tls.Config{}
-	for _, n := range c.Nodes {
-		cred, err := secret.CredentialsWith(paxos.NodeID(n.ID), identity.CertOptions{Key: identity.KeyIn(n.dir)})
-		if err != nil {
-			return err
-		}
-		if n.client != nil {
-			n.client.Close()
-		}
-		own[n.Admin] = api.ClientTLS(cred)
-		n.client = api.NewClient([]string{n.Admin}, own[n.Admin])
-		admin = append(admin, n.Admin)
+	c.clients.Close()
+	c.clients = clients
+	for i, n := range c.Nodes {
+		n.client = clients.Each[i]
 	}
-	if c.client != nil {
-		c.client.Close()
-	}
-	c.client = api.NewClientAs(admin, nil, own)
 	return nil
 }
 
@@ -191,37 +169,30 @@ func (c *Cluster) Start(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := c.init(ctx); err != nil {
+	for _, n := range c.Nodes {
+		if err := n.waitUp(ctx); err != nil {
+			return err
+		}
+	}
+	if err := launch.Init(ctx, c.opt.Program, c.Nodes.specs(), c.User, c.Password); err != nil {
 		return err
 	}
 	return c.WaitHealthy(ctx)
 }
 
-// init initializes the cluster with "phxsql init", as a user would.
-func (c *Cluster) init(ctx context.Context) error {
-	for _, n := range c.Nodes {
-		up, giveUp := context.WithCancel(ctx)
-		err := Eventually(up, func() error {
-			if !n.Running() {
-				giveUp()
-			}
-			_, err := n.client.Status(ctx)
-			return err
-		})
-		giveUp()
-		if err != nil {
-			return fmt.Errorf("wait for node %d to come up: %w\n%s", n.ID, err, n.LogTail())
+// waitUp waits until the node's admin API responds. It fails at once if the agent exits.
+func (n *Node) waitUp(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	err := Eventually(ctx, func() error {
+		if !n.Running() {
+			cancel()
 		}
-	}
-	var members []string
-	for _, n := range c.Nodes {
-		members = append(members, fmt.Sprintf("%d=%s", n.ID, n.Peer))
-	}
-	cmd := exec.CommandContext(ctx, c.opt.Program, "init", "--config", c.Nodes[0].config,
-		"--members", strings.Join(members, ","), "--user", c.User, "--password-stdin")
-	cmd.Stdin = strings.NewReader(c.Password + "\n")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("make cluster: %w: %s", err, bytes.TrimSpace(out))
+		_, err := n.client.Status(ctx)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("wait for node %d to start: %w\n%s", n.ID, err, n.LogTail())
 	}
 	return nil
 }
@@ -231,13 +202,8 @@ func (c *Cluster) Close() {
 	c.Nodes.healDisks() // a process that is blocked on a disk cannot be killed
 	for _, n := range c.Nodes {
 		_ = n.KillAll() // a failure means that the process has exited, or was already reported
-		if n.client != nil {
-			n.client.Close()
-		}
 	}
-	if c.client != nil {
-		c.client.Close()
-	}
+	c.clients.Close()
 	if c.net != nil {
 		c.net.Close()
 	}
@@ -259,10 +225,10 @@ func (c *Cluster) Run(ctx context.Context, args ...string) (string, error) {
 }
 
 // API returns an admin API client for all nodes.
-func (c *Cluster) API() *api.Client { return c.client }
+func (c *Cluster) API() *api.Client { return c.clients.Any }
 
 // Status asks any node for the status of the cluster.
-func (c *Cluster) Status(ctx context.Context) (api.Status, error) { return c.client.Status(ctx) }
+func (c *Cluster) Status(ctx context.Context) (api.Status, error) { return c.API().Status(ctx) }
 
 // Master waits for a node that reports itself as the master, and returns it.
 func (c *Cluster) Master(ctx context.Context) (*Node, error) {
@@ -295,12 +261,12 @@ func (n *Node) isMaster(ctx context.Context) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	m, err := n.self(ctx)
+	m, err := n.Self(ctx)
 	return err == nil && m.Master
 }
 
-// WaitHealthy waits until there is a master and every running node is its
-// follower with nothing left to apply.
+// WaitHealthy waits until there is a master, and every other node is a witness or a follower with
+// nothing left to apply.
 func (c *Cluster) WaitHealthy(ctx context.Context) error { return c.waitFor(ctx, false) }
 
 // WaitServing is like WaitHealthy, but allows replication lag, as under load.
@@ -319,9 +285,8 @@ func (c *Cluster) waitFor(ctx context.Context, lagging bool) error {
 // lagging is set, every node must have applied the log through the master's chosen position.
 func (c *Cluster) unhealthy(ctx context.Context, lagging bool) error {
 	own := make([]api.MemberStatus, len(c.Nodes))
-	var master *api.MemberStatus
 	for i, n := range c.Nodes {
-		m, err := n.self(ctx)
+		m, err := n.Self(ctx)
 		switch {
 		case err != nil:
 			return err
@@ -330,22 +295,18 @@ func (c *Cluster) unhealthy(ctx context.Context, lagging bool) error {
 			return fmt.Errorf("node %d has not restarted its killed server", n.ID)
 		case lostState(m):
 			return fmt.Errorf("node %d does not vote yet", n.ID)
-		case m.Master && master != nil:
-			return fmt.Errorf("nodes %d and %d are both master", master.ID, m.ID)
-		case m.Master:
-			master = &own[i]
-		case m.State == api.StateWitness:
-			m.Log.Applied = m.Log.Chosen // a witness has nothing to apply
-		case m.State != api.StateFollower:
-			return fmt.Errorf("node %d is %s: %v", n.ID, m.State, m.Problems)
 		}
 		own[i] = m
 	}
-	if master == nil {
-		return errors.New("no node is master")
+	master, err := launch.Serving(own)
+	if err != nil || lagging {
+		return err
 	}
 	for _, m := range own {
-		if m.Log.Applied < master.Log.Chosen && !lagging {
+		if m.State == api.StateWitness {
+			m.Log.Applied = m.Log.Chosen // a witness has nothing to apply
+		}
+		if m.Log.Applied < master.Log.Chosen {
 			return fmt.Errorf("node %d has applied instance %d of %d", m.ID, m.Log.Applied, master.Log.Chosen)
 		}
 	}
@@ -356,8 +317,8 @@ func lostState(m api.MemberStatus) bool {
 	return slices.ContainsFunc(m.Problems, func(p api.Problem) bool { return p.Name == "lost_state" })
 }
 
-// self returns the status that the node reports for itself.
-func (n *Node) self(ctx context.Context) (api.MemberStatus, error) {
+// Self returns the status that the node reports for itself.
+func (n *Node) Self(ctx context.Context) (api.MemberStatus, error) {
 	if !n.Running() {
 		return api.MemberStatus{}, fmt.Errorf("node %d is not running", n.ID)
 	}
@@ -425,20 +386,9 @@ func openPool(cfg *mysql.Config, with []Setting) (*sql.DB, error) {
 // Exec runs statements through the read-write port of the first running node.
 func (c *Cluster) Exec(ctx context.Context, statements ...string) error {
 	for _, n := range c.Nodes {
-		if !n.Running() || n.paused {
-			continue
+		if n.Running() && !n.paused {
+			return execAll(ctx, c, n.RW, statements)
 		}
-		db, err := c.Open(n.RW, "")
-		if err != nil {
-			return err
-		}
-		defer db.Close()
-		for _, s := range statements {
-			if _, err := db.ExecContext(ctx, s); err != nil {
-				return fmt.Errorf("execute %.60q: %w", s, err)
-			}
-		}
-		return nil
 	}
 	return errors.New("execute: no node is running")
 }
@@ -457,12 +407,5 @@ func Eventually(ctx context.Context, f func() error) error {
 			return err
 		case <-t.C:
 		}
-	}
-}
-
-// discardLog closes a node's log file, if there is one.
-func discardLog(c io.Closer) {
-	if c != nil {
-		c.Close()
 	}
 }

@@ -100,17 +100,7 @@ func (p *plainServer) Open(addr, database string, with ...Setting) (*sql.DB, err
 
 // Exec runs statements.
 func (p *plainServer) Exec(ctx context.Context, statements ...string) error {
-	db, err := p.Open(p.addr, "")
-	if err != nil {
-		return err
-	}
-	defer db.Close()
-	for _, s := range statements {
-		if _, err := db.ExecContext(ctx, s); err != nil {
-			return fmt.Errorf("execute %.60q: %w", s, err)
-		}
-	}
-	return nil
+	return execAll(ctx, p, p.addr, statements)
 }
 
 // Control runs workloads against a stock server for a duration, without faults, and checks them as

@@ -2,12 +2,10 @@ package drill
 
 import (
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
-	"syscall"
 
 	"github.com/phxsql/phxsql/internal/lab/powerloss"
 )
@@ -26,7 +24,7 @@ func (c *Cluster) mountDisks() error {
 	}
 	for _, n := range c.Nodes {
 		// MySQL relies on a journaling file system; the agent does not.
-		d, err := powerloss.Mount(powerloss.Options{Dir: n.dir, Store: n.dir + ".store", Journal: []string{DataPart}})
+		d, err := powerloss.Mount(powerloss.Options{Dir: n.DataDir, Store: n.DataDir + ".store", Journal: []string{DataPart}})
 		if err != nil {
 			return err
 		}
@@ -47,8 +45,8 @@ func (c *Cluster) closeDisks() error {
 		if n.disk == nil {
 			continue
 		}
-		if text, err := os.ReadFile(filepath.Join(n.dir, DataPart, "error.log")); err == nil { // all other files are discarded with the disk
-			errs = append(errs, os.WriteFile(n.dir+".mysqld.log", text, 0o600))
+		if text, err := os.ReadFile(filepath.Join(n.DataDir, DataPart, "error.log")); err == nil { // all other files are discarded with the disk
+			errs = append(errs, os.WriteFile(n.DataDir+".mysqld.log", text, 0o600))
 		}
 		errs = append(errs, n.disk.Close())
 		n.disk = nil
@@ -74,34 +72,18 @@ func (c *Cluster) LosePower(nodes []*Node, chance *rand.Rand) error {
 		n.disk.Freeze()
 	}
 	for _, n := range nodes {
-		errs = append(errs, n.losePower())
+		if n.Running() {
+			errs = append(errs, n.killProcesses())
+		}
 	}
 	for _, n := range nodes {
 		// A process that is blocked on the disk exits only after this call.
 		if err := n.disk.Cut(chance); err != nil {
 			return errors.Join(append(errs, err)...)
 		}
-		if n.cmd != nil {
-			<-n.exited
+		if n.agent != nil {
+			<-n.agent.Exited()
 		}
 	}
 	return errors.Join(errs...)
-}
-
-// losePower kills the node's processes without waiting for them to exit.
-func (n *Node) losePower() error {
-	if !n.Running() {
-		return nil
-	}
-	pid, err := n.ServerPID()
-	if kerr := n.signal(syscall.SIGKILL); kerr != nil {
-		return kerr
-	}
-	if err != nil {
-		return nil //nolint:nilerr // no server is running
-	}
-	if err := ignoreGone(syscall.Kill(pid, syscall.SIGKILL)); err != nil {
-		return fmt.Errorf("cut power of node %d: %w", n.ID, err)
-	}
-	return nil
 }

@@ -169,7 +169,7 @@ func (r *run) recover(ctx context.Context, first int) bool {
 	}
 	healthyCtx, cancel := context.WithTimeout(ctx, healthyTimeout)
 	defer cancel()
-	if err := r.c.waitRoles(healthyCtx); err != nil {
+	if err := r.c.WaitServing(healthyCtx); err != nil {
 		r.violation("fault %d: %s: %v", b.N, b.Text, err)
 		return false
 	}
@@ -214,7 +214,7 @@ func (r *run) agree(ctx context.Context) error {
 	if !slices.ContainsFunc(r.loads, func(l Load) bool { _, ok := l.(*sqlLoad); return ok }) {
 		return nil
 	}
-	res, err := r.c.client.AuditNow(ctx, api.AuditRequest{AcceptMaster: []string{api.AllTables}}) // so that an outvoted master is reported here, too
+	res, err := r.c.API().AuditNow(ctx, api.AuditRequest{AcceptMaster: []string{api.AllTables}}) // so that an outvoted master is reported here, too
 	if err != nil {
 		return fmt.Errorf("audit: %w", err)
 	}

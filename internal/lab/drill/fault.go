@@ -118,7 +118,7 @@ func (c *Cluster) promoting(ctx context.Context, except *Node) *Node {
 		if n == except || n.paused {
 			continue
 		}
-		if m, err := n.self(ctx); err == nil && (m.State == api.StatePromoting || m.Master) {
+		if m, err := n.Self(ctx); err == nil && (m.State == api.StatePromoting || m.Master) {
 			return n
 		}
 	}
@@ -190,18 +190,10 @@ func (w *Workload) Endure(ctx context.Context, f Fault) (Result, error) {
 	if f.Outage {
 		pause = w.Pause(start)
 	}
-	if err := c.waitRoles(ctx); err != nil {
+	if err := c.WaitServing(ctx); err != nil {
 		return Result{}, fmt.Errorf("%s: %w", f.Name, err)
 	}
 	r := Result{Fault: f.Name, Pause: pause, Back: time.Since(mended)}
 	c.opt.Logf("%s: %v without commits, all nodes healthy after %v", f.Name, r.Pause.Round(time.Millisecond), r.Back.Round(time.Millisecond))
 	return r, nil
-}
-
-// WaitRoles waits until one node is the master and the others are followers. Unlike WaitHealthy, it
-// allows replication lag, which is always present under load.
-func (c *Cluster) WaitRoles(ctx context.Context) error { return c.waitRoles(ctx) }
-
-func (c *Cluster) waitRoles(ctx context.Context) error {
-	return c.waitFor(ctx, true)
 }

@@ -18,7 +18,7 @@ func (n *Node) LoseData() error {
 		return err
 	}
 	n.dataLost = true
-	if err := removeAll(filepath.Join(n.dir, DataPart)); err != nil {
+	if err := removeAll(filepath.Join(n.DataDir, DataPart)); err != nil {
 		return fmt.Errorf("remove data of node %d: %w", n.ID, err)
 	}
 	return nil

@@ -46,7 +46,7 @@ func SaveDisk(ctx context.Context, n *Node, to string) error {
 	if err := killAndWait(ctx, n); err != nil {
 		return err
 	}
-	return copyDir(ctx, n.dir, to)
+	return copyDir(ctx, n.DataDir, to)
 }
 
 // RevertDisk kills the node and replaces its data directory with a copy from SaveDisk.
@@ -54,7 +54,7 @@ func RevertDisk(ctx context.Context, n *Node, from string) error {
 	if err := killAndWait(ctx, n); err != nil {
 		return err
 	}
-	return copyDir(ctx, from, n.dir)
+	return copyDir(ctx, from, n.DataDir)
 }
 
 // killAndWait is KillAll that also waits until the server has stopped writing.
@@ -91,7 +91,7 @@ type diskFault struct {
 }
 
 func (f *diskFault) save(ctx context.Context) error {
-	dir := fmt.Sprintf("%s.copy%d", f.victim.dir, len(f.saved))
+	dir := fmt.Sprintf("%s.copy%d", f.victim.DataDir, len(f.saved))
 	f.saved = append(f.saved, dir)
 	return SaveDisk(ctx, f.victim, dir)
 }
@@ -123,7 +123,7 @@ func (f *diskFault) revertToMinority(ctx context.Context, rng *rand.Rand, snapsh
 // minority run. Only then could one of them become the master.
 func (f *diskFault) abstains(ctx context.Context, behind Nodes) error {
 	for _, n := range append(Nodes{f.victim}, behind...) {
-		switch m, err := n.self(ctx); {
+		switch m, err := n.Self(ctx); {
 		case err != nil:
 			return err
 		case n == f.victim && !lostState(m):

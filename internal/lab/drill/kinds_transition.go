@@ -121,7 +121,7 @@ func (n *Node) waitRejoining(ctx context.Context, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	_ = Eventually(ctx, func() error { // on timeout, the node is killed in its current state
-		m, err := n.self(ctx)
+		m, err := n.Self(ctx)
 		if err == nil && m.State != api.StateFollower && m.State != api.StateMaster {
 			return errNotYet
 		}

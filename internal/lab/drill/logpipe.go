@@ -106,9 +106,6 @@ func (p *logPipe) release() {
 
 // close waits until the agent's output is in the file. The agent must have exited.
 func (p *logPipe) close() {
-	if p == nil {
-		return
-	}
 	p.release()
 	_ = p.in.Close()
 	_ = p.out.SetReadDeadline(time.Now().Add(logDrain)) // another process may still hold the write end

@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/consensus/host"
+	"github.com/phxsql/phxsql/internal/lab/launch"
 	"github.com/phxsql/phxsql/internal/lab/netlab"
 	"github.com/phxsql/phxsql/internal/lab/powerloss"
 )
@@ -24,29 +26,24 @@ const stopTimeout = 40 * time.Second
 
 // Node is one node of a cluster: an agent and its server.
 type Node struct {
-	ID                  int
-	RW, RO, Peer, Admin string
-	Witness             bool     // it has no server; set by the caller that makes it a witness
-	Env                 []string // added to the environment of the agent
+	launch.Node
+	Witness bool     // it has no server; set by the caller that makes it a witness
+	Env     []string // added to the environment of the agent
 
 	cluster  *Cluster
-	config   string
-	dir      string
-	disk     *powerloss.Disk // holds dir; nil for the real disk
+	disk     *powerloss.Disk // holds DataDir; nil for the real disk
 	client   *api.Client
-	cmd      *exec.Cmd
-	exited   chan struct{}
+	agent    *launch.Process // nil before the first start
 	paused   bool
 	hung     bool // its server is paused
 	killed   int  // process ID of the last server that KillServer ended
 	clock    clock
-	dataLost bool // its data was deleted, and the cluster has not been healthy since
-	log      *os.File
-	pipe     *logPipe // feeds log; nil if unused
+	dataLost bool     // its data was deleted, and the cluster has not been healthy since
+	pipe     *logPipe // feeds the log file; nil if unused
 }
 
 // Start starts the node's agent.
-func (n *Node) Start() error { return n.run("server", "--config", n.config) }
+func (n *Node) Start() error { return n.run("server", "--config", n.ConfigFile) }
 
 // Join starts a node from Add with "phxsql join", as a user would. It does not wait for the join to
 // complete.
@@ -55,7 +52,7 @@ func (n *Node) Join(token string, args ...string) error {
 	if err := os.WriteFile(path, []byte(token), 0o600); err != nil {
 		return fmt.Errorf("write token: %w", err)
 	}
-	args = append([]string{"join", "--config", n.config, "--token-file", path}, args...)
+	args = append([]string{"join", "--config", n.ConfigFile, "--token-file", path}, args...)
 	for _, o := range n.cluster.Nodes {
 		if o != n && o.Running() {
 			args = append(args, "--seed", o.Admin)
@@ -66,67 +63,58 @@ func (n *Node) Join(token string, args ...string) error {
 
 // TakeAddress assigns the peer address of old to a node that has not been started yet.
 func TakeAddress(n, old *Node) error {
-	text, err := os.ReadFile(n.config)
+	text, err := os.ReadFile(n.ConfigFile)
 	if err != nil {
 		return fmt.Errorf("move node %d: %w", n.ID, err)
 	}
 	moved := strings.Replace(string(text), strconv.Quote(n.Peer), strconv.Quote(old.Peer), 1)
 	n.Peer = old.Peer
-	return os.WriteFile(n.config, []byte(moved), 0o600)
+	return os.WriteFile(n.ConfigFile, []byte(moved), 0o600)
 }
 
 func (n *Node) run(args ...string) error {
 	if n.Running() {
 		return fmt.Errorf("start node %d: it is already running", n.ID)
 	}
-	log, err := os.OpenFile(n.logPath(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	c := n.cluster
+	cmd := launch.Command{Program: c.opt.Program, Args: args, Env: slices.Clone(n.Env), LogFile: n.LogFile}
+	if c.opt.Clocks {
+		cmd.Env = append(cmd.Env, host.EnvSkew+"="+n.clock.path)
+	}
+	if c.opt.LogPipes {
+		cmd.Redirect = n.redirectLog
+	}
+	if c.net != nil {
+		cmd.Within = func(start func() error) error { return c.net.Within(n.ID, start) }
+	}
+	agent, err := launch.Start(cmd)
 	if err != nil {
 		return fmt.Errorf("start node %d: %w", n.ID, err)
 	}
-	cmd := exec.Command(n.cluster.opt.Program, args...)
-	cmd.Stdout, cmd.Stderr = log, log
-	var pipe *logPipe
-	if n.cluster.opt.LogPipes {
-		if pipe, err = newLogPipe(log); err != nil {
-			discardLog(log)
-			return fmt.Errorf("start node %d: %w", n.ID, err)
-		}
-		cmd.Stdout, cmd.Stderr = pipe.in, pipe.in
-	}
-	cmd.Env = append(os.Environ(), n.Env...)
-	if n.cluster.opt.Clocks {
-		cmd.Env = append(cmd.Env, host.EnvSkew+"="+n.clock.path)
-	}
-	// The node must not outlive the drill, even if the drill crashes.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	start := cmd.Start
-	if n.cluster.net != nil {
-		start = func() error { return n.cluster.net.Within(n.ID, cmd.Start) }
-	}
-	if err := start(); err != nil {
-		pipe.close()
-		discardLog(log)
-		return fmt.Errorf("start node %d: %w", n.ID, err)
-	}
-	n.cmd, n.log, n.pipe, n.exited, n.paused = cmd, log, pipe, make(chan struct{}), false
-	n.hung = false
-	go func(done chan struct{}) {
-		cmd.Wait()
-		pipe.close()
-		discardLog(log)
-		close(done)
-	}(n.exited)
+	n.agent, n.paused, n.hung = agent, false, false
 	return nil
 }
 
-func (n *Node) logPath() string { return n.cluster.path(fmt.Sprintf("node%d.log", n.ID)) }
+// redirectLog routes the agent's output through a new logPipe.
+func (n *Node) redirectLog(log io.Writer) (output *os.File, finish func(), err error) {
+	if n.pipe, err = newLogPipe(log); err != nil {
+		return nil, nil, err
+	}
+	return n.pipe.in, n.pipe.close, nil
+}
+
+// Dir returns the node's data directory.
+func (n *Node) Dir() string { return n.DataDir }
+
+// Config returns the path of the node's configuration file.
+func (n *Node) Config() string { return n.ConfigFile }
 
 // Log returns the path of the agent's log file.
-func (n *Node) Log() string { return n.logPath() }
+func (n *Node) Log() string { return n.LogFile }
 
 // LogTail returns the end of the node's log.
 func (n *Node) LogTail() string {
-	b, err := os.ReadFile(n.logPath())
+	b, err := os.ReadFile(n.LogFile)
 	if err != nil {
 		return err.Error()
 	}
@@ -135,23 +123,13 @@ func (n *Node) LogTail() string {
 }
 
 // Running reports whether the agent's process is running.
-func (n *Node) Running() bool {
-	if n.cmd == nil {
-		return false
-	}
-	select {
-	case <-n.exited:
-		return false
-	default:
-		return true
-	}
-}
+func (n *Node) Running() bool { return n.agent.Running() }
 
 func (n *Node) signal(s syscall.Signal) error {
 	if !n.Running() {
 		return fmt.Errorf("signal node %d: it is not running", n.ID)
 	}
-	return n.cmd.Process.Signal(s)
+	return n.agent.Signal(s)
 }
 
 // KillAgent kills the agent; the kernel kills its server with it.
@@ -160,7 +138,7 @@ func (n *Node) KillAgent() error {
 		return err
 	}
 	n.healDisk() // a process that is blocked on a disk cannot be killed
-	<-n.exited
+	<-n.agent.Exited()
 	return nil
 }
 
@@ -176,11 +154,11 @@ func (n *Node) ServerPID() (int, error) {
 			continue
 		}
 		line, err := os.ReadFile(filepath.Join("/proc", e.Name(), "cmdline"))
-		if err == nil && strings.Contains(string(line), n.dir+"/") && strings.Contains(string(line), "mysqld") {
+		if err == nil && strings.Contains(string(line), n.DataDir+"/") && strings.Contains(string(line), "mysqld") {
 			return pid, nil
 		}
 	}
-	return 0, fmt.Errorf("find server of node %d: no mysqld with a file in %s", n.ID, n.dir)
+	return 0, fmt.Errorf("find server of node %d: no mysqld with a file in %s", n.ID, n.DataDir)
 }
 
 // KillServer kills only the server. The agent keeps running.
@@ -198,6 +176,14 @@ func (n *Node) KillAll() error {
 	if !n.Running() {
 		return nil
 	}
+	err := n.killProcesses()
+	n.healDisk()
+	<-n.agent.Exited()
+	return err
+}
+
+// killProcesses kills the agent and its server, without waiting for them to exit.
+func (n *Node) killProcesses() error {
 	pid, serverErr := n.ServerPID()
 	err := n.signal(syscall.SIGKILL)
 	if !n.Running() || errors.Is(err, os.ErrProcessDone) {
@@ -206,8 +192,6 @@ func (n *Node) KillAll() error {
 	if serverErr == nil {
 		err = errors.Join(err, ignoreGone(syscall.Kill(pid, syscall.SIGKILL)))
 	}
-	n.healDisk()
-	<-n.exited
 	return err
 }
 
@@ -280,30 +264,19 @@ func (n *Node) signalServer(s syscall.Signal) error {
 	return syscall.Kill(pid, s)
 }
 
-// Dir is the node's data directory.
-func (n *Node) Dir() string { return n.dir }
-
-// Config is the path of the node's configuration.
-func (n *Node) Config() string { return n.config }
-
-// Self returns the status that the node reports for itself.
-func (n *Node) Self(ctx context.Context) (api.MemberStatus, error) { return n.self(ctx) }
-
 // Stop stops the agent gracefully with SIGTERM, and waits for it to exit.
 func (n *Node) Stop(ctx context.Context) error {
 	n.healDisk()
 	n.pipe.release()
-	if err := n.signal(syscall.SIGTERM); err != nil {
-		return err
+	if !n.Running() {
+		return fmt.Errorf("stop node %d: it is not running", n.ID)
 	}
 	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
-	select {
-	case <-n.exited:
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("stop node %d: it is still running:\n%s", n.ID, n.LogTail())
+	if err := n.agent.Stop(ctx); err != nil {
+		return fmt.Errorf("stop node %d: %w\n%s", n.ID, err, n.LogTail())
 	}
+	return nil
 }
 
 // Isolate partitions the node from its peers; its clients still reach it. It requires
@@ -338,4 +311,4 @@ func (n *Node) Listen(addr string) (ln net.Listener, err error) {
 }
 
 // PID returns the process ID of the agent, which must be running.
-func (n *Node) PID() int { return n.cmd.Process.Pid }
+func (n *Node) PID() int { return n.agent.PID() }

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/phxsql/phxsql/internal/consensus/host"
+	"github.com/phxsql/phxsql/internal/lab/launch"
 )
 
 // Nodes are some nodes of a cluster.
@@ -22,6 +23,15 @@ func (ns Nodes) each(f func(*Node) error) error {
 	}
 	wg.Wait()
 	return errors.Join(errs...)
+}
+
+// specs returns the addresses and files of the nodes.
+func (ns Nodes) specs() []launch.Node {
+	var specs []launch.Node
+	for _, n := range ns {
+		specs = append(specs, n.Node)
+	}
+	return specs
 }
 
 // withData returns the nodes that have a server.

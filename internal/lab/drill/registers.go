@@ -199,7 +199,7 @@ func (r *Registers) Endure(ctx context.Context, f Fault) error {
 	if err := r.waitAck(ctx); err != nil {
 		return fmt.Errorf("%s: after the repair: %w\n%s", f.Name, err, c.Nodes.logTails())
 	}
-	if err := c.waitRoles(ctx); err != nil {
+	if err := c.WaitServing(ctx); err != nil {
 		return fmt.Errorf("%s: %w", f.Name, err)
 	}
 	return nil

@@ -82,7 +82,7 @@ func (r *restores) awaitRanges(ctx context.Context) (ranges []api.BackupRange, e
 		if err := r.await(ctx, r.end); err != nil {
 			return err
 		}
-		list, err := r.c.client.Backups(ctx)
+		list, err := r.c.API().Backups(ctx)
 		if err != nil || len(list.Clusters) == 0 {
 			return errors.Join(err, errors.New("no backups are listed"))
 		}
@@ -153,7 +153,7 @@ func (r *restores) restore(ctx context.Context, dir string, at time.Time) (err e
 	}()
 	c.User, c.Password = r.c.User, r.c.Password
 	node := c.Nodes[0]
-	if _, err := c.Run(ctx, "restore", "--from", r.target, "--key", r.key, "--config", node.Config(), "--at", at.Format(time.RFC3339Nano)); err != nil {
+	if _, err := c.Run(ctx, "restore", "--from", r.target, "--key", r.key, "--config", node.ConfigFile, "--at", at.Format(time.RFC3339Nano)); err != nil {
 		return err
 	}
 	if err := node.Start(); err != nil {

@@ -222,7 +222,7 @@ func (r *run) saveDiagnostics(ctx context.Context) {
 			continue
 		}
 		select {
-		case <-n.exited:
+		case <-n.agent.Exited():
 		case <-ctx.Done():
 		}
 	}
@@ -284,15 +284,15 @@ func (r *run) report() error {
 	v := r.verdict
 	v.Changes = r.watch.Changes()
 	for _, n := range r.c.Nodes {
-		fs, err := readFailovers(n.ID, n.Log())
+		fs, err := readFailovers(n.ID, n.LogFile)
 		if err != nil {
 			return err
 		}
 		v.Failovers = append(v.Failovers, fs...)
-		if err := copyFile(n.Log(), filepath.Join(r.plan.Out, filepath.Base(n.Log()))); err != nil {
+		if err := copyFile(n.LogFile, filepath.Join(r.plan.Out, filepath.Base(n.LogFile))); err != nil {
 			return err
 		}
-		for _, path := range []string{filepath.Join(n.dir, DataPart, "error.log"), n.dir + ".mysqld.log"} { // the second exists after closeDisks
+		for _, path := range []string{filepath.Join(n.DataDir, DataPart, "error.log"), n.DataDir + ".mysqld.log"} { // the second exists after closeDisks
 			if err := copyFile(path, filepath.Join(r.plan.Out, fmt.Sprintf("node%d.mysqld.log", n.ID))); err != nil && !errors.Is(err, os.ErrNotExist) {
 				return err
 			}

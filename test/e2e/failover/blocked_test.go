@@ -187,7 +187,7 @@ func clientsAndSwitchover(t *testing.T, c *drill.Cluster) {
 		{"XA START 'x'", "UPDATE s.t SET v = v + 1", "XA END 'x'"},
 	} {
 		t.Run(lock[len(lock)-1], func(t *testing.T) {
-			awaitRoles(t, c)
+			fixture.AwaitServing(t, c)
 			m, err := c.Master(ctx)
 			if err != nil {
 				t.Fatal(err)
@@ -209,11 +209,4 @@ func clientsAndSwitchover(t *testing.T, c *drill.Cluster) {
 		t.Fatal(err)
 	}
 	fixture.RequireConverged(t, c)
-}
-
-func awaitRoles(t *testing.T, c *drill.Cluster) {
-	t.Helper()
-	if err := c.WaitRoles(fixture.Timeout(t, 2*time.Minute)); err != nil {
-		t.Fatal(err)
-	}
 }

@@ -110,7 +110,7 @@ func exhaustedConnections(t *testing.T, c *drill.Cluster) {
 	if err := m.Start(); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.WaitRoles(ctx); err != nil {
+	if err := c.WaitServing(ctx); err != nil {
 		t.Fatal(err)
 	}
 	if m, err = c.Master(ctx); err != nil {

@@ -146,7 +146,7 @@ func (k recoveryCase) inject(ctx context.Context, t *testing.T, c *drill.Cluster
 	if k.fault.Mend != nil {
 		check(k.fault.Mend(ctx, c, old))
 	}
-	check(c.WaitRoles(ctx))
+	check(c.WaitServing(ctx))
 	check(w.WaitAck(ctx, time.Now()))
 	return pause
 }

@@ -165,7 +165,7 @@ func TestSwitchoverPause(t *testing.T) {
 		var pauses []time.Duration
 		refused := 0
 		for len(pauses) < times {
-			if err := c.WaitRoles(ctx); err != nil {
+			if err := c.WaitServing(ctx); err != nil {
 				t.Fatal(err)
 			}
 			master, err := c.Master(ctx)

@@ -15,7 +15,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -23,6 +22,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/internal/lab/launch"
 	"github.com/phxsql/phxsql/internal/lab/netlab"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/identity"
@@ -35,7 +35,7 @@ type autoNode struct {
 	t                *testing.T
 	dir, rw, adminAt string
 	env              []string
-	cmd              *exec.Cmd
+	process          *launch.Process
 }
 
 const autoPassword = "first password"
@@ -84,21 +84,12 @@ func (n *autoNode) startBlank() {
 }
 
 func (n *autoNode) start() {
-	log, err := os.OpenFile(n.dir+".log", os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	var err error
+	n.process, err = launch.Start(launch.Command{Program: fixture.Program, Args: []string{"server"}, Env: n.env, LogFile: n.dir + ".log"})
 	fixture.NoError(n.t, err)
-	defer log.Close()
-	n.cmd = exec.Command(fixture.Program, "server")
-	n.cmd.Env, n.cmd.Stderr, n.cmd.SysProcAttr = n.env, log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	fixture.NoError(n.t, n.cmd.Start())
 }
 
-func (n *autoNode) kill() {
-	if n.cmd != nil {
-		n.cmd.Process.Kill()
-		n.cmd.Wait()
-		n.cmd = nil
-	}
-}
+func (n *autoNode) kill() { n.process.Kill() }
 
 func (n *autoNode) run(args ...string) ([]byte, error) {
 	cmd := exec.CommandContext(fixture.Timeout(n.t, 2*time.Minute), fixture.Program, args...)

@@ -47,11 +47,10 @@ func copyToOtherHosts(t *testing.T, nodes []*autoNode, hosts []string, offset by
 
 func stopNodes(t *testing.T, nodes []*autoNode) {
 	for _, n := range nodes {
-		fixture.NoError(t, n.cmd.Process.Signal(os.Interrupt))
+		fixture.NoError(t, n.process.Signal(os.Interrupt))
 	}
 	for _, n := range nodes {
-		n.cmd.Wait()
-		n.cmd = nil
+		<-n.process.Exited()
 	}
 }
 

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -9,50 +10,31 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/lab/drill"
-	"github.com/phxsql/phxsql/internal/lab/netlab"
+	"github.com/phxsql/phxsql/internal/lab/launch"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
 // foreignNode is a node that does not belong to the cluster.
 type foreignNode struct {
-	config, log, peer string
-	client            *api.Client
+	launch.Node
+	client *api.Client
 }
 
 // newForeignNode writes the configuration of a foreign node, but does not start it.
 func newForeignNode(t *testing.T, id int, dataDir, secretFile string) *foreignNode {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "phxs")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { os.RemoveAll(dir) })
-	if dataDir == "" {
-		dataDir = filepath.Join(dir, "data")
-	}
-	ports, err := netlab.FreePorts(netlab.Loopback(), 4)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var addr [4]string
-	for i, p := range ports {
-		addr[i] = net.JoinHostPort(netlab.Loopback(), strconv.Itoa(p))
-	}
-	s := &foreignNode{config: filepath.Join(dir, "node.toml"), log: filepath.Join(dir, "log"), peer: addr[2]}
-	text := fmt.Sprintf("[node]\nid = %d\ndata_dir = %q\n[listen]\nrw = %q\nro = %q\npeer = %q\nadmin = %q\n[cluster]\nsecret_file = %q\n",
-		id, dataDir, addr[0], addr[1], addr[2], addr[3], secretFile)
-	if err := os.WriteFile(s.config, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	listen, err := launch.FreeAddresses()
+	fixture.NoError(t, err)
+	s := &foreignNode{Node: launch.NewNode(fixture.TempDir(t), id, listen)}
+	s.DataDir, s.SecretFile = cmp.Or(dataDir, s.DataDir), secretFile
+	fixture.NoError(t, s.WriteConfig(launch.Settings{}))
 	if !identity.HasSecret(secretFile) {
 		return s
 	}
@@ -64,7 +46,7 @@ func newForeignNode(t *testing.T, id int, dataDir, secretFile string) *foreignNo
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.client = api.NewClient([]string{addr[3]}, api.ClientTLS(cred))
+	s.client = api.NewClient([]string{s.Admin}, api.ClientTLS(cred))
 	t.Cleanup(s.client.Close)
 	return s
 }
@@ -72,27 +54,10 @@ func newForeignNode(t *testing.T, id int, dataDir, secretFile string) *foreignNo
 // run starts a long-running phxsql command, and returns the function that kills it.
 func (s *foreignNode) run(t *testing.T, args ...string) (end func()) {
 	t.Helper()
-	out, err := os.OpenFile(s.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer out.Close()
-	cmd := exec.Command(fixture.Program, append(args, "--config", s.config)...)
-	cmd.Stdout, cmd.Stderr = out, out
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	ended := false
-	end = func() {
-		if !ended {
-			ended = true
-			_ = cmd.Process.Kill()
-			_ = cmd.Wait()
-		}
-	}
-	t.Cleanup(end)
-	return end
+	p, err := launch.Start(launch.Command{Program: fixture.Program, Args: append(args, "--config", s.ConfigFile), LogFile: s.LogFile})
+	fixture.NoError(t, err)
+	t.Cleanup(p.Kill)
+	return p.Kill
 }
 
 // problems returns the problems that the node reports for itself and for the members that it knows.
@@ -185,7 +150,7 @@ func invalidTokens(t *testing.T, c *drill.Cluster) {
 		if err := os.WriteFile(file, []byte(token), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		fixture.CheckRefused(t, c, reason, "join", "--prepare", "--config", s.config, "--seed", c.Nodes[0].Admin, "--token-file", file)
+		fixture.CheckRefused(t, c, reason, "join", "--prepare", "--config", s.ConfigFile, "--seed", c.Nodes[0].Admin, "--token-file", file)
 	}
 	used, err := os.ReadFile(filepath.Join(filepath.Dir(c.Nodes[2].Config()), "node3.token"))
 	if err != nil {
@@ -213,7 +178,7 @@ func invalidTokens(t *testing.T, c *drill.Cluster) {
 	}
 	join(identity.Token{Maker: 1, Secret: "s", Authority: other.AuthorityKey()}.String(), "this node does not belong to the token's cluster")
 	awaitLineInFile(t, c.Nodes[0].Log(), "connection refused", "component=api", "secret or token of another cluster")
-	if identity.HasSecret(filepath.Join(filepath.Dir(s.config), "secret")) {
+	if identity.HasSecret(s.SecretFile) {
 		t.Error("the foreign node received the secret")
 	}
 }
@@ -230,7 +195,7 @@ func checkTokenHidden(t *testing.T, c *drill.Cluster, s *foreignNode, token stri
 	if err := l.(*net.TCPListener).SetDeadline(time.Now().Add(time.Minute)); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command(fixture.Program, "join", "--prepare", "--config", s.config, "--seed", l.Addr().String(), "--seed", c.Nodes[0].Admin, "--token", token)
+	cmd := exec.Command(fixture.Program, "join", "--prepare", "--config", s.ConfigFile, "--seed", l.Addr().String(), "--seed", c.Nodes[0].Admin, "--token", token)
 	var out strings.Builder
 	cmd.Stdout, cmd.Stderr = &out, &out
 	if err := cmd.Start(); err != nil {
@@ -260,9 +225,9 @@ func anotherSecret(t *testing.T, c *drill.Cluster) {
 	s := newForeignNode(t, 5, "", file)
 	end := s.run(t, "join", "--role", "witness", "--seed", c.Nodes[0].Admin)
 	defer end()
-	fixture.AwaitProblem(t, "the stranger", s.problems, "another_secret", "unknown authority")
-	fixture.CheckRefused(t, c, "different cluster secret", "member", "add", "5="+s.peer, "--role", "witness")
-	fixture.AwaitProblem(t, "the stranger", s.problems, "wrong_secret", "does not accept this node's certificate")
+	fixture.AwaitProblem(t, "the foreign node", s.problems, "another_secret", "unknown authority")
+	fixture.CheckRefused(t, c, "different cluster secret", "member", "add", "5="+s.Peer, "--role", "witness")
+	fixture.AwaitProblem(t, "the foreign node", s.problems, "wrong_secret", "does not accept this node's certificate")
 }
 
 // duplicateNode runs a copy of a member's data directory while that member is running.

@@ -132,7 +132,7 @@ func rejoin(t *testing.T, c *drill.Cluster, x cell, number int) outcome {
 		a.abandon()
 	}
 	began := a.revive()
-	if err := c.WaitRoles(ctx); err != nil {
+	if err := c.WaitServing(ctx); err != nil {
 		t.Fatal(err)
 	}
 	if w != nil {

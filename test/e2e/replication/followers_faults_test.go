@@ -105,7 +105,7 @@ func (r *followerRound) beginRepair() {
 // finishRepair runs consistency checks until one compares all members and finds no difference.
 func (r *followerRound) finishRepair() {
 	r.eventually("the damaged member is not repaired", func(ctx context.Context) error {
-		if err := r.WaitRoles(ctx); err != nil {
+		if err := r.WaitServing(ctx); err != nil {
 			return err
 		}
 		res, err := fixture.AuditNow(r.t, r.Cluster, ctx)

@@ -57,7 +57,7 @@ func TestSessionsDuringUpgrade(t *testing.T) {
 	for _, to := range []*drill.Node{upgraded, old, upgraded, old} {
 		testenv.EventuallyNil(t, "a switchover", func() error { // the old release fails while the target is not electable
 			_, err := c.Run(ctx, "switchover", "--to", fmt.Sprint(to.ID))
-			return errors.Join(err, c.WaitRoles(ctx))
+			return errors.Join(err, c.WaitServing(ctx))
 		})
 	}
 }

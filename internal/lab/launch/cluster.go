@@ -1,0 +1,97 @@
+package launch
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// Clients are the admin API clients of a cluster.
+type Clients struct {
+	Any  *api.Client   // calls the first node that responds
+	Each []*api.Client // one per node, in the order given to Connect
+}
+
+// Connect returns clients for the nodes; it opens no connection yet. Each client authenticates with
+// the credentials of the node that it calls, as an operator on that node would.
+func Connect(secretFile string, nodes []Node) (*Clients, error) {
+	secret, err := identity.LoadSecret(secretFile)
+	if err != nil {
+		return nil, err
+	}
+	var c Clients
+	var addrs []string
+	own := map[string]*tls.Config{}
+	for _, n := range nodes {
+		cred, err := secret.CredentialsWith(paxos.NodeID(n.ID), identity.CertOptions{Key: identity.KeyIn(n.DataDir)})
+		if err != nil {
+			return nil, err
+		}
+		addrs, own[n.Admin] = append(addrs, n.Admin), api.ClientTLS(cred)
+		c.Each = append(c.Each, api.NewClient([]string{n.Admin}, own[n.Admin]))
+	}
+	c.Any = api.NewClientAs(addrs, nil, own)
+	return &c, nil
+}
+
+// Close closes the connections of all clients. It does nothing if c is nil.
+func (c *Clients) Close() {
+	if c == nil {
+		return
+	}
+	c.Any.Close()
+	for _, client := range c.Each {
+		client.Close()
+	}
+}
+
+// Init creates a cluster and its first account with "phxsql init". The nodes must be running and
+// blank.
+func Init(ctx context.Context, program string, nodes []Node, user, password string) error {
+	var members []string
+	for _, n := range nodes {
+		members = append(members, fmt.Sprintf("%d=%s", n.ID, n.Peer))
+	}
+	cmd := exec.CommandContext(ctx, program, "init", "--config", nodes[0].ConfigFile,
+		"--members", strings.Join(members, ","), "--user", user, "--password-stdin")
+	// The user's variables could direct the command to another cluster.
+	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "PHXSQL_") })
+	cmd.Stdin = strings.NewReader(password + "\n")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("create cluster: %w: %s", err, bytes.TrimSpace(out))
+	}
+	return nil
+}
+
+// Serving returns the master if exactly one of the members is the master and all others are
+// followers or witnesses. Otherwise the error says what is missing. Replication lag is allowed.
+func Serving(members []api.MemberStatus) (master api.MemberStatus, err error) {
+	for _, m := range members {
+		switch {
+		case m.Master && master.Master:
+			return master, fmt.Errorf("nodes %d and %d are both master", master.ID, m.ID)
+		case m.Master:
+			master = m
+		case m.State != api.StateFollower && m.State != api.StateWitness:
+			reasons := ""
+			for _, p := range m.Problems {
+				reasons += ": " + p.Reason
+			}
+			return master, fmt.Errorf("node %d is %s%s", m.ID, m.State, reasons)
+		}
+	}
+	if !master.Master {
+		return master, errors.New("there is no master")
+	}
+	return master, nil
+}

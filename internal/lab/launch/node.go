@@ -1,0 +1,98 @@
+// Package launch configures, starts and initializes PhxSQL nodes on this machine. The demo, the
+// drill and the end-to-end tests use it.
+//
+// It treats a node as an operator does: through its configuration file, the phxsql program and the
+// admin API. Restart policies and fault injection belong to the callers. No process that the package
+// starts outlives the process that started it.
+package launch
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+
+	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/lab/netlab"
+)
+
+// SecretName is the name of the cluster secret's file in the directory of a cluster.
+const SecretName = "cluster.secret"
+
+// Node holds the listen addresses of a node and the paths of its files.
+type Node struct {
+	ID int
+	config.Addresses
+	ConfigFile, LogFile, SecretFile, DataDir string
+}
+
+// NewNode returns a node whose files are in the directory of its cluster: nodeN.toml, nodeN.log,
+// the data directory nodeN, and the shared secret. It creates no file.
+func NewNode(dir string, id int, listen config.Addresses) Node {
+	base := filepath.Join(dir, fmt.Sprint("node", id))
+	return Node{ID: id, Addresses: listen, ConfigFile: base + ".toml", LogFile: base + ".log", SecretFile: filepath.Join(dir, SecretName), DataDir: base}
+}
+
+// Addresses returns listen addresses with the given ports: read-write, read-only, peer and admin.
+// The peer port is on peerHost, and the others are on clientHost.
+func Addresses(clientHost, peerHost string, ports [4]int) config.Addresses {
+	at := func(host string, i int) string { return net.JoinHostPort(host, strconv.Itoa(ports[i])) }
+	return config.Addresses{RW: at(clientHost, 0), RO: at(clientHost, 1), Peer: at(peerHost, 2), Admin: at(clientHost, 3)}
+}
+
+// FreeAddresses returns unused listen addresses on the loopback address of this process.
+func FreeAddresses() (config.Addresses, error) {
+	host := netlab.Loopback()
+	ports, err := netlab.FreePorts(host, 4)
+	if err != nil {
+		return config.Addresses{}, err
+	}
+	return Addresses(host, host, [4]int(ports)), nil
+}
+
+// Settings are the parts of a node's configuration that a caller can choose.
+type Settings struct {
+	BufferPool string // engine.buffer_pool_size; empty means 64MiB
+	Cluster    string // TOML lines for the table [cluster]
+	Extra      string // TOML that ends the file; it continues the table [engine]
+}
+
+const configFormat = `# 'phxsql config sample' shows all keys.
+[node]
+id = %d
+data_dir = %q
+
+[listen]
+rw = %q
+ro = %q
+peer = %q
+admin = %q
+
+[cluster]
+secret_file = %q
+%s
+[engine]
+buffer_pool_size = %q
+%s
+`
+
+// WriteConfig creates or replaces the node's configuration file.
+func (n Node) WriteConfig(s Settings) error {
+	text := fmt.Sprintf(configFormat, n.ID, n.relative(n.DataDir), n.RW, n.RO, n.Peer, n.Admin,
+		n.relative(n.SecretFile), s.Cluster, cmp.Or(s.BufferPool, "64MiB"), s.Extra)
+	if err := os.WriteFile(n.ConfigFile, []byte(text), 0o600); err != nil {
+		return fmt.Errorf("write configuration of node %d: %w", n.ID, err)
+	}
+	return nil
+}
+
+// relative shortens the path of a file beside the configuration file, so that their directory can
+// be moved.
+func (n Node) relative(path string) string {
+	if filepath.Dir(path) == filepath.Dir(n.ConfigFile) {
+		return filepath.Base(path)
+	}
+	return path
+}

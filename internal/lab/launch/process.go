@@ -1,0 +1,135 @@
+package launch
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"runtime"
+	"syscall"
+)
+
+// Command describes a long-running process, such as "phxsql server".
+type Command struct {
+	Program string
+	Args    []string
+	Env     []string // added to the environment of this process
+	LogFile string   // the output is appended to it
+	// ParentDeath is the signal that the process receives if this one dies. The default is SIGKILL,
+	// which also ends a paused process.
+	ParentDeath syscall.Signal
+	// Redirect, if not nil, returns a file that receives the output instead of the log, and a function
+	// that is called after the process has exited.
+	Redirect func(log io.Writer) (output *os.File, finish func(), err error)
+	// Within, if not nil, calls start on the current thread, for example in a network namespace.
+	Within func(start func() error) error
+}
+
+// Process is a started Command. It is safe for concurrent use.
+type Process struct {
+	cmd    *exec.Cmd
+	exited chan struct{}
+}
+
+// Start starts a process in a process group of its own, so that Ctrl-C in a terminal reaches only
+// the caller, which can then stop its processes gracefully.
+func Start(c Command) (*Process, error) {
+	p := &Process{cmd: exec.Command(c.Program, c.Args...), exited: make(chan struct{})}
+	p.cmd.Env = append(os.Environ(), c.Env...)
+	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: cmp.Or(c.ParentDeath, syscall.SIGKILL)}
+	started := make(chan error)
+	go func() {
+		// The kernel sends the parent-death signal when the thread that started the child exits, so
+		// that thread must outlive the child.
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		defer close(p.exited)
+		if err := p.run(c, started); err != nil {
+			started <- err
+		}
+	}()
+	if err := <-started; err != nil {
+		return nil, err
+	}
+	return p, nil
+}
+
+// run starts the process, sends nil to started, and waits until the process has exited. It returns
+// an error only if the process did not start.
+func (p *Process) run(c Command, started chan<- error) error {
+	output, err := os.OpenFile(c.LogFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	defer output.Close()
+	if c.Redirect != nil {
+		var finish func()
+		if output, finish, err = c.Redirect(output); err != nil {
+			return err
+		}
+		defer finish()
+	}
+	p.cmd.Stdout, p.cmd.Stderr = output, output
+	if c.Within != nil {
+		err = c.Within(p.cmd.Start)
+	} else {
+		err = p.cmd.Start()
+	}
+	if err != nil {
+		return err
+	}
+	started <- nil
+	_ = p.cmd.Wait() // ExitStatus reports the result
+	return nil
+}
+
+// PID returns the process ID.
+func (p *Process) PID() int { return p.cmd.Process.Pid }
+
+// Exited returns a channel that is closed when the process has exited and its output is in the log.
+func (p *Process) Exited() <-chan struct{} { return p.exited }
+
+// Running reports whether the process is running. A nil Process is not.
+func (p *Process) Running() bool {
+	if p == nil {
+		return false
+	}
+	select {
+	case <-p.exited:
+		return false
+	default:
+		return true
+	}
+}
+
+// ExitStatus waits until the process has exited, and describes how, such as "signal: killed".
+func (p *Process) ExitStatus() string {
+	<-p.exited
+	return p.cmd.ProcessState.String()
+}
+
+// Signal sends a signal. It returns os.ErrProcessDone if the process has exited.
+func (p *Process) Signal(s os.Signal) error { return p.cmd.Process.Signal(s) }
+
+// Stop sends SIGTERM, and waits until the process has exited or ctx ends.
+func (p *Process) Stop(ctx context.Context) error {
+	if err := p.Signal(syscall.SIGTERM); err != nil {
+		return err
+	}
+	select {
+	case <-p.exited:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("process %d is still running: %w", p.PID(), ctx.Err())
+	}
+}
+
+// Kill kills the process if it is running, and waits until it has exited.
+func (p *Process) Kill() {
+	if p.Running() {
+		_ = p.cmd.Process.Kill() // it may have exited meanwhile
+		<-p.exited
+	}
+}
