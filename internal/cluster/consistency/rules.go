@@ -77,21 +77,8 @@ func (p Chunk) Advisory() bool {
 
 // Line is a row selected by a rule.
 type Line struct {
-	Table Table
-	Name  string // the account or object that it describes
-	Text  string // the row
-}
-
-// RuleLines returns all compared lines of accounts, grants and definitions, in no particular order.
-// They contain password hashes.
-func RuleLines(ctx context.Context, s Session) ([]Line, error) {
-	var all []Line
-	for _, src := range sources() {
-		if err := src.read(ctx, s, func(l Line) { all = append(all, l) }); err != nil {
-			return nil, err
-		}
-	}
-	return all, nil
+	Name string // the account or object that it describes
+	Text string // the row
 }
 
 // row is a row of a source.
@@ -171,7 +158,6 @@ func (src source) line(r row) (l Line, ok bool) {
 	default:
 		l, ok = definitionLine(r)
 	}
-	l.Table = src.Table
 	return l, ok
 }
 

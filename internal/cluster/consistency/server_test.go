@@ -250,10 +250,6 @@ func rulesDetectChanges(t *testing.T, conn *sql.Conn) {
 		before = after
 		before.Node = 1
 	}
-	lines, err := RuleLines(t.Context(), conn)
-	if err != nil || len(lines) == 0 {
-		t.Errorf("%d lines, %v", len(lines), err)
-	}
 	unknownToOthers(t, conn, chunks)
 }
 

@@ -5,11 +5,8 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
-
-	"github.com/phxsql/phxsql/internal/cluster/consistency"
 )
 
 // convergeTimeout is how long members may have different GTID sets while no client writes. The
@@ -100,51 +97,6 @@ func Difference(a, b string) string {
 	return strings.Join(out[:min(20, len(out))], "\n")
 }
 
-// stateQueries must return the same results on every node. Accounts, grants, routines and triggers
-// are compared in the same way as by a consistency check.
-var stateQueries = []string{
-	"SELECT table_schema, table_name, table_type, engine FROM information_schema.tables WHERE table_schema NOT IN ('mysql','sys','information_schema','performance_schema') ORDER BY 1, 2",
-	"SELECT table_schema, table_name, column_name, ordinal_position, column_type, is_nullable, column_default FROM information_schema.columns WHERE table_schema NOT IN ('mysql','sys','information_schema','performance_schema') ORDER BY 1, 2, 4",
-	"SELECT table_schema, table_name, view_definition FROM information_schema.views WHERE table_schema NOT IN ('mysql','sys') ORDER BY 1, 2",
-	"SELECT event_schema, event_name, event_definition FROM information_schema.events ORDER BY 1, 2",
-	"SELECT table_schema, table_name, index_name, seq_in_index, column_name, non_unique FROM information_schema.statistics WHERE table_schema NOT IN ('mysql','sys','information_schema','performance_schema') ORDER BY 1, 2, 3, 4",
-	// This includes grants on routines that do not exist, which consistency checks ignore.
-	"SELECT db, user, host, routine_name, routine_type, proc_priv FROM mysql.procs_priv ORDER BY 1, 2, 3, 4",
-}
-
-// DumpState returns a text description of all data on a node. It omits the GTID set, because
-// masters write transactions of their own, for example after a promotion.
-func (c *Cluster) DumpState(ctx context.Context, n *Node) (string, error) {
-	db, err := c.Open(n.RO, "")
-	if err != nil {
-		return "", err
-	}
-	defer db.Close()
-	var out strings.Builder
-	for _, q := range stateQueries {
-		lines, err := query(ctx, db, q)
-		if err != nil {
-			return "", fmt.Errorf("%s: %w", q, err)
-		}
-		out.WriteString(strings.Join(lines, "\n") + "\n")
-	}
-	ruled, err := consistency.RuleLines(ctx, db)
-	if err != nil {
-		return "", err
-	}
-	lines := make([]string, len(ruled))
-	for i, l := range ruled {
-		lines[i] = l.Table.String() + " | " + l.Name + " | " + l.Text
-	}
-	slices.Sort(lines)
-	out.WriteString(strings.Join(lines, "\n") + "\n")
-	sums, err := checksums(ctx, db, "table_schema NOT IN ('mysql','sys','information_schema','performance_schema')")
-	if err != nil {
-		return "", err
-	}
-	return out.String() + sums, nil
-}
-
 // checksums returns the checksums of the tables that match a condition on
 // information_schema.tables.
 func checksums(ctx context.Context, db *sql.DB, which string) (string, error) {
@@ -165,31 +117,38 @@ func checksums(ctx context.Context, db *sql.DB, which string) (string, error) {
 }
 
 // query returns the rows of a query, one line per row.
-func query(ctx context.Context, db *sql.DB, q string) ([]string, error) {
-	rows, err := db.QueryContext(ctx, q)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	cols, err := rows.Columns()
-	if err != nil {
-		return nil, err
-	}
-	var out []string
-	vals := make([]sql.NullString, len(cols))
-	ptrs := make([]any, len(cols))
-	for i := range vals {
-		ptrs[i] = &vals[i]
-	}
-	for rows.Next() {
-		if err := rows.Scan(ptrs...); err != nil {
-			return nil, err
-		}
+func query(ctx context.Context, db *sql.DB, q string) (lines []string, err error) {
+	err = eachRow(ctx, db, q, func(_ []string, values []sql.NullString) {
 		var line []string
-		for _, v := range vals {
+		for _, v := range values {
 			line = append(line, v.String)
 		}
-		out = append(out, strings.Join(line, " | "))
+		lines = append(lines, strings.Join(line, " | "))
+	})
+	return lines, err
+}
+
+// eachRow calls f for each row of a query. The values are valid only during the call.
+func eachRow(ctx context.Context, db *sql.DB, q string, f func(columns []string, values []sql.NullString)) error {
+	rows, err := db.QueryContext(ctx, q)
+	if err != nil {
+		return err
 	}
-	return out, rows.Err()
+	defer rows.Close()
+	columns, err := rows.Columns()
+	if err != nil {
+		return err
+	}
+	values := make([]sql.NullString, len(columns))
+	pointers := make([]any, len(columns))
+	for i := range values {
+		pointers[i] = &values[i]
+	}
+	for rows.Next() {
+		if err := rows.Scan(pointers...); err != nil {
+			return err
+		}
+		f(columns, values)
+	}
+	return rows.Err()
 }
