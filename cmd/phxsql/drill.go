@@ -69,7 +69,7 @@ could not be run or checked.`
 	}
 	o.flags(cmd)
 	f := cmd.Flags()
-	f.IntVar(&o.faults, "faults", 0, fmt.Sprintf("number of faults (default %d, if --for is not given)", drill.DefaultRun))
+	f.IntVar(&o.faults, "faults", 0, fmt.Sprintf("number of faults (default %d, if --for is not given)", drill.DefaultFaults))
 	f.DurationVar(&o.duration, "for", 0, "inject faults for this long, such as 10m")
 	f.IntVar(&o.each, "each", 0, "inject each kind of fault this many times, in sequence")
 	f.Uint16Var(&o.restores, "restores", 0, "back up to a faulty target, then restore and verify this many points in time")
@@ -214,7 +214,7 @@ func runControl(ctx context.Context, workloads []string, duration time.Duration,
 	ok := true
 	for _, f := range found {
 		fmt.Fprint(io.out, f)
-		ok = ok && len(f.Wrong) == 0
+		ok = ok && len(f.Violations) == 0
 	}
 	if !ok {
 		return &exitError{exitFailed}
@@ -227,14 +227,14 @@ func listDrill(io stdio) error {
 	fmt.Fprintln(t, "FAULT\tFAMILY\tWHAT IT DOES")
 	for _, k := range drill.Kinds {
 		text := k.Make(rand.New(rand.NewPCG(1, 1))).Name
-		if k.Beyond != "" {
-			text += " (only on request: it is assumed that " + k.Beyond + ")"
+		if k.ViolatedAssumption != "" {
+			text += " (only on request: it is assumed that " + k.ViolatedAssumption + ")"
 		}
 		fmt.Fprintf(t, "%s\t%s\t%s\n", k.Name, k.Family, text)
 	}
 	fmt.Fprintln(t, "\nWORKLOAD\t\tWHAT IT DOES")
 	for _, l := range drill.Loads {
-		fmt.Fprintf(t, "%s\t\t%s\n", l.Name, l.About)
+		fmt.Fprintf(t, "%s\t\t%s\n", l.Name, l.Description)
 	}
 	return t.Flush()
 }
@@ -339,10 +339,10 @@ func runOnTarget(ctx context.Context, o drillOptions, io stdio) error {
 	}
 	fmt.Fprintf(io.out, "seed %d\n", o.seed)
 	v, err := drill.RunStage(ctx, p, stage)
-	if len(v.Bouts) > 0 {
+	if len(v.Faults) > 0 {
 		fmt.Fprintf(io.out, "\n%sreport: %s\n", v, filepath.Join(o.dir, "report.html"))
 	}
-	if err != nil && !v.Broke() {
+	if err != nil && !v.Violated() {
 		return err
 	} else if err != nil {
 		printError(io.err, err)
@@ -373,13 +373,13 @@ func runDrill(ctx context.Context, o drillOptions, io stdio) error {
 	}
 	fmt.Fprintf(io.out, "seed %d; to repeat: %s\n", o.seed, p.Command)
 	v, err := drill.Run(ctx, p)
-	if ctx.Err() != nil && len(v.Bouts) == 0 {
+	if ctx.Err() != nil && len(v.Faults) == 0 {
 		return errors.Join(ctx.Err(), os.RemoveAll(p.Cluster.Dir))
 	}
-	if len(v.Bouts) > 0 {
+	if len(v.Faults) > 0 {
 		fmt.Fprintf(io.out, "\n%sreport: %s\n", v, filepath.Join(o.dir, "report.html"))
 	}
-	if err != nil && !v.Broke() {
+	if err != nil && !v.Violated() {
 		return fmt.Errorf("%w\nthe nodes' files are in %s", err, p.Cluster.Dir)
 	} else if err != nil {
 		printError(io.err, err)

@@ -30,7 +30,7 @@ const (
 
 // explained reports whether the faults of this drill make an alarm expected.
 func (r *run) explained(alarm string) bool {
-	return slices.ContainsFunc(r.verdict.Bouts, func(b FaultRecord) bool {
+	return slices.ContainsFunc(r.verdict.Faults, func(b FaultRecord) bool {
 		switch b.Family {
 		case familyData, familyDisk:
 			return alarm == alarmRestored
@@ -51,7 +51,7 @@ const maxAlarmLine = 1 << 20
 func findAlarms(path string, explained func(alarm string) bool) ([]string, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, fmt.Errorf("look for alarms: %w", err)
+		return nil, fmt.Errorf("search for alarms: %w", err)
 	}
 	defer f.Close()
 	var found []string
@@ -77,7 +77,7 @@ func findAlarms(path string, explained func(alarm string) bool) ([]string, error
 		}
 	}
 	if err := lines.Err(); err != nil {
-		return nil, fmt.Errorf("look for alarms in %s: %w", path, err)
+		return nil, fmt.Errorf("search for alarms in %s: %w", path, err)
 	}
 	return found, nil
 }

@@ -35,7 +35,7 @@ goroutine 1 [running]:
 
 func TestOnlyDataFaultsExplainAnAlarm(t *testing.T) {
 	for family, want := range map[string]bool{"": false, familyData: true} {
-		r := &run{verdict: &Verdict{Bouts: []FaultRecord{{Family: family}}}}
+		r := &run{verdict: &Verdict{Faults: []FaultRecord{{Family: family}}}}
 		for _, alarm := range alarms {
 			if got := r.explained(alarm); got != (want && alarm == alarmRestored) {
 				t.Errorf("%q after faults of family %q: explained: %v", alarm, family, got)

@@ -29,10 +29,10 @@ type bank struct {
 	random *rand.Rand
 	next   atomic.Int64
 
-	mu        sync.Mutex
-	transfers map[int64]Outcome
-	audits    int
-	wrong     []string
+	mu         sync.Mutex
+	transfers  map[int64]Outcome
+	audits     int
+	violations []string
 }
 
 func startBank(ctx context.Context, s Site) (Load, error) {
@@ -107,35 +107,35 @@ func (b *bank) audit(conn *sql.Conn, where string) error {
 	defer b.mu.Unlock()
 	b.audits++
 	// A follower may not have the accounts yet.
-	if n != 0 && (n != accounts || total != bankTotal) && len(b.wrong) < 20 {
-		b.wrong = append(b.wrong, fmt.Sprintf("%s, %v into the drill: %d accounts hold %d, not %d hold %d",
+	if n != 0 && (n != accounts || total != bankTotal) && len(b.violations) < 20 {
+		b.violations = append(b.violations, fmt.Sprintf("%s, %v into the drill: %d accounts hold a total of %d, want %d accounts with %d",
 			where, time.Duration(begin).Round(time.Millisecond), n, total, accounts, bankTotal))
 	}
 	return nil
 }
 
-// Judge verifies that every node's ledger has every acknowledged transfer, and that the balances
+// Check verifies that every node's ledger has every acknowledged transfer, and that the balances
 // match the ledger.
-func (b *bank) Judge(ctx context.Context) (Finding, error) {
+func (b *bank) Check(ctx context.Context) (Finding, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	wrong := b.wrong
+	violations := b.violations
 	for _, p := range b.site.Target.Ports() {
-		w, err := b.judgeNode(ctx, p)
+		w, err := b.checkNode(ctx, p)
 		if err != nil {
 			return Finding{}, fmt.Errorf("read bank of node %d: %w", p.Node, err)
 		}
-		wrong = append(wrong, w...)
+		violations = append(violations, w...)
 	}
 	n := map[Outcome]int{}
 	for _, o := range b.transfers {
 		n[o]++
 	}
 	facts := fmt.Sprintf("%d transfers acknowledged, %d refused, %d unknown; %d audits", n[Acknowledged], n[Refused], n[Unknown], b.audits)
-	return Finding{Load: "bank", Acked: n[Acknowledged] + b.audits, Facts: facts, Wrong: wrong}, nil
+	return Finding{Load: "bank", Acked: n[Acknowledged] + b.audits, Summary: facts, Violations: violations}, nil
 }
 
-func (b *bank) judgeNode(ctx context.Context, p Ports) ([]string, error) {
+func (b *bank) checkNode(ctx context.Context, p Ports) ([]string, error) {
 	db, err := b.site.Target.Open(p.RO, bankSchema)
 	if err != nil {
 		return nil, err
@@ -164,17 +164,17 @@ func (b *bank) judgeNode(ctx context.Context, p Ports) ([]string, error) {
 		want[from] -= amount
 		want[to] += amount
 	}
-	return append(judgeSet(p.Node, "transfers", b.transfers, present), judgeBalances(p.Node, balance, want)...), rows.Err()
+	return append(checkSet(p.Node, "transfers", b.transfers, present), checkBalances(p.Node, balance, want)...), rows.Err()
 }
 
-func judgeBalances(node int, got, want map[int64]int64) []string {
-	var wrong []string
+func checkBalances(node int, got, want map[int64]int64) []string {
+	var violations []string
 	for id, w := range want {
 		if got[id] != w {
-			wrong = append(wrong, fmt.Sprintf("node %d: account %d holds %d, by the book %d", node, id, got[id], w))
+			violations = append(violations, fmt.Sprintf("node %d: account %d has the balance %d, but the ledger gives %d", node, id, got[id], w))
 		}
 	}
-	return wrong
+	return violations
 }
 
 // pairs runs a query with two integer columns, and returns its rows as a map.

@@ -132,9 +132,9 @@ func Control(ctx context.Context, dir string, kinds []LoadKind, duration time.Du
 	}
 	stopLoads(loads)
 	for i, l := range loads {
-		f, jerr := l.Judge(ctx)
+		f, jerr := l.Check(ctx)
 		if jerr != nil {
-			err = errors.Join(err, fmt.Errorf("judge workload %s: %w", kinds[i].Name, jerr))
+			err = errors.Join(err, fmt.Errorf("check workload %s: %w", kinds[i].Name, jerr))
 		}
 		fs = append(fs, f)
 	}

@@ -19,7 +19,7 @@ const (
 )
 
 // ddl creates, alters and drops schema objects, accounts and grants, one statement at a time.
-// Cluster.Compare compares the final state of the members; Judge checks only the last acknowledged
+// Cluster.Compare compares the final state of the members; Check checks only the last acknowledged
 // statement for each table.
 type ddl struct {
 	*clientGroup
@@ -162,12 +162,12 @@ const (
 	codeInterrupted = 1317
 )
 
-// Judge verifies the tables whose CREATE or DROP was acknowledged.
-func (d *ddl) Judge(ctx context.Context) (Finding, error) {
+// Check verifies the tables whose CREATE or DROP was acknowledged.
+func (d *ddl) Check(ctx context.Context) (Finding, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	f := Finding{Load: "ddl", Acked: d.acknowledged,
-		Facts: fmt.Sprintf("%d statements acknowledged, %d refused, %d unknown", d.acknowledged, d.refused, d.unknown)}
+		Summary: fmt.Sprintf("%d statements acknowledged, %d refused, %d unknown", d.acknowledged, d.refused, d.unknown)}
 	for _, p := range d.site.Target.Ports() {
 		db, err := d.site.Target.Open(p.RO, "")
 		if err != nil {
@@ -184,12 +184,12 @@ func (d *ddl) Judge(ctx context.Context) (Finding, error) {
 		}
 		for _, t := range d.kept {
 			if !present[t] {
-				f.Wrong = append(f.Wrong, fmt.Sprintf("node %d: table %s was created but does not exist", p.Node, t))
+				f.Violations = append(f.Violations, fmt.Sprintf("node %d: table %s was created but does not exist", p.Node, t))
 			}
 		}
 		for _, t := range d.dropped {
 			if present[t] {
-				f.Wrong = append(f.Wrong, fmt.Sprintf("node %d: table %s was dropped but still exists", p.Node, t))
+				f.Violations = append(f.Violations, fmt.Sprintf("node %d: table %s was dropped but still exists", p.Node, t))
 			}
 		}
 	}

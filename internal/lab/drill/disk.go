@@ -35,7 +35,7 @@ func (c *Cluster) mountDisks() error {
 
 func (n *Node) healDisk() {
 	if n.disk != nil {
-		n.disk.Mend()
+		n.disk.Repair()
 	}
 }
 

@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"encoding/json"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -18,18 +19,18 @@ import (
 
 func TestScheduleIsDeterministic(t *testing.T) {
 	type drawn struct {
-		kind    string
-		hold    time.Duration
-		gap     time.Duration
-		overlap Overlap
-		dice    uint64
+		kind      string
+		hold      time.Duration
+		gap       time.Duration
+		overlap   Overlap
+		faultSeed uint64
 	}
 	draw := func(seed uint64) []drawn {
 		s := NewSchedule(seed, Kinds)
 		var out []drawn
 		for range 3000 {
 			p := s.Next()
-			out = append(out, drawn{p.Kind.Name, p.Hold, p.Gap, p.Overlap, p.Dice})
+			out = append(out, drawn{p.Kind.Name, p.Hold, p.Gap, p.Overlap, p.Seed})
 		}
 		return out
 	}
@@ -42,7 +43,7 @@ func TestScheduleIsDeterministic(t *testing.T) {
 	seen, row := map[string]bool{}, 0
 	for _, d := range draw(3) {
 		seen[d.kind] = true
-		if row++; d.overlap == Apart {
+		if row++; d.overlap == NoOverlap {
 			row = 0
 		}
 		if row >= maxEpisodeFaults {
@@ -66,11 +67,11 @@ func TestKindsAreChosenByNameAndFamily(t *testing.T) {
 			t.Errorf("kind %q is invalid", k.Name)
 		}
 		names[k.Name] = true
-		if f := k.Make(rand.New(rand.NewPCG(1, 1))); f.Name == "" || f.Break == nil {
+		if f := k.Make(rand.New(rand.NewPCG(1, 1))); f.Name == "" || f.Inject == nil {
 			t.Errorf("kind %q makes an incomplete fault", k.Name)
 		}
 	}
-	if slices.ContainsFunc(all, func(k Kind) bool { return k.Beyond != "" }) {
+	if slices.ContainsFunc(all, func(k Kind) bool { return k.ViolatedAssumption != "" }) {
 		t.Error("a fault outside the failure model is selected by default")
 	}
 	if some, err := FindKinds([]string{"clock-slow-master"}, lab); err != nil || len(some) != 1 {
@@ -104,20 +105,20 @@ func TestWorkloadsAreChosenByName(t *testing.T) {
 }
 
 func TestSetCheckFindsViolations(t *testing.T) {
-	told := map[int64]Outcome{1: Acknowledged, 2: Refused, 3: Unknown, 4: Unknown}
-	if w := judgeSet(1, "rows", told, map[int64]bool{1: true, 3: true}); len(w) != 0 {
+	outcomes := map[int64]Outcome{1: Acknowledged, 2: Refused, 3: Unknown, 4: Unknown}
+	if w := checkSet(1, "rows", outcomes, map[int64]bool{1: true, 3: true}); len(w) != 0 {
 		t.Error(w)
 	}
-	w := judgeSet(1, "rows", told, map[int64]bool{2: true, 7: true})
-	if len(w) != 3 || !strings.Contains(w[0], "lost, such as [1]") || !strings.Contains(w[1], "there, such as [2]") ||
-		!strings.Contains(w[2], "nobody, such as [7]") {
+	w := checkSet(1, "rows", outcomes, map[int64]bool{2: true, 7: true})
+	if len(w) != 3 || !strings.Contains(w[0], "missing, such as [1]") || !strings.Contains(w[2], "present, such as [2]") ||
+		!strings.Contains(w[1], "never written, such as [7]") {
 		t.Error(w)
 	}
 }
 
 func TestBalanceCheckFindsMismatch(t *testing.T) {
-	if w := judgeBalances(1, map[int64]int64{1: 5, 2: 5}, map[int64]int64{1: 5, 2: 6}); len(w) != 1 ||
-		!strings.Contains(w[0], "account 2 holds 5, by the book 6") {
+	if w := checkBalances(1, map[int64]int64{1: 5, 2: 5}, map[int64]int64{1: 5, 2: 6}); len(w) != 1 ||
+		!strings.Contains(w[0], "account 2 has the balance 5, but the ledger gives 6") {
 		t.Error(w)
 	}
 }
@@ -204,10 +205,10 @@ func TestReportPageShowsFaultsAndFindings(t *testing.T) {
 	sec := int64(time.Second)
 	v := &Verdict{
 		Seed: 42, Command: "phxsql drill --seed 42", Nodes: 3, Took: 12 * time.Second,
-		Bouts: []FaultRecord{{N: 1, Kind: "kill-master", Text: "kill <it>", Master: 2,
-			Broken: 2 * sec, Mended: 4 * sec, Well: 5 * sec, Pause: 1500 * time.Millisecond}},
+		Faults: []FaultRecord{{N: 1, Kind: "kill-master", Text: "kill <it>", Master: 2,
+			InjectedAt: 2 * sec, RepairedAt: 4 * sec, HealthyAt: 5 * sec, Pause: 1500 * time.Millisecond}},
 		Changes:  []Change{{sec, 1, api.StateFollower}, {sec, 2, api.StateMaster}, {3 * sec, 2, stateSilent}},
-		Findings: []Finding{{Load: "set", Facts: "10 inserts", Wrong: []string{"node 1: one row is lost"}}},
+		Findings: []Finding{{Load: "set", Summary: "10 inserts", Violations: []string{"node 1: one row is lost"}}},
 	}
 	path := filepath.Join(t.TempDir(), "report.html")
 	if err := writePage(path, v, []int64{sec, sec, 5 * sec}, 10*sec); err != nil {
@@ -217,7 +218,7 @@ func TestReportPageShowsFaultsAndFindings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"seed 42", "a promise was broken", "kill &lt;it&gt;", "node 2 is silent from 3.00s to 10.00s",
+	for _, want := range []string{"seed 42", "a guarantee was violated", "kill &lt;it&gt;", "node 2 is silent from 3.00s to 10.00s",
 		"one row is lost", `class="fault" x="350"`} {
 		if !strings.Contains(string(b), want) {
 			t.Errorf("the page lacks %q", want)
@@ -230,13 +231,27 @@ func TestVerdictString(t *testing.T) {
 		v    Verdict
 		want string
 	}{
-		{Verdict{OK: true, Findings: []Finding{{Load: "set"}}}, "every promise was kept"},
-		{Verdict{Findings: []Finding{{Load: "set", Wrong: []string{"lost"}}}}, "a promise was BROKEN"},
-		{Verdict{Broken: []string{"no service"}}, "a promise was BROKEN"},
-		{Verdict{Findings: []Finding{{Load: "set"}}}, "not everything could be judged"},
+		{Verdict{OK: true, Findings: []Finding{{Load: "set"}}}, "all guarantees held"},
+		{Verdict{Findings: []Finding{{Load: "set", Violations: []string{"lost"}}}}, "a guarantee was VIOLATED"},
+		{Verdict{Violations: []string{"no service"}}, "a guarantee was VIOLATED"},
+		{Verdict{Findings: []Finding{{Load: "set"}}}, "some checks could not be completed"},
 	} {
 		if got := c.v.String(); !strings.Contains(got, c.want) {
 			t.Errorf("%+v is formatted as %s", c.v, got)
+		}
+	}
+}
+
+// Users' scripts read verdict.json, and a soak test resumes from the file of an earlier release.
+func TestJSONNamesAreStable(t *testing.T) {
+	text, err := json.Marshal([]any{
+		Verdict{Violations: []string{"v"}, Faults: []FaultRecord{{InjectedAt: 1, RepairedAt: 2, HealthyAt: 3}}},
+		Finding{Summary: "s", Violations: []string{"v"}, Notes: []string{"n"}}, Result{Recovery: 4},
+	})
+	for _, want := range []string{`"networks":`, `"faults":[`, `"broken":1,"mended":2,"well":3`, `"broken":["v"]`,
+		`"facts":"s"`, `"wrong":["v"],"noted":["n"]`, `"Back":4`} {
+		if err != nil || !strings.Contains(string(text), want) {
+			t.Errorf("%s lacks %s: %v", text, want, err)
 		}
 	}
 }
@@ -248,7 +263,7 @@ func TestSoakResumesFromSavedState(t *testing.T) {
 	if err != nil || st.Seed != 7 || st.Done != 0 {
 		t.Fatal(st, err)
 	}
-	st.add(&Verdict{Seed: 7, OK: true, Bouts: []FaultRecord{{Kind: "kill-all", Mended: 1, Well: 2, Pause: 3}, {Kind: "kill-all"}}})
+	st.add(&Verdict{Seed: 7, OK: true, Faults: []FaultRecord{{Kind: "kill-all", RepairedAt: 1, HealthyAt: 2, Pause: 3}, {Kind: "kill-all"}}})
 	if err := s.save(st); err != nil {
 		t.Fatal(err)
 	}
@@ -257,7 +272,7 @@ func TestSoakResumesFromSavedState(t *testing.T) {
 		t.Errorf("got %+v, want %+v: %v", again, st, err)
 	}
 	again.add(&Verdict{Seed: 8, Command: "phxsql drill --seed 8"})
-	if again.OK() || !strings.Contains(again.String(), "BROKEN: seed 8") {
+	if again.OK() || !strings.Contains(again.String(), "VIOLATION: seed 8") {
 		t.Error(again)
 	}
 }
@@ -285,16 +300,16 @@ func TestPacerSpacesOperations(t *testing.T) {
 
 func TestResultsOfFaultsThatOverlap(t *testing.T) {
 	got := results([]FaultRecord{
-		{Kind: "a", Family: "f", Mended: 10, Well: 15, Pause: 4},
-		{Kind: "b", Family: "f", Overlap: OnTop, Mended: 30, Pause: 9},
-		{Kind: "c", Family: "g", Mended: 30, Well: 37, Pause: 3},
-		{Kind: "d", Family: "g", Outage: true, Refused: "no", Mended: 40, Well: 41, Pause: 2},
-		{Kind: "e", Mended: 50}, // the cluster did not recover
+		{Kind: "a", Family: "f", RepairedAt: 10, HealthyAt: 15, Pause: 4},
+		{Kind: "b", Family: "f", Overlap: Concurrent, RepairedAt: 30, Pause: 9},
+		{Kind: "c", Family: "g", RepairedAt: 30, HealthyAt: 37, Pause: 3},
+		{Kind: "d", Family: "g", Outage: true, Refused: "no", RepairedAt: 40, HealthyAt: 41, Pause: 2},
+		{Kind: "e", RepairedAt: 50}, // the cluster did not recover
 	})
 	want := []Result{
-		{Fault: "a", Family: "f", Pause: 4, Back: 5},
-		{Fault: overlapping, Family: overlapping, Outage: true, Pause: 9, Back: 7},
-		{Fault: "d (refused)", Family: "g", Outage: true, Pause: 2, Back: 1},
+		{Fault: "a", Family: "f", Pause: 4, Recovery: 5},
+		{Fault: overlapping, Family: overlapping, Outage: true, Pause: 9, Recovery: 7},
+		{Fault: "d (refused)", Family: "g", Outage: true, Pause: 2, Recovery: 1},
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v", got)
@@ -319,18 +334,18 @@ func TestPercentiles(t *testing.T) {
 
 func TestSoakMarkdownSummary(t *testing.T) {
 	var st SoakState
-	bout := func(kind, family string, pause time.Duration, outage bool) FaultRecord {
-		return FaultRecord{Kind: kind, Family: family, Pause: pause, Outage: outage, Mended: 1, Well: 1 + int64(time.Second)}
+	fault := func(kind, family string, pause time.Duration, outage bool) FaultRecord {
+		return FaultRecord{Kind: kind, Family: family, Pause: pause, Outage: outage, RepairedAt: 1, HealthyAt: 1 + int64(time.Second)}
 	}
 	st.add(&Verdict{
 		Seed: 1, OK: true, Took: time.Minute, Failovers: make([]Failover, 3),
-		Bouts: []FaultRecord{bout("kill-master", "kill", time.Second, false), bout("kill-master", "kill", 3*time.Second, false),
-			bout("kill-all", "kill", 9*time.Second, true)},
+		Faults: []FaultRecord{fault("kill-master", "kill", time.Second, false), fault("kill-master", "kill", 3*time.Second, false),
+			fault("kill-all", "kill", 9*time.Second, true)},
 		Findings: []Finding{{Load: "set", Acked: 40}, {Load: "bank", Acked: 2}},
 	})
 	text := st.Markdown()
 	for _, want := range []string{
-		"3 faults on 1 clusters in 1m0s, 3 promotions, 42 operations acknowledged: every promise was kept",
+		"3 faults on 1 clusters in 1m0s, 3 promotions, 42 operations acknowledged: all guarantees held",
 		"| kill | 3 |", "| set | 40 | 0 |",
 		"| kill | 2 | 1.00s | 3.00s | 3.00s | 1.00s | 1.00s | 1.00s |",
 		"| kill, service may stop | 1 | 9.00s |", "| kill-all | 1 | 9.00s |",
@@ -339,9 +354,9 @@ func TestSoakMarkdownSummary(t *testing.T) {
 			t.Errorf("the summary lacks %q:\n%s", want, text)
 		}
 	}
-	st.add(&Verdict{Seed: 2, Command: "phxsql drill --seed 2", Findings: []Finding{{Load: "set", Acked: 1, Wrong: []string{"lost"}}}})
-	if text = st.Markdown(); !strings.Contains(text, "1 clusters broke a promise") || !strings.Contains(text, "| set | 41 | 1 |") {
-		t.Errorf("a broken promise is not in the summary:\n%s", text)
+	st.add(&Verdict{Seed: 2, Command: "phxsql drill --seed 2", Findings: []Finding{{Load: "set", Acked: 1, Violations: []string{"lost"}}}})
+	if text = st.Markdown(); !strings.Contains(text, "1 clusters violated a guarantee") || !strings.Contains(text, "| set | 41 | 1 |") {
+		t.Errorf("a violation is not in the summary:\n%s", text)
 	}
 }
 

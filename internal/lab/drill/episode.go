@@ -13,19 +13,19 @@ import (
 // episode injects one fault or several overlapping ones, repairs them, and waits until the cluster
 // is healthy. It returns false if the cluster does not recover.
 func (r *run) episode(ctx context.Context, planned []Planned) bool {
-	first := len(r.verdict.Bouts)
+	first := len(r.verdict.Faults)
 	var open []func() error // repairs of the faults that are still active
 	repair := func() bool {
 		ok := true
 		for _, m := range open {
 			if err := m(); err != nil {
-				r.violation("mend: %v", err)
+				r.violation("repair: %v", err)
 				ok = false
 			}
 		}
-		for i := first; i < len(r.verdict.Bouts); i++ {
-			if b := &r.verdict.Bouts[i]; b.Mended == 0 {
-				b.Mended = r.rec.Now()
+		for i := first; i < len(r.verdict.Faults); i++ {
+			if b := &r.verdict.Faults[i]; b.RepairedAt == 0 {
+				b.RepairedAt = r.rec.Now()
 			}
 		}
 		open = nil
@@ -40,7 +40,7 @@ func (r *run) episode(ctx context.Context, planned []Planned) bool {
 			return false
 		}
 		last := i == len(planned)-1
-		if !last && p.Overlap == OnTop {
+		if !last && p.Overlap == Concurrent {
 			r.sleep(ctx, min(p.Gap, f.Hold))
 			continue
 		}
@@ -74,21 +74,21 @@ func (r *run) inject(ctx context.Context, p Planned, overlaps bool, open *[]func
 		r.violation("before %s: %v", f.Name, err)
 		return f, false
 	}
-	b := FaultRecord{N: len(r.verdict.Bouts) + 1, Kind: p.Kind.Name, Family: p.Kind.Family, Outage: f.Outage, Text: f.Name,
-		Master: master.ID, Overlap: p.Overlap, Broken: r.rec.Now()}
-	r.say("fault %d: %s (master is node %d)%s", b.N, f.Name, master.ID, follows(p.Overlap))
-	err = f.Break(ctx, r.c, master)
+	b := FaultRecord{N: len(r.verdict.Faults) + 1, Kind: p.Kind.Name, Family: p.Kind.Family, Outage: f.Outage, Text: f.Name,
+		Master: master.ID, Overlap: p.Overlap, InjectedAt: r.rec.Now()}
+	r.logf("fault %d: %s (master is node %d)%s", b.N, f.Name, master.ID, overlapNote(p.Overlap))
+	err = f.Inject(ctx, r.c, master)
 	if errors.Is(err, errRefused) {
 		b.Refused = err.Error()
 	} else if err != nil {
 		r.violation("fault %d: %s: %v", b.N, f.Name, err)
 		return f, false
 	}
-	if f.Mend != nil {
-		*open = append(*open, func() error { return f.Mend(ctx, r.c, master) })
+	if f.Repair != nil {
+		*open = append(*open, func() error { return f.Repair(ctx, r.c, master) })
 	}
-	r.verdict.Bouts = append(r.verdict.Bouts, b)
-	if p.Overlap == OnTop {
+	r.verdict.Faults = append(r.verdict.Faults, b)
+	if p.Overlap == Concurrent {
 		return f, true
 	}
 	until := time.Now().Add(f.Hold)
@@ -98,18 +98,18 @@ func (r *run) inject(ctx context.Context, p Planned, overlaps bool, open *[]func
 			return f, false
 		}
 	}
-	r.hold(ctx, until, master, p.Linger())
+	r.hold(ctx, until, master, p.HoldsAfterFailover())
 	return f, true
 }
 
 // afterTakeover is how long a fault is held after another node has become the master.
 const afterTakeover = 1500 * time.Millisecond
 
-// hold keeps a fault active until a deadline, or until the drill is interrupted. Unless lingers is
+// hold keeps a fault active until a deadline, or until the drill is interrupted. Unless holdsAfterFailover is
 // set, it returns shortly after the failover is complete: another node is the master and has
 // acknowledged a write.
-func (r *run) hold(ctx context.Context, until time.Time, master *Node, lingers bool) {
-	over := lingers
+func (r *run) hold(ctx context.Context, until time.Time, master *Node, holdsAfterFailover bool) {
+	over := holdsAfterFailover
 	for time.Now().Before(until) && !r.interrupted() {
 		wait(ctx, min(watchInterval, time.Until(until)))
 		if over || !r.takenOver(ctx, master) {
@@ -127,11 +127,11 @@ func (r *run) takenOver(ctx context.Context, old *Node) bool {
 	return r.c.MasterBesides(ctx, old) == nil && r.waitAck(ctx, watchInterval) == nil
 }
 
-func follows(o Overlap) string {
-	if o == Apart {
+func overlapNote(o Overlap) string {
+	if o == NoOverlap {
 		return ""
 	}
-	return ", the next follows " + string(o)
+	return ", overlap with the next fault: " + string(o)
 }
 
 // masterNow returns the master. While faults overlap there may be none, and it returns any running
@@ -161,10 +161,10 @@ func (r *run) recover(ctx context.Context, first int) bool {
 		r.violation("heal: %v", err)
 		return false
 	}
-	faults := r.verdict.Bouts
+	faults := r.verdict.Faults
 	b := &faults[len(faults)-1]
 	if err := r.waitAck(ctx, serveTimeout); err != nil {
-		r.violation("fault %d: %s: after the repair %v", b.N, b.Text, err)
+		r.violation("fault %d: %s: after the repair, %v", b.N, b.Text, err)
 		return false
 	}
 	healthyCtx, cancel := context.WithTimeout(ctx, healthyTimeout)
@@ -173,44 +173,44 @@ func (r *run) recover(ctx context.Context, first int) bool {
 		r.violation("fault %d: %s: %v", b.N, b.Text, err)
 		return false
 	}
-	b.Well = r.rec.Now()
+	b.HealthyAt = r.rec.Now()
 	for _, n := range r.c.Nodes {
 		n.dataLost = false
 	}
 	for i := first; i < len(faults); i++ {
-		to := b.Well
+		to := b.HealthyAt
 		if i+1 < len(faults) {
-			to = faults[i+1].Broken
+			to = faults[i+1].InjectedAt
 		}
-		faults[i].Pause = r.rec.Pause(faults[i].Broken, to)
+		faults[i].Pause = r.rec.Pause(faults[i].InjectedAt, to)
 	}
-	r.say("fault %d: %s without commits, all nodes healthy %s after the repair",
-		b.N, formatSeconds(r.rec.Pause(faults[first].Broken, b.Well)), formatSeconds(time.Duration(b.Well-b.Mended)))
+	r.logf("fault %d: %s without commits, all nodes healthy %s after the repair",
+		b.N, formatSeconds(r.rec.Pause(faults[first].InjectedAt, b.HealthyAt)), formatSeconds(time.Duration(b.HealthyAt-b.RepairedAt)))
 	return true
 }
 
 func formatSeconds(d time.Duration) string { return fmt.Sprintf("%.2fs", d.Seconds()) }
 
-// judge stops the workloads and checks the responses that clients received against every node.
-func (r *run) judge(ctx context.Context) error {
+// check stops the workloads and checks the responses that clients received against every node.
+func (r *run) check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	r.say("judging")
+	r.logf("checking the results")
 	stopLoads(r.loads)
 	if err := r.c.WaitHealthy(ctx); err != nil {
-		r.violation("after the load: %v", err)
+		r.violation("after the workloads stopped: %v", err)
 		return nil
 	}
-	return r.judgeLoads(ctx, func() error {
-		if err := r.agree(ctx); err != nil {
+	return r.checkLoads(ctx, func() error {
+		if err := r.auditFindsNothing(ctx); err != nil {
 			return err
 		}
 		return r.c.Compare(ctx)
 	})
 }
 
-// agree runs a consistency check after generated SQL. It must find no difference.
-func (r *run) agree(ctx context.Context) error {
+// auditFindsNothing runs a consistency check after generated SQL. It must find no difference.
+func (r *run) auditFindsNothing(ctx context.Context) error {
 	if !slices.ContainsFunc(r.loads, func(l Load) bool { _, ok := l.(*sqlLoad); return ok }) {
 		return nil
 	}
@@ -225,22 +225,22 @@ func (r *run) agree(ctx context.Context) error {
 	return nil
 }
 
-// judgeLoads checks each workload, which must be stopped, and compares the members.
-func (r *run) judgeLoads(ctx context.Context, compare func() error) error {
+// checkLoads checks each workload, which must be stopped, and compares the members.
+func (r *run) checkLoads(ctx context.Context, compare func() error) error {
 	ok := true
 	var errs []error
 	for i, l := range r.loads {
-		f, err := l.Judge(ctx)
+		f, err := l.Check(ctx)
 		if err != nil {
-			errs = append(errs, fmt.Errorf("judge workload %s: %w", r.plan.Loads[i].Name, err))
+			errs = append(errs, fmt.Errorf("check workload %s: %w", r.plan.Loads[i].Name, err))
 			continue
 		}
-		ok = ok && len(f.Wrong) == 0
+		ok = ok && len(f.Violations) == 0
 		r.verdict.Findings = append(r.verdict.Findings, f)
 	}
 	if err := compare(); err != nil {
 		r.violation("members differ: %v", err)
 	}
-	r.verdict.OK = ok && len(r.verdict.Broken)+len(errs) == 0
+	r.verdict.OK = ok && len(r.verdict.Violations)+len(errs) == 0
 	return errors.Join(errs...)
 }

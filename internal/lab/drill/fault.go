@@ -12,44 +12,44 @@ import (
 // Fault is a failure that can be injected into a cluster, with the action that repairs it.
 type Fault struct {
 	Name string
-	// Break injects the fault. The master argument is the master before the fault.
-	Break func(ctx context.Context, c *Cluster, master *Node) error
-	// Mend repairs the fault after Hold, and is nil if nothing needs repair. Restarting a killed
+	// Inject injects the fault. The master argument is the master before the fault.
+	Inject func(ctx context.Context, c *Cluster, master *Node) error
+	// Repair repairs the fault after Hold, and is nil if nothing needs repair. Restarting a killed
 	// process simulates the init system, not an operator.
-	Mend func(ctx context.Context, c *Cluster, master *Node) error
+	Repair func(ctx context.Context, c *Cluster, master *Node) error
 	// Hold is how long the fault lasts.
 	Hold time.Duration
-	// Outage is set if the cluster cannot serve until Mend.
+	// Outage is set if the cluster cannot serve until Repair.
 	Outage bool
 }
 
 // The faults of the drill.
 var (
 	KillMaster = Fault{
-		Name:  "kill the master's agent and mysqld",
-		Break: func(_ context.Context, _ *Cluster, m *Node) error { return m.KillAll() },
-		Mend:  func(_ context.Context, _ *Cluster, m *Node) error { return m.Start() },
+		Name:   "kill the master's agent and mysqld",
+		Inject: func(_ context.Context, _ *Cluster, m *Node) error { return m.KillAll() },
+		Repair: func(_ context.Context, _ *Cluster, m *Node) error { return m.Start() },
 	}
 	KillMasterServer = Fault{
-		Name:  "kill the master's mysqld",
-		Break: func(_ context.Context, _ *Cluster, m *Node) error { return m.KillServer() },
+		Name:   "kill the master's mysqld",
+		Inject: func(_ context.Context, _ *Cluster, m *Node) error { return m.KillServer() },
 	}
 	KillMasterAgent = Fault{
-		Name:  "kill the master's agent",
-		Break: func(_ context.Context, _ *Cluster, m *Node) error { return m.KillAgent() },
-		Mend:  func(_ context.Context, _ *Cluster, m *Node) error { return m.Start() },
+		Name:   "kill the master's agent",
+		Inject: func(_ context.Context, _ *Cluster, m *Node) error { return m.KillAgent() },
+		Repair: func(_ context.Context, _ *Cluster, m *Node) error { return m.Start() },
 	}
 	PauseMaster = Fault{
-		Name:  "pause the master's agent",
-		Break: func(_ context.Context, _ *Cluster, m *Node) error { return m.Pause() },
-		Mend:  func(_ context.Context, _ *Cluster, m *Node) error { return m.Resume() },
-		Hold:  10 * time.Second,
+		Name:   "pause the master's agent",
+		Inject: func(_ context.Context, _ *Cluster, m *Node) error { return m.Pause() },
+		Repair: func(_ context.Context, _ *Cluster, m *Node) error { return m.Resume() },
+		Hold:   10 * time.Second,
 	}
 	// PauseMasterBriefly repeatedly pauses the master's agent for about the lease duration, so that
 	// responses are in flight when the lease expires.
 	PauseMasterBriefly = Fault{
 		Name: "pause the master's agent for about a lease, five times",
-		Break: func(ctx context.Context, _ *Cluster, m *Node) error {
+		Inject: func(ctx context.Context, _ *Cluster, m *Node) error {
 			for i := range 5 {
 				if err := m.Pause(); err != nil {
 					return err
@@ -65,15 +65,15 @@ var (
 	}
 	// PauseMasterServer pauses the master's mysqld. Its agent keeps running and must detect that.
 	PauseMasterServer = Fault{
-		Name:  "pause the master's mysqld",
-		Break: func(_ context.Context, _ *Cluster, m *Node) error { return m.PauseServer() },
-		Mend:  func(_ context.Context, _ *Cluster, m *Node) error { return m.ResumeServer() },
-		Hold:  15 * time.Second,
+		Name:   "pause the master's mysqld",
+		Inject: func(_ context.Context, _ *Cluster, m *Node) error { return m.PauseServer() },
+		Repair: func(_ context.Context, _ *Cluster, m *Node) error { return m.ResumeServer() },
+		Hold:   15 * time.Second,
 	}
 	PauseFollower = Fault{
-		Name:  "pause a follower's agent",
-		Break: func(_ context.Context, c *Cluster, m *Node) error { return c.other(m).Pause() },
-		Mend: func(_ context.Context, c *Cluster, _ *Node) error {
+		Name:   "pause a follower's agent",
+		Inject: func(_ context.Context, c *Cluster, m *Node) error { return c.other(m).Pause() },
+		Repair: func(_ context.Context, c *Cluster, _ *Node) error {
 			for _, n := range c.Nodes {
 				if n.paused {
 					return n.Resume()
@@ -85,19 +85,19 @@ var (
 	}
 	KillAll = Fault{
 		Name:   "kill all nodes",
-		Break:  func(_ context.Context, c *Cluster, _ *Node) error { return c.Nodes.each((*Node).KillAll) },
-		Mend:   func(_ context.Context, c *Cluster, _ *Node) error { return c.Nodes.each((*Node).Start) },
+		Inject: func(_ context.Context, c *Cluster, _ *Node) error { return c.Nodes.each((*Node).KillAll) },
+		Repair: func(_ context.Context, c *Cluster, _ *Node) error { return c.Nodes.each((*Node).Start) },
 		Outage: true,
 	}
 	IsolateMaster = Fault{
-		Name:  "partition the master from its peers",
-		Break: func(_ context.Context, _ *Cluster, m *Node) error { return m.Isolate() },
-		Mend:  func(_ context.Context, _ *Cluster, m *Node) error { return m.Rejoin() },
-		Hold:  6 * time.Second,
+		Name:   "partition the master from its peers",
+		Inject: func(_ context.Context, _ *Cluster, m *Node) error { return m.Isolate() },
+		Repair: func(_ context.Context, _ *Cluster, m *Node) error { return m.Rejoin() },
+		Hold:   6 * time.Second,
 	}
 	Switchover = Fault{
 		Name: "planned switchover",
-		Break: func(ctx context.Context, c *Cluster, m *Node) error {
+		Inject: func(ctx context.Context, c *Cluster, m *Node) error {
 			_, err := c.Run(ctx, "switchover", "--to", fmt.Sprint(c.other(m).ID))
 			return err
 		},
@@ -149,14 +149,14 @@ func wait(ctx context.Context, d time.Duration) {
 // faultTimeout limits one fault, including the recovery.
 const faultTimeout = 90 * time.Second
 
-// Endure injects one fault while the workload runs, and waits until the cluster accepts writes and
+// InjectFault injects one fault while the workload runs, and waits until the cluster accepts writes and
 // every node is healthy again.
-func (w *Workload) Endure(ctx context.Context, f Fault) (Result, error) {
+func (w *Workload) InjectFault(ctx context.Context, f Fault) (Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, faultTimeout)
 	defer cancel()
 	c, ok := w.target.(*Cluster)
 	if !ok {
-		return Result{}, fmt.Errorf("%s: this is not a cluster", f.Name)
+		return Result{}, fmt.Errorf("%s: the target is not a cluster", f.Name)
 	}
 	master, err := c.Master(ctx)
 	if err != nil {
@@ -164,9 +164,9 @@ func (w *Workload) Endure(ctx context.Context, f Fault) (Result, error) {
 	}
 	c.opt.Logf("%s (master is node %d)", f.Name, master.ID)
 	var start time.Time
-	if err := w.Surge(ctx, func() error {
+	if err := w.AtFullSpeed(ctx, func() error {
 		start = time.Now()
-		return f.Break(ctx, c, master)
+		return f.Inject(ctx, c, master)
 	}); err != nil {
 		return Result{}, fmt.Errorf("%s: %w", f.Name, err)
 	}
@@ -178,10 +178,10 @@ func (w *Workload) Endure(ctx context.Context, f Fault) (Result, error) {
 	}
 	<-hold
 	pause := w.Pause(start)
-	mended := time.Now()
-	if f.Mend != nil {
-		if err := f.Mend(ctx, c, master); err != nil {
-			return Result{}, fmt.Errorf("%s: mend: %w", f.Name, err)
+	repaired := time.Now()
+	if f.Repair != nil {
+		if err := f.Repair(ctx, c, master); err != nil {
+			return Result{}, fmt.Errorf("%s: repair: %w", f.Name, err)
 		}
 	}
 	if err := w.WaitAck(ctx, time.Now()); err != nil {
@@ -193,7 +193,7 @@ func (w *Workload) Endure(ctx context.Context, f Fault) (Result, error) {
 	if err := c.WaitServing(ctx); err != nil {
 		return Result{}, fmt.Errorf("%s: %w", f.Name, err)
 	}
-	r := Result{Fault: f.Name, Pause: pause, Back: time.Since(mended)}
-	c.opt.Logf("%s: %v without commits, all nodes healthy after %v", f.Name, r.Pause.Round(time.Millisecond), r.Back.Round(time.Millisecond))
+	r := Result{Fault: f.Name, Pause: pause, Recovery: time.Since(repaired)}
+	c.opt.Logf("%s: %v without commits, all nodes healthy after %v", f.Name, r.Pause.Round(time.Millisecond), r.Recovery.Round(time.Millisecond))
 	return r, nil
 }

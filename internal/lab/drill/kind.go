@@ -10,7 +10,7 @@ import (
 
 // Kind is a kind of fault that a schedule can select. To add one, append it to Kinds in an init
 // function; see kinds_*.go for examples. Node.Heal and Cluster.Heal must be able to undo every
-// fault, so extend them as needed. An error from a fault's Break counts as a violated guarantee,
+// fault, so extend them as needed. An error from a fault's Inject counts as a violated guarantee,
 // unless it was created by refusal.
 type Kind struct {
 	// Name selects this kind, and Family selects a group of kinds.
@@ -19,15 +19,15 @@ type Kind struct {
 	Weight int
 	// Hold is the range of the fault's duration.
 	Hold [2]time.Duration
-	// Unfit returns why the fault cannot be injected into a cluster with these options, or "" if it
+	// Unsupported returns why the fault cannot be injected into a cluster with these options, or "" if it
 	// can. If nil, the fault is always supported.
-	Unfit func(o Options) string
+	Unsupported func(o Options) string
 	// Prepare, if not nil, adjusts the cluster options for this kind.
 	Prepare func(o *Options)
-	// Beyond names the assumption of the failure model that this kind violates, if any. Such a kind
+	// ViolatedAssumption names the assumption of the failure model that this kind violates, if any. Such a kind
 	// is selected only by its own name, and stale reads are then noted rather than treated as
 	// violations.
-	Beyond string
+	ViolatedAssumption string
 	// OnRequest is set if the kind is selected only by its name or family.
 	OnRequest bool
 	// Make creates one fault of this kind. Its victims depend only on rng and on which node is the
@@ -43,7 +43,7 @@ func seconds(from, to float64) [2]time.Duration {
 	return [2]time.Duration{time.Duration(from * float64(time.Second)), time.Duration(to * float64(time.Second))}
 }
 
-// needsNamespaces is the Kind.Unfit of network faults.
+// needsNamespaces is the Kind.Unsupported of network faults.
 func needsNamespaces(o Options) string {
 	if !o.Namespaces {
 		return "it partitions the network, which requires root"
@@ -56,7 +56,7 @@ func needsNamespaces(o Options) string {
 func FindKinds(names []string, o Options) ([]Kind, error) {
 	var out []Kind
 	for _, k := range Kinds {
-		if k.Beyond == "" && (len(names) == 0 && !k.OnRequest || slices.Contains(names, k.Family)) {
+		if k.ViolatedAssumption == "" && (len(names) == 0 && !k.OnRequest || slices.Contains(names, k.Family)) {
 			if k.unsupportedReason(o) == "" {
 				out = append(out, k)
 			}
@@ -93,10 +93,10 @@ func FamiliesWithoutDisks() []string {
 }
 
 func (k Kind) unsupportedReason(o Options) string {
-	if k.Unfit == nil {
+	if k.Unsupported == nil {
 		return ""
 	}
-	return k.Unfit(o)
+	return k.Unsupported(o)
 }
 
 func kindNames() []string {

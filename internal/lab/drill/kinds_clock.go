@@ -18,7 +18,7 @@ const driftPPM = 4_950
 func driftApart(rng *rand.Rand) Fault {
 	return Fault{
 		Name: "clock rates differ by the maximum that is allowed",
-		Break: func(_ context.Context, c *Cluster, _ *Node) error {
+		Inject: func(_ context.Context, c *Cluster, _ *Node) error {
 			var errs []error
 			for i, n := range shuffled(c, nil, rng) {
 				s := host.Skew{Ahead: n.clock.skew.Ahead, PPM: rng.Int64N(2*driftPPM+1) - driftPPM}
@@ -44,7 +44,7 @@ func jumpAhead(rng *rand.Rand) Fault {
 	}
 	return Fault{
 		Name: "the master's clock jumps ahead",
-		Break: func(ctx context.Context, _ *Cluster, m *Node) error {
+		Inject: func(ctx context.Context, _ *Cluster, m *Node) error {
 			if !m.isMaster(ctx) {
 				return nil
 			}
@@ -60,14 +60,14 @@ func slowClock(rng *rand.Rand) Fault {
 	var victim *Node
 	return Fault{
 		Name: "the master's clock almost stops, and the master is partitioned",
-		Break: func(_ context.Context, c *Cluster, m *Node) error {
+		Inject: func(_ context.Context, c *Cluster, m *Node) error {
 			victim = m
 			if c.net != nil {
 				lost = between([]*Node{m}, c.without([]*Node{m}), true)
 			}
 			return errors.Join(m.clock.set(host.Skew{PPM: -900_000 - rng.Int64N(90_000), Ahead: m.clock.skew.Ahead}), lost.cut())
 		},
-		Mend: func(context.Context, *Cluster, *Node) error {
+		Repair: func(context.Context, *Cluster, *Node) error {
 			return errors.Join(victim.clock.set(host.Skew{Ahead: victim.clock.skew.Ahead}), lost.restore())
 		},
 	}
@@ -79,9 +79,9 @@ func init() {
 	}
 	Kinds = append(Kinds, Kind{
 		Name: "clock-slow-master", Family: "clock", Weight: 6, Hold: seconds(1, 4),
-		Prepare: func(o *Options) { o.Clocks = true },
-		Beyond:  "clocks differ in rate by no more than consensus.clock_error",
-		Make:    slowClock,
+		Prepare:            func(o *Options) { o.Clocks = true },
+		ViolatedAssumption: "clocks differ in rate by no more than consensus.clock_error",
+		Make:               slowClock,
 	})
 	add("clocks-drift", 6, seconds(1, 4), driftApart)
 	add("clock-jumps-master", 6, seconds(0, 1), jumpAhead)

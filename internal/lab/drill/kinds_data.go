@@ -40,14 +40,14 @@ func loseData(name string, at victimSelector) func(*rand.Rand) Fault {
 		var victims []*Node
 		return Fault{
 			Name: name,
-			Break: func(_ context.Context, c *Cluster, m *Node) error {
+			Inject: func(_ context.Context, c *Cluster, m *Node) error {
 				victims = at(c, m, rng)
 				if slices.ContainsFunc(c.Nodes, func(n *Node) bool { return n.dataLost }) {
 					return refusal(errors.New("another node has not recovered its data yet"))
 				}
 				return Nodes(victims).each((*Node).LoseData)
 			},
-			Mend: func(_ context.Context, c *Cluster, _ *Node) error { return Nodes(victims).each((*Node).Heal) },
+			Repair: func(_ context.Context, c *Cluster, _ *Node) error { return Nodes(victims).each((*Node).Heal) },
 		}
 	}
 }
@@ -65,7 +65,7 @@ func connectionFlood(rng *rand.Rand) Fault {
 	closeAll := func() {}
 	return Fault{
 		Name: "clients use up all connections of the master",
-		Break: func(ctx context.Context, c *Cluster, m *Node) error {
+		Inject: func(ctx context.Context, c *Cluster, m *Node) error {
 			var err error
 			if closeAll, err = c.exhaustConnections(ctx, m); err != nil {
 				return err
@@ -76,7 +76,7 @@ func connectionFlood(rng *rand.Rand) Fault {
 			}
 			return nil
 		},
-		Mend: func(_ context.Context, _ *Cluster, m *Node) error {
+		Repair: func(_ context.Context, _ *Cluster, m *Node) error {
 			closeAll()
 			return m.Heal()
 		},

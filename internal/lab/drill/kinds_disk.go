@@ -12,8 +12,8 @@ import (
 var (
 	MasterLosesPower = powerFailure("the master loses power", false, onMaster)(nil)
 	AllLosePower     = powerFailure("all nodes lose power at once", true, onAll)(nil)
-	MasterLogSticks  = breakDisk("the master's log disk hangs", LogPart, powerloss.Fault{Stuck: true}, onMaster)(nil)
-	MasterDataSticks = breakDisk("the master's data disk hangs", DataPart, powerloss.Fault{Stuck: true}, onMaster)(nil)
+	MasterLogHangs   = breakDisk("the master's log disk hangs", LogPart, powerloss.Fault{Stuck: true}, onMaster)(nil)
+	MasterDataHangs  = breakDisk("the master's data disk hangs", DataPart, powerloss.Fault{Stuck: true}, onMaster)(nil)
 	MasterLogFills   = breakDisk("the master's log disk is full", LogPart, powerloss.Fault{Full: true}, onMaster)(nil)
 	MasterDataFills  = breakDisk("the master's data disk is full", DataPart, powerloss.Fault{Full: true}, onMaster)(nil)
 )
@@ -25,7 +25,7 @@ func powerFailure(name string, outage bool, at victimSelector) func(*rand.Rand) 
 		var victims []*Node
 		return Fault{
 			Name: name, Outage: outage,
-			Break: func(_ context.Context, c *Cluster, m *Node) error {
+			Inject: func(_ context.Context, c *Cluster, m *Node) error {
 				victims = at(c, m, orDefaultRand(rng))
 				chance := rng
 				if rng != nil && rng.IntN(2) == 0 {
@@ -33,7 +33,7 @@ func powerFailure(name string, outage bool, at victimSelector) func(*rand.Rand) 
 				}
 				return c.LosePower(victims, chance)
 			},
-			Mend: func(_ context.Context, c *Cluster, _ *Node) error { return Nodes(victims).each((*Node).Heal) },
+			Repair: func(_ context.Context, c *Cluster, _ *Node) error { return Nodes(victims).each((*Node).Heal) },
 		}
 	}
 }
@@ -52,7 +52,7 @@ func breakDisk(name, part string, f powerloss.Fault, at victimSelector) func(*ra
 		var victims []*Node
 		return Fault{
 			Name: name, Outage: true,
-			Break: func(_ context.Context, c *Cluster, m *Node) error {
+			Inject: func(_ context.Context, c *Cluster, m *Node) error {
 				victims = at(c, m, orDefaultRand(rng))
 				for _, n := range victims {
 					if n.disk != nil { // a node from Add has no simulated disk
@@ -61,15 +61,15 @@ func breakDisk(name, part string, f powerloss.Fault, at victimSelector) func(*ra
 				}
 				return nil
 			},
-			Mend: func(_ context.Context, c *Cluster, _ *Node) error { return Nodes(victims).each((*Node).Heal) },
+			Repair: func(_ context.Context, c *Cluster, _ *Node) error { return Nodes(victims).each((*Node).Heal) },
 		}
 	}
 }
 
-// needsDisks is the Kind.Unfit of disk faults.
+// needsDisks is the Kind.Unsupported of disk faults.
 func needsDisks(Options) string {
 	if err := powerloss.Possible(); err != nil {
-		return "it breaks disks: " + err.Error()
+		return "it needs simulated disks: " + err.Error()
 	}
 	return ""
 }
@@ -79,7 +79,7 @@ const familyDisk = "disk"
 func init() {
 	add := func(name string, weight int, hold [2]time.Duration, make func(*rand.Rand) Fault) {
 		Kinds = append(Kinds, Kind{
-			Name: name, Family: familyDisk, Weight: weight, Hold: hold, Unfit: needsDisks,
+			Name: name, Family: familyDisk, Weight: weight, Hold: hold, Unsupported: needsDisks,
 			Prepare: func(o *Options) { o.Disks = true }, Make: make,
 		})
 	}

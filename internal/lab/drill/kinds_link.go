@@ -54,7 +54,7 @@ func shapeLinks(name string, outage bool, at victimSelector, how linkShaper) fun
 		var victims []*Node
 		return Fault{
 			Name: name, Outage: outage,
-			Break: func(_ context.Context, c *Cluster, m *Node) error {
+			Inject: func(_ context.Context, c *Cluster, m *Node) error {
 				victims = at(c, m, rng)
 				var errs []error
 				for _, n := range victims {
@@ -62,7 +62,7 @@ func shapeLinks(name string, outage bool, at victimSelector, how linkShaper) fun
 				}
 				return errors.Join(errs...)
 			},
-			Mend: func(context.Context, *Cluster, *Node) error { return unshape(victims) },
+			Repair: func(context.Context, *Cluster, *Node) error { return unshape(victims) },
 		}
 	}
 }
@@ -80,7 +80,7 @@ func unshape(nodes []*Node) error {
 func alternateLatency(rng *rand.Rand) Fault {
 	return Fault{
 		Name: "the master's link alternates between high and normal latency", Outage: true,
-		Break: func(ctx context.Context, _ *Cluster, m *Node) error {
+		Inject: func(ctx context.Context, _ *Cluster, m *Node) error {
 			for range 3 + rng.IntN(4) {
 				if err := m.Shape(slow(100*time.Millisecond, 1500*time.Millisecond)(rng)); err != nil {
 					return err
@@ -98,7 +98,7 @@ func alternateLatency(rng *rand.Rand) Fault {
 
 func init() {
 	add := func(name, text string, weight int, outage bool, at victimSelector, how linkShaper) {
-		Kinds = append(Kinds, Kind{Name: name, Family: "link", Weight: weight, Hold: seconds(2, 8), Unfit: needsNamespaces,
+		Kinds = append(Kinds, Kind{Name: name, Family: "link", Weight: weight, Hold: seconds(2, 8), Unsupported: needsNamespaces,
 			Make: shapeLinks(text, outage, at, how)})
 	}
 	ms := time.Millisecond
@@ -111,5 +111,5 @@ func init() {
 	add("thin-link-follower", "a follower's link has low bandwidth", 4, false, onFollower, lowBandwidth)
 	add("lossy-link-master", "the master's link loses packets", 5, true, onMaster, lossy)
 	add("lossy-links", "all links lose packets", 4, true, onAll, lossy)
-	Kinds = append(Kinds, Kind{Name: "swing-link-master", Family: "link", Weight: 6, Hold: seconds(0, 0.5), Unfit: needsNamespaces, Make: alternateLatency})
+	Kinds = append(Kinds, Kind{Name: "swing-link-master", Family: "link", Weight: 6, Hold: seconds(0, 0.5), Unsupported: needsNamespaces, Make: alternateLatency})
 }

@@ -22,7 +22,7 @@ func holdLocks(rng *rand.Rand) Fault {
 	var held []*sql.DB
 	return Fault{
 		Name: "readers of all followers hold locks, and the master is killed",
-		Break: func(ctx context.Context, c *Cluster, m *Node) error {
+		Inject: func(ctx context.Context, c *Cluster, m *Node) error {
 			everything := rng.IntN(2) == 0
 			for _, n := range shuffled(c, m, rng) {
 				db, err := c.holdLock(ctx, n, everything)
@@ -35,7 +35,7 @@ func holdLocks(rng *rand.Rand) Fault {
 			wait(ctx, time.Duration(500+rng.IntN(1000))*time.Millisecond) // let replication block on the locks
 			return m.KillAll()
 		},
-		Mend: func(_ context.Context, _ *Cluster, m *Node) error {
+		Repair: func(_ context.Context, _ *Cluster, m *Node) error {
 			for _, db := range held {
 				_ = db.Close() // the node may have ended the session
 			}

@@ -64,11 +64,11 @@ func partition(name string, outage bool, choose func(*Cluster, *Node, *rand.Rand
 		var lost netPaths
 		return Fault{
 			Name: name, Outage: outage,
-			Break: func(_ context.Context, c *Cluster, m *Node) error {
+			Inject: func(_ context.Context, c *Cluster, m *Node) error {
 				lost = choose(c, m, rng)
 				return lost.cut()
 			},
-			Mend: func(context.Context, *Cluster, *Node) error { return lost.restore() },
+			Repair: func(context.Context, *Cluster, *Node) error { return lost.restore() },
 		}
 	}
 }
@@ -83,7 +83,7 @@ func isolateGroup(at victimSelector) func(*Cluster, *Node, *rand.Rand) netPaths 
 
 func init() {
 	add := func(name, text string, weight int, outage bool, choose func(*Cluster, *Node, *rand.Rand) netPaths) {
-		Kinds = append(Kinds, Kind{Name: name, Family: "partition", Weight: weight, Hold: seconds(1, 8), Unfit: needsNamespaces,
+		Kinds = append(Kinds, Kind{Name: name, Family: "partition", Weight: weight, Hold: seconds(1, 8), Unsupported: needsNamespaces,
 			Make: partition(text, outage, choose)})
 	}
 	add("cut-master", "partition the master from its peers", 14, false, isolateGroup(onMaster))
@@ -107,14 +107,14 @@ func init() {
 		half := len(ns) / 2
 		return between(ns[:half], ns[half+1:], true)
 	})
-	Kinds = append(Kinds, Kind{Name: "flap", Family: "partition", Weight: 8, Hold: seconds(0, 0.5), Unfit: needsNamespaces, Make: flap})
+	Kinds = append(Kinds, Kind{Name: "flap", Family: "partition", Weight: 8, Hold: seconds(0, 0.5), Unsupported: needsNamespaces, Make: flap})
 }
 
 // flap repeatedly partitions and reconnects the master.
 func flap(rng *rand.Rand) Fault {
 	return Fault{
 		Name: "the master's network flaps", Outage: true,
-		Break: func(ctx context.Context, c *Cluster, m *Node) error {
+		Inject: func(ctx context.Context, c *Cluster, m *Node) error {
 			w := between([]*Node{m}, c.without([]*Node{m}), true)
 			for range 3 + rng.IntN(6) {
 				if err := w.cut(); err != nil {

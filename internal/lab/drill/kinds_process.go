@@ -45,7 +45,7 @@ func processFault(name string, outage bool, at victimSelector, do func(*Node) er
 		var victims []*Node
 		return Fault{
 			Name: name, Outage: outage,
-			Break: func(_ context.Context, c *Cluster, m *Node) error {
+			Inject: func(_ context.Context, c *Cluster, m *Node) error {
 				victims = at(c, m, rng)
 				return Nodes(victims).each(func(n *Node) error {
 					if !n.Running() {
@@ -54,7 +54,7 @@ func processFault(name string, outage bool, at victimSelector, do func(*Node) er
 					return do(n)
 				})
 			},
-			Mend: func(_ context.Context, c *Cluster, _ *Node) error { return Nodes(victims).each((*Node).Heal) },
+			Repair: func(_ context.Context, c *Cluster, _ *Node) error { return Nodes(victims).each((*Node).Heal) },
 		}
 	}
 }
@@ -115,7 +115,7 @@ func init() {
 func stutter(rng *rand.Rand) Fault {
 	return Fault{
 		Name: "repeatedly pause the master's agent for about a lease", Outage: true,
-		Break: func(ctx context.Context, _ *Cluster, m *Node) error {
+		Inject: func(ctx context.Context, _ *Cluster, m *Node) error {
 			for range 3 + rng.IntN(3) {
 				if err := m.pulse(ctx, time.Duration(500+rng.IntN(900))*time.Millisecond, time.Duration(50+rng.IntN(400))*time.Millisecond); err != nil {
 					return err
@@ -123,7 +123,7 @@ func stutter(rng *rand.Rand) Fault {
 			}
 			return nil
 		},
-		Mend: func(_ context.Context, _ *Cluster, m *Node) error { return m.Heal() },
+		Repair: func(_ context.Context, _ *Cluster, m *Node) error { return m.Heal() },
 	}
 }
 
@@ -133,7 +133,7 @@ func stutter(rng *rand.Rand) Fault {
 func crawl(rng *rand.Rand) Fault {
 	return Fault{
 		Name: "pause the master's agent until another takes over, then resume it slowly",
-		Break: func(ctx context.Context, c *Cluster, m *Node) error {
+		Inject: func(ctx context.Context, c *Cluster, m *Node) error {
 			if !m.Running() {
 				return nil
 			}
@@ -151,7 +151,7 @@ func crawl(rng *rand.Rand) Fault {
 			}
 			return nil
 		},
-		Mend: func(_ context.Context, _ *Cluster, m *Node) error { return m.Heal() },
+		Repair: func(_ context.Context, _ *Cluster, m *Node) error { return m.Heal() },
 	}
 }
 
@@ -188,13 +188,13 @@ const takeoverLimit = 20 * time.Second
 func restartMaster(*rand.Rand) Fault {
 	return Fault{
 		Name: "stop the master gracefully",
-		Break: func(ctx context.Context, _ *Cluster, m *Node) error {
+		Inject: func(ctx context.Context, _ *Cluster, m *Node) error {
 			if !m.Running() || m.paused {
 				return nil
 			}
 			return m.Stop(ctx)
 		},
-		Mend: func(_ context.Context, _ *Cluster, m *Node) error { return m.Heal() },
+		Repair: func(_ context.Context, _ *Cluster, m *Node) error { return m.Heal() },
 	}
 }
 
@@ -202,7 +202,7 @@ func restartMaster(*rand.Rand) Fault {
 func switchOver(rng *rand.Rand) Fault {
 	return Fault{
 		Name: "planned switchover",
-		Break: func(ctx context.Context, c *Cluster, m *Node) error {
+		Inject: func(ctx context.Context, c *Cluster, m *Node) error {
 			_, err := c.Run(ctx, "switchover", "--to", nodeName(shuffled(c, m, rng)[0]))
 			return refusal(err)
 		},

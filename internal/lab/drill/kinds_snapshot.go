@@ -156,7 +156,7 @@ func withSnapshot(name string, inject func(context.Context, *diskFault, *rand.Ra
 		f := &diskFault{}
 		return Fault{
 			Name: name, Outage: true,
-			Break: func(ctx context.Context, c *Cluster, _ *Node) error {
+			Inject: func(ctx context.Context, c *Cluster, _ *Node) error {
 				f.c, f.victim = c, c.Nodes[rng.IntN(len(c.Nodes))]
 				if err := c.healAndSettle(ctx); err != nil { // only one disk at a time may be outdated
 					return err
@@ -169,7 +169,7 @@ func withSnapshot(name string, inject func(context.Context, *diskFault, *rand.Ra
 				}
 				return inject(ctx, f, rng)
 			},
-			Mend: func(_ context.Context, c *Cluster, _ *Node) error {
+			Repair: func(_ context.Context, c *Cluster, _ *Node) error {
 				err := c.Heal()
 				for _, dir := range f.saved {
 					err = errors.Join(err, removeAll(dir))
@@ -201,18 +201,18 @@ func duplicateDisk(ctx context.Context, f *diskFault, rng *rand.Rand) error {
 func init() {
 	unfit := func(o Options) string {
 		if o.Nodes < 3 {
-			return "it needs a quorum without the node"
+			return "it needs at least three nodes"
 		}
 		return ""
 	}
 	Kinds = append(Kinds,
 		Kind{
-			Name: "revert-disk", Family: familySnapshot, Weight: 2, Hold: seconds(2, 3), Unfit: unfit, OnRequest: true,
+			Name: "revert-disk", Family: familySnapshot, Weight: 2, Hold: seconds(2, 3), Unsupported: unfit, OnRequest: true,
 			Make: withSnapshot("a node returns with an older disk while the newest writes are only on stopped nodes", revertDisk),
 		},
 		Kind{
-			Name: "duplicate-disk", Family: familySnapshot, Weight: 2, Hold: seconds(2, 3), Unfit: unfit, OnRequest: true,
-			Make: withSnapshot("two copies of a node's disk take turns", duplicateDisk),
+			Name: "duplicate-disk", Family: familySnapshot, Weight: 2, Hold: seconds(2, 3), Unsupported: unfit, OnRequest: true,
+			Make: withSnapshot("two copies of a node's disk are used alternately", duplicateDisk),
 		},
 	)
 }

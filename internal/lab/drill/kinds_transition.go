@@ -28,7 +28,7 @@ func init() {
 func killNewMaster(rng *rand.Rand) Fault {
 	return Fault{
 		Name: "kill the master, and its successor during promotion", Outage: true,
-		Break: func(ctx context.Context, c *Cluster, m *Node) error {
+		Inject: func(ctx context.Context, c *Cluster, m *Node) error {
 			if err := m.KillAll(); err != nil {
 				return err
 			}
@@ -43,7 +43,7 @@ func killNewMaster(rng *rand.Rand) Fault {
 			}
 			return successor.KillAll()
 		},
-		Mend: func(_ context.Context, c *Cluster, _ *Node) error { return c.Nodes.each((*Node).Heal) },
+		Repair: func(_ context.Context, c *Cluster, _ *Node) error { return c.Nodes.each((*Node).Heal) },
 	}
 }
 
@@ -51,7 +51,7 @@ func killNewMaster(rng *rand.Rand) Fault {
 func killWhileStarting(rng *rand.Rand) Fault {
 	return Fault{
 		Name: "kill the master, and again while it starts", Outage: true,
-		Break: func(ctx context.Context, _ *Cluster, m *Node) error {
+		Inject: func(ctx context.Context, _ *Cluster, m *Node) error {
 			for range 1 + rng.IntN(3) {
 				if err := m.KillAll(); err != nil {
 					return err
@@ -63,7 +63,7 @@ func killWhileStarting(rng *rand.Rand) Fault {
 			}
 			return m.KillAll()
 		},
-		Mend: func(_ context.Context, _ *Cluster, m *Node) error { return m.Heal() },
+		Repair: func(_ context.Context, _ *Cluster, m *Node) error { return m.Heal() },
 	}
 }
 
@@ -73,7 +73,7 @@ func stopWhileStarting(rng *rand.Rand) Fault {
 	var victim *Node
 	return Fault{
 		Name: "kill a node, and stop it gracefully while it starts", Outage: true,
-		Break: func(ctx context.Context, c *Cluster, _ *Node) error {
+		Inject: func(ctx context.Context, c *Cluster, _ *Node) error {
 			victim = shuffled(c, nil, rng)[0]
 			if err := victim.KillAll(); err != nil {
 				return err
@@ -87,7 +87,7 @@ func stopWhileStarting(rng *rand.Rand) Fault {
 			}
 			return victim.Stop(ctx)
 		},
-		Mend: func(context.Context, *Cluster, *Node) error { return victim.Heal() },
+		Repair: func(context.Context, *Cluster, *Node) error { return victim.Heal() },
 	}
 }
 
@@ -97,7 +97,7 @@ func killWhileRejoining(rng *rand.Rand) Fault {
 	var victim *Node
 	return Fault{
 		Name: "kill a follower, and again each time while it catches up",
-		Break: func(ctx context.Context, c *Cluster, m *Node) error {
+		Inject: func(ctx context.Context, c *Cluster, m *Node) error {
 			victim = onFollower(c, m, rng)[0]
 			for range 1 + rng.IntN(3) {
 				if err := victim.KillAll(); err != nil {
@@ -112,7 +112,7 @@ func killWhileRejoining(rng *rand.Rand) Fault {
 			}
 			return victim.KillAll()
 		},
-		Mend: func(context.Context, *Cluster, *Node) error { return victim.Heal() },
+		Repair: func(context.Context, *Cluster, *Node) error { return victim.Heal() },
 	}
 }
 
@@ -134,7 +134,7 @@ func killInSwitchover(rng *rand.Rand) Fault {
 	var victim *Node
 	return Fault{
 		Name: "kill the master or its successor during a switchover", Outage: true,
-		Break: func(ctx context.Context, c *Cluster, m *Node) error {
+		Inject: func(ctx context.Context, c *Cluster, m *Node) error {
 			successor := shuffled(c, m, rng)[0]
 			if victim = m; rng.IntN(2) == 0 {
 				victim = successor
@@ -152,6 +152,6 @@ func killInSwitchover(rng *rand.Rand) Fault {
 			<-done
 			return err
 		},
-		Mend: func(context.Context, *Cluster, *Node) error { return victim.Heal() },
+		Repair: func(context.Context, *Cluster, *Node) error { return victim.Heal() },
 	}
 }

@@ -42,7 +42,7 @@ type large struct {
 	oldest      int64
 	bytes       int64 // acknowledged
 	reads       int
-	wrong       []string
+	violations  []string
 	pausedUntil time.Time // the writer is idle until then
 	maxRows     int64     // per transaction
 }
@@ -158,23 +158,23 @@ func (l *large) checkRowCounts(conn *sql.Conn, where string) error {
 	defer l.mu.Unlock()
 	l.reads++
 	for id, n := range there {
-		if n != l.rows[id] && len(l.wrong) < 20 {
-			l.wrong = append(l.wrong, fmt.Sprintf("%s: transaction %d has %d of %d rows", where, id, n, l.rows[id]))
+		if n != l.rows[id] && len(l.violations) < 20 {
+			l.violations = append(l.violations, fmt.Sprintf("%s: transaction %d has %d of %d rows", where, id, n, l.rows[id]))
 		}
 	}
 	return nil
 }
 
-// Judge verifies every row on every node.
-func (l *large) Judge(ctx context.Context) (Finding, error) {
+// Check verifies every row on every node.
+func (l *large) Check(ctx context.Context) (Finding, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n := map[Outcome]int{}
 	for _, o := range l.written {
 		n[o]++
 	}
-	f := Finding{Load: "large", Acked: n[Acknowledged], Wrong: l.wrong}
-	f.Facts = fmt.Sprintf("%d transactions of %d MiB in all acknowledged, %d refused, %d unknown; %d reads",
+	f := Finding{Load: "large", Acked: n[Acknowledged], Violations: l.violations}
+	f.Summary = fmt.Sprintf("%d transactions of %d MiB in total acknowledged, %d refused, %d unknown; %d reads",
 		n[Acknowledged], l.bytes>>20, n[Refused], n[Unknown], l.reads)
 	for _, p := range l.site.Target.Ports() {
 		db, err := l.site.Target.Open(p.RO, largeSchema)
@@ -186,13 +186,13 @@ func (l *large) Judge(ctx context.Context) (Finding, error) {
 		if err != nil {
 			return f, fmt.Errorf("read large transactions of node %d: %w", p.Node, err)
 		}
-		f.Wrong = append(f.Wrong, l.judge(p.Node, good)...)
+		f.Violations = append(f.Violations, l.check(p.Node, good)...)
 	}
 	return f, nil
 }
 
-// judge checks the recorded outcomes against a node's counts of intact rows.
-func (l *large) judge(node int, good map[int64]int64) []string {
+// check checks the recorded outcomes against a node's counts of intact rows.
+func (l *large) check(node int, good map[int64]int64) []string {
 	found := map[string][]int64{}
 	for id, o := range l.written {
 		n, there := good[id]
@@ -202,13 +202,13 @@ func (l *large) judge(node int, good map[int64]int64) []string {
 		}
 		switch {
 		case there && n != l.rows[id]:
-			found["not whole"] = append(found["not whole"], id)
+			found["incomplete"] = append(found["incomplete"], id)
 		case o == Acknowledged && d == 0 && !there:
 			found[lostRows] = append(found[lostRows], id)
 		case o == Refused && there:
 			found[ghostRows] = append(found[ghostRows], id)
 		case d == Acknowledged && there:
-			found["deleted and there"] = append(found["deleted and there"], id)
+			found["deleted but present"] = append(found["deleted but present"], id)
 		}
 	}
 	for id := range good {
@@ -216,5 +216,5 @@ func (l *large) judge(node int, good map[int64]int64) []string {
 			found[unexpectedRows] = append(found[unexpectedRows], id)
 		}
 	}
-	return listWrong(node, "large transactions", found)
+	return formatViolations(node, "large transactions", found)
 }

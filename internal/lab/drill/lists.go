@@ -142,8 +142,8 @@ func parseList(text string) ([]history.Value, error) {
 	return vs, nil
 }
 
-// Judge reads the final lists from every node, and checks the history against them.
-func (l *lists) Judge(ctx context.Context) (Finding, error) {
+// Check reads the final lists from every node, and checks the history against them.
+func (l *lists) Check(ctx context.Context) (Finding, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	f := Finding{Load: l.at.name}
@@ -156,36 +156,36 @@ func (l *lists) Judge(ctx context.Context) (Finding, error) {
 		r := history.Check(l.txns, final, l.at.level)
 		if i == 0 {
 			f.Acked = r.Committed
-			f.Facts = fmt.Sprintf("%d transactions committed, %d refused, %d unknown, of which %d took effect", r.Committed, r.Aborted, r.Unknown, r.Seen)
+			f.Summary = fmt.Sprintf("%d transactions committed, %d refused, %d unknown, of which %d took effect", r.Committed, r.Aborted, r.Unknown, r.Seen)
 			if len(r.Allowed) > 0 {
-				f.Noted = append(f.Noted, "allowed by MySQL at "+l.at.level.String()+": "+r.Names(r.Allowed))
+				f.Notes = append(f.Notes, "allowed by MySQL at "+l.at.level.String()+": "+r.Names(r.Allowed))
 			}
 		}
 		if l.site.StaleReads {
 			var old []history.Anomaly
 			r.Forbidden, old = withoutStale(r.Forbidden)
 			if len(old) > 0 && i == 0 {
-				f.Noted = append(f.Noted, staleNote+": "+r.Names(old))
+				f.Notes = append(f.Notes, staleNote+": "+r.Names(old))
 			}
 		}
 		if len(r.Forbidden) == 0 {
 			continue
 		}
 		names := r.Names(r.Forbidden)
-		f.Wrong = append(f.Wrong, fmt.Sprintf("by the lists of node %d: %s", p.Node, names))
+		f.Violations = append(f.Violations, fmt.Sprintf("the lists of node %d show: %s", p.Node, names))
 		if names == reported {
 			continue // same as on the previous node; Cluster.Compare detects members that differ
 		}
 		reported = names
 		for _, a := range r.Forbidden {
-			f.Wrong = append(f.Wrong, a.Name+": "+a.Text)
+			f.Violations = append(f.Violations, a.Name+": "+a.Text)
 		}
 	}
 	return f, nil
 }
 
 // staleNote explains why stale reads are not violations.
-const staleNote = "old answers, of clocks that are more wrong than is allowed"
+const staleNote = "stale reads, caused by a clock error above the allowed maximum"
 
 // withoutStale separates the anomalies that are only stale reads from the rest.
 func withoutStale(all []history.Anomaly) (rest, stale []history.Anomaly) {

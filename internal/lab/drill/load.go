@@ -57,24 +57,24 @@ type Site struct {
 type Load interface {
 	// Stop ends the clients and waits for them.
 	Stop()
-	// Judge checks the recorded responses against the stored data. The workload must be stopped and
+	// Check checks the recorded responses against the stored data. The workload must be stopped and
 	// the cluster healthy. An error means that the check could not be completed.
-	Judge(ctx context.Context) (Finding, error)
+	Check(ctx context.Context) (Finding, error)
 }
 
 // Finding is the result of checking one workload.
 type Finding struct {
-	Load  string   `json:"load"`
-	Facts string   `json:"facts"`           // statistics of the checked operations
-	Acked int      `json:"acknowledged"`    // operations that succeeded
-	Wrong []string `json:"wrong,omitempty"` // violated guarantees
-	Noted []string `json:"noted,omitempty"` // anomalies that are allowed
+	Load       string   `json:"load"`
+	Summary    string   `json:"facts"`           // statistics of the checked operations
+	Acked      int      `json:"acknowledged"`    // operations that succeeded
+	Violations []string `json:"wrong,omitempty"` // violated guarantees
+	Notes      []string `json:"noted,omitempty"` // anomalies that are allowed
 }
 
 // LoadKind is a workload that can be selected by name.
 type LoadKind struct {
-	Name  string
-	About string
+	Name        string
+	Description string
 	// Start starts the clients, which run until Stop or until the context ends.
 	Start func(ctx context.Context, s Site) (Load, error)
 }

@@ -10,11 +10,11 @@ import (
 
 // The workloads are throttled, because the same machine also runs the cluster.
 const (
-	setPace        = 12 * time.Millisecond
-	registersEra   = 8 * time.Second
-	registersPause = 90 * time.Millisecond
-	registersPorts = 5  // clients per port
-	registersIdle  = 10 // idle clients per port
+	setPace           = 12 * time.Millisecond
+	registersLifetime = 8 * time.Second
+	registersPause    = 90 * time.Millisecond
+	registersPorts    = 5  // clients per port
+	registersIdle     = 10 // idle clients per port
 )
 
 // startSet starts the Workload as one of several loads.
@@ -28,11 +28,11 @@ type setLoad Workload
 // Stop ends the writers.
 func (l *setLoad) Stop() { (*Workload)(l).Stop() }
 
-// Judge verifies every row on every node.
-func (l *setLoad) Judge(ctx context.Context) (Finding, error) {
+// Check verifies every row on every node.
+func (l *setLoad) Check(ctx context.Context) (Finding, error) {
 	w := (*Workload)(l)
 	f := Finding{Load: "set", Acked: w.Count(Acknowledged),
-		Facts: fmt.Sprintf("%d inserts acknowledged, %d refused, %d unknown", w.Count(Acknowledged), w.Count(Refused), w.Count(Unknown))}
+		Summary: fmt.Sprintf("%d inserts acknowledged, %d refused, %d unknown", w.Count(Acknowledged), w.Count(Refused), w.Count(Unknown))}
 	for _, p := range w.target.Ports() {
 		list, err := ids(ctx, w.target, p.RO)
 		if err != nil {
@@ -43,14 +43,14 @@ func (l *setLoad) Judge(ctx context.Context) (Finding, error) {
 			present[id] = true
 		}
 		w.mu.Lock()
-		f.Wrong = append(f.Wrong, judgeSet(p.Node, "rows", w.outcomes, present)...)
+		f.Violations = append(f.Violations, checkSet(p.Node, "rows", w.outcomes, present)...)
 		w.mu.Unlock()
 	}
 	return f, nil
 }
 
-// judgeSet checks the outcomes of writes against the IDs that are present.
-func judgeSet(node int, what string, outcomes map[int64]Outcome, present map[int64]bool) []string {
+// checkSet checks the outcomes of writes against the IDs that are present.
+func checkSet(node int, what string, outcomes map[int64]Outcome, present map[int64]bool) []string {
 	found := map[string][]int64{}
 	for id, o := range outcomes {
 		switch {
@@ -65,31 +65,31 @@ func judgeSet(node int, what string, outcomes map[int64]Outcome, present map[int
 			found[unexpectedRows] = append(found[unexpectedRows], id)
 		}
 	}
-	return listWrong(node, what, found)
+	return formatViolations(node, what, found)
 }
 
 // Kinds of violations for rows.
 const (
-	lostRows       = "acknowledged and lost"
-	ghostRows      = "refused and there"
-	unexpectedRows = "there and written by nobody"
+	lostRows       = "acknowledged but missing"
+	ghostRows      = "refused but present"
+	unexpectedRows = "present but never written"
 )
 
-// listWrong formats a node's violations, one line per kind.
-func listWrong(node int, what string, found map[string][]int64) []string {
-	var wrong []string
+// formatViolations formats a node's violations, one line per kind.
+func formatViolations(node int, what string, found map[string][]int64) []string {
+	var violations []string
 	for _, how := range slices.Sorted(maps.Keys(found)) {
 		ids := found[how]
 		slices.Sort(ids)
-		wrong = append(wrong, fmt.Sprintf("node %d: %d %s are %s, such as %v", node, len(ids), what, how, ids[:min(5, len(ids))]))
+		violations = append(violations, fmt.Sprintf("node %d: %d %s are %s, such as %v", node, len(ids), what, how, ids[:min(5, len(ids))]))
 	}
-	return wrong
+	return violations
 }
 
 // startRegisters starts the Registers as one of several loads.
 func startRegisters(ctx context.Context, s Site) (Load, error) {
 	r, err := startRegistersOf(ctx, &Registers{target: s.Target, random: s.random("registers"), rec: s.Rec, dir: s.Dir,
-		era: registersEra, pause: registersPause, pacer: s.Pace, idleClients: registersIdle, staleReads: s.StaleReads}, registersPorts)
+		lifetime: registersLifetime, pause: registersPause, pacer: s.Pace, idleClients: registersIdle, staleReads: s.StaleReads}, registersPorts)
 	if err != nil {
 		return nil, err
 	}
@@ -98,18 +98,18 @@ func startRegisters(ctx context.Context, s Site) (Load, error) {
 
 type registersLoad struct{ *Registers }
 
-// Judge checks that the history is linearizable.
-func (l registersLoad) Judge(context.Context) (Finding, error) {
+// Check checks that the history is linearizable.
+func (l registersLoad) Check(context.Context) (Finding, error) {
 	n, unknown := l.Counts()
 	f := Finding{Load: "registers", Acked: n - unknown,
-		Facts: fmt.Sprintf("%d operations, %d of them of unknown outcome; %d reads sent on connections from before a takeover",
+		Summary: fmt.Sprintf("%d operations, %d with an unknown outcome; %d reads on connections that were opened before a failover",
 			n, unknown, l.staleReadProbes)}
 	err := l.Verify()
 	switch {
 	case err != nil && l.staleReads:
-		f.Noted = append(f.Noted, staleNote+": "+err.Error())
+		f.Notes = append(f.Notes, staleNote+": "+err.Error())
 	case err != nil:
-		f.Wrong = append(f.Wrong, err.Error())
+		f.Violations = append(f.Violations, err.Error())
 	}
 	return f, nil
 }

@@ -128,17 +128,17 @@ func hangLog(*rand.Rand) Fault {
 	var lost netPaths
 	return Fault{
 		Name: "the master's log output blocks, and the master is partitioned",
-		Break: func(ctx context.Context, c *Cluster, m *Node) error {
+		Inject: func(ctx context.Context, c *Cluster, m *Node) error {
 			lost = between([]*Node{m}, c.without([]*Node{m}), true)
 			return errors.Join(m.StallLog(ctx), lost.cut())
 		},
-		Mend: func(_ context.Context, _ *Cluster, m *Node) error { return errors.Join(lost.restore(), m.Heal()) },
+		Repair: func(_ context.Context, _ *Cluster, m *Node) error { return errors.Join(lost.restore(), m.Heal()) },
 	}
 }
 
 func init() {
 	Kinds = append(Kinds, Kind{
-		Name: "hang-master-log", Family: "hang", Weight: 6, Hold: seconds(1, 7), Unfit: needsNamespaces,
+		Name: "hang-master-log", Family: "hang", Weight: 6, Hold: seconds(1, 7), Unsupported: needsNamespaces,
 		Prepare: func(o *Options) { o.LogPipes = true }, Make: hangLog,
 	})
 }

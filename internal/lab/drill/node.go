@@ -202,9 +202,9 @@ func ignoreGone(err error) error {
 	return err
 }
 
-// Dump terminates the agent with SIGQUIT, so that it writes all goroutine stacks to its log. It is
+// DumpStacks terminates the agent with SIGQUIT, so that it writes all goroutine stacks to its log. It is
 // used to diagnose hangs.
-func (n *Node) Dump() error {
+func (n *Node) DumpStacks() error {
 	if err := n.Heal(); err != nil {
 		return err
 	}

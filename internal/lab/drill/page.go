@@ -27,11 +27,11 @@ var pageText string
 var pageTemplate = template.Must(template.New("page").Funcs(template.FuncMap{
 	"short": formatSeconds,
 	"since": func(ns int64) string { return formatSeconds(time.Duration(ns)) },
-	"back": func(b FaultRecord) string {
-		if b.Well == 0 {
-			return "with the next"
+	"recovery": func(b FaultRecord) string {
+		if b.HealthyAt == 0 {
+			return "with the next fault"
 		}
-		return formatSeconds(time.Duration(b.Well - b.Mended))
+		return formatSeconds(time.Duration(b.HealthyAt - b.RepairedAt))
 	},
 	"inc": func(i int) int { return i + 1 },
 }).Parse(pageText))
@@ -100,18 +100,18 @@ func newPage(v *Verdict, acks []int64, end int64) *page {
 	x := func(at int64) float64 { return labelWidth + float64(min(max(at, 0), end))/float64(end)*chartWidth }
 	p.throughput(acks, end)
 	y := chartHeight + 10
-	for i, b := range v.Bouts {
-		to := b.Mended
+	for i, b := range v.Faults {
+		to := b.RepairedAt
 		if to == 0 {
 			to = end
 		}
 		row := float64(y + i%3*laneHeight) // overlapping faults are drawn in separate rows
 		title := fmt.Sprintf("%d: %s, from %s to %s, %s without commits",
-			b.N, b.Text, formatSeconds(time.Duration(b.Broken)), formatSeconds(time.Duration(to)), formatSeconds(b.Pause))
-		p.Bars = append(p.Bars, bar{x(b.Broken), row, max(2, x(to)-x(b.Broken)), laneHeight - 4, "fault", title, b.N})
-		if b.Well > 0 {
-			p.Bars = append(p.Bars, bar{x(to), row, max(1, x(b.Well)-x(to)), laneHeight - 4, "repair",
-				fmt.Sprintf("%d: repair until %s", b.N, formatSeconds(time.Duration(b.Well))), 0})
+			b.N, b.Text, formatSeconds(time.Duration(b.InjectedAt)), formatSeconds(time.Duration(to)), formatSeconds(b.Pause))
+		p.Bars = append(p.Bars, bar{x(b.InjectedAt), row, max(2, x(to)-x(b.InjectedAt)), laneHeight - 4, "fault", title, b.N})
+		if b.HealthyAt > 0 {
+			p.Bars = append(p.Bars, bar{x(to), row, max(1, x(b.HealthyAt)-x(to)), laneHeight - 4, "repair",
+				fmt.Sprintf("%d: repair until %s", b.N, formatSeconds(time.Duration(b.HealthyAt))), 0})
 		}
 	}
 	y += 3*laneHeight + 8

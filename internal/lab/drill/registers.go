@@ -36,7 +36,7 @@ type Registers struct {
 	random      *rand.Rand
 	dir         string        // output directory for the visualization
 	rec         *Recorder     // nil if no history file is kept
-	era         time.Duration // how long a set of registers is used; 0 for no limit
+	lifetime    time.Duration // how long a set of registers is used; 0 for no limit
 	pause       time.Duration // longest time between two operations of a client
 	pacer       *pacer        // rate limit shared with other workloads; nil for none
 	staleReads  bool          // stale reads are not violations
@@ -148,10 +148,10 @@ func (r *Registers) execute(conn *sql.Conn, port string, client int, op register
 // base returns the first of the registers in use. A write with an unknown outcome makes all later
 // checking of its register more expensive, so the workload periodically moves to new registers.
 func (r *Registers) base() int {
-	if r.era == 0 {
+	if r.lifetime == 0 {
 		return 0
 	}
-	return int(time.Since(r.begun)/r.era) * registers
+	return int(time.Since(r.begun)/r.lifetime) * registers
 }
 
 // record passes an operation to the Recorder, if there is one.
@@ -171,19 +171,19 @@ func (r *Registers) record(op registerOp, call, end, got int64, err error) {
 
 func (r *Registers) now() int64 { return int64(time.Since(r.begun)) }
 
-// Endure injects one fault, and waits until writes are acknowledged again and every node is
+// InjectFault injects one fault, and waits until writes are acknowledged again and every node is
 // healthy.
-func (r *Registers) Endure(ctx context.Context, f Fault) error {
+func (r *Registers) InjectFault(ctx context.Context, f Fault) error {
 	c, ok := r.target.(*Cluster)
 	if !ok {
-		return fmt.Errorf("%s: this is not a cluster", f.Name)
+		return fmt.Errorf("%s: the target is not a cluster", f.Name)
 	}
 	master, err := c.Master(ctx)
 	if err != nil {
 		return fmt.Errorf("%s: %w", f.Name, err)
 	}
 	c.opt.Logf("%s (master is node %d)", f.Name, master.ID)
-	if err := f.Break(ctx, c, master); err != nil {
+	if err := f.Inject(ctx, c, master); err != nil {
 		return fmt.Errorf("%s: %w", f.Name, err)
 	}
 	hold := time.After(f.Hold)
@@ -191,9 +191,9 @@ func (r *Registers) Endure(ctx context.Context, f Fault) error {
 		return fmt.Errorf("%s: %w\n%s", f.Name, err, c.Nodes.logTails())
 	}
 	<-hold
-	if f.Mend != nil {
-		if err := f.Mend(ctx, c, master); err != nil {
-			return fmt.Errorf("%s: mend: %w", f.Name, err)
+	if f.Repair != nil {
+		if err := f.Repair(ctx, c, master); err != nil {
+			return fmt.Errorf("%s: repair: %w", f.Name, err)
 		}
 	}
 	if err := r.waitAck(ctx); err != nil {
@@ -257,11 +257,11 @@ func (r *Registers) Verify() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	parts := registerModel.Partition(r.history)
-	wrong := slices.IndexFunc(parts, func(part []porcupine.Operation) bool { return !linearizable(part) })
-	if wrong < 0 {
+	failed := slices.IndexFunc(parts, func(part []porcupine.Operation) bool { return !linearizable(part) })
+	if failed < 0 {
 		return nil
 	}
-	_, info := porcupine.CheckOperationsVerbose(registerModel, parts[wrong], linearizeTimeout)
+	_, info := porcupine.CheckOperationsVerbose(registerModel, parts[failed], linearizeTimeout)
 	path := filepath.Join(r.dir, "registers.html")
 	if err := porcupine.VisualizePath(registerModel, info, path); err != nil {
 		return fmt.Errorf("check registers: reads were not linearizable; the visualization cannot be written: %w", err)

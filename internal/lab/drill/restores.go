@@ -40,7 +40,7 @@ func (r *run) drillWithBackups(ctx context.Context) error {
 		return err
 	}
 	err = r.checkRestores(ctx, b)
-	r.verdict.OK, r.verdict.Interrupted = err == nil && !r.verdict.Broke(), r.interrupted()
+	r.verdict.OK, r.verdict.Interrupted = err == nil && !r.verdict.Violated(), r.interrupted()
 	return err
 }
 
@@ -124,8 +124,8 @@ func (r *restores) check(ctx context.Context, points []time.Time, interrupted fu
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
-				f.Wrong = append(f.Wrong, fmt.Sprintf("restore %d, to %s: %v", n, at.Format(time.RFC3339Nano), err))
-				r.c.opt.Logf("BROKEN: %s", display.Clip(f.Wrong[len(f.Wrong)-1], maxPrinted))
+				f.Violations = append(f.Violations, fmt.Sprintf("restore %d, to %s: %v", n, at.Format(time.RFC3339Nano), err))
+				r.c.opt.Logf("VIOLATION: %s", display.Clip(f.Violations[len(f.Violations)-1], maxPrinted))
 			} else {
 				f.Acked++
 				r.c.opt.Logf("%d of %d restores match the history", f.Acked, len(points))
@@ -134,7 +134,7 @@ func (r *restores) check(ctx context.Context, points []time.Time, interrupted fu
 		})
 	}
 	_ = group.Wait() // failures are in the finding
-	f.Facts = fmt.Sprintf("%d points in time restored, started and compared; %d faults of the target", f.Acked, r.faults)
+	f.Summary = fmt.Sprintf("%d points in time restored, started and compared; %d faults in the backup target", f.Acked, r.faults)
 	return f
 }
 
@@ -166,9 +166,9 @@ func (r *restores) restore(ctx context.Context, dir string, at time.Time) (err e
 	if err := r.history.compare(ctx, c, at); err != nil || !at.Equal(r.end) {
 		return err
 	}
-	portrait, err := c.DumpState(ctx, node)
-	if err == nil && portrait != r.finalState {
-		err = fmt.Errorf("it differs from the drilled cluster:\n%s", Difference(r.finalState, portrait))
+	state, err := c.DumpState(ctx, node)
+	if err == nil && state != r.finalState {
+		err = fmt.Errorf("it differs from the drilled cluster:\n%s", Difference(r.finalState, state))
 	}
 	return err
 }

@@ -9,26 +9,26 @@ import (
 
 // Result summarizes how the cluster handled one fault, or several overlapping ones.
 type Result struct {
-	Fault  string
-	Family string        `json:",omitempty"`
-	Outage bool          `json:",omitempty"` // the cluster need not serve before the repair
-	Pause  time.Duration // longest time without an acknowledged write
-	Back   time.Duration // from the repair until every node was healthy
+	Fault    string
+	Family   string        `json:",omitempty"`
+	Outage   bool          `json:",omitempty"` // the cluster need not serve before the repair
+	Pause    time.Duration // longest time without an acknowledged write
+	Recovery time.Duration `json:"Back"` // from the repair until every node was healthy
 }
 
 // evidenceSource is a workload that can list the statements that may have caused a violation.
 type evidenceSource interface {
-	Evidence(broken []string) []string
+	Evidence(violations []string) []string
 }
 
 // evidence returns the statements that may have caused the violations in a verdict.
 func evidence(loads []Load, v *Verdict) []string {
-	if !v.Broke() {
+	if !v.Violated() {
 		return nil
 	}
-	texts := slices.Clone(v.Broken)
+	texts := slices.Clone(v.Violations)
 	for _, f := range v.Findings {
-		texts = append(texts, f.Wrong...)
+		texts = append(texts, f.Violations...)
 	}
 	var out []string
 	for _, l := range loads {
@@ -48,10 +48,10 @@ func results(faults []FaultRecord) []Result {
 	var rs []Result
 	first := 0
 	for i, b := range faults {
-		if b.Well == 0 {
+		if b.HealthyAt == 0 {
 			continue
 		}
-		r := Result{Fault: b.Kind, Family: b.Family, Outage: b.Outage, Pause: b.Pause, Back: time.Duration(b.Well - b.Mended)}
+		r := Result{Fault: b.Kind, Family: b.Family, Outage: b.Outage, Pause: b.Pause, Recovery: time.Duration(b.HealthyAt - b.RepairedAt)}
 		if b.Refused != "" {
 			r.Fault += " (refused)"
 		}
@@ -67,11 +67,11 @@ func results(faults []FaultRecord) []Result {
 // Summary formats the count and the median and worst timings for each kind of fault.
 func Summary(rs []Result) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%-40s %5s %22s %22s\n", "fault", "times", "without commits", "healthy after repair")
+	fmt.Fprintf(&b, "%-40s %5s %22s %22s\n", "fault", "count", "without commits", "healthy after repair")
 	names, by := grouped(rs, func(r Result) string { return r.Fault })
 	for _, name := range names {
-		pause, back := sorted(by[name])
-		fmt.Fprintf(&b, "%-40s %5d %22s %22s\n", name, len(by[name]), medianAndWorst(pause), medianAndWorst(back))
+		pause, recovery := sorted(by[name])
+		fmt.Fprintf(&b, "%-40s %5d %22s %22s\n", name, len(by[name]), medianAndWorst(pause), medianAndWorst(recovery))
 	}
 	return b.String()
 }
@@ -90,14 +90,14 @@ func grouped(rs []Result, name func(Result) string) ([]string, map[string][]Resu
 	return names, by
 }
 
-// sorted returns the Pause and Back durations of the results, each in ascending order.
-func sorted(rs []Result) (pause, back []time.Duration) {
+// sorted returns the Pause and Recovery durations of the results, each in ascending order.
+func sorted(rs []Result) (pause, recovery []time.Duration) {
 	for _, r := range rs {
-		pause, back = append(pause, r.Pause), append(back, r.Back)
+		pause, recovery = append(pause, r.Pause), append(recovery, r.Recovery)
 	}
 	slices.Sort(pause)
-	slices.Sort(back)
-	return pause, back
+	slices.Sort(recovery)
+	return pause, recovery
 }
 
 func medianAndWorst(ds []time.Duration) string {
@@ -118,8 +118,8 @@ func markdown(head string, rs []Result, name func(Result) string) string {
 	slices.Sort(names)
 	for _, n := range names {
 		fmt.Fprintf(&b, "| %s | %d |", n, len(by[n]))
-		pause, back := sorted(by[n])
-		for _, ds := range [][]time.Duration{pause, back} {
+		pause, recovery := sorted(by[n])
+		for _, ds := range [][]time.Duration{pause, recovery} {
 			fmt.Fprintf(&b, " %s | %s | %s |", formatSeconds(percentile(ds, 50)), formatSeconds(percentile(ds, 99)), formatSeconds(ds[len(ds)-1]))
 		}
 		b.WriteString("\n")

@@ -23,7 +23,7 @@ const (
 	serveTimeout   = 60 * time.Second  // from the repair, or from a fault that leaves a majority, to the first commit
 	healthyTimeout = 120 * time.Second // from the repair until every node is healthy
 	checkTimeout   = 4 * time.Minute
-	DefaultRun     = 20 // number of faults if neither a count nor a duration is given
+	DefaultFaults  = 20 // number of faults if neither a count nor a duration is given
 )
 
 // historyFile is the name of the history in the folder of the report.
@@ -50,18 +50,18 @@ type Plan struct {
 
 // FaultRecord describes one injected fault. Times are nanoseconds since the drill began.
 type FaultRecord struct {
-	N       int           `json:"n"`
-	Kind    string        `json:"kind"`
-	Family  string        `json:"family"`
-	Outage  bool          `json:"outage,omitempty"` // the cluster need not serve until the repair
-	Text    string        `json:"text"`
-	Master  int           `json:"master"` // the master before the fault; 0 if there was none
-	Overlap Overlap       `json:"overlap,omitempty"`
-	Broken  int64         `json:"broken"`
-	Mended  int64         `json:"mended"`
-	Well    int64         `json:"well"`  // when all nodes were healthy; 0 if the next fault came first
-	Pause   time.Duration `json:"pause"` // longest time without a commit
-	Refused string        `json:"refused,omitempty"`
+	N          int           `json:"n"`
+	Kind       string        `json:"kind"`
+	Family     string        `json:"family"`
+	Outage     bool          `json:"outage,omitempty"` // the cluster need not serve until the repair
+	Text       string        `json:"text"`
+	Master     int           `json:"master"` // the master before the fault; 0 if there was none
+	Overlap    Overlap       `json:"overlap,omitempty"`
+	InjectedAt int64         `json:"broken"`
+	RepairedAt int64         `json:"mended"`
+	HealthyAt  int64         `json:"well"`  // when all nodes were healthy; 0 if the next fault came first
+	Pause      time.Duration `json:"pause"` // longest time without a commit
+	Refused    string        `json:"refused,omitempty"`
 }
 
 // Verdict is the result of a drill.
@@ -74,15 +74,15 @@ type Verdict struct {
 	Began       time.Time     `json:"began"`
 	Took        time.Duration `json:"took"`
 	Nodes       int           `json:"nodes"`
-	Networks    bool          `json:"networks"` // partitions were possible
-	Bouts       []FaultRecord `json:"faults"`
+	Partitions  bool          `json:"networks"` // partitions were possible
+	Faults      []FaultRecord `json:"faults"`
 	Findings    []Finding     `json:"findings"`
 	Failovers   []Failover    `json:"failovers"`
 	// Changes are the state transitions of the nodes.
 	Changes []Change `json:"changes"`
-	// Broken lists the violations that belong to no workload, such as a cluster that did not
+	// Violations lists the violations that belong to no workload, such as a cluster that did not
 	// recover or members that differ.
-	Broken []string `json:"broken,omitempty"`
+	Violations []string `json:"broken,omitempty"`
 	// Evidence lists the client statements that may have caused a violation.
 	Evidence []string `json:"evidence,omitempty"`
 }
@@ -112,7 +112,7 @@ func Run(ctx context.Context, p Plan) (*Verdict, error) {
 		p.Faults, p.For = p.Each*len(p.Kinds), 0
 	}
 	if p.Faults == 0 && p.For == 0 {
-		p.Faults = DefaultRun
+		p.Faults = DefaultFaults
 	}
 	p.Cluster.BufferPool = cmp.Or(p.Cluster.BufferPool, SmallBufferPool)
 	if p.Cluster.Logf == nil {
@@ -126,7 +126,7 @@ func Run(ctx context.Context, p Plan) (*Verdict, error) {
 	if err := os.MkdirAll(p.Out, 0o755); err != nil {
 		return &Verdict{}, fmt.Errorf("create report directory: %w", err)
 	}
-	r := &run{plan: p, verdict: &Verdict{Seed: p.Seed, Command: p.Command, Began: time.Now(), Nodes: p.Cluster.Nodes, Networks: p.Cluster.Namespaces}}
+	r := &run{plan: p, verdict: &Verdict{Seed: p.Seed, Command: p.Command, Began: time.Now(), Nodes: p.Cluster.Nodes, Partitions: p.Cluster.Namespaces}}
 	err := r.do(ctx)
 	r.verdict.Evidence = evidence(r.loads, r.verdict)
 	r.verdict.Took = time.Since(r.verdict.Began)
@@ -137,7 +137,7 @@ func Run(ctx context.Context, p Plan) (*Verdict, error) {
 }
 
 func (r *run) do(ctx context.Context) (err error) {
-	r.say("starting %d nodes", r.plan.Cluster.Nodes)
+	r.logf("starting %d nodes", r.plan.Cluster.Nodes)
 	if r.c, err = New(r.plan.Cluster); err != nil {
 		return err
 	}
@@ -176,7 +176,7 @@ func (r *run) drill(ctx context.Context) error {
 		r.saveDiagnostics(ctx)
 		return err
 	}
-	return r.judge(ctx)
+	return r.check(ctx)
 }
 
 // startWorkloads starts the workloads on a target and waits for the first commit. The caller must
@@ -184,7 +184,7 @@ func (r *run) drill(ctx context.Context) error {
 func (r *run) startWorkloads(ctx context.Context, on Target) (err error) {
 	r.loads, err = startLoads(ctx, r.plan.Loads, Site{
 		Target: on, Rec: r.rec, Dir: r.plan.Out, Pace: newPacer(r.plan.Rate), Large: r.plan.Large, Seed: r.plan.Seed,
-		StaleReads: slices.ContainsFunc(r.plan.Kinds, func(k Kind) bool { return k.Beyond != "" }),
+		StaleReads: slices.ContainsFunc(r.plan.Kinds, func(k Kind) bool { return k.ViolatedAssumption != "" }),
 	})
 	if err != nil {
 		return err
@@ -217,8 +217,8 @@ func (r *run) saveDiagnostics(ctx context.Context) {
 		_ = f.Close()
 	}
 	for _, n := range r.c.Nodes {
-		if err := n.Dump(); err != nil {
-			r.say("node %d: %v", n.ID, err)
+		if err := n.DumpStacks(); err != nil {
+			r.logf("node %d: %v", n.ID, err)
 			continue
 		}
 		select {
@@ -228,13 +228,13 @@ func (r *run) saveDiagnostics(ctx context.Context) {
 	}
 }
 
-func (r *run) say(format string, args ...any) { r.plan.Cluster.Logf(format, args...) }
+func (r *run) logf(format string, args ...any) { r.plan.Cluster.Logf(format, args...) }
 
 // violation records a violated guarantee.
 func (r *run) violation(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
-	r.verdict.Broken = append(r.verdict.Broken, text)
-	r.say("BROKEN: %s", text)
+	r.verdict.Violations = append(r.verdict.Violations, text)
+	r.logf("VIOLATION: %s", text)
 }
 
 // injectFaults runs episodes until the plan is complete or the drill is interrupted. It returns
@@ -249,9 +249,9 @@ func (r *run) injectFaults(ctx context.Context) bool {
 		for {
 			p := s.Next()
 			if n++; r.done(n) {
-				p.Overlap = Apart
+				p.Overlap = NoOverlap
 			}
-			if episode = append(episode, p); p.Overlap == Apart {
+			if episode = append(episode, p); p.Overlap == NoOverlap {
 				break
 			}
 		}
@@ -327,28 +327,28 @@ func copyFile(from, to string) error {
 	return nil
 }
 
-// Broke reports whether any guarantee was violated. If neither Broke nor OK is true, some checks
+// Violated reports whether any guarantee was violated. If neither Violated nor OK is true, some checks
 // could not be completed.
-func (v *Verdict) Broke() bool {
+func (v *Verdict) Violated() bool {
 	for _, f := range v.Findings {
-		if len(f.Wrong) > 0 {
+		if len(f.Violations) > 0 {
 			return true
 		}
 	}
-	return len(v.Broken) > 0
+	return len(v.Violations) > 0
 }
 
 // String summarizes the verdict in a few lines.
 func (v *Verdict) String() string {
 	var b strings.Builder
-	if rs := results(v.Bouts); len(rs) > 0 {
+	if rs := results(v.Faults); len(rs) > 0 {
 		b.WriteString(Summary(rs))
 	}
 	for _, f := range v.Findings {
 		b.WriteString(f.String())
 	}
-	for _, t := range v.Broken {
-		fmt.Fprintf(&b, "BROKEN: %s\n", display.Clip(t, maxPrinted))
+	for _, t := range v.Violations {
+		fmt.Fprintf(&b, "VIOLATION: %s\n", display.Clip(t, maxPrinted))
 	}
 	for i, t := range v.Evidence {
 		if i == 0 {
@@ -356,30 +356,30 @@ func (v *Verdict) String() string {
 		}
 		fmt.Fprintf(&b, "  %s\n", display.Clip(t, maxPrinted))
 	}
-	word := "every promise was kept"
+	word := "all guarantees held"
 	switch {
-	case v.Broke():
-		word = "a promise was BROKEN"
+	case v.Violated():
+		word = "a guarantee was VIOLATED"
 	case !v.OK:
-		word = "not everything could be judged"
+		word = "some checks could not be completed"
 	}
-	fmt.Fprintf(&b, "%d faults in %v: %s\n", len(v.Bouts), v.Took.Round(time.Second), word)
+	fmt.Fprintf(&b, "%d faults in %v: %s\n", len(v.Faults), v.Took.Round(time.Second), word)
 	return b.String()
 }
 
 // String summarizes the result of a workload.
 func (f Finding) String() string {
 	var b strings.Builder
-	word := "kept"
-	if len(f.Wrong) > 0 {
-		word = "BROKEN"
+	word := "passed"
+	if len(f.Violations) > 0 {
+		word = "FAILED"
 	}
-	fmt.Fprintf(&b, "%-13s %-7s %s\n", f.Load, word, f.Facts)
-	for _, w := range f.Wrong {
-		fmt.Fprintf(&b, "  wrong: %s\n", display.Clip(w, maxPrinted))
+	fmt.Fprintf(&b, "%-13s %-7s %s\n", f.Load, word, f.Summary)
+	for _, w := range f.Violations {
+		fmt.Fprintf(&b, "  violation: %s\n", display.Clip(w, maxPrinted))
 	}
-	for _, n := range f.Noted {
-		fmt.Fprintf(&b, "  noted: %s\n", n)
+	for _, n := range f.Notes {
+		fmt.Fprintf(&b, "  note: %s\n", n)
 	}
 	return b.String()
 }

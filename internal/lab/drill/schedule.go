@@ -11,9 +11,9 @@ type Overlap string
 
 // Values of Overlap.
 const (
-	Apart        Overlap = ""              // after the cluster is healthy again
+	NoOverlap    Overlap = ""              // after the cluster is healthy again
 	DuringRepair Overlap = "during repair" // shortly after this one is repaired, while nodes recover
-	OnTop        Overlap = "on top"        // while this one is active; both are repaired together
+	Concurrent   Overlap = "on top"        // while this one is active; both are repaired together
 )
 
 // Planned is a fault of a schedule.
@@ -22,19 +22,19 @@ type Planned struct {
 	Hold    time.Duration
 	Overlap Overlap       // how the next fault follows
 	Gap     time.Duration // before the next fault
-	Dice    uint64        // seed for the fault's random choices
+	Seed    uint64        // seed for the fault's random choices
 }
 
 // Fault creates the planned fault.
 func (p Planned) Fault() Fault {
-	f := p.Kind.Make(rand.New(rand.NewPCG(p.Dice, 1)))
+	f := p.Kind.Make(rand.New(rand.NewPCG(p.Seed, 1)))
 	f.Hold = p.Hold
 	return f
 }
 
-// Linger reports whether the fault is held for its full duration even after the cluster has failed
+// HoldsAfterFailover reports whether the fault is held for its full duration even after the cluster has failed
 // over.
-func (p Planned) Linger() bool { return p.Dice&1 == 0 }
+func (p Planned) HoldsAfterFailover() bool { return p.Seed&1 == 0 }
 
 // Schedule generates an endless sequence of faults. The same seed and kinds give the same faults;
 // their victims also depend on which node is the master at the time.
@@ -94,7 +94,7 @@ func (s *Schedule) Next() Planned {
 		p.Overlap = DuringRepair
 		s.row++
 	case chance < 4:
-		p.Overlap = OnTop
+		p.Overlap = Concurrent
 		s.row++
 	default:
 		s.row = 0
@@ -104,7 +104,7 @@ func (s *Schedule) Next() Planned {
 
 // plan selects the seed and duration of a fault of kind k.
 func (s *Schedule) plan(k Kind) Planned {
-	p := Planned{Kind: k, Dice: s.rng.Uint64()}
+	p := Planned{Kind: k, Seed: s.rng.Uint64()}
 	p.Hold = k.Hold[0] + time.Duration(s.rng.Int64N(int64(k.Hold[1]-k.Hold[0])+1))
 	return p
 }

@@ -40,15 +40,15 @@ type SoakState struct {
 
 // SoakChunk is the result of one chunk.
 type SoakChunk struct {
-	Seed      uint64         `json:"seed"`
-	Faults    int            `json:"faults"`
-	Families  map[string]int `json:"families"` // number of faults per family
-	Failovers int            `json:"failovers"`
-	OK        bool           `json:"ok"`
-	Took      time.Duration  `json:"took"`
-	Command   string         `json:"command"`
-	Findings  []Finding      `json:"findings"`
-	Broken    []string       `json:"broken,omitempty"`
+	Seed       uint64         `json:"seed"`
+	Faults     int            `json:"faults"`
+	Families   map[string]int `json:"families"` // number of faults per family
+	Failovers  int            `json:"failovers"`
+	OK         bool           `json:"ok"`
+	Took       time.Duration  `json:"took"`
+	Command    string         `json:"command"`
+	Findings   []Finding      `json:"findings"`
+	Violations []string       `json:"broken,omitempty"`
 }
 
 // The files of a soak: its state, and a summary that documents can quote.
@@ -139,7 +139,7 @@ func (s Soak) chunk(ctx context.Context, st *SoakState, seed uint64, faults int)
 	}
 	p.Seed, p.Faults, p.For, p.Out = seed, faults, 0, filepath.Join(s.Dir, fmt.Sprint(seed))
 	v, err := Run(ctx, p)
-	if ctx.Err() != nil && len(v.Bouts) == 0 {
+	if ctx.Err() != nil && len(v.Faults) == 0 {
 		st.Running = ""
 		return v, errors.Join(ctx.Err(), os.RemoveAll(p.Cluster.Dir), s.save(*st))
 	}
@@ -156,10 +156,10 @@ func (s Soak) chunk(ctx context.Context, st *SoakState, seed uint64, faults int)
 }
 
 func (st *SoakState) add(v *Verdict) {
-	st.Done += len(v.Bouts)
-	c := SoakChunk{Seed: v.Seed, Faults: len(v.Bouts), Families: map[string]int{}, Failovers: len(v.Failovers),
-		OK: v.OK, Took: v.Took, Command: v.Command, Findings: v.Findings, Broken: v.Broken}
-	for _, b := range v.Bouts {
+	st.Done += len(v.Faults)
+	c := SoakChunk{Seed: v.Seed, Faults: len(v.Faults), Families: map[string]int{}, Failovers: len(v.Failovers),
+		OK: v.OK, Took: v.Took, Command: v.Command, Findings: v.Findings, Violations: v.Violations}
+	for _, b := range v.Faults {
 		c.Families[b.Family]++
 	}
 	st.Chunks = append(st.Chunks, c)
@@ -169,7 +169,7 @@ func (st *SoakState) add(v *Verdict) {
 	for name, ds := range phaseTimes(v.Failovers) {
 		st.Phases[name] = append(st.Phases[name], ds...)
 	}
-	st.Results = append(st.Results, results(v.Bouts)...)
+	st.Results = append(st.Results, results(v.Faults)...)
 }
 
 // OK reports whether all chunks have passed.
@@ -203,15 +203,15 @@ func (st SoakState) total() string {
 		}
 		if !c.OK {
 			bad++
-			fmt.Fprintf(&b, "BROKEN: seed %d: %s\n", c.Seed, c.Command)
+			fmt.Fprintf(&b, "VIOLATION: seed %d: %s\n", c.Seed, c.Command)
 		}
 	}
 	fmt.Fprintf(&b, "%d faults on %d clusters in %v, %d promotions, %d operations acknowledged: ",
 		st.Done, len(st.Chunks), took.Round(time.Second), failovers, acked)
 	if bad == 0 {
-		b.WriteString("every promise was kept\n")
+		b.WriteString("all guarantees held\n")
 	} else {
-		fmt.Fprintf(&b, "%d clusters broke a promise\n", bad)
+		fmt.Fprintf(&b, "%d clusters violated a guarantee\n", bad)
 	}
 	return b.String()
 }
@@ -220,25 +220,25 @@ func (st SoakState) total() string {
 func (st SoakState) Markdown() string {
 	var b strings.Builder
 	families, acked := map[string]int{}, map[string]int{}
-	wrong := map[string]int{}
+	violations := map[string]int{}
 	for _, c := range st.Chunks {
 		for f, n := range c.Families {
 			families[f] += n
 		}
 		for _, f := range c.Findings {
 			acked[f.Load] += f.Acked
-			wrong[f.Load] += len(f.Wrong)
+			violations[f.Load] += len(f.Violations)
 		}
 	}
-	b.WriteString(st.total() + "\n| family of faults | faults |\n| --- | ---: |\n")
+	b.WriteString(st.total() + "\n| fault family | faults |\n| --- | ---: |\n")
 	for _, f := range slices.Sorted(maps.Keys(families)) {
 		fmt.Fprintf(&b, "| %s | %d |\n", f, families[f])
 	}
-	b.WriteString("\n| workload | operations acknowledged | wrong |\n| --- | ---: | ---: |\n")
+	b.WriteString("\n| workload | operations acknowledged | violations |\n| --- | ---: | ---: |\n")
 	for _, l := range slices.Sorted(maps.Keys(acked)) {
-		fmt.Fprintf(&b, "| %s | %d | %d |\n", l, acked[l], wrong[l])
+		fmt.Fprintf(&b, "| %s | %d | %d |\n", l, acked[l], violations[l])
 	}
-	b.WriteString("\n" + markdown("family of faults that came alone", st.Results, familyName))
+	b.WriteString("\n" + markdown("fault family, without overlaps", st.Results, familyName))
 	b.WriteString("\n| phase of a promotion | count | median | p99 | longest |\n| --- | ---: | ---: | ---: | ---: |\n")
 	for _, name := range slices.Sorted(maps.Keys(st.Phases)) {
 		ds := slices.Sorted(slices.Values(st.Phases[name]))

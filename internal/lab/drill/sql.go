@@ -60,7 +60,7 @@ func startSQL(ctx context.Context, s Site) (Load, error) {
 func multiStatements(c *mysql.Config) { c.MultiStatements = true }
 
 // errSessionOver ends a connection when its session is over.
-var errSessionOver = errors.New("the session is over")
+var errSessionOver = errors.New("the session has ended")
 
 // session runs a session. Its connection is not reused.
 func (o *sqlLoad) session(conn *sql.Conn, client int, s statements.Session) error {
@@ -124,15 +124,15 @@ func (o *sqlLoad) Stop() {
 }
 
 // Evidence returns the statements that may have caused the given violations.
-func (o *sqlLoad) Evidence(broken []string) []string { return o.log.relatedTo(broken) }
+func (o *sqlLoad) Evidence(violations []string) []string { return o.log.relatedTo(violations) }
 
-// Judge cleans up before the members are compared. It removes prepared transactions, scheduled
+// Check cleans up before the members are compared. It removes prepared transactions, scheduled
 // events, and the schema whose object names MySQL converts differently on each member. Dropping
 // that schema must remove those objects everywhere.
-func (o *sqlLoad) Judge(ctx context.Context) (Finding, error) {
+func (o *sqlLoad) Check(ctx context.Context) (Finding, error) {
 	o.mu.Lock()
 	f := Finding{Load: "sql", Acked: o.acknowledged,
-		Facts: fmt.Sprintf("%d sessions, %d statements acknowledged, %d refused, %d unknown", o.sessions, o.acknowledged, o.refused, o.unknown)}
+		Summary: fmt.Sprintf("%d sessions, %d statements acknowledged, %d refused, %d unknown", o.sessions, o.acknowledged, o.refused, o.unknown)}
 	o.mu.Unlock()
 	db, err := o.site.Target.Open(o.site.Target.Ports()[0].RW, "")
 	if err != nil {
@@ -156,7 +156,7 @@ func (o *sqlLoad) Judge(ctx context.Context) (Finding, error) {
 	}
 	for _, q := range append(append(cleanup, events...), "DROP DATABASE "+statements.Letters) {
 		if _, err := db.ExecContext(ctx, q); err != nil {
-			f.Wrong = append(f.Wrong, fmt.Sprintf("%s: %v", q, err))
+			f.Violations = append(f.Violations, fmt.Sprintf("%s: %v", q, err))
 		}
 	}
 	return f, nil

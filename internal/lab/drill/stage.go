@@ -40,10 +40,10 @@ type StageNode struct {
 type StageFault struct {
 	Name   string        `toml:"name"`
 	On     string        `toml:"on"`    // master, follower, any or all; default any
-	Break  string        `toml:"break"` // shell commands, run for each node; {node} is its name
-	Mend   string        `toml:"mend"`
-	Hold   time.Duration `toml:"hold"`   // time between Break and Mend; default 3s
-	Outage bool          `toml:"outage"` // the cluster need not serve until Mend
+	Inject string        `toml:"break"` // shell commands, run for each node; {node} is its name
+	Repair string        `toml:"mend"`
+	Hold   time.Duration `toml:"hold"`   // time between Inject and Repair; default 3s
+	Outage bool          `toml:"outage"` // the cluster need not serve until Repair
 }
 
 // commandLimit bounds one command of a stage.
@@ -61,7 +61,7 @@ func LoadStage(path string) (*Stage, error) {
 		return nil, fmt.Errorf("read target: %w", err)
 	}
 	if unknown := meta.Undecoded(); len(unknown) > 0 {
-		return nil, fmt.Errorf("read target %s: there is no setting %s", path, unknown[0])
+		return nil, fmt.Errorf("read target %s: unknown key %s", path, unknown[0])
 	}
 	s.Nodes, s.Faults = s.Node, s.Fault
 	if s.PasswordFile != "" {
@@ -100,7 +100,7 @@ func (s *Stage) check() error {
 	}
 	for i := range s.Faults {
 		f := &s.Faults[i]
-		if f.Name == "" || f.Break == "" || f.Mend == "" {
+		if f.Name == "" || f.Inject == "" || f.Repair == "" {
 			refuse("fault %d needs name, break and mend", i+1)
 		}
 		if f.On == "" {
@@ -125,7 +125,7 @@ func (s *Stage) String() string {
 	for _, f := range s.Faults {
 		fmt.Fprintf(&b, "%s (on %s, for %v)\n", f.Name, f.On, f.Hold)
 		for _, n := range s.Nodes {
-			fmt.Fprintf(&b, "  %s: %s\n  %s  then: %s\n", n.Name, n.command(f.Break), strings.Repeat(" ", len(n.Name)), n.command(f.Mend))
+			fmt.Fprintf(&b, "  %s: %s\n  %s  then: %s\n", n.Name, n.command(f.Inject), strings.Repeat(" ", len(n.Name)), n.command(f.Repair))
 		}
 	}
 	return b.String()

@@ -57,12 +57,12 @@ func TestLoadStage(t *testing.T) {
 		s.Faults[1].Hold != 3*time.Second || !s.Faults[1].Outage {
 		t.Errorf("got %+v", s)
 	}
-	if told := s.String(); !strings.Contains(told, "db2: touch db2.dead") || !strings.Contains(told, "then: rm db1.dead") {
-		t.Errorf("String returned %s", told)
+	if text := s.String(); !strings.Contains(text, "db2: touch db2.dead") || !strings.Contains(text, "then: rm db1.dead") {
+		t.Errorf("String returned %s", text)
 	}
 	for _, c := range []struct{ name, from, to, want string }{
 		{"no user", `user = "app"`, "", "user is missing"},
-		{"a setting of no name", `on = "all"`, `upon = "all"`, "no setting"},
+		{"an unknown key", `on = "all"`, `upon = "all"`, "unknown key"},
 		{"nobody to hit", `on = "all"`, `on = "some"`, `"some"`},
 		{"no mend", `mend = "true"`, "", "needs name, break and mend"},
 		{"no port", `ro = "db2:3307"`, "", "node 2 needs"},
@@ -81,7 +81,7 @@ func TestStageRunsCommandsOnSelectedNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Chdir(t.TempDir())
-	if err := s.run(t.Context(), []int{0, 1}, s.Faults[0].Break); err != nil {
+	if err := s.run(t.Context(), []int{0, 1}, s.Faults[0].Inject); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"db1.dead", "db2.dead"} {

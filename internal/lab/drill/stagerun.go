@@ -29,13 +29,13 @@ type stageRun struct {
 }
 
 // RunStage runs a drill on an existing cluster with the faults of the stage, and writes the report.
-// It is otherwise like Run, but ignores Plan.Kinds, and all of Plan.Cluster except Say.
+// It is otherwise like Run, but ignores Plan.Kinds, and all of Plan.Cluster except Logf.
 func RunStage(ctx context.Context, p Plan, s *Stage) (*Verdict, error) {
 	if p.Faults == 0 && p.For == 0 {
-		p.Faults = DefaultRun
+		p.Faults = DefaultFaults
 	}
 	p.Kinds = nil
-	v := &Verdict{Seed: p.Seed, Command: p.Command, Began: time.Now(), Nodes: len(s.Nodes), Networks: true}
+	v := &Verdict{Seed: p.Seed, Command: p.Command, Began: time.Now(), Nodes: len(s.Nodes), Partitions: true}
 	r := &stageRun{run: run{plan: p, verdict: v}, stage: s, rng: rand.New(rand.NewPCG(p.Seed, 0x57a6e))}
 	if err := os.MkdirAll(p.Out, 0o755); err != nil {
 		return v, fmt.Errorf("create report directory: %w", err)
@@ -71,7 +71,7 @@ func (r *stageRun) do(ctx context.Context) (err error) {
 	if err != nil || !recovered {
 		return err
 	}
-	return r.judge(ctx)
+	return r.check(ctx)
 }
 
 // checkUnused fails if the stage already has a schema that a drill would create.
@@ -109,10 +109,10 @@ func (r *stageRun) fault(ctx context.Context, n int) (bool, error) {
 		names = append(names, r.stage.Nodes[i].Name)
 	}
 	b := FaultRecord{N: n, Kind: f.Name, Family: f.Name, Outage: f.Outage, Text: f.Name + " on " + strings.Join(names, ", "),
-		Master: master + 1, Broken: r.rec.Now()}
-	r.say("fault %d: %s (master is %s)", n, b.Text, r.stage.Nodes[master].Name)
-	if err := r.stage.run(ctx, hit, f.Break); err != nil {
-		return false, errors.Join(fmt.Errorf("fault %d: %w", n, err), r.stage.run(ctx, hit, f.Mend))
+		Master: master + 1, InjectedAt: r.rec.Now()}
+	r.logf("fault %d: %s (master is %s)", n, b.Text, r.stage.Nodes[master].Name)
+	if err := r.stage.run(ctx, hit, f.Inject); err != nil {
+		return false, errors.Join(fmt.Errorf("fault %d: %w", n, err), r.stage.run(ctx, hit, f.Repair))
 	}
 	until := time.Now().Add(f.Hold)
 	var unserved error
@@ -120,21 +120,21 @@ func (r *stageRun) fault(ctx context.Context, n int) (bool, error) {
 		unserved = r.waitAck(ctx, serveTimeout)
 	}
 	r.sleep(ctx, time.Until(until))
-	if err := r.stage.run(ctx, hit, f.Mend); err != nil {
-		return false, fmt.Errorf("fault %d: mend: %w", n, err)
+	if err := r.stage.run(ctx, hit, f.Repair); err != nil {
+		return false, fmt.Errorf("fault %d: repair: %w", n, err)
 	}
-	b.Mended = r.rec.Now()
+	b.RepairedAt = r.rec.Now()
 	if unserved != nil {
 		r.violation("fault %d: %s: %v", n, b.Text, unserved)
 	} else if err := r.waitRecovered(ctx); err != nil {
-		r.violation("fault %d: %s: after the repair %v", n, b.Text, err)
+		r.violation("fault %d: %s: after the repair, %v", n, b.Text, err)
 	} else {
-		b.Well = r.rec.Now()
-		b.Pause = r.rec.Pause(b.Broken, b.Well)
-		r.say("fault %d: %s without commits, all nodes healthy %s after the repair", n, formatSeconds(b.Pause), formatSeconds(time.Duration(b.Well-b.Mended)))
+		b.HealthyAt = r.rec.Now()
+		b.Pause = r.rec.Pause(b.InjectedAt, b.HealthyAt)
+		r.logf("fault %d: %s without commits, all nodes healthy %s after the repair", n, formatSeconds(b.Pause), formatSeconds(time.Duration(b.HealthyAt-b.RepairedAt)))
 	}
-	r.verdict.Bouts = append(r.verdict.Bouts, b)
-	return b.Well > 0, nil
+	r.verdict.Faults = append(r.verdict.Faults, b)
+	return b.HealthyAt > 0, nil
 }
 
 // waitRecovered waits for a commit, and then until every node has applied a newly written row.
@@ -177,17 +177,17 @@ func (s *Stage) caughtUp(ctx context.Context) error {
 	return nil
 }
 
-// judge stops the workloads and checks the responses that clients received against every node.
-func (r *stageRun) judge(ctx context.Context) error {
+// check stops the workloads and checks the responses that clients received against every node.
+func (r *stageRun) check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	r.say("judging")
+	r.logf("checking the results")
 	stopLoads(r.loads)
 	if err := r.stage.caughtUp(ctx); err != nil {
-		r.violation("after the load: %v", err)
+		r.violation("after the workloads stopped: %v", err)
 		return nil
 	}
-	err := r.judgeLoads(ctx, func() error { return r.stage.compare(ctx) })
+	err := r.checkLoads(ctx, func() error { return r.stage.compare(ctx) })
 	if r.verdict.OK {
 		err = errors.Join(err, r.stage.cleanUp(ctx))
 	}

@@ -84,9 +84,9 @@ var timelineChecks = map[string]func(context.Context, Target, Ports, []pastWrite
 func (t timeline) compare(ctx context.Context, c Target, at time.Time) error {
 	var errs []error
 	for load := range t.writes {
-		wrong, err := timelineChecks[load](ctx, c, c.Ports()[0], t.asOf(load, at))
-		if errs = append(errs, err); len(wrong) > 0 {
-			errs = append(errs, fmt.Errorf("workload %s: %s", load, strings.Join(wrong, "; ")))
+		violations, err := timelineChecks[load](ctx, c, c.Ports()[0], t.asOf(load, at))
+		if errs = append(errs, err); len(violations) > 0 {
+			errs = append(errs, fmt.Errorf("workload %s: %s", load, strings.Join(violations, "; ")))
 		}
 	}
 	return errors.Join(errs...)
@@ -110,11 +110,11 @@ func checkPastSet(ctx context.Context, c Target, p Ports, writes []pastWrite) ([
 	for _, id := range list {
 		present[id] = true
 	}
-	return judgeSet(p.Node, "rows", outcomesByID(writes), present), nil
+	return checkSet(p.Node, "rows", outcomesByID(writes), present), nil
 }
 
 func checkPastBank(ctx context.Context, c Target, p Ports, writes []pastWrite) ([]string, error) {
-	return (&bank{site: Site{Target: c}, transfers: outcomesByID(writes)}).judgeNode(ctx, p)
+	return (&bank{site: Site{Target: c}, transfers: outcomesByID(writes)}).checkNode(ctx, p)
 }
 
 func checkPastXA(ctx context.Context, c Target, p Ports, writes []pastWrite) ([]string, error) {
@@ -133,13 +133,13 @@ func checkPastXA(ctx context.Context, c Target, p Ports, writes []pastWrite) ([]
 	if err != nil {
 		return nil, err
 	}
-	wrong := judgeXA(p.Node, txns, rows, prepared)
+	violations := checkXA(p.Node, txns, rows, prepared)
 	for id := range prepared {
 		if txns[id] == nil {
-			wrong = append(wrong, fmt.Sprintf("transaction %d is prepared before it began", id))
+			violations = append(violations, fmt.Sprintf("transaction %d is prepared before it began", id))
 		}
 	}
-	return wrong, nil
+	return violations, nil
 }
 
 // ddlObject matches the statements of the ddl workload that create or drop the objects of ddlObjects.
@@ -170,16 +170,16 @@ func compareObjects(writes []pastWrite, present []string) []string {
 			must[m[2]], may[m[2]] = creates && certain, creates || !certain
 		}
 	}
-	var wrong []string
+	var violations []string
 	for name, required := range must {
 		if required && !slices.Contains(present, name) {
-			wrong = append(wrong, name+" is missing")
+			violations = append(violations, name+" is missing")
 		}
 	}
 	for _, name := range present {
 		if !may[name] {
-			wrong = append(wrong, name+" must not exist")
+			violations = append(violations, name+" must not exist")
 		}
 	}
-	return wrong
+	return violations
 }

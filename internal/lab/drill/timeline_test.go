@@ -21,8 +21,8 @@ func TestTimelineBoundsTheState(t *testing.T) {
 		{5, "", true}, {5, "t1", false}, {15, "", true}, {15, "t1", true}, {25, "", false}, {25, "t1 v1", false},
 		{45, "t1", true}, {45, "t1 v1", true}, {55, "", true}, {65, "t1", false},
 	} {
-		if wrong := compareObjects(history.asOf("ddl", time.Unix(0, c.at)), strings.Fields(c.present)); (len(wrong) == 0) != c.valid {
-			t.Errorf("%+v: %v", c, wrong)
+		if violations := compareObjects(history.asOf("ddl", time.Unix(0, c.at)), strings.Fields(c.present)); (len(violations) == 0) != c.valid {
+			t.Errorf("%+v: %v", c, violations)
 		}
 	}
 }

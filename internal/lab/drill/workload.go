@@ -71,8 +71,8 @@ func (c *Cluster) StartWorkload(ctx context.Context, pace time.Duration) (*Workl
 // surgeLead is how long writers run at full speed before a fault.
 const surgeLead = 250 * time.Millisecond
 
-// Surge runs a fault while the writers ignore their pace, so that it hits commits in flight.
-func (w *Workload) Surge(ctx context.Context, fault func() error) error {
+// AtFullSpeed runs a fault while the writers ignore their pace, so that it hits commits in flight.
+func (w *Workload) AtFullSpeed(ctx context.Context, fault func() error) error {
 	w.surging.Store(true)
 	defer w.surging.Store(false)
 	wait(ctx, surgeLead)
@@ -252,14 +252,14 @@ func (w *Workload) Verify(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		errs = append(errs, w.judge(p.Node, ids))
+		errs = append(errs, w.check(p.Node, ids))
 	}
 	return errors.Join(errs...)
 }
 
-// judge returns an error for acknowledged rows that are missing and for rows
+// check returns an error for acknowledged rows that are missing and for rows
 // that were refused.
-func (w *Workload) judge(node int, ids []int64) error {
+func (w *Workload) check(node int, ids []int64) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var lost, ghosts []int64

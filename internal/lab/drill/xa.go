@@ -50,10 +50,10 @@ type xa struct {
 	random *rand.Rand
 	next   atomic.Int64
 
-	mu      sync.Mutex
-	txns    map[int64]*xaTxn
-	waiting []*xaTxn // possibly prepared, and awaiting a decision
-	wrong   []string
+	mu         sync.Mutex
+	txns       map[int64]*xaTxn
+	waiting    []*xaTxn // possibly prepared, and awaiting a decision
+	violations []string
 }
 
 func startXA(ctx context.Context, s Site) (Load, error) {
@@ -123,8 +123,8 @@ func (x *xa) decide(conn *sql.Conn) error {
 	x.site.Rec.Write("xa", begin, x.site.Rec.Now(), o, map[string]any{word: t.id}, err)
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if wrong := t.recordDecision(err); wrong != "" && len(x.wrong) < 20 {
-		x.wrong = append(x.wrong, fmt.Sprintf("%v into the drill: %s", time.Duration(begin).Round(time.Millisecond), wrong))
+	if violations := t.recordDecision(err); violations != "" && len(x.violations) < 20 {
+		x.violations = append(x.violations, fmt.Sprintf("%v into the drill: %s", time.Duration(begin).Round(time.Millisecond), violations))
 	}
 	if t.decided != Acknowledged && !unknownXID(err) {
 		t.due = time.Now().Add(rand.N(xaMaxDelay))
@@ -158,7 +158,7 @@ func (t *xaTxn) recordDecision(err error) string {
 	case unknownXID(err):
 		if t.prepared == Acknowledged && !t.tried {
 			t.decided = Unknown
-			return fmt.Sprintf("transaction %d was prepared, and the server does not know it", t.id)
+			return fmt.Sprintf("transaction %d was prepared, but the server does not know it", t.id)
 		}
 		// Either it was never prepared, or an earlier decision has taken effect, or that decision
 		// is still in flight and may be lost with its master.
@@ -171,12 +171,12 @@ func (t *xaTxn) recordDecision(err error) string {
 	return ""
 }
 
-// Judge verifies the row count and the prepared state of each transaction on every node.
-func (x *xa) Judge(ctx context.Context) (Finding, error) {
+// Check verifies the row count and the prepared state of each transaction on every node.
+func (x *xa) Check(ctx context.Context) (Finding, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	n := map[string]int{}
-	f := Finding{Load: "xa", Wrong: x.wrong}
+	f := Finding{Load: "xa", Violations: x.violations}
 	for _, t := range x.txns {
 		switch {
 		case t.prepared == Acknowledged:
@@ -190,14 +190,14 @@ func (x *xa) Judge(ctx context.Context) (Finding, error) {
 			n["decided"]++
 		}
 	}
-	f.Facts = fmt.Sprintf("%d transactions prepared, %d unknown; %d of them decided by other sessions, %d waiting",
+	f.Summary = fmt.Sprintf("%d transactions prepared, %d unknown; %d of them decided by other sessions, %d still prepared",
 		n["prepared"], n["unsure"], n["decided"], len(x.waiting))
 	for _, p := range x.site.Target.Ports() {
 		rows, prepared, err := x.readState(ctx, p)
 		if err != nil {
 			return f, fmt.Errorf("read XA transactions of node %d: %w", p.Node, err)
 		}
-		f.Wrong = append(f.Wrong, judgeXA(p.Node, x.txns, rows, prepared)...)
+		f.Violations = append(f.Violations, checkXA(p.Node, x.txns, rows, prepared)...)
 	}
 	return f, nil
 }
@@ -239,8 +239,8 @@ func preparedXA(ctx context.Context, db *sql.DB) (map[int64]bool, error) {
 	return prepared, list.Err()
 }
 
-// judgeXA checks the recorded outcomes against a node's rows and prepared transactions.
-func judgeXA(node int, txns map[int64]*xaTxn, rows map[int64]int64, prepared map[int64]bool) []string {
+// checkXA checks the recorded outcomes against a node's rows and prepared transactions.
+func checkXA(node int, txns map[int64]*xaTxn, rows map[int64]int64, prepared map[int64]bool) []string {
 	found := map[string][]int64{}
 	note := func(id int64, bad bool, how string) {
 		if bad {
@@ -249,18 +249,18 @@ func judgeXA(node int, txns map[int64]*xaTxn, rows map[int64]int64, prepared map
 	}
 	for id, t := range txns {
 		there, half, waits := rows[id] == xaParts, rows[id] != 0 && rows[id] != xaParts, prepared[id]
-		note(id, half, "half there")
-		note(id, waits && rows[id] != 0, "prepared and there")
+		note(id, half, "partially applied")
+		note(id, waits && rows[id] != 0, "prepared but already visible")
 		note(id, t.prepared == Refused && (there || waits), ghostRows)
-		note(id, t.decided == Acknowledged && waits, "decided and still prepared")
-		note(id, t.decided == Acknowledged && t.commit && !there, "committed and not there")
-		note(id, !t.commit && rows[id] != 0, "there and never committed")
-		note(id, t.decided == 0 && rows[id] != 0, "there and not decided")
-		note(id, t.prepared == Acknowledged && t.decided == 0 && !waits, "prepared, not decided, and lost")
-		note(id, t.prepared == Acknowledged && t.commit && !waits && !there, "prepared, never rolled back, and lost")
+		note(id, t.decided == Acknowledged && waits, "decided but still prepared")
+		note(id, t.decided == Acknowledged && t.commit && !there, "committed but missing")
+		note(id, !t.commit && rows[id] != 0, "present but never committed")
+		note(id, t.decided == 0 && rows[id] != 0, "present but undecided")
+		note(id, t.prepared == Acknowledged && t.decided == 0 && !waits, "prepared and undecided, but missing")
+		note(id, t.prepared == Acknowledged && t.commit && !waits && !there, "prepared and never rolled back, but missing")
 	}
 	for id := range rows {
 		note(id, txns[id] == nil, unexpectedRows)
 	}
-	return listWrong(node, "XA transactions", found)
+	return formatViolations(node, "XA transactions", found)
 }

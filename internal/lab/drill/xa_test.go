@@ -54,21 +54,21 @@ func TestXACheckFindsViolations(t *testing.T) {
 	}{
 		{"all as told", map[int64]int64{1: 3, 6: 3}, []int64{3}, ""},
 		{"the unknown ones are otherwise", map[int64]int64{1: 3, 5: 3}, []int64{3, 6}, ""},
-		{"half", map[int64]int64{1: 3, 6: 2}, []int64{3}, "half there, such as [6]"},
-		{"a commit is lost", map[int64]int64{6: 3}, []int64{3}, "committed and not there, such as [1]"},
-		{"a commit is prepared still", map[int64]int64{6: 3}, []int64{1, 3}, "decided and still prepared, such as [1]"},
-		{"a rollback is there", map[int64]int64{1: 3, 2: 3, 6: 3}, []int64{3}, "there and never committed, such as [2]"},
-		{"what was prepared is lost", map[int64]int64{1: 3, 6: 3}, nil, "prepared, not decided, and lost, such as [3]"},
-		{"what was perhaps committed is lost", map[int64]int64{1: 3}, []int64{3}, "prepared, never rolled back, and lost, such as [6]"},
-		{"a refused one is prepared", map[int64]int64{1: 3, 6: 3}, []int64{3, 4}, "refused and there, such as [4]"},
-		{"committed without a decision", map[int64]int64{1: 3, 3: 3, 6: 3}, nil, "there and not decided, such as [3]"},
-		{"nobody's", map[int64]int64{1: 3, 6: 3, 9: 3}, []int64{3}, "written by nobody, such as [9]"},
+		{"half", map[int64]int64{1: 3, 6: 2}, []int64{3}, "partially applied, such as [6]"},
+		{"a commit is lost", map[int64]int64{6: 3}, []int64{3}, "committed but missing, such as [1]"},
+		{"a commit is prepared still", map[int64]int64{6: 3}, []int64{1, 3}, "decided but still prepared, such as [1]"},
+		{"rolled-back rows are present", map[int64]int64{1: 3, 2: 3, 6: 3}, []int64{3}, "present but never committed, such as [2]"},
+		{"a prepared transaction is lost", map[int64]int64{1: 3, 6: 3}, nil, "prepared and undecided, but missing, such as [3]"},
+		{"a possibly committed transaction is lost", map[int64]int64{1: 3}, []int64{3}, "prepared and never rolled back, but missing, such as [6]"},
+		{"a refused transaction is prepared", map[int64]int64{1: 3, 6: 3}, []int64{3, 4}, "refused but present, such as [4]"},
+		{"committed without a decision", map[int64]int64{1: 3, 3: 3, 6: 3}, nil, "present but undecided, such as [3]"},
+		{"never written", map[int64]int64{1: 3, 6: 3, 9: 3}, []int64{3}, "never written, such as [9]"},
 	} {
 		prepared := map[int64]bool{}
 		for _, id := range c.prepared {
 			prepared[id] = true
 		}
-		wrong := judgeXA(1, txns, c.rows, prepared)
+		wrong := checkXA(1, txns, c.rows, prepared)
 		if c.want == "" && len(wrong) > 0 || c.want != "" && !slices.ContainsFunc(wrong, func(w string) bool { return strings.Contains(w, c.want) }) {
 			t.Errorf("%s: %q", c.name, wrong)
 		}
@@ -88,13 +88,13 @@ func TestLargeCheckFindsViolations(t *testing.T) {
 	}{
 		{"all as told", map[int64]int64{2: 10}, ""},
 		{"the unknown ones are otherwise", map[int64]int64{2: 10, 3: 10, 5: 10}, ""},
-		{"half", map[int64]int64{2: 10, 3: 9}, "not whole, such as [3]"},
-		{"lost", map[int64]int64{}, "lost, such as [2]"},
-		{"refused", map[int64]int64{2: 10, 4: 10}, "refused and there, such as [4]"},
-		{"deleted", map[int64]int64{1: 10, 2: 10}, "deleted and there, such as [1]"},
-		{"nobody's", map[int64]int64{2: 10, 9: 1}, "written by nobody, such as [9]"},
+		{"half", map[int64]int64{2: 10, 3: 9}, "incomplete, such as [3]"},
+		{"lost", map[int64]int64{}, "missing, such as [2]"},
+		{"refused", map[int64]int64{2: 10, 4: 10}, "refused but present, such as [4]"},
+		{"deleted", map[int64]int64{1: 10, 2: 10}, "deleted but present, such as [1]"},
+		{"never written", map[int64]int64{2: 10, 9: 1}, "never written, such as [9]"},
 	} {
-		wrong := l.judge(1, c.good)
+		wrong := l.check(1, c.good)
 		if c.want == "" && len(wrong) > 0 || c.want != "" && (len(wrong) != 1 || !strings.Contains(wrong[0], c.want)) {
 			t.Errorf("%s: %q", c.name, wrong)
 		}

@@ -26,8 +26,8 @@ func (d *Disk) Set(folder string, f Fault) {
 	d.wake()
 }
 
-// Mend clears all faults.
-func (d *Disk) Mend() {
+// Repair clears all faults.
+func (d *Disk) Repair() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	clear(d.faults)

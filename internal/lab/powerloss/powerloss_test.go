@@ -240,7 +240,7 @@ func TestFullDisk(t *testing.T) {
 	_, err = f.WriteAt([]byte("FULL"), 0)
 	must(t, err, f.Sync())
 	put(t, filepath.Join(dir, "data", "f"), "elsewhere", true)
-	d.Mend()
+	d.Repair()
 	_, err = f.WriteAt([]byte("more"), 4)
 	must(t, err)
 	checkContent(t, name, "FULLmore")
@@ -263,7 +263,7 @@ func TestStuckAndFailingSyncs(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- f.Sync() }()
 	awaitWaiting(t, d)
-	d.Mend()
+	d.Repair()
 	must(t, <-done)
 
 	const delay = 30 * time.Millisecond

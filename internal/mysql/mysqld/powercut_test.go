@@ -198,7 +198,7 @@ func TestPowerCutAfterKillLosesNoPages(t *testing.T) {
 	case <-time.After(powerLimit):
 		t.Fatal("the server goes on although it cannot sync what it has written")
 	}
-	disk.Mend()
+	disk.Repair()
 	sqltest.Start(t, s)
 	if err := s.Shutdown(sqltest.Context(t)); err != nil { // with a checkpoint
 		t.Fatal(err)

@@ -199,7 +199,7 @@ func clientsAndSwitchover(t *testing.T, c *drill.Cluster) {
 				defer holdSession(t, ctx, c, addr, lock...).Close()
 			}
 			began := time.Now()
-			if err := drill.Switchover.Break(ctx, c, m); err != nil {
+			if err := drill.Switchover.Inject(ctx, c, m); err != nil {
 				t.Error(err)
 			}
 			t.Logf("switchover from node %d took %v", m.ID, time.Since(began).Round(time.Millisecond))

@@ -29,8 +29,8 @@ func TestDisks(t *testing.T) {
 		fault   drill.Fault
 		problem string
 	}{
-		{drill.MasterLogSticks, "log_stalled"},
-		{drill.MasterDataSticks, "data_stalled"},
+		{drill.MasterLogHangs, "log_stalled"},
+		{drill.MasterDataHangs, "data_stalled"},
 		{drill.MasterDataFills, "data_disk_full"},
 		{drill.MasterLogFills, "disk_low"}, // the master steps down before its log disk is full
 	} {
@@ -49,7 +49,7 @@ func failOverOnDiskFault(t *testing.T, c *drill.Cluster, f drill.Fault, problem 
 		t.Fatal(err)
 	}
 	began := time.Now()
-	if err := f.Break(ctx, c, old); err != nil {
+	if err := f.Inject(ctx, c, old); err != nil {
 		t.Fatal(err)
 	}
 	if err := drill.Eventually(withTimeout(t, ctx, 2*time.Minute), func() error { return c.MasterBesides(ctx, old) }); err != nil {
@@ -63,7 +63,7 @@ func failOverOnDiskFault(t *testing.T, c *drill.Cluster, f drill.Fault, problem 
 		t.Error(err)
 	}
 	healed := time.Now()
-	if err := f.Mend(ctx, c, old); err != nil {
+	if err := f.Repair(ctx, c, old); err != nil {
 		t.Fatal(err)
 	}
 	fixture.VerifyWorkload(t, c, w)

@@ -116,7 +116,7 @@ func exhaustedConnections(t *testing.T, c *drill.Cluster) {
 	if m, err = c.Master(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if err := drill.Switchover.Break(ctx, c, m); err != nil {
+	if err := drill.Switchover.Inject(ctx, c, m); err != nil {
 		t.Error(err)
 	}
 }
@@ -183,9 +183,9 @@ func TestLargeTransactionsAndKills(t *testing.T) {
 	follower := func(c *drill.Cluster, m *drill.Node) *drill.Node { return c.Nodes[m.ID%3] }
 	for _, f := range []drill.Fault{
 		{
-			Name:  "kill a follower",
-			Break: func(_ context.Context, c *drill.Cluster, m *drill.Node) error { return follower(c, m).KillAll() },
-			Mend:  func(_ context.Context, c *drill.Cluster, m *drill.Node) error { return follower(c, m).Start() },
+			Name:   "kill a follower",
+			Inject: func(_ context.Context, c *drill.Cluster, m *drill.Node) error { return follower(c, m).KillAll() },
+			Repair: func(_ context.Context, c *drill.Cluster, m *drill.Node) error { return follower(c, m).Start() },
 		},
 		drill.KillMaster,
 	} {

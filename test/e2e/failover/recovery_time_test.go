@@ -21,10 +21,10 @@ var (
 )
 
 var freezeMaster = drill.Fault{
-	Break: func(_ context.Context, _ *drill.Cluster, m *drill.Node) error {
+	Inject: func(_ context.Context, _ *drill.Cluster, m *drill.Node) error {
 		return errors.Join(m.Pause(), m.PauseServer())
 	},
-	Mend: func(_ context.Context, _ *drill.Cluster, m *drill.Node) error {
+	Repair: func(_ context.Context, _ *drill.Cluster, m *drill.Node) error {
 		return errors.Join(m.ResumeServer(), m.Resume())
 	},
 }
@@ -133,18 +133,18 @@ func (k recoveryCase) inject(ctx context.Context, t *testing.T, c *drill.Cluster
 	var began time.Time
 	fault := func() error {
 		began = time.Now()
-		return k.fault.Break(ctx, c, old)
+		return k.fault.Inject(ctx, c, old)
 	}
 	if k.statement == "" {
-		check(w.Surge(ctx, fault))
+		check(w.AtFullSpeed(ctx, fault))
 	} else {
 		check(fault()) // a surge would give the followers a head start
 	}
 	check(drill.Eventually(ctx, func() error { return c.MasterBesides(ctx, old) }))
 	check(w.WaitAck(ctx, time.Now()))
 	pause := w.Pause(began)
-	if k.fault.Mend != nil {
-		check(k.fault.Mend(ctx, c, old))
+	if k.fault.Repair != nil {
+		check(k.fault.Repair(ctx, c, old))
 	}
 	check(c.WaitServing(ctx))
 	check(w.WaitAck(ctx, time.Now()))

@@ -38,7 +38,7 @@ func TestMembershipChangesUnderLoad(t *testing.T) {
 	fixture.FillAndPurgeLog(t, c, 8)
 	// The restart ensures that new nodes can get the data neither from the log nor from its
 	// in-memory cache.
-	if err := w.Surge(ctx, c.Nodes[0].KillAll); err != nil {
+	if err := w.AtFullSpeed(ctx, c.Nodes[0].KillAll); err != nil {
 		t.Fatal(err)
 	}
 	if err := c.Nodes[0].Start(); err != nil {
@@ -73,7 +73,7 @@ func TestMembershipChangesUnderLoad(t *testing.T) {
 	if out, err := c.Run(ctx, "member", "remove", fmt.Sprint(master.ID)); err != nil {
 		t.Fatal(out, err)
 	}
-	if err := w.Surge(ctx, master.KillAll); err != nil {
+	if err := w.AtFullSpeed(ctx, master.KillAll); err != nil {
 		t.Fatal(err)
 	}
 	checkFormerMemberRejected(t, c, master)
@@ -265,7 +265,7 @@ func TestTwoDataNodesAndWitness(t *testing.T) {
 	witness.Env = []string{"XDG_CACHE_HOME=" + t.TempDir()} // it restarts without a MySQL installation
 	for _, n := range []*drill.Node{master, witness, fixture.OtherNode(c, master, witness)} {
 		began := time.Now()
-		if err := w.Surge(ctx, n.KillAll); err != nil {
+		if err := w.AtFullSpeed(ctx, n.KillAll); err != nil {
 			t.Fatal(err)
 		}
 		if err := w.WaitAck(ctx, time.Now().Add(time.Second)); err != nil {
@@ -294,7 +294,7 @@ func pausePreventsFailover(t *testing.T, c *drill.Cluster, w *drill.Workload) {
 	if out, err := c.Run(ctx, "pause", "--for", "10m"); err != nil || !strings.Contains(out, fmt.Sprintf("member %d remains the master", master.ID)) {
 		t.Fatal(out, err)
 	}
-	if err := w.Surge(ctx, master.KillAll); err != nil {
+	if err := w.AtFullSpeed(ctx, master.KillAll); err != nil {
 		t.Fatal(err)
 	}
 	short, cancel := context.WithTimeout(ctx, 4*time.Second) // a failover normally takes about one second

@@ -24,10 +24,10 @@ func TestPreparedTransactionsSurvive(t *testing.T) {
 		t.Fatal(err)
 	}
 	killFollowers := drill.Fault{Name: "kill followers",
-		Break: func(_ context.Context, c *drill.Cluster, m *drill.Node) error {
+		Inject: func(_ context.Context, c *drill.Cluster, m *drill.Node) error {
 			return fixture.ForOtherNodes(c, m, (*drill.Node).KillAll)
 		},
-		Mend: func(_ context.Context, c *drill.Cluster, m *drill.Node) error {
+		Repair: func(_ context.Context, c *drill.Cluster, m *drill.Node) error {
 			return fixture.ForOtherNodes(c, m, (*drill.Node).Start)
 		},
 	}

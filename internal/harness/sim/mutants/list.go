@@ -139,7 +139,7 @@ func trimBelowSnapshot(log Log, group wal.Group) {
 	{Name: "damage-hides-the-log", Test: "TestFetchOfDamagedEntryReportsNextInstance", Why: "who asks for what is damaged at the leader gets no answer", File: replica,
 		Old: `				oldest = i + 1
 `, New: ``},
-	{Name: "proposals-mend", Test: "TestRepairUsesOnlyChosenEntries", Why: "a damaged entry is repaired from a proposal, which need not be chosen", File: repair,
+	{Name: "repair-from-proposal", Test: "TestRepairUsesOnlyChosenEntries", Why: "a damaged entry is repaired from a proposal, which need not be chosen", File: repair,
 		Old: `ev.Message.Kind == paxos.MsgLearn && `, New: ``},
 
 	{Name: "window-kept", Test: "TestWindowShrinksAfterGap", In: "paxos", Why: "a leader resends everything after each gap", File: leader,
