@@ -79,8 +79,7 @@ type Agent struct {
 	boot          string               // identifies this run of the node
 	commonOptions func() config.Common // this node's values of the options that affect query results
 	tasks         *tasks
-	running       context.Context // canceled when the node stops
-	stopping      atomic.Bool     // a graceful shutdown has begun
+	stopping      atomic.Bool // a graceful shutdown has begun
 
 	// The machine and the node's identity.
 	install     install.Install

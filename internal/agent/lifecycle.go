@@ -30,7 +30,6 @@ func Run(ctx context.Context, cfg config.Config, opt Options) error {
 		commonOptions: sync.OnceValue(cfg.Common), tasks: newTasks(ctx),
 		canaries: health.New(time.Duration(cfg.Health.StallLimit), int64(cfg.Health.MinFree)),
 	}
-	a.running = a.tasks.ctx
 	defer a.close()
 	if err := a.check(ctx); err != nil {
 		return err

@@ -80,7 +80,7 @@ func (n localNode) State() membership.State {
 
 // leading is described at bootstrap.Options.
 func (n localNode) leading() bool {
-	ctx, cancel := context.WithTimeout(n.running, time.Second)
+	ctx, cancel := context.WithTimeout(n.tasks.ctx, time.Second)
 	defer cancel()
 	return n.group.Leader().Ready && n.journal.WaitThrough(ctx, n.group.Chosen()) == nil && n.group.LeaseValid()
 }

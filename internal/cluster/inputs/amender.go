@@ -16,10 +16,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -39,7 +39,7 @@ type variables = map[string]string
 
 var (
 	rowVariables = []string{timeZone}
-	ddlVariables = append([]string{timeZone, mysqld.ReadThreads}, mysqld.DDLVariables...)
+	ddlVariables = append([]string{timeZone, sqladmin.ReadThreads}, sqladmin.DDLVariables...)
 )
 
 // Amender implements relay.Amender for one epoch. Only the tail's goroutine may call it.
@@ -118,7 +118,7 @@ func createsTable(event []byte) bool {
 // withSession returns the first event of DDL that numbers no rows, with the variables of its session.
 func (a *Amender) withSession(ctx context.Context, event []byte) []byte {
 	values := maps.Clone(a.session(ctx, queryevent.Connection(event), ddlVariables, nil))
-	delete(values, mysqld.ReadThreads)
+	delete(values, sqladmin.ReadThreads)
 	return withValues(event, values)
 }
 
@@ -178,7 +178,7 @@ func (a *Amender) traitsOf(ctx context.Context, schema, name []byte) traits {
 		return t
 	}
 	server, qualified := a.m.o.Server, table.Name{Schema: string(schema), Name: string(name)}
-	definition, err := mysqld.Inspect(ctx, server, func(ctx context.Context) (string, error) { return server.CreateStatement(ctx, qualified) })
+	definition, err := sqladmin.Inspect(ctx, server, func(ctx context.Context) (string, error) { return server.CreateStatement(ctx, qualified) })
 	if err != nil {
 		return traits{zoned: true, recursive: true}
 	}
@@ -236,13 +236,13 @@ func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]by
 	n, numbers := rewrite.NumberingOf(q.Text, q.Mode)
 	if numbers && !empty {
 		n.Column = q.ToUTF8(n.Column)
-		if err := a.checkNumbering(ctx, subject, n, prepared, values[mysqld.ReadThreads] == "1"); err != nil {
+		if err := a.checkNumbering(ctx, subject, n, prepared, values[sqladmin.ReadThreads] == "1"); err != nil {
 			a.m.o.Refuse(connection, refusal("the statement is rolled back: "+err.Error()))
 			return nil, err
 		}
 	}
-	if !numbers || n.Copies || values[mysqld.ReadThreads] != "1" {
-		delete(values, mysqld.ReadThreads)
+	if !numbers || n.Copies || values[sqladmin.ReadThreads] != "1" {
+		delete(values, sqladmin.ReadThreads)
 	}
 	return withValues(event, values), nil
 }
@@ -259,7 +259,7 @@ func (a *Amender) checkDefinition(ctx context.Context, event binlog.Event, text 
 			continue
 		}
 		p := pinned[i]
-		differs, err := mysqld.Inspect(ctx, server, func(ctx context.Context) (bool, error) {
+		differs, err := sqladmin.Inspect(ctx, server, func(ctx context.Context) (bool, error) {
 			global, err := server.GlobalVariables(ctx, p.Name)
 			session, failed := server.SessionVariables(ctx, queryevent.Connection(event), p.Name)
 			return differsFromGlobal(p.Name, session, global), errors.Join(err, failed)
@@ -281,7 +281,7 @@ func (a *Amender) checkNumbering(ctx context.Context, name table.Name, n rewrite
 		return nil
 	}
 	server := a.m.o.Server
-	layout, err := mysqld.Inspect(ctx, server, func(ctx context.Context) (mysqld.Layout, error) { return server.Layout(ctx, name) })
+	layout, err := sqladmin.Inspect(ctx, server, func(ctx context.Context) (sqladmin.Layout, error) { return server.Layout(ctx, name) })
 	if order, counter := needs(n, layout); err == nil && layout.Exists && (prepared || !order && !counter) && (!parallel || layout.Keyed && !n.Primary) {
 		return nil
 	}
@@ -292,7 +292,7 @@ func (a *Amender) checkNumbering(ctx context.Context, name table.Name, n rewrite
 const numberingHint = "send it as a statement of its own, without LOCK TABLES and without TLS passthrough"
 
 // needs reports which inputs of a statement are not the same on all members.
-func needs(n rewrite.Numbering, l mysqld.Layout) (order, counter bool) {
+func needs(n rewrite.Numbering, l sqladmin.Layout) (order, counter bool) {
 	numbers := l.Exists && (n.Adds || !strings.EqualFold(n.Column, l.AutoIncrement))
 	return numbers && !l.Keyed, numbers && l.AutoIncrement != ""
 }
@@ -305,7 +305,7 @@ func (a *Amender) session(ctx context.Context, connection uint32, names []string
 	read := func(ctx context.Context) (variables, error) {
 		return server.SessionVariables(ctx, connection, names...)
 	}
-	values, err := mysqld.Inspect(ctx, server, read)
+	values, err := sqladmin.Inspect(ctx, server, read)
 	if err == nil {
 		if len(a.sessions) == maxCached {
 			clear(a.sessions)

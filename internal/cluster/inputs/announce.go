@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -150,7 +150,7 @@ func (m *Master) conflicts(ctx context.Context, r *running, name table.Name, a a
 		return false
 	}
 	server := m.o.Server
-	differs, err := mysqld.Inspect(ctx, server, func(ctx context.Context) (bool, error) {
+	differs, err := sqladmin.Inspect(ctx, server, func(ctx context.Context) (bool, error) {
 		schema, _, err := server.Activity(ctx, r.connection)
 		if err != nil || dependentIn(r.text, schema, map[string]string{qualifiedKey(name.Schema, name.Name): name.String()}) == "" {
 			return false, err

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/charset"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -138,17 +138,17 @@ func (m *Master) hiddenTexts(ctx context.Context, c *proxy.GuardedCommand, s scr
 }
 
 // calledWithDDL returns the procedures that a script may call and that may execute DDL.
-func (m *Master) calledWithDDL(ctx context.Context, s script) ([]mysqld.ObjectText, error) {
+func (m *Master) calledWithDDL(ctx context.Context, s script) ([]sqladmin.ObjectText, error) {
 	if len(s.calls) == 0 {
 		return nil, nil
 	}
 	procedures, err := m.proceduresWithDDL(ctx)
-	return slices.DeleteFunc(slices.Clone(procedures), func(p mysqld.ObjectText) bool { return !slices.Contains(s.calls, strings.ToLower(p.Name)) }), err
+	return slices.DeleteFunc(slices.Clone(procedures), func(p sqladmin.ObjectText) bool { return !slices.Contains(s.calls, strings.ToLower(p.Name)) }), err
 }
 
 // startWatch starts a watch for a command, and returns once the existing tables are held.
 func (m *Master) startWatch(ctx context.Context, c *proxy.GuardedCommand, s script, hidden []hiddenText) (done func(), err error) {
-	w := &watch{m: m, connection: c.Connection, holds: map[table.Name]*mysqld.TableHold{}, created: make(chan newTable), prepared: map[string]bool{}}
+	w := &watch{m: m, connection: c.Connection, holds: map[table.Name]*sqladmin.TableHold{}, created: make(chan newTable), prepared: map[string]bool{}}
 	if err := m.findTables(ctx, w, s, hidden); err != nil {
 		return nil, refusal(err.Error())
 	}
@@ -167,7 +167,7 @@ func (m *Master) startWatch(ctx context.Context, c *proxy.GuardedCommand, s scri
 	}
 	// The proxy cannot add ALGORITHM=COPY to a hidden statement.
 	if len(hidden) > 0 {
-		if _, err := c.Query("SET SESSION " + mysqld.ReadThreads + " = 1"); err != nil {
+		if _, err := c.Query("SET SESSION " + sqladmin.ReadThreads + " = 1"); err != nil {
 			return nil, err
 		}
 	}
@@ -239,7 +239,7 @@ func (m *Master) admitNumbering(ctx context.Context, c *proxy.GuardedCommand, w 
 	server, t := m.o.Server, w.wanted[0]
 	layout, err := server.Layout(ctx, t)
 	order, counter := needs(n, layout)
-	var locks mysqld.TableLocks
+	var locks sqladmin.TableLocks
 	if err == nil && (order || counter) {
 		locks, err = server.TableLocks(ctx, t, c.Connection)
 	}

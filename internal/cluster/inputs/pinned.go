@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/proxy"
@@ -106,7 +106,7 @@ func (m *Master) readDependents(ctx context.Context) (*dependents, error) {
 
 // findDependents reads the dependents from the server. If virtual is set, it includes virtual
 // columns without an index.
-func findDependents(ctx context.Context, server *mysqld.Inspector, virtual bool) (*dependents, error) {
+func findDependents(ctx context.Context, server *sqladmin.Inspector, virtual bool) (*dependents, error) {
 	expressions, err := server.StoredExpressions(ctx, virtual)
 	if err != nil {
 		return nil, err
