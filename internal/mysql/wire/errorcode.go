@@ -19,27 +19,17 @@ const (
 	CodeCannotConvert        = 3854 // a string, to another character set
 )
 
-// errorCode returns the code of a server's error, which is an *Error or comes from the database/sql
-// driver.
-func errorCode(err error) (code uint16, ok bool) {
-	if e, ok := errors.AsType[*mysql.MySQLError](err); ok {
-		return e.Number, true
-	}
-	if e, ok := errors.AsType[*Error](err); ok {
-		return e.Code, true
-	}
-	return 0, false
-}
-
-// HasCode reports whether a server has responded with one of the given error codes.
+// HasCode reports whether a server has responded to a database/sql call with one of the given error
+// codes. It does not match an *Error.
 func HasCode(err error, codes ...uint16) bool {
-	code, ok := errorCode(err)
-	return ok && slices.Contains(codes, code)
+	response, ok := errors.AsType[*mysql.MySQLError](err)
+	return ok && slices.Contains(codes, response.Number)
 }
 
-// IsServerError reports whether an error is a server's response, rather than a failure of the connection.
+// IsServerError reports whether an error is a server's response to a database/sql call, rather than a
+// failure of the connection. It does not match an *Error, which can end a replication stream.
 func IsServerError(err error) bool {
-	_, ok := errorCode(err)
+	_, ok := errors.AsType[*mysql.MySQLError](err)
 	return ok
 }
 
