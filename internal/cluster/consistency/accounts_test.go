@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -62,7 +63,7 @@ func TestPartialRevokes(t *testing.T) {
 
 // An accounts chunk has an encoding that all releases can read; see docs/format/entry.md.
 func TestAccountsChunkEncoding(t *testing.T) {
-	b, err := json.Marshal(Chunk{Table: Table{"mysql", "user"}, Key: []string{noKey}, Rule: accountRule, Engine: "9.7.4"})
+	b, err := json.Marshal(Chunk{Table: Table{"mysql", "user"}, Range: table.Range{Key: []string{noKey}}, Rule: accountRule, Engine: "9.7.4"})
 	want := `{"schema":"mysql","name":"user","key":["(rule)"],"rule":"accounts/1","engine":"9.7.4"}`
 	if err != nil || string(b) != want {
 		t.Errorf("%s, %v, want %s", b, err, want)

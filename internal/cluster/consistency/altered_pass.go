@@ -119,8 +119,8 @@ func (a *Auditor) resolve(ctx context.Context, due []*alteredTable, running map[
 	return nil
 }
 
-// catalog lists all tables by folded name.
-type catalog map[Table][]catalogEntry
+// tableListing lists all tables by folded name.
+type tableListing map[Table][]catalogEntry
 
 type catalogEntry struct {
 	Table
@@ -129,13 +129,13 @@ type catalogEntry struct {
 }
 
 // readCatalog reads only the data dictionary, and locks no table.
-func readCatalog(ctx context.Context, server Database) (catalog, error) {
+func readCatalog(ctx context.Context, server Database) (tableListing, error) {
 	session, end, err := openReader(ctx, server)
 	if err != nil {
 		return nil, err
 	}
 	defer end()
-	found := catalog{}
+	found := tableListing{}
 	err = table.Each(ctx, session, tablesQuery(`COALESCE(UNIX_TIMESTAMP(create_time), 0), (table_schema, table_name) IN
 		(SELECT table_schema, table_name FROM information_schema.columns WHERE extra LIKE '%STORED GENERATED%')`), nil, func(rows *sql.Rows) error {
 		var e catalogEntry
@@ -152,7 +152,7 @@ func readCatalog(ctx context.Context, server Database) (catalog, error) {
 }
 
 // toCompare returns the tables in which the statements of an entry may have left different rows.
-func (c catalog) toCompare(t *alteredTable) (tables []Table) {
+func (c tableListing) toCompare(t *alteredTable) (tables []Table) {
 	for _, e := range c[t.name] {
 		altered := len(c[t.name]) == 1 || !e.created.Before(t.began) // distinguishes tables with the same folded name
 		if altered && (t.risk > riskGenerated || e.generated) {

@@ -34,7 +34,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -44,11 +43,8 @@ import (
 // The limits of a round.
 const (
 	ChunkRows = 2000     // approximate rows per chunk
-	WholeRows = 500_000  // maximum rows of a repairable chunk; see Chunk.Large
 	MaxChunks = 100      // chunks per round
 	MaxRound  = 60 << 10 // bytes of an encoded round
-	maxKey    = 8        // columns per key
-	maxValue  = 1 << 10  // bytes per key value
 )
 
 // Table names a table.
@@ -64,46 +60,31 @@ func (t Table) Compare(o Table) int {
 	return cmp.Or(cmp.Compare(t.Schema, o.Schema), cmp.Compare(t.Name, o.Name))
 }
 
-// Value is the value of a key column. At most one of Int, Text and Raw is set.
-type Value struct {
-	Int  *string `json:"int,omitempty"`  // a signed or unsigned 64-bit integer, in decimal
-	Text *string `json:"text,omitempty"` // character, temporal and decimal types
-	Raw  []byte  `json:"raw,omitempty"`
-	// Descending means that chunks follow the column in descending order, as its index does.
-	Descending bool `json:"descending,omitempty"`
-}
-
 // Cursor is a position in the order of all rows: after a key of a table or, without a key, before
 // its first row.
 type Cursor struct {
 	Table
-	Key   []string `json:"key,omitempty"` // the columns of After, in order
-	After []Value  `json:"after,omitempty"`
-	Large bool     `json:"large,omitempty"` // the next chunk is large; see Chunk
+	Key   []string         `json:"key,omitempty"` // the columns of After, in order
+	After []table.KeyValue `json:"after,omitempty"`
+	Large bool             `json:"large,omitempty"` // the next chunk is large; see Chunk
 }
 
-func descends(key []Value) bool {
-	return slices.ContainsFunc(key, func(v Value) bool { return v.Descending })
+func descends(key []table.KeyValue) bool {
+	return slices.ContainsFunc(key, func(v table.KeyValue) bool { return v.Descending })
 }
 
-// Chunk is a range of a table: the rows whose key is greater than After and at most Through. A nil
-// bound means unbounded, and a chunk without Key is the whole table. A chunk with a Rule consists
-// of what that rule selects from the table, on a server of version Engine. Its Key is then a
-// placeholder, except with indexRule.
+// Chunk is a range of a table. A chunk with a Rule consists of what that rule selects from the table,
+// on a server of version Engine. Its Key is then a placeholder, except with indexRule.
+//
+// A Large chunk is read by one query in a round of its own, and is never repaired, which would pause
+// replication for too long.
 type Chunk struct {
 	Table
-	Key     []string `json:"key,omitempty"` // the columns, in the order of the key
-	After   []Value  `json:"after,omitempty"`
-	Through []Value  `json:"through,omitempty"`
-	Rule    string   `json:"rule,omitempty"`
-	Engine  string   `json:"engine,omitempty"`
+	table.Range
+	Rule   string `json:"rule,omitempty"`
+	Engine string `json:"engine,omitempty"`
 	// Checksum is the version of the row checksums. Older releases neither send nor read it.
 	Checksum table.Checksum `json:"checksum,omitempty"`
-	// Secondary means that Key is a unique index other than the primary key.
-	Secondary bool `json:"secondary,omitempty"`
-	// Large marks a chunk of more than WholeRows rows that cannot be divided. It is read by one query
-	// in a round of its own, and is never repaired, which would pause replication for too long.
-	Large bool `json:"large,omitempty"`
 }
 
 // extended reports whether the chunk uses fields or rules that earlier releases misread. Only members that
@@ -124,34 +105,7 @@ func (p Chunk) String() string {
 	if p.Rule != "" {
 		return p.Rule
 	}
-	if len(p.Key) == 0 || p.After == nil && p.Through == nil {
-		return "all rows"
-	}
-	if p.After == nil {
-		return fmt.Sprintf("%v from the start through %s", p.Key, text(p.Through))
-	}
-	return fmt.Sprintf("%v after %s through %s", p.Key, text(p.After), text(p.Through))
-}
-
-func text(key []Value) string {
-	if key == nil {
-		return "the end"
-	}
-	out := ""
-	for i, v := range key {
-		if i > 0 {
-			out += ","
-		}
-		switch {
-		case v.Int != nil:
-			out += *v.Int
-		case v.Text != nil:
-			out += strconv.Quote(*v.Text)
-		default:
-			out += fmt.Sprintf("0x%x", v.Raw)
-		}
-	}
-	return out
+	return p.Range.String()
 }
 
 // Round is the content of an audit notice in the log.
@@ -193,8 +147,8 @@ func DecodeRound(b []byte) (Round, error) {
 		return r, fmt.Errorf("decode round: id %q, %d chunks", r.ID, len(r.Chunks))
 	}
 	for _, p := range r.Chunks {
-		for _, bound := range [][]Value{p.After, p.Through} {
-			if len(p.Key) > maxKey || bound != nil && len(bound) != len(p.Key) {
+		for _, bound := range [][]table.KeyValue{p.After, p.Through} {
+			if len(p.Key) > table.MaxKeyColumns || bound != nil && len(bound) != len(p.Key) {
 				return r, fmt.Errorf("decode round: chunk of %v with a key of %d columns and a bound of %d", p.Table, len(p.Key), len(bound))
 			}
 		}

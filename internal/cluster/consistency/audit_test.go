@@ -2,7 +2,6 @@ package consistency
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
@@ -105,10 +104,10 @@ func TestTheMasterIsNeverWrong(t *testing.T) {
 	})
 }
 
-func ints(vs ...string) []Value {
-	var out []Value
+func ints(vs ...string) []table.KeyValue {
+	var out []table.KeyValue
 	for _, v := range vs {
-		out = append(out, Value{Int: &v})
+		out = append(out, table.KeyValue{Int: &v})
 	}
 	return out
 }
@@ -116,8 +115,9 @@ func ints(vs ...string) []Value {
 func TestRoundEncodeDecode(t *testing.T) {
 	name := "böse'\"\\\n"
 	r := Round{ID: "x", Pass: 3, Executed: "aa:1-7", Rate: 5, Chunks: []Chunk{
-		{Table: Table{"s", "t"}, Key: []string{"a", "b"}, After: []Value{{Text: &name}, {Raw: []byte{0, 255}}}, Through: ints("1", "18446744073709551615")},
-		{Table: Table{"s", "u"}}, {Table: Table{"mysql", "user"}, Key: []string{noKey}, Rule: accountRule, Engine: "9.7.4"},
+		{Table: Table{"s", "t"}, Range: table.Range{Key: []string{"a", "b"},
+			After: []table.KeyValue{{Text: &name}, {Raw: []byte{0, 255}}}, Through: ints("1", "18446744073709551615")}},
+		{Table: Table{"s", "u"}}, {Table: Table{"mysql", "user"}, Range: table.Range{Key: []string{noKey}}, Rule: accountRule, Engine: "9.7.4"},
 	}}
 	b, err := r.Encode()
 	if err != nil {
@@ -149,47 +149,10 @@ func FuzzDecodeRound(f *testing.F) {
 			return
 		}
 		for _, p := range r.Chunks {
-			if where, args := bounds(p); strings.Count(where, "?") < len(args) {
-				t.Errorf("%s with %d values", where, len(args))
+			if f := p.Filter(); strings.Count(f.Where, "?") < len(f.Args) {
+				t.Errorf("%s with %d values", f.Where, len(f.Args))
 			}
 			_ = p.String()
 		}
 	})
-}
-
-func TestBoundsOfCompositeKey(t *testing.T) {
-	p := Chunk{Table: Table{"s", "t"}, Key: []string{"a", "b"}, After: ints("1", "2"), Through: ints("3", "4")}
-	where, args := bounds(p)
-	want := "TRUE AND ((`a` > ?) OR (`a` = ? AND `b` > ?)) AND ((`a` < ?) OR (`a` = ? AND `b` <= ?))"
-	if where != want || !slices.Equal(args, []any{int64(1), int64(1), int64(2), int64(3), int64(3), int64(4)}) {
-		t.Errorf("%s with %v", where, args)
-	}
-}
-
-// A cursor for one key is not valid for another key.
-func TestCursorFits(t *testing.T) {
-	n, s := "7", "x"
-	at := Cursor{Key: []string{"a", "b"}, After: []Value{{Int: &n}, {Text: &s}}}
-	for _, c := range []struct {
-		what string
-		key  []table.Column
-		want bool
-	}{
-		{"the same", []table.Column{{Name: "a", DataType: "int"}, {Name: "b", DataType: "varchar"}}, true},
-		{"shorter", []table.Column{{Name: "a", DataType: "int"}}, false},
-		{"longer", []table.Column{{Name: "a", DataType: "int"}, {Name: "b", DataType: "varchar"}, {Name: "c", DataType: "int"}}, false},
-		{"another column", []table.Column{{Name: "a", DataType: "int"}, {Name: "c", DataType: "varchar"}}, false},
-		{"another type", []table.Column{{Name: "a", DataType: "varbinary"}, {Name: "b", DataType: "varchar"}}, false},
-	} {
-		var key []keyPart
-		for _, column := range c.key {
-			key = append(key, keyPart{Column: column})
-		}
-		if got := at.fits(key); got != c.want {
-			t.Errorf("%s: fits %v", c.what, got)
-		}
-	}
-	if (Cursor{}).fits([]keyPart{{Column: table.Column{Name: "a", DataType: "int"}}}) {
-		t.Error("an empty cursor fits a key")
-	}
 }

@@ -71,14 +71,14 @@ func earlierFilter(p Chunk) table.Filter {
 	if len(p.Key) > 0 {
 		f.Index = table.PrimaryKey
 	}
-	above := func(key []Value) string {
+	above := func(key []table.KeyValue) string {
 		var alternatives []string
 		for n := range key {
 			var terms string
 			for i := range n {
-				terms, f.Args = terms+sqltext.Name(p.Key[i])+" = ? AND ", append(f.Args, key[i].arg())
+				terms, f.Args = terms+sqltext.Name(p.Key[i])+" = ? AND ", append(f.Args, key[i].Arg())
 			}
-			alternatives, f.Args = append(alternatives, terms+sqltext.Name(p.Key[n])+" > ?"), append(f.Args, key[n].arg())
+			alternatives, f.Args = append(alternatives, terms+sqltext.Name(p.Key[n])+" > ?"), append(f.Args, key[n].Arg())
 		}
 		return "(" + strings.Join(alternatives, " OR ") + ")"
 	}
@@ -87,21 +87,31 @@ func earlierFilter(p Chunk) table.Filter {
 	}
 	if p.Through != nil {
 		f.Where += " AND NOT " + above(p.Through) + " AND " + sqltext.Name(p.Key[0]) + " <= ?"
-		f.Args = append(f.Args, p.Through[0].arg())
+		f.Args = append(f.Args, p.Through[0].Arg())
 	}
 	return f
 }
 
+// nextChunk returns the chunk of about size rows at a cursor.
+func nextChunk(t *testing.T, conn *sql.Conn, at Cursor, size int) Chunk {
+	t.Helper()
+	_, r, err := table.NextChunk(t.Context(), conn, table.Name(at.Table), table.Range{Key: at.Key, After: at.After}, size)
+	if err != nil {
+		t.Fatalf("%v: %v", at.Table, err)
+	}
+	return Chunk{Table: at.Table, Range: r, Checksum: table.LatestChecksum}
+}
+
 // eachChunk divides a table and computes the checksum of each chunk.
-func eachChunk(tb testing.TB, conn *sql.Conn, of Table, extended bool, size int, f func(*chunker, Chunk, Sum)) {
+func eachChunk(tb testing.TB, conn *sql.Conn, of Table, extended bool, size int, f func(*table.Chunker, Chunk, Sum)) {
 	tb.Helper()
-	c, err := newChunker(tb.Context(), conn, of, extended)
+	choice := map[bool]table.KeyChoice{true: table.AnyKey, false: table.AscendingPrimaryKey}[extended]
+	c, err := table.NewChunker(tb.Context(), conn, table.Name(of), choice)
 	if err != nil {
 		tb.Fatal(err)
 	}
-	for r, at := (reader{Session: conn}), (Cursor{Table: of}); ; {
-		p, _, err := c.next(tb.Context(), conn, at, size)
-		if err != nil {
+	for r, p := (reader{Session: conn}), (Chunk{Table: of, Checksum: table.LatestChecksum}); ; {
+		if p.Range, _, err = c.Next(tb.Context(), conn, p.Rest(), size); err != nil {
 			tb.Fatal(err)
 		}
 		sum, err := r.sum(tb.Context(), p)
@@ -109,7 +119,7 @@ func eachChunk(tb testing.TB, conn *sql.Conn, of Table, extended bool, size int,
 			tb.Fatalf("%v: %+v, %v", p, sum, err)
 		}
 		f(c, p, sum)
-		if at.Key, at.After = p.Key, p.Through; p.Through == nil {
+		if p.Through == nil {
 			return
 		}
 	}
@@ -126,7 +136,7 @@ func TestChunks(t *testing.T) {
 		var chunks []Chunk
 		var covered uint64
 		read := rowsRead(t, conn, func() {
-			eachChunk(t, conn, of, true, size, func(_ *chunker, p Chunk, sum Sum) { chunks, covered = append(chunks, p), covered+sum.Rows })
+			eachChunk(t, conn, of, true, size, func(_ *table.Chunker, p Chunk, sum Sum) { chunks, covered = append(chunks, p), covered+sum.Rows })
 		})
 		// A row is read to find a bound, for its checksum and from a derived table, and perhaps twice to count it.
 		if covered != rows || len(chunks) < rows/size/2 || read > 6*rows {
@@ -134,7 +144,7 @@ func TestChunks(t *testing.T) {
 		}
 		requireSplit(t, conn, chunks[len(chunks)/2])
 		covered = 0
-		eachChunk(t, conn, of, false, 10*size, func(c *chunker, p Chunk, sum Sum) {
+		eachChunk(t, conn, of, false, 10*size, func(c *table.Chunker, p Chunk, sum Sum) {
 			covered += sum.Rows
 			earlier, err := c.Sum(t.Context(), conn, p.Checksum, earlierFilter(p))
 			if err != nil || p.extended() || earlier != (table.Sum{Rows: sum.Rows, Xor: sum.Xor, Add: sum.Add}) {
@@ -176,7 +186,7 @@ func staleStatisticsAreLinear(t *testing.T, conn *sql.Conn) {
 			"INSERT INTO "+name(of)+" SELECT "+shape.values+" FROM "+numbers(rows/1000), "FLUSH LOCAL TABLES "+name(of))
 		var covered uint64
 		read := rowsRead(t, conn, func() {
-			eachChunk(t, conn, of, true, 60, func(_ *chunker, _ Chunk, sum Sum) { covered += sum.Rows })
+			eachChunk(t, conn, of, true, 60, func(_ *table.Chunker, _ Chunk, sum Sum) { covered += sum.Rows })
 		})
 		if covered != rows || read > 6*rows {
 			t.Errorf("(%s: the chunks cover %d of %d rows, and the server has read %d", shape.columns, covered, rows, read)
@@ -196,7 +206,7 @@ func sharedPrefixIsLinear(t *testing.T, conn *sql.Conn) {
 		tablegen.Exec(t, conn, "CREATE TABLE "+name(of)+" (a VARCHAR(99), b INT, PRIMARY KEY (a(9), b)) SELECT "+value+" a, i b FROM "+numbers(rows/1000))
 		var covered uint64
 		read := rowsRead(t, conn, func() {
-			eachChunk(t, conn, of, true, 60, func(_ *chunker, _ Chunk, sum Sum) { covered += sum.Rows })
+			eachChunk(t, conn, of, true, 60, func(_ *table.Chunker, _ Chunk, sum Sum) { covered += sum.Rows })
 		})
 		if covered != rows || read > 12*rows {
 			t.Errorf("%s: the chunks cover %d of %d rows, and the server has read %d", value, covered, rows, read)
@@ -205,7 +215,7 @@ func sharedPrefixIsLinear(t *testing.T, conn *sql.Conn) {
 }
 
 func largeChunkHasItsOwnRound(t *testing.T, conn *sql.Conn) {
-	tablegen.Exec(t, conn, "CREATE TABLE two.large SELECT i FROM "+numbers(WholeRows/1000+1))
+	tablegen.Exec(t, conn, "CREATE TABLE two.large SELECT i FROM "+numbers(table.LargeRows/1000+1))
 	small, large := Table{"one", "t0"}, Table{"two", "large"}
 	for extended, want := range map[bool]string{true: "[t0 t0][large][t0 t0]", false: "[t0 t0 t0 t0]"} {
 		p := &pass{tables: []Table{small, large, small}, session: &reader{Session: conn}, rate: 50_000}
@@ -226,8 +236,8 @@ func largeChunkHasItsOwnRound(t *testing.T, conn *sql.Conn) {
 			t.Errorf("got rounds %s and %+v, want %s", got, p.res, want)
 		}
 	}
-	if _, ok, why, err := NextOf(t.Context(), conn, Cursor{Table: large}, ChunkRows); ok || why == "" || err != nil {
-		t.Errorf("NextOf: %v, %q, %v", ok, why, err)
+	if _, _, err := table.NextChunk(t.Context(), conn, table.Name(large), table.Range{}, ChunkRows); !errors.Is(err, table.ErrNoChunkKey) {
+		t.Errorf("NextChunk: %v", err)
 	}
 }
 
@@ -269,7 +279,7 @@ func BenchmarkChecksum(b *testing.B) {
 			b.Fatal(err)
 		}
 		builtin, began = builtin+time.Since(began), time.Now()
-		eachChunk(b, conn, Table{"s", "t"}, true, roundRows(config.Default().Audit.MaxRate)/MaxChunks, func(*chunker, Chunk, Sum) {})
+		eachChunk(b, conn, Table{"s", "t"}, true, roundRows(config.Default().Audit.MaxRate)/MaxChunks, func(*table.Chunker, Chunk, Sum) {})
 		chunked += time.Since(began)
 	}
 	b.ReportMetric(chunked.Seconds()/float64(b.N), "s/check")

@@ -33,10 +33,7 @@ func smallChunks(t *testing.T, conn *sql.Conn, of Table, rows int) (chunks []Chu
 	t.Helper()
 	covered := 0
 	for at := (Cursor{Table: of}); len(chunks) <= rows; {
-		p, ok, why, err := NextOf(t.Context(), conn, at, 2)
-		if err != nil || !ok {
-			t.Fatal(why, err)
-		}
+		p := nextChunk(t, conn, at, 2)
 		sum, err := SumUp(t.Context(), conn, p)
 		if err != nil || sum.Unknown != "" {
 			t.Fatalf("%v: %+v, %v", p, sum, err)

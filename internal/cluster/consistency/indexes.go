@@ -116,15 +116,13 @@ func (p *prober) sum(ctx context.Context, first bool, names map[string]uint64) (
 
 func (p *prober) describe(ctx context.Context) error {
 	args := []any{p.Name.Schema, p.Name.Name}
-	err := table.Each(ctx, p.s, `SELECT column_name FROM information_schema.columns
-		WHERE table_schema = ? AND table_name = ? AND column_key = 'PRI' ORDER BY ordinal_position`, args, func(rows *sql.Rows) error {
-		var name string
-		err := rows.Scan(&name)
-		p.clustered = append(p.clustered, sqltext.Name(name))
-		return err
-	})
+	names, err := table.Values[string](ctx, p.s, `SELECT column_name FROM information_schema.columns
+		WHERE table_schema = ? AND table_name = ? AND column_key = 'PRI' ORDER BY ordinal_position`, args...)
 	if err != nil {
 		return err
+	}
+	for _, name := range names {
+		p.clustered = append(p.clustered, sqltext.Name(name))
 	}
 	return table.Each(ctx, p.s, "SELECT COUNT(*), @@GLOBAL.time_zone FROM information_schema.partitions WHERE table_schema = ? AND table_name = ?",
 		args, func(rows *sql.Rows) error { return rows.Scan(&p.partitions, &p.zone) })

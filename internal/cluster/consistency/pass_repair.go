@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -43,7 +44,7 @@ func (p *pass) repair(ctx context.Context, verdicts []Verdict) error {
 			case chunk.Rule != "":
 				v.fail(chunk, "accounts, grants, definitions and indexes cannot be repaired individually")
 			case chunk.Large:
-				v.fail(chunk, tooLarge+", so its rows cannot be repaired individually")
+				v.fail(chunk, table.ErrNoChunkKey.Error()+", so its rows cannot be repaired individually")
 			case !slices.ContainsFunc(todo, chunk.is):
 				todo = append(todo, chunk)
 			}
@@ -94,7 +95,8 @@ func (v *Verdict) differsIn(t Table) bool {
 }
 
 func (p Chunk) is(o Chunk) bool {
-	return p.Table == o.Table && p.Rule == o.Rule && text(p.After) == text(o.After) && text(p.Through) == text(o.Through)
+	return p.Table == o.Table && p.Rule == o.Rule &&
+		table.FormatBound(p.After) == table.FormatBound(o.After) && table.FormatBound(p.Through) == table.FormatBound(o.Through)
 }
 
 // repaired records the results of a repair round. It returns the chunks that need another round,
@@ -152,6 +154,19 @@ func (p *pass) repaired(ctx context.Context, batch []Chunk, results []Result, by
 		again = append(again, parts...)
 	}
 	return again, why, nil
+}
+
+// split divides a chunk into about n parts. It returns nil if that is not possible.
+func split(ctx context.Context, s Session, chunk Chunk, n int) (parts []Chunk, err error) {
+	d, err := describe(ctx, s, chunk.Table)
+	if err != nil {
+		return nil, err
+	}
+	ranges, err := d.Split(ctx, s, chunk.Range, n)
+	for _, chunk.Range = range ranges {
+		parts = append(parts, chunk)
+	}
+	return parts, err
 }
 
 // split divides a chunk. It returns the chunk itself if the table is locked.

@@ -56,7 +56,7 @@ func TestPassResumesAtCursor(t *testing.T) {
 	one := "1"
 	table := func(name string) Table { return Table{Schema: "s", Name: name} }
 	p := pass{tables: []Table{table("a"), table("c")}}
-	after := []Value{{Int: &one}}
+	after := ints(one)
 	for name, want := range map[string]struct {
 		next int
 		keep bool

@@ -59,8 +59,8 @@ func TestChecksumNegotiation(t *testing.T) {
 			if able, got := all.toRead(nil); len(able) != i+1 || got != want || all.extended() != (i == 0) {
 				t.Errorf("with nodes %v: got version %d, want %d", able, got, want)
 			}
-			for _, p := range []Chunk{{Rule: indexRule}, {Rule: objectRule}, {Secondary: true}, {Large: true},
-				{After: []Value{{Descending: true}}}, {Through: []Value{{Descending: true}}}} {
+			for _, p := range []Chunk{{Rule: indexRule}, {Rule: objectRule}, {Range: table.Range{Secondary: true}}, {Range: table.Range{Large: true}},
+				{Range: table.Range{After: []table.KeyValue{{Descending: true}}}}, {Range: table.Range{Through: []table.KeyValue{{Descending: true}}}}} {
 				if able, _ := all.toRead([]Chunk{{}, p}); len(able) != 1 || able[0] == olderNode {
 					t.Errorf("nodes %v are to read %+v", able, p)
 				}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -62,7 +63,7 @@ func TestInterruptedPassIsResumed(t *testing.T) {
 		}
 		p := newPass()
 		p.resume(from)
-		if p.next != 1 || text(p.from.After) != "7" || len(p.ruled) != 1 || !p.res.Incomplete || p.rounds != 3 || p.nodes[2] != 2 {
+		if p.next != 1 || table.FormatBound(p.from.After) != "7" || len(p.ruled) != 1 || !p.res.Incomplete || p.rounds != 3 || p.nodes[2] != 2 {
 			t.Errorf("resumed as %+v", p)
 		}
 		if got := p.progress(400); got.Table != "s.b" || got.Rows != 100 || got.Tables != 1 || got.TablesTotal != 2 || got.Remaining == 0 {

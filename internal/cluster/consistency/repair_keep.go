@@ -2,7 +2,6 @@ package consistency
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 	"slices"
 	"strings"
@@ -127,24 +126,14 @@ func matching(stored []table.Column, columns []int, rows []table.Row) string {
 // uniqueIndexes returns the parts of each unique index as positions among the stored columns. A part
 // that is not a whole stored column is -1.
 func (r *repair) uniqueIndexes(ctx context.Context) (indexes [][]int, err error) {
+	keys, err := table.Keys(ctx, r.s, r.local.Name)
 	stored := r.local.Stored()
-	err = table.Each(ctx, r.s, `SELECT seq_in_index, IF(sub_part IS NULL, column_name, NULL) FROM information_schema.statistics
-		WHERE table_schema = ? AND table_name = ? AND non_unique = 0 ORDER BY index_name, seq_in_index`,
-		[]any{r.chunk.Schema, r.chunk.Name}, func(rows *sql.Rows) error {
-			var position int
-			var column sql.NullString
-			if err := rows.Scan(&position, &column); err != nil {
-				return err
-			}
-			if position == 1 || len(indexes) == 0 {
-				indexes = append(indexes, nil)
-			}
-			last := &indexes[len(indexes)-1]
-			*last = append(*last, slices.IndexFunc(stored, func(c table.Column) bool { return column.Valid && c.Name == column.String }))
-			return nil
-		})
-	if err != nil {
-		return nil, fmt.Errorf("list the unique indexes of %v: %w", r.chunk.Table, err)
+	for _, key := range keys {
+		var positions []int
+		for _, part := range key.Parts {
+			positions = append(positions, slices.IndexFunc(stored, func(c table.Column) bool { return part.Prefix == 0 && c.Name == part.Column }))
+		}
+		indexes = append(indexes, positions)
 	}
-	return indexes, nil
+	return indexes, err
 }

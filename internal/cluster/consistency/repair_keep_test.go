@@ -36,8 +36,8 @@ func TestRepairKeepsWhatItRemoves(t *testing.T) {
 	for _, name := range tables {
 		before = append(before, total1(t, conn, name))
 	}
-	first := []Value{{Int: new("1")}}
-	chunks := []Chunk{{Table: tables[0]}, {Table: tables[1], Key: []string{"id"}, Through: first}, {Table: tables[2], Key: []string{"id"}, Through: first}}
+	first := table.Range{Key: []string{"id"}, Through: ints("1")}
+	chunks := []Chunk{{Table: tables[0]}, {Table: tables[1], Range: first}, {Table: tables[2], Range: first}}
 	for i := range chunks {
 		chunks[i].Checksum = table.LatestChecksum
 	}

@@ -155,10 +155,7 @@ func repairAll(t *testing.T, conn, other *sql.Conn) ([]Chunk, Result) {
 	}
 	for _, table := range list {
 		for at := (Cursor{Table: table}); table.Schema == "two"; {
-			p, ok, why, err := NextOf(t.Context(), other, at, ChunkRows)
-			if err != nil || !ok {
-				t.Fatal(table, ok, why, err)
-			}
+			p := nextChunk(t, other, at, ChunkRows)
 			chunks = append(chunks, p)
 			if at.Key, at.After = p.Key, p.Through; p.Through == nil {
 				break

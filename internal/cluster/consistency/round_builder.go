@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
@@ -32,8 +34,8 @@ type roundBuilder struct {
 	indexes       bool // secondary indexes are compared too
 	work, maxWork int  // of the round
 
-	table  *chunker // of the latest chunk
-	stats  tableStats
+	table  *table.Chunker // of the latest chunk
+	stats  catalog.TableStatus
 	layout layout // empty unless indexes are compared
 }
 
@@ -87,7 +89,9 @@ func (c *roundBuilder) chunksPerRange() int {
 }
 
 // rowWork is the work of reading a row of the current table and searching its indexes for it.
-func (c *roundBuilder) rowWork() int { return c.stats.rowWork() + indexWork*len(c.layout.indexes) }
+func (c *roundBuilder) rowWork() int {
+	return 1 + int(c.stats.RowLength/rowBytes) + indexWork*len(c.layout.indexes)
+}
 
 // indexChunk returns the chunk that compares the indexes for the rows of a chunk, if it needs one.
 func (c *roundBuilder) indexChunk(p Chunk) (Chunk, bool) {
@@ -134,7 +138,7 @@ func (c *roundBuilder) nextChunk(ctx context.Context) (chunk Chunk, rows int, er
 		}
 	}
 	if err == nil && chunk.Large && !c.extended {
-		c.skipRest(tooLarge + ", and a member runs an earlier release")
+		c.skipRest(table.ErrNoChunkKey.Error() + ", and a member runs an earlier release")
 		return Chunk{}, 0, nil
 	}
 	return chunk, rows, err
@@ -143,10 +147,16 @@ func (c *roundBuilder) nextChunk(ctx context.Context) (chunk Chunk, rows int, er
 // read is one attempt of nextChunk.
 func (c *roundBuilder) read(ctx context.Context) (chunk Chunk, rows int, err error) {
 	if c.table == nil || Table(c.table.Name) != c.from.Table {
-		if c.table, err = newChunker(ctx, c.session, c.from.Table, c.extended); c.table == nil {
+		choice := table.AscendingPrimaryKey
+		if c.extended {
+			choice = table.AnyKey
+		}
+		if c.table, err = table.NewChunker(ctx, c.session, table.Name(c.from.Table), choice); errors.Is(err, table.ErrNotFound) {
+			return Chunk{}, 0, nil
+		} else if err != nil {
 			return Chunk{}, 0, err
 		}
-		if c.stats, err = c.table.stats(ctx, c.session); err != nil {
+		if c.stats, err = catalog.StatusOf(ctx, c.session, c.table.Name); err != nil {
 			return Chunk{}, 0, err
 		}
 		if c.indexes {
@@ -157,9 +167,10 @@ func (c *roundBuilder) read(ctx context.Context) (chunk Chunk, rows int, err err
 	}
 	size := min(roundRows(c.rate), c.maxWork/c.rowWork()) / MaxChunks * (1 + min(len(c.layout.indexes), 1))
 	size = min(max(size, ChunkRows), maxChunkRows, max(1, maxChunkWork/c.rowWork()))
-	chunk, rows, err = c.table.next(ctx, c.session, c.from, size)
-	if chunk.After == nil && chunk.Through == nil && c.table.key.exact() {
-		rows = min(rows, c.stats.rows)
+	chunk = Chunk{Table: c.from.Table, Checksum: table.LatestChecksum}
+	chunk.Range, rows, err = c.table.Next(ctx, c.session, table.Range{Key: c.from.Key, After: c.from.After}, size)
+	if chunk.After == nil && chunk.Through == nil && c.table.Exact() {
+		rows = min(rows, int(c.stats.Rows))
 	}
 	return chunk, max(rows, 1), err
 }

@@ -63,7 +63,7 @@ func RuleChunks(ctx context.Context, s Session) ([]Chunk, error) {
 	}
 	var chunks []Chunk
 	for _, src := range sources() {
-		chunks = append(chunks, Chunk{Table: src.Table, Key: []string{noKey}, Rule: src.rule, Engine: version})
+		chunks = append(chunks, Chunk{Table: src.Table, Range: table.Range{Key: []string{noKey}}, Rule: src.rule, Engine: version})
 	}
 	return chunks, nil
 }

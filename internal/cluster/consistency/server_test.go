@@ -11,6 +11,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/managed"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 // server starts a real server and returns two sessions with binary logging disabled, because no
@@ -104,7 +105,8 @@ func TestChunkChecksumsOnRealServer(t *testing.T) {
 	if s, err := SumUp(t.Context(), conn, Chunk{Table: Table{"one", "none"}}); err != nil || !s.Missing {
 		t.Errorf("a table that is not there: %+v, %v", s, err)
 	}
-	if s, err := SumUp(t.Context(), conn, Chunk{Table: Table{"one", "t1"}, Key: []string{"gone"}, After: ints("1")}); err != nil || s.Unknown == "" {
+	gone := Chunk{Table: Table{"one", "t1"}, Range: table.Range{Key: []string{"gone"}, After: ints("1")}}
+	if s, err := SumUp(t.Context(), conn, gone); err != nil || s.Unknown == "" {
 		t.Errorf("a key that is not there: %+v, %v", s, err)
 	}
 	t.Run("Rules", func(t *testing.T) { rulesDetectChanges(t, conn) })
@@ -319,10 +321,7 @@ func total(t *testing.T, conn *sql.Conn, table Table) (sum Sum, chunks int) {
 	t.Helper()
 	from := Cursor{Table: table}
 	for add := ""; ; chunks++ {
-		p, ok, why, err := NextOf(t.Context(), conn, from, ChunkRows)
-		if err != nil || !ok {
-			t.Fatalf("%v: %v %s %v", table, ok, why, err)
-		}
+		p := nextChunk(t, conn, from, ChunkRows)
 		s, err := SumUp(t.Context(), conn, p)
 		if err != nil || s.Unknown != "" {
 			t.Fatalf("%v %v: %+v %v", table, p, s, err)

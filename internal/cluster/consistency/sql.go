@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
@@ -18,7 +20,7 @@ const Settings = table.Settings + `, transaction_isolation = 'REPEATABLE-READ', 
 	show_gipk_in_create_table_and_information_schema = ON, optimizer_switch = DEFAULT, lock_wait_timeout = 5, collation_connection = utf8mb4_bin`
 
 // systemSchemas lists the schemas of the server and the agent.
-const systemSchemas = "'mysql', 'information_schema', 'performance_schema', 'sys'"
+var systemSchemas = sqltext.TextList(catalog.SystemSchemas)
 
 // tablesQuery returns the query that lists the compared tables, with additional columns.
 func tablesQuery(columns string) string {
@@ -28,22 +30,12 @@ func tablesQuery(columns string) string {
 
 // Tables lists the compared tables, sorted by Table.Compare.
 func Tables(ctx context.Context, s Session) ([]Table, error) {
-	rows, err := s.QueryContext(ctx, tablesQuery("0"))
+	list, err := table.Collect(ctx, s, tablesQuery("0"), nil, func(t *Table) []any { return []any{&t.Schema, &t.Name, new(int)} })
 	if err != nil {
 		return nil, fmt.Errorf("list tables: %w", err)
 	}
-	defer rows.Close() //nolint:errcheck // rows.Err reports it
-	var list []Table
-	for rows.Next() {
-		var t Table
-		var unused int
-		if err := rows.Scan(&t.Schema, &t.Name, &unused); err != nil {
-			return nil, fmt.Errorf("list tables: %w", err)
-		}
-		list = append(list, t)
-	}
 	slices.SortFunc(list, Table.Compare)
-	return list, rows.Err()
+	return list, nil
 }
 
 // estimate returns the server's estimate of the total rows in all compared tables. It does not open

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
@@ -17,38 +17,22 @@ import (
 // afterward. The statements that recreate them are stored first, for crash recovery; see
 // Server.Repair.
 
-// trigger is a trigger's definition and the session settings that it depends on.
-type trigger struct {
-	name                         string
-	statement, mode, client, con string
-}
-
-// triggers lists the triggers of the chunk's table, in firing order.
-func (r *repair) triggers(ctx context.Context) ([]trigger, error) {
-	var list []trigger
-	err := table.Each(ctx, r.s, `SELECT trigger_name, sql_mode, character_set_client, collation_connection FROM information_schema.triggers
-		WHERE event_object_schema = ? AND event_object_table = ? ORDER BY event_manipulation, action_timing, action_order`,
-		[]any{r.chunk.Schema, r.chunk.Name}, func(rows *sql.Rows) error {
-			var t trigger
-			err := rows.Scan(&t.name, &t.mode, &t.client, &t.con)
-			list = append(list, t)
-			return err
-		})
+// triggers reads the triggers of the chunk's table, in firing order.
+func (r *repair) triggers(ctx context.Context) (list []catalog.Object, err error) {
+	entries, err := catalog.List(ctx, r.s, catalog.Only(table.Name(r.chunk.Table)), catalog.Trigger)
 	if err != nil {
-		return nil, fmt.Errorf("list triggers of %v: %w", r.chunk.Table, err)
+		return nil, fmt.Errorf("repair %v: %w", r.chunk.Table, err)
 	}
-	for i := range list {
-		t := &list[i]
-		var skip sql.RawBytes
-		err := table.Each(ctx, r.s, "SHOW CREATE TRIGGER "+name(Table{r.chunk.Schema, t.name}), nil, func(rows *sql.Rows) error {
-			return rows.Scan(&skip, &skip, &t.statement, &skip, &skip, &skip, &skip)
-		})
+	for _, e := range entries {
+		t, err := catalog.Read(ctx, r.s, e.ID)
+		// The recovery statements are stored as UTF-8.
+		if beyondASCII(sql.NullString{String: t.Text, Valid: true}) && !strings.HasPrefix(t.Client, "utf8") {
+			return nil, fmt.Errorf("trigger %s was written in %s: %w", t.Name, t.Client, errStillDiffers)
+		}
 		if err != nil {
-			return nil, fmt.Errorf("read trigger %s: %w", t.name, err)
+			return nil, fmt.Errorf("read trigger %s: %w", t.Name, err)
 		}
-		if beyondASCII(sql.NullString{String: t.statement, Valid: true}) && !strings.HasPrefix(t.client, "utf8") {
-			return nil, fmt.Errorf("trigger %s was written in %s: %w", t.name, t.client, errStillDiffers)
-		}
+		list = append(list, t)
 	}
 	return list, nil
 }
@@ -64,11 +48,9 @@ func (r *repair) withoutTriggers(ctx context.Context, f func() error) (err error
 	}
 	var drop, create []string
 	for _, t := range list {
-		drop = append(drop, "DROP TRIGGER IF EXISTS "+name(Table{r.chunk.Schema, t.name}))
-		create = append(create, fmt.Sprintf("SET SESSION sql_mode = %s, character_set_client = %s, collation_connection = %s",
-			sqltext.Text(t.mode), t.client, t.con), t.statement)
+		drop, create = append(drop, t.Drop()), append(create, t.Statements()...)
 	}
-	again := slices.Concat([]string{"USE " + sqltext.Name(r.chunk.Schema)}, drop, create, []string{"SET NAMES utf8mb4"})
+	again := slices.Concat(drop, create)
 	if err := r.exec(ctx, "LOCK TABLES "+name(r.chunk.Table)+" WRITE"); err != nil {
 		return err
 	}

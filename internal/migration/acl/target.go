@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 )
 
 // target is the state of the cluster's server.
@@ -20,7 +22,7 @@ type target struct {
 	localhost  bool            // the server sees all clients come from localhost
 }
 
-var systemSchemas = []string{"mysql", "sys", "information_schema", "performance_schema", "phxsql_import"}
+var systemSchemas = append([]string{"phxsql_import"}, catalog.SystemSchemas...)
 
 // readTarget reads the state of the cluster's server. If q is nil, it assumes a new cluster with
 // the default engine.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/migration/importer"
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -286,23 +287,16 @@ func (s *Server) MakeWritable(ctx context.Context) error {
 
 // EnableEvents enables the events that replication has disabled, unless they are disabled in the cluster.
 func (s *Server) EnableEvents(ctx context.Context, disabled []api.EventName) error {
-	rows, err := s.db.QueryContext(ctx, "SELECT event_schema, event_name FROM information_schema.events WHERE status LIKE '%SIDE_DISABLED'")
+	events, err := catalog.Events(ctx, s.db, catalog.Scope{})
 	if err != nil {
-		return fmt.Errorf("list events: %w", err)
+		return err
 	}
-	defer rows.Close() //nolint:errcheck // rows.Err reports it
 	enable := map[api.EventName]bool{}
-	for rows.Next() {
-		var e api.EventName
-		if err := rows.Scan(&e.Schema, &e.Name); err != nil {
-			return fmt.Errorf("list events: %w", err)
-		}
-		enable[e] = !slices.ContainsFunc(disabled, func(d api.EventName) bool {
+	for _, e := range events {
+		same := func(d api.EventName) bool {
 			return strings.EqualFold(d.Schema, e.Schema) && strings.EqualFold(d.Name, e.Name)
-		})
-	}
-	if err := rows.Err(); err != nil {
-		return fmt.Errorf("list events: %w", err)
+		}
+		enable[api.EventName{Schema: e.Schema, Name: e.Name}] = strings.HasSuffix(e.Status, "SIDE_DISABLED") && !slices.ContainsFunc(disabled, same)
 	}
 	return mysqld.EnableEvents(ctx, s.db, func(schema, name string) bool { return enable[api.EventName{Schema: schema, Name: name}] })
 }

@@ -9,11 +9,12 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/migration/acl"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// sourceAccount is the Text of an Object of KindAccount, as JSON.
+// sourceAccount is the Text of an Object of kindAccount, as JSON.
 type sourceAccount struct {
 	acl.Account
 	Self bool // true if the import connects to the source with this account
@@ -31,7 +32,7 @@ func (o *Source) accounts(ctx context.Context, conn *sql.Conn) ([]Object, error)
 		if err != nil {
 			return nil, fmt.Errorf("encode account %v: %w", a.Name, err)
 		}
-		all = append(all, Object{Kind: KindAccount, Name: a.User, Schema: a.Host, Text: string(text)})
+		all = append(all, Object{ID: accountID(a.Name), Text: string(text)})
 	}
 	return all, nil
 }
@@ -51,10 +52,9 @@ func readAccounts(ctx context.Context, conn *sql.Conn) (all []acl.Account, self 
 	return all, self, nil
 }
 
-// account returns the quoted name of an account.
-func (o Object) account() string { return sqltext.Text(o.Name) + "@" + sqltext.Text(o.Schema) }
-
-func accountID(n acl.Name) objectID { return objectID{KindAccount, n.Host, n.User} }
+func accountID(n acl.Name) catalog.ID {
+	return catalog.ID{Kind: kindAccount, Schema: n.Host, Name: n.User}
+}
 
 // Imported lists the accounts and events that the initial copy created in the cluster, which
 // replication needs to know.
@@ -69,7 +69,7 @@ type Imported struct {
 // ReadImported reads the record of the initial copy from a member's server.
 func ReadImported(ctx context.Context, server acl.Queryer) (Imported, error) {
 	im := Imported{Accounts: map[acl.Name]bool{}, Events: map[[2]string]bool{}}
-	state, err := list(ctx, server, "SELECT v FROM "+recordSchema+".state")
+	state, err := table.Strings(ctx, server, "SELECT v FROM "+recordSchema+".state")
 	if wire.HasCode(err, errUnknownTable, errUnknownSchema) || err == nil && len(state) == 0 {
 		return im, nil
 	}
@@ -77,13 +77,14 @@ func ReadImported(ctx context.Context, server acl.Queryer) (Imported, error) {
 	if err == nil {
 		err = json.Unmarshal([]byte(state[0][0]), &r)
 	}
-	objects, listed := list(ctx, server, "SELECT kind, sch, name FROM "+recordSchema+".objects WHERE kind IN ('"+string(KindAccount)+"', '"+string(KindEvent)+"')")
+	objects, listed := table.Strings(ctx, server, "SELECT kind, sch, name FROM "+recordSchema+".objects WHERE kind IN (?, ?)",
+		string(kindAccount), string(catalog.Event))
 	if err := errors.Join(err, listed); err != nil {
 		return im, fmt.Errorf("read the record of the import: %w", err)
 	}
 	im.ID = r.Source
 	for _, o := range objects {
-		if Kind(o[0]) == KindAccount {
+		if catalog.Kind(o[0]) == kindAccount {
 			im.Accounts[acl.Name{User: o[2], Host: o[1]}] = true
 		} else {
 			im.Events[[2]string{o[1], strings.ToLower(o[2])}] = true

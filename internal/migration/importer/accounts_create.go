@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/migration/acl"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 // accounts creates the source's accounts. It returns those that stay locked until they get a password.
@@ -16,7 +17,7 @@ func (m *objectCreator) accounts(ctx context.Context, objects []Object) (locked 
 	for _, o := range objects {
 		var a sourceAccount
 		if err := json.Unmarshal([]byte(o.Text), &a); err != nil {
-			return nil, fmt.Errorf("decode %v: %w", o, err)
+			return nil, fmt.Errorf("decode account %s@%s: %w", o.Name, o.Schema, err)
 		}
 		if job.Source = append(job.Source, a.Account); a.Self {
 			job.Self = a.Name
@@ -52,7 +53,7 @@ func (m *objectCreator) accounts(ctx context.Context, objects []Object) (locked 
 
 // claimAccounts records the accounts that the copy is about to create, and returns all recorded ones.
 func (m *objectCreator) claimAccounts(ctx context.Context, conn *sql.Conn, source []acl.Account) (map[acl.Name]bool, error) {
-	existing, err := list(ctx, conn, "SELECT user, host FROM mysql.user")
+	existing, err := table.Strings(ctx, conn, "SELECT user, host FROM mysql.user")
 	if err != nil {
 		return nil, err
 	}

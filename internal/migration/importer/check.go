@@ -119,7 +119,7 @@ func unsupportedVersion(source *Source) Finding {
 
 // list queries the source server.
 func (c *checker) list(ctx context.Context, query string, args ...any) ([][]string, error) {
-	return list(ctx, c.conn, query, args...)
+	return table.Strings(ctx, c.conn, query, args...)
 }
 
 // names queries the source server for names of one or two parts.
@@ -139,8 +139,8 @@ func (c *checker) sizes(ctx context.Context) error {
 	}
 	r, schemas := c.report, map[string]bool{}
 	for _, t := range tables {
-		schemas[t.Schema] = true
-		r.Rows, r.Bytes = r.Rows+t.rows, r.Bytes+t.bytes
+		schemas[t.Table.Schema] = true
+		r.Rows, r.Bytes = r.Rows+t.Rows, r.Bytes+t.DataBytes+t.IndexBytes
 	}
 	r.Schemas, r.Tables = len(schemas), len(tables)
 	// Each member stores the recent log beside the data.
@@ -159,7 +159,7 @@ const grantPrivilegesHint = "GRANT SELECT, RELOAD, PROCESS, SHOW VIEW, TRIGGER, 
 
 // globalPrivileges returns the global privileges of a session, including those of active roles.
 func globalPrivileges(ctx context.Context, server table.Queryer) (map[string]bool, error) {
-	grants, err := list(ctx, server, "SHOW GRANTS")
+	grants, err := table.Strings(ctx, server, "SHOW GRANTS")
 	have := map[string]bool{}
 	for _, g := range grants {
 		names, _, global := strings.Cut(strings.TrimPrefix(g[0], "GRANT "), " ON *.* TO ")
@@ -244,7 +244,7 @@ func (c *checker) filters(ctx context.Context) error {
 	if !c.source.Version.Before(8, 2, 0) {
 		query = "SHOW BINARY LOG STATUS"
 	}
-	row, err := firstRow(ctx, c.conn, query)
+	row, err := table.FirstRecord(ctx, c.conn, query)
 	if err != nil {
 		return err
 	}
@@ -274,9 +274,9 @@ func (c *checker) filters(ctx context.Context) error {
 // replica returns the replica status of the source server, or nil if it is not a replica.
 func (c *checker) replica(ctx context.Context) (map[string]string, error) {
 	if c.source.Version.Before(8, 0, 22) {
-		return firstRow(ctx, c.conn, "SHOW SLAVE STATUS")
+		return table.FirstRecord(ctx, c.conn, "SHOW SLAVE STATUS")
 	}
-	return firstRow(ctx, c.conn, "SHOW REPLICA STATUS")
+	return table.FirstRecord(ctx, c.conn, "SHOW REPLICA STATUS")
 }
 
 // minCopyRate is a copy rate that even a busy cluster reaches, in bytes per second.

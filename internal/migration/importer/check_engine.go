@@ -25,7 +25,7 @@ func (c *checker) engine(ctx context.Context) error {
 		}
 	}
 	for _, o := range c.objects {
-		if name := o.calls("md5", "sha1", "sha"); name != "" {
+		if name := calledFunction(o, "md5", "sha1", "sha"); name != "" {
 			reasons = append(reasons, fmt.Sprintf("%v: %s()", o, strings.ToUpper(name)))
 		}
 	}

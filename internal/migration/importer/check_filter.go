@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/migration/filter"
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
@@ -41,10 +42,10 @@ func (c *checker) selection(ctx context.Context) error {
 	}
 	var keys, code []string
 	for _, o := range c.objects {
-		for _, name := range o.references() {
+		for _, name := range references(o) {
 			switch text := fmt.Sprintf("%v refers to %v", o, name); {
 			case !excluded[name]:
-			case o.Kind == KindTable:
+			case o.Kind == catalog.Table:
 				keys = append(keys, text)
 			default:
 				code = append(code, text)

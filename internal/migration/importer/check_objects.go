@@ -6,7 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 // unsupportedEngines store their rows elsewhere, or not at all.
@@ -22,8 +24,7 @@ func (c *checker) definitions(ctx context.Context) (err error) {
 
 // tables reports other storage engines, missing primary keys and encryption.
 func (c *checker) tables(ctx context.Context) error {
-	rows, err := c.source.listSelected(ctx, c.conn, `SELECT table_schema, table_name, engine, create_options FROM information_schema.tables
-		WHERE table_type = 'BASE TABLE' AND table_schema NOT IN (`+systemSchemas+`) ORDER BY 1, 2`)
+	tables, err := c.source.tables(ctx, c.conn)
 	if err != nil {
 		return err
 	}
@@ -37,18 +38,18 @@ func (c *checker) tables(ctx context.Context) error {
 		has[k] = true
 	}
 	var others, unsupported, keyless, encrypted []string
-	for _, r := range rows {
-		name := r[0] + "." + r[1]
+	for _, t := range tables {
+		name := t.Table.String()
 		switch {
-		case slices.Contains(unsupportedEngines, strings.ToUpper(r[2])), r[2] == "":
-			unsupported = append(unsupported, fmt.Sprintf("%s (%s)", name, r[2]))
-		case !strings.EqualFold(r[2], "InnoDB"):
-			others = append(others, fmt.Sprintf("%s (%s)", name, r[2]))
+		case slices.Contains(unsupportedEngines, strings.ToUpper(t.Engine)), t.Engine == "":
+			unsupported = append(unsupported, fmt.Sprintf("%s (%s)", name, t.Engine))
+		case !t.IsInnoDB():
+			others = append(others, fmt.Sprintf("%s (%s)", name, t.Engine))
 		}
 		if !has[name] {
 			keyless = append(keyless, name)
 		}
-		if strings.Contains(strings.ToUpper(strings.NewReplacer(`"`, "", "'", "").Replace(r[3])), "ENCRYPTION=Y") {
+		if strings.Contains(strings.ToUpper(strings.NewReplacer(`"`, "", "'", "").Replace(t.Options)), "ENCRYPTION=Y") {
 			encrypted = append(encrypted, name)
 		}
 	}
@@ -100,9 +101,10 @@ func (c *checker) foreignKeys(ctx context.Context) error {
 	if c.variables["restrict_fk_on_non_standard_key"] == "OFF" {
 		return nil
 	}
-	refs, err := c.source.listSelected(ctx, c.conn, `SELECT table_schema, table_name, referenced_table_schema, referenced_table_name,
-		GROUP_CONCAT(referenced_column_name ORDER BY ordinal_position SEPARATOR '\n'), constraint_name FROM information_schema.key_column_usage
-		WHERE referenced_table_name IS NOT NULL AND table_schema NOT IN (`+systemSchemas+`) GROUP BY 1, 2, 3, 4, 6`)
+	refs, err := catalog.ForeignKeys(ctx, c.conn)
+	refs = slices.DeleteFunc(refs, func(k catalog.ForeignKey) bool {
+		return IsSystemSchema(k.Child.Schema) || !c.source.selects(k.Child.Schema, k.Child.Name)
+	})
 	if err != nil || len(refs) == 0 {
 		return err
 	}
@@ -116,9 +118,9 @@ func (c *checker) foreignKeys(ctx context.Context) error {
 		unique[strings.ToLower(strings.Join(k, "\n"))] = true
 	}
 	var loose []string
-	for _, r := range refs {
-		if !unique[strings.ToLower(strings.Join(r[2:5], "\n"))] {
-			loose = append(loose, fmt.Sprintf("%s.%s: %s", r[0], r[1], r[5]))
+	for _, k := range refs {
+		if !unique[strings.ToLower(k.Parent.Schema+"\n"+k.Parent.Name+"\n"+strings.Join(k.ParentColumns, "\n"))] {
+			loose = append(loose, fmt.Sprintf("%v: %s", k.Child, k.Name))
 		}
 	}
 	c.report.addFor(loose, Finding{
@@ -131,11 +133,11 @@ func (c *checker) foreignKeys(ctx context.Context) error {
 // storedPrograms reports stored programs that would fail when they run, and loadable functions.
 func (c *checker) storedPrograms(ctx context.Context) error {
 	var broken, collated []string
-	for _, o := range byKind(c.objects, KindFunction, KindProcedure, KindView, KindTrigger, KindEvent) {
-		if m := unsupportedSyntax(o.Text, o.lexerMode()); m != "" {
+	for _, o := range byKind(c.objects, catalog.Function, catalog.Procedure, catalog.View, catalog.Trigger, catalog.Event) {
+		if m := unsupportedSyntax(o.Text, o.Mode()); m != "" {
 			broken = append(broken, fmt.Sprintf("%s.%s: %s", o.Schema, o.Name, m))
 		}
-		if c.source.Version.Before(8, 0, 1) && rewrite.ConvertsToUTF8MB4(o.Text, o.lexerMode()) {
+		if c.source.Version.Before(8, 0, 1) && rewrite.ConvertsToUTF8MB4(o.Text, o.Mode()) {
 			collated = append(collated, o.Schema+"."+o.Name)
 		}
 	}
@@ -163,7 +165,7 @@ func (c *checker) referenceSystems(ctx context.Context) error {
 	theirs, err := c.list(ctx, query)
 	var ours [][]string
 	if err == nil && len(theirs) > 0 && c.target != nil {
-		ours, err = list(ctx, c.target.db, query)
+		ours, err = table.Strings(ctx, c.target.db, query)
 	}
 	var missing []string
 	for _, srs := range theirs {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -91,7 +92,7 @@ func (c *checker) timeZones() {
 	theirs, ours := c.source.variables, c.variables
 	if theirs["time_zone"] == "SYSTEM" && ours["time_zone"] == "SYSTEM" && theirs["system_time_zone"] != ours["system_time_zone"] {
 		weight := Warning
-		if slices.ContainsFunc(c.objects, func(o Object) bool { return o.Kind == KindEvent && o.Zone == "SYSTEM" }) {
+		if slices.ContainsFunc(c.objects, func(o Object) bool { return o.Kind == catalog.Event && o.TimeZone == "SYSTEM" }) {
 			weight = Blocker
 		}
 		c.report.add(Finding{
@@ -119,7 +120,7 @@ func (c *checker) letterCase(context.Context) error {
 		return nil
 	case ours == "":
 		f.Severity, f.What = Warning, "lower_case_table_names is "+theirs+" on the source server, and 0 by default in a cluster"
-	case c.facts.CopyOnly && !slices.ContainsFunc(c.objects, func(o Object) bool { return o.quoted() != strings.ToLower(o.quoted()) }):
+	case c.facts.CopyOnly && !slices.ContainsFunc(c.objects, func(o Object) bool { return o.Schema+o.Name != strings.ToLower(o.Schema+o.Name) }):
 		f.Severity = Warning
 	}
 	c.report.add(f)
@@ -180,14 +181,16 @@ func (c *checker) cluster(ctx context.Context) error {
 // schemaDefaults reports databases that the cluster already has with another default collation, which
 // tables created by replication would inherit.
 func (c *checker) schemaDefaults(ctx context.Context, record *Record) error {
-	rows, err := list(ctx, c.target.db, "SELECT schema_name, default_collation_name FROM information_schema.schemata")
+	existing, err := catalog.Schemas(ctx, c.target.db, catalog.Scope{})
 	var differ []string
-	for _, o := range byKind(c.objects, KindSchema) {
-		if _, imported := cmp.Or(record, &Record{}).created[o.id()]; imported {
+	for _, o := range byKind(c.objects, catalog.Schema) {
+		if _, imported := cmp.Or(record, &Record{}).created[o.ID]; imported {
 			continue
 		}
 		_, want, _ := strings.Cut(o.Text[strings.LastIndexByte(o.Text, '`'):], " COLLATE ")
-		if slices.ContainsFunc(rows, func(r []string) bool { return r[0] == o.Name && r[1] != strings.Replace(want, "utf8_", "utf8mb3_", 1) }) {
+		if slices.ContainsFunc(existing, func(s catalog.SchemaDefaults) bool {
+			return s.Name == o.Name && s.Collation != strings.Replace(want, "utf8_", "utf8mb3_", 1)
+		}) {
 			differ = append(differ, "ALTER DATABASE "+sqltext.Name(o.Name)+" COLLATE "+want)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -41,7 +42,7 @@ func (c *checker) asciiColumns(ctx context.Context) error {
 		switch name := strings.Join(r, "."); {
 		case wire.HasCode(err, errTimedOut):
 			unknown = append(unknown, name)
-		case err != nil && !wire.HasCode(err, errDropped...):
+		case err != nil && !catalog.IsDropped(err):
 			return err
 		case len(found) > 0:
 			invalid = append(invalid, name)
@@ -62,16 +63,16 @@ func nonASCII(column string) string {
 // recomputed returns the tables for which the cluster's applier computes different values in stored
 // generated columns, based on a sample of their rows. The trial must have created the tables.
 func (c *checker) recomputed(ctx context.Context, t *trial) (tables []string, err error) {
-	for _, o := range byKind(c.objects, KindTable) {
-		if !slices.ContainsFunc(o.tokens(), func(t sqltext.Token) bool { return t.Is("stored") }) {
+	for _, o := range byKind(c.objects, catalog.Table) {
+		if !slices.ContainsFunc(o.Tokens(), func(t sqltext.Token) bool { return t.Is("stored") }) {
 			continue
 		}
-		d, err := table.Describe(ctx, c.conn, table.Name{Schema: o.Schema, Name: o.Name})
+		d, err := table.Describe(ctx, c.conn, o.Qualified())
 		var rows []table.Row
 		if err == nil && d.HasStoredGenerated() {
 			rows, err = d.Sample(ctx, c.conn, sampleRows)
 		}
-		if err != nil && !errors.Is(err, table.ErrNotFound) && !wire.HasCode(err, errDropped...) {
+		if err != nil && !catalog.IsDropped(err) {
 			return nil, fmt.Errorf("read rows of %v: %w", o, err)
 		}
 		if len(rows) == 0 {

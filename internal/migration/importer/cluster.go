@@ -8,6 +8,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/phxsql/phxsql/internal/migration/acl"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/hint"
@@ -36,15 +37,11 @@ func (c *Cluster) Close() error { return c.db.Close() }
 
 // DropAccount removes the account that the import has used.
 func (c *Cluster) DropAccount(ctx context.Context, name string) error {
-	if _, err := c.db.ExecContext(ctx, objectID{kind: KindAccount, schema: "%", name: name}.drop()); err != nil {
+	if _, err := c.db.ExecContext(ctx, dropStatement(accountID(acl.Name{User: name, Host: "%"}))); err != nil {
 		return fmt.Errorf("remove the account %s from the cluster: %w", name, err)
 	}
 	return nil
 }
-
-// permissiveSQLMode accepts any value that a table can hold, such as zero dates and the
-// AUTO_INCREMENT value 0.
-const permissiveSQLMode = "NO_ENGINE_SUBSTITUTION,NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES"
 
 // clusterSession prepares a session of the cluster. Rows arrive in any order, so foreign keys are not
 // checked. SHOW CREATE TABLE assumes explicit_defaults_for_timestamp.

@@ -4,13 +4,14 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/cluster/consistency"
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
@@ -30,7 +31,7 @@ type View struct {
 // seen in two views. The zero value starts with the first table.
 type Comparison struct {
 	// Only, if set, limits the comparison to some of the tables.
-	Only func(consistency.Table) bool
+	Only func(table.Name) bool
 	// Rows and Tables count the rows and tables compared so far. About is the estimated total
 	// number of rows.
 	Rows, About, Tables int64
@@ -39,15 +40,15 @@ type Comparison struct {
 	// Skipped are tables that cannot be compared, with the reasons.
 	Skipped []string
 
-	remaining []tableStats
+	remaining []catalog.TableStatus
 	listed    bool
-	cursor    consistency.Cursor // position in remaining[0]
-	failures  int                // consecutive failures at this cursor
+	cursor    table.Range // the rest of remaining[0]
+	failures  int         // consecutive failures at this cursor
 }
 
 // Difference describes a chunk that differs.
 type Difference struct {
-	Table consistency.Table
+	Table table.Name
 	// Rows counts the rows that differ, and Keys holds the primary keys of some of them. What
 	// describes a missing table or column.
 	Rows int
@@ -175,57 +176,55 @@ func (c *Comparison) List(ctx context.Context, v View) (err error) {
 	if c.remaining, err = v.Source.sizes(ctx, v.There); err != nil {
 		return err
 	}
-	c.remaining = slices.DeleteFunc(c.remaining, func(t tableStats) bool { return c.Only != nil && !c.Only(t.Table) })
+	c.remaining = slices.DeleteFunc(c.remaining, func(t catalog.TableStatus) bool { return c.Only != nil && !c.Only(t.Table) })
 	c.About = 0
 	for _, t := range c.remaining {
-		c.About += t.rows
+		c.About += t.Rows
 	}
-	slices.SortFunc(c.remaining, func(a, b tableStats) int { return a.Compare(b.Table) })
+	slices.SortFunc(c.remaining, func(a, b catalog.TableStatus) int {
+		return cmp.Or(cmp.Compare(a.Table.Schema, b.Table.Schema), cmp.Compare(a.Table.Name, b.Table.Name))
+	})
 	c.listed = true
 	return nil
 }
 
-func (c *Comparison) skip(t consistency.Table, why string) {
+func (c *Comparison) skip(t table.Name, why string) {
 	c.Skipped = append(c.Skipped, t.String()+": "+why)
 }
 
 // nextTable advances to the next table.
 func (c *Comparison) nextTable() {
-	c.remaining, c.cursor, c.failures = c.remaining[1:], consistency.Cursor{}, 0
+	c.remaining, c.cursor, c.failures = c.remaining[1:], table.Range{}, 0
 }
 
 // compareNextChunk compares the next chunk of a table.
-func (c *Comparison) compareNextChunk(ctx context.Context, v View, current tableStats) (int64, error) {
-	c.cursor.Table = current.Table
-	p, ok, why, err := consistency.NextOf(ctx, v.There, c.cursor, chunkRows(current.length, maxCompared))
-	if err != nil {
-		return 0, err
-	}
-	if !ok {
-		if why != "" {
-			c.skip(current.Table, why)
-		}
-		c.nextTable() // or it was dropped
+func (c *Comparison) compareNextChunk(ctx context.Context, v View, current catalog.TableStatus) (int64, error) {
+	definition, chunk, err := table.NextChunk(ctx, v.There, current.Table, c.cursor, chunkRows(current.RowLength, maxCompared))
+	switch {
+	case errors.Is(err, table.ErrNoChunkKey):
+		c.skip(current.Table, err.Error())
+		fallthrough
+	case errors.Is(err, table.ErrNotFound):
+		c.nextTable()
 		return 0, nil
-	}
-	t := task{chunk: p}
-	if t.sourceTable, err = describe(ctx, v.There, current.Table); err != nil {
+	case err != nil:
 		return 0, err
 	}
+	t := task{&sourceTable{Table: current.Table, definition: definition}, chunk}
 	rows, d, err := t.compare(ctx, v)
 	if err != nil {
 		return 0, err
 	}
 	switch {
 	case d.Rows == 0 && d.What == "":
-	case !current.isInnoDB():
-		c.skip(current.Table, "it differs, but a "+current.engine+" table has no snapshot, so concurrent writes can be the cause")
+	case !current.IsInnoDB():
+		c.skip(current.Table, "it differs, but a "+current.Engine+" table has no snapshot, so concurrent writes can be the cause")
 		c.nextTable()
 		return rows, nil
 	case !slices.ContainsFunc(c.Differ, d.sameChunk):
 		c.Differ = append(c.Differ, d)
 	}
-	if c.cursor.Key, c.cursor.After = p.Key, p.Through; p.Through == nil || d.What != "" {
+	if c.cursor = chunk.Rest(); chunk.Through == nil || d.What != "" {
 		c.Tables++
 		c.nextTable()
 	}
@@ -265,7 +264,7 @@ func (t task) missingOnReplica(ctx context.Context, replica *sql.Conn) (string, 
 }
 
 // use is Reader.use for both servers.
-func (v View) use(ctx context.Context, t consistency.Table, f func(context.Context) error) error {
+func (v View) use(ctx context.Context, t table.Name, f func(context.Context) error) error {
 	err := v.There.use(ctx, t, f)
 	return cmp.Or(err, releaseTables(ctx, v.Here))
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -68,7 +69,7 @@ type copier struct {
 	creator       *objectCreator
 	done          counter
 	estimatedRows int64 // total of all tables
-	tables        []tableStats
+	tables        []catalog.TableStatus
 	round         int
 	unstable      int // rounds in which a nontransactional table changed
 	res           Result
@@ -119,7 +120,7 @@ func (c *copier) begin(ctx context.Context) (*Record, error) {
 			"'phxsql import abort --remove' removes what it has copied")
 	}
 	if r == nil {
-		r = &Record{created: map[objectID]string{}}
+		r = &Record{created: map[catalog.ID]string{}}
 	}
 	r.Source, r.Address, r.InitialGTIDs, r.Position, r.Kept = source, c.source.address, c.source.executed(), nil, nil
 	return r, r.write(ctx, c.main)
@@ -136,7 +137,7 @@ func (c *copier) runRound(ctx context.Context) error {
 		return lostIfTransient(err)
 	}
 	defer s.close()
-	tables := byKind(all, KindTable)
+	tables := byKind(all, catalog.Table)
 	c.res = Result{WritePause: max(c.res.WritePause, s.writePause), Tables: len(tables)}
 	c.done.rows.Store(0)
 	c.done.same.Store(0)
@@ -182,7 +183,7 @@ func lostIfTransient(err error) error {
 // column.
 func (c *copier) lostIfAltered(ctx context.Context, tables []Object, failure error) error {
 	if !isSnapshotLost(failure) {
-		if now, err := c.source.definitions(ctx); err == nil && checksumAll(byKind(now, KindTable)) != checksumAll(tables) {
+		if now, err := c.source.definitions(ctx); err == nil && checksumAll(byKind(now, catalog.Table)) != checksumAll(tables) {
 			return &snapshotLostError{failure}
 		}
 	}
@@ -222,21 +223,21 @@ func (c *copier) snapshotWithDefinitions(ctx context.Context) ([]Object, *snapsh
 
 // finish creates the objects that must follow the rows, and records the binary log position.
 func (c *copier) finish(ctx context.Context, all []Object, at Position) error {
-	if err := c.creator.advanceCounters(ctx, byKind(all, KindTable)); err != nil {
+	if err := c.creator.advanceCounters(ctx, byKind(all, catalog.Table)); err != nil {
 		return err
 	}
-	if err := c.creator.createObjects(ctx, byKind(all, KindTrigger)); err != nil {
+	if err := c.creator.createObjects(ctx, byKind(all, catalog.Trigger)); err != nil {
 		return err
 	}
 	var err error
-	if c.res.Locked, err = c.creator.accounts(ctx, byKind(all, KindAccount)); err != nil {
+	if c.res.Locked, err = c.creator.accounts(ctx, byKind(all, kindAccount)); err != nil {
 		return err
 	}
 	c.res.LeftOut, c.res.Position = c.creator.failed, at
 	r := c.creator.record
 	r.Position, r.Events = &at, nil
-	for _, e := range byKind(all, KindEvent) {
-		if isEnabled(e) && c.source.on("event_scheduler") {
+	for _, e := range byKind(all, catalog.Event) {
+		if e.IsEnabled() && c.source.on("event_scheduler") {
 			r.Events = append(r.Events, e.Schema+"."+e.Name)
 		}
 	}
@@ -244,7 +245,7 @@ func (c *copier) finish(ctx context.Context, all []Object, at Position) error {
 		unrecorded, _, err := r.changes(ctx, conn)
 		r.Kept = []string{}
 		for _, p := range unrecorded {
-			r.Kept = append(r.Kept, p.key())
+			r.Kept = append(r.Kept, keptKey(p))
 		}
 		return err
 	})

@@ -6,15 +6,13 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/phxsql/phxsql/internal/cluster/consistency"
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
@@ -98,36 +96,31 @@ func (c *copier) reportProgress() (stop func()) {
 	return func() { close(done); <-ended }
 }
 
-// tableStats is a table with the server's estimates of its row count, row length and total size.
-type tableStats struct {
-	consistency.Table
-	engine              string
-	rows, length, bytes int64
-}
-
-func (s tableStats) isInnoDB() bool { return strings.EqualFold(s.engine, "InnoDB") }
-
 // sizes lists the selected tables in copy order: first those that a snapshot does not cover, then
 // by descending size.
-func (o *Source) sizes(ctx context.Context, from table.Queryer) ([]tableStats, error) {
-	rows, err := o.listSelected(ctx, from, `SELECT table_schema, table_name, engine, table_rows, avg_row_length, data_length + index_length
-		FROM information_schema.tables WHERE table_type = 'BASE TABLE' AND table_schema NOT IN (`+systemSchemas+`)
-		ORDER BY engine = 'InnoDB', data_length DESC, 1, 2`)
+func (o *Source) sizes(ctx context.Context, from table.Queryer) ([]catalog.TableStatus, error) {
+	tables, err := o.tables(ctx, from)
+	slices.SortStableFunc(tables, func(a, b catalog.TableStatus) int {
+		switch {
+		case a.IsInnoDB() == b.IsInnoDB():
+			return cmp.Compare(b.DataBytes, a.DataBytes)
+		case a.IsInnoDB():
+			return 1
+		}
+		return -1
+	})
+	return tables, err
+}
+
+// tables describes the selected tables, sorted by name.
+func (o *Source) tables(ctx context.Context, from table.Queryer) ([]catalog.TableStatus, error) {
+	all, err := catalog.Statuses(ctx, from, migrated)
 	if err != nil {
-		return nil, fmt.Errorf("list the tables of the source server: %w", err)
+		return nil, fmt.Errorf("examine the source server: %w", err)
 	}
-	var all []tableStats
-	for _, r := range rows {
-		s := tableStats{Table: consistency.Table{Schema: r[0], Name: r[1]}, engine: r[2]}
-		for i, n := range []*int64{&s.rows, &s.length, &s.bytes} {
-			*n, _ = strconv.ParseInt(r[3+i], 10, 64) // 0 for NULL
-		}
-		if s.rows > math.MaxInt32 && s.length == 0 {
-			s.rows = 0 // InnoDB's estimate has wrapped around below zero
-		}
-		all = append(all, s)
-	}
-	return all, nil
+	return slices.DeleteFunc(all, func(t catalog.TableStatus) bool {
+		return t.Type != catalog.BaseTable || !o.selects(t.Table.Schema, t.Table.Name)
+	}), nil
 }
 
 // estimate finds the sizes of the snapshot's tables.
@@ -136,18 +129,20 @@ func (c *copier) estimate(ctx context.Context, s *snapshot, tables []Object) err
 	if err != nil {
 		return &snapshotLostError{err}
 	}
-	defined := map[objectID]bool{}
+	defined := map[catalog.ID]bool{}
 	for _, t := range tables {
-		defined[t.id()] = true
+		defined[t.ID] = true
 	}
-	c.tables = slices.DeleteFunc(listed, func(t tableStats) bool { return !defined[objectID{KindTable, t.Schema, t.Name}] })
+	c.tables = slices.DeleteFunc(listed, func(t catalog.TableStatus) bool {
+		return !defined[catalog.ID{Kind: catalog.Table, Schema: t.Table.Schema, Name: t.Table.Name}]
+	})
 	if len(c.tables) != len(tables) {
 		return &snapshotLostError{errors.New("a table was dropped or renamed")}
 	}
-	c.estimatedRows, c.creator.large = 0, map[objectID]bool{}
+	c.estimatedRows, c.creator.large = 0, map[catalog.ID]bool{}
 	for _, t := range c.tables {
-		c.estimatedRows += t.rows
-		c.creator.large[objectID{KindTable, t.Schema, t.Name}] = t.rows >= deferIndexesRows
+		c.estimatedRows += t.Rows
+		c.creator.large[catalog.ID{Kind: catalog.Table, Schema: t.Table.Schema, Name: t.Table.Name}] = t.Rows >= deferIndexesRows
 	}
 	return nil
 }
@@ -162,9 +157,9 @@ func (c *copier) splitTables(ctx context.Context, from *Reader, emit func(task) 
 			return &snapshotLostError{err}
 		}
 		c.res.Generated = c.res.Generated || t.definition.HasStoredGenerated()
-		t.size = chunkRows(s.length, maxChunkRows)
+		t.size = chunkRows(s.RowLength, maxChunkRows)
 		err = to.Retry(ctx, "look for rows of "+t.String(), func(conn *sql.Conn) error {
-			there, err := list(ctx, conn, "SELECT 1 FROM "+t.quoted()+" LIMIT 1")
+			there, err := table.Strings(ctx, conn, "SELECT 1 FROM "+t.quoted()+" LIMIT 1")
 			t.fresh = len(there) == 0
 			return err
 		})
@@ -188,23 +183,20 @@ func chunkRows(length, limit int64) int {
 
 // split emits all chunks of the table. A table without a suitable key is one chunk.
 func (t *sourceTable) split(ctx context.Context, from *Reader, emit func(task) error) error {
-	for at := (consistency.Cursor{Table: t.Table}); ; {
-		p := consistency.Chunk{Table: t.Table}
-		err := from.use(ctx, t.Table, func(ctx context.Context) error {
-			next, ok, why, err := consistency.NextOf(ctx, from, at, t.size)
-			if ok {
-				p = next
-			} else if why == "" {
-				err = cmp.Or(err, fmt.Errorf("%v no longer exists", t))
+	for rest := (table.Range{}); ; {
+		var chunk table.Range
+		err := from.use(ctx, t.Table, func(ctx context.Context) (err error) {
+			if _, chunk, err = table.NextChunk(ctx, from, t.Table, rest, t.size); errors.Is(err, table.ErrNoChunkKey) {
+				chunk, err = table.Range{}, nil
 			}
 			return err
 		})
 		if err != nil {
 			return &snapshotLostError{err}
 		}
-		if err := emit(task{t, p}); err != nil || p.Through == nil {
+		if err := emit(task{t, chunk}); err != nil || chunk.Through == nil {
 			return err
 		}
-		at.Key, at.After = p.Key, p.Through
+		rest = chunk.Rest()
 	}
 }

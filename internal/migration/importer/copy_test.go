@@ -13,6 +13,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 // edgeCaseSchema creates the unusual objects and values that long-lived servers accumulate.
@@ -232,7 +233,7 @@ func runInterruptedCopy(t *testing.T, from *Source, to *Cluster, interrupt func(
 		t.Fatal(err)
 	}
 	defer reconnect.Discard(blocker)
-	if got, err := list(testContext(t), blocker, "SELECT GET_LOCK('phxsql import 2', 30)"); err != nil || got[0][0] != "1" {
+	if got, err := table.Strings(testContext(t), blocker, "SELECT GET_LOCK('phxsql import 2', 30)"); err != nil || got[0][0] != "1" {
 		t.Fatal(got, err)
 	}
 	ctx, cancel := context.WithCancel(testContext(t))

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
@@ -20,12 +22,12 @@ const maxUnstableRounds = 5
 // unversioned is a table outside InnoDB, with the sum of its rows' digests.
 type unversioned struct {
 	*sourceTable
-	digest uint64
+	digest table.Digest
 }
 
 func (c *copier) readUnversioned(ctx context.Context) ([]unversioned, error) {
 	tables, err := c.source.sizes(ctx, c.source.db)
-	if tables = slices.DeleteFunc(tables, tableStats.isInnoDB); err != nil || len(tables) == 0 {
+	if tables = slices.DeleteFunc(tables, catalog.TableStatus.IsInnoDB); err != nil || len(tables) == 0 {
 		return nil, err
 	}
 	s, err := c.source.awaitSnapshot(ctx, 1, c.o.OnMessage) // needed for its watchdog, because a SELECT locks such a table
@@ -39,10 +41,10 @@ func (c *copier) readUnversioned(ctx context.Context) ([]unversioned, error) {
 		if u.sourceTable, err = describe(ctx, from, t.Table); err != nil {
 			return nil, &snapshotLostError{err}
 		}
-		u.size = chunkRows(t.length, maxCompared)
-		err := u.split(ctx, from, func(chunk task) error {
+		u.size = chunkRows(t.RowLength, maxCompared)
+		err := u.split(ctx, from, func(part task) error {
 			return from.use(ctx, t.Table, func(ctx context.Context) error {
-				digest, err := chunk.digest(ctx, from.Conn)
+				digest, err := u.definition.TotalDigest(ctx, from.Conn, part.chunk.Filter())
 				u.digest += digest
 				return err
 			})
@@ -58,14 +60,14 @@ func (c *copier) readUnversioned(ctx context.Context) ([]unversioned, error) {
 func (c *copier) verifyUnversioned(ctx context.Context, before []unversioned) error {
 	var changed []string
 	for _, t := range c.tables {
-		if t.isInnoDB() {
+		if t.IsInnoDB() {
 			continue
 		}
 		i := slices.IndexFunc(before, func(u unversioned) bool { return u.Table == t.Table })
-		var copied uint64
+		var copied table.Digest
 		if i >= 0 {
-			err := c.main.Retry(ctx, "verify "+t.String(), func(conn *sql.Conn) (err error) {
-				copied, err = task{sourceTable: before[i].sourceTable}.digest(ctx, conn)
+			err := c.main.Retry(ctx, "verify "+t.Table.String(), func(conn *sql.Conn) (err error) {
+				copied, err = before[i].definition.TotalDigest(ctx, conn, table.Filter{})
 				return err
 			})
 			if err != nil {
@@ -73,7 +75,7 @@ func (c *copier) verifyUnversioned(ctx context.Context, before []unversioned) er
 			}
 		}
 		if i < 0 || copied != before[i].digest {
-			changed = append(changed, fmt.Sprintf("%v (%s)", t.Table, t.engine))
+			changed = append(changed, fmt.Sprintf("%v (%s)", t.Table, t.Engine))
 		}
 	}
 	if len(changed) == 0 {

@@ -1,17 +1,16 @@
 package importer
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
@@ -20,13 +19,13 @@ import (
 type objectCreator struct {
 	to     *reconnect.Session
 	record *Record
-	large  map[objectID]bool // tables whose secondary indexes are created after the rows are copied
+	large  map[catalog.ID]bool // tables whose secondary indexes are created after the rows are copied
 	// failed holds the errors for the objects that the cluster has rejected.
 	failed []string
 }
 
 // creationOrder lists the kinds so that an object depends only on its own kind or earlier ones.
-var creationOrder = []Kind{KindSchema, KindTable, KindFunction, KindProcedure, KindView, KindEvent}
+var creationOrder = []catalog.Kind{catalog.Schema, catalog.Table, catalog.Function, catalog.Procedure, catalog.View, catalog.Event}
 
 // prepare creates everything except triggers and accounts, which follow the rows. It finds all
 // rejected definitions before a row is copied.
@@ -38,21 +37,21 @@ func (m *objectCreator) prepare(ctx context.Context, all []Object) error {
 		if err := m.createObjects(ctx, byKind(all, kind)); err != nil {
 			return err
 		}
-		if len(m.failed) > 0 && (kind == KindSchema || kind == KindTable) {
+		if len(m.failed) > 0 && (kind == catalog.Schema || kind == catalog.Table) {
 			return rejected(m.failed, rejectedTablesHint)
 		}
 	}
-	return m.tryTriggers(ctx, byKind(all, KindTrigger))
+	return m.tryTriggers(ctx, byKind(all, catalog.Trigger))
 }
 
 // removeStale drops all triggers of an earlier round, and its objects that no longer exist on the
 // source server or are no longer selected.
 func (m *objectCreator) removeStale(ctx context.Context, all []Object) error {
-	keep := map[objectID]bool{}
+	keep := map[catalog.ID]bool{}
 	for _, o := range all {
-		keep[o.id()] = o.Kind != KindTrigger
+		keep[o.ID] = o.Kind != catalog.Trigger
 	}
-	var stale []objectID
+	var stale []catalog.ID
 	for p := range m.record.created {
 		if !keep[p] {
 			stale = append(stale, p)
@@ -62,9 +61,9 @@ func (m *objectCreator) removeStale(ctx context.Context, all []Object) error {
 }
 
 // removeAll removes objects, schemas last.
-func (m *objectCreator) removeAll(ctx context.Context, all []objectID) error {
-	slices.SortFunc(all, func(a, b objectID) int {
-		return slices.Index(creationOrder, b.kind) - slices.Index(creationOrder, a.kind)
+func (m *objectCreator) removeAll(ctx context.Context, all []catalog.ID) error {
+	slices.SortFunc(all, func(a, b catalog.ID) int {
+		return slices.Index(creationOrder, b.Kind) - slices.Index(creationOrder, a.Kind)
 	})
 	for _, p := range all {
 		if err := m.remove(ctx, p); err != nil {
@@ -75,12 +74,10 @@ func (m *objectCreator) removeAll(ctx context.Context, all []objectID) error {
 }
 
 // remove drops an object, except a schema that contains objects which no import has created.
-func (m *objectCreator) remove(ctx context.Context, p objectID) error {
-	return m.to.Retry(ctx, fmt.Sprintf("remove %s %s.%s", p.kind, p.schema, p.name), func(conn *sql.Conn) error {
-		if p.kind == KindSchema {
-			others, err := list(ctx, conn,
-				"SELECT table_name FROM information_schema.tables WHERE table_schema = ? UNION SELECT routine_name FROM information_schema.routines WHERE routine_schema = ? UNION SELECT event_name FROM information_schema.events WHERE event_schema = ?",
-				p.name, p.name, p.name)
+func (m *objectCreator) remove(ctx context.Context, p catalog.ID) error {
+	return m.to.Retry(ctx, "remove "+p.String(), func(conn *sql.Conn) error {
+		if p.Kind == catalog.Schema {
+			others, err := catalog.List(ctx, conn, catalog.Scope{Schema: p.Name}, catalog.Contents...)
 			if err != nil {
 				return err
 			}
@@ -88,7 +85,7 @@ func (m *objectCreator) remove(ctx context.Context, p objectID) error {
 				return m.record.forget(ctx, conn, p)
 			}
 		}
-		if _, err := conn.ExecContext(ctx, p.drop()); err != nil && !wire.HasCode(err, errUnknownSchema) {
+		if _, err := conn.ExecContext(ctx, dropStatement(p)); err != nil && !wire.HasCode(err, errUnknownSchema) {
 			return err
 		}
 		return m.record.forget(ctx, conn, p)
@@ -102,30 +99,19 @@ func (m *objectCreator) createObjects(ctx context.Context, objects []Object) err
 	return err
 }
 
-// createAll returns the errors for the objects that the server rejects. It retries rejected objects
-// as long as others succeed, because views can depend on each other.
+// createAll creates objects, and returns the errors for those that the server rejects.
 func createAll(ctx context.Context, objects []Object, create func(context.Context, Object) error) (failed []string, err error) {
-	for {
-		var left []Object
-		for _, o := range objects {
-			err := create(ctx, o)
-			if err != nil && (ctx.Err() != nil || isTransient(err)) {
-				return nil, err
-			}
-			if err != nil {
-				left, failed = append(left, o), append(failed, err.Error())
-			}
-		}
-		if len(left) == 0 || len(left) == len(objects) {
-			return failed, nil
-		}
-		objects, failed = left, nil
+	errs, err := catalog.CreateAll(objects, func(o Object) error { return create(ctx, o) },
+		func(err error) bool { return ctx.Err() != nil || isTransient(err) })
+	for _, rejection := range errs {
+		failed = append(failed, rejection.Error())
 	}
+	return failed, err
 }
 
 // create creates an object, unless an earlier round has already created it.
 func (m *objectCreator) create(ctx context.Context, o Object) error {
-	sum, p := o.checksum(), o.id()
+	sum, p := checksum(o), o.ID
 	if m.record.created[p] == sum || m.record.created[p] == withoutIndexes+sum {
 		return nil
 	}
@@ -136,7 +122,7 @@ func (m *objectCreator) create(ctx context.Context, o Object) error {
 		}
 	}
 	err := m.to.Retry(ctx, "create "+o.String(), func(conn *sql.Conn) error {
-		if o.Kind == KindSchema {
+		if o.Kind == catalog.Schema {
 			return m.createSchema(ctx, conn, o, sum)
 		}
 		if err := m.record.put(ctx, conn, p, ""); err != nil {
@@ -155,7 +141,7 @@ func (m *objectCreator) create(ctx context.Context, o Object) error {
 
 // handleRejection returns the error for a rejected object and removes the object from the record,
 // so that a later object of that name is not attributed to the import.
-func (m *objectCreator) handleRejection(ctx context.Context, conn *sql.Conn, p objectID, err error) error {
+func (m *objectCreator) handleRejection(ctx context.Context, conn *sql.Conn, p catalog.ID, err error) error {
 	if isTransient(err) {
 		return err
 	}
@@ -165,57 +151,37 @@ func (m *objectCreator) handleRejection(ctx context.Context, conn *sql.Conn, p o
 // createSchema creates a schema. It does not record a schema that already existed, because the
 // import must not remove it.
 func (m *objectCreator) createSchema(ctx context.Context, conn *sql.Conn, o Object, sum string) error {
-	if _, known := m.record.created[o.id()]; !known {
-		there, err := list(ctx, conn, "SELECT schema_name FROM information_schema.schemata WHERE schema_name = ?", o.Name)
-		if err != nil || len(there) > 0 {
+	if _, known := m.record.created[o.ID]; !known {
+		collation, err := catalog.SchemaCollation(ctx, conn, o.Name)
+		if err != nil || collation != "" {
 			return err
 		}
 	}
-	if err := m.record.put(ctx, conn, o.id(), ""); err != nil {
+	if err := m.record.put(ctx, conn, o.ID, ""); err != nil {
 		return err
 	}
 	if _, err := conn.ExecContext(ctx, o.Text); err != nil {
 		return err
 	}
-	return m.record.put(ctx, conn, o.id(), sum)
+	return m.record.put(ctx, conn, o.ID, sum)
 }
 
 // replace drops an object and creates it with the session settings that it had on the source server.
 func replace(ctx context.Context, conn *sql.Conn, o Object) error {
-	text := o.Text
-	switch o.Kind {
-	case KindTable:
-		text = o.withoutLocations()
-	case KindEvent:
-		text = o.withoutNotPreserve().disabled()
+	if o.Kind == catalog.Table {
+		o.Text = withoutLocations(o)
 	}
-	settings := []string{
-		o.id().drop(), "USE " + sqltext.Name(o.Schema), "SET SESSION time_zone = " + sqltext.Text(cmp.Or(o.Zone, "+00:00")),
-		"SET SESSION sql_mode = " + sqltext.Text(modesOf(o)),
-	}
-	if o.Client != "" {
-		settings = append(settings, "SET SESSION character_set_client = "+o.Client, "SET SESSION collation_connection = "+o.Collation)
-	}
+	o.SQLMode = withoutRemovedModes("sql_mode", o.SQLMode)
+	var extra []string
 	if o.SchemaCollation != "" {
-		settings = append(settings, "SET SESSION collation_database = "+o.SchemaCollation)
+		extra = append(extra, "SET SESSION collation_database = "+o.SchemaCollation)
 	}
-	for _, q := range append(settings, text, "SET NAMES utf8mb4", clusterSession) {
-		if _, err := conn.ExecContext(ctx, rewrite.Dumped(q, o.lexerMode())); err != nil && !wire.HasCode(err, errEventExpired...) {
+	for _, q := range slices.Concat([]string{o.Drop()}, o.Statements(extra...), []string{clusterSession}) {
+		if _, err := conn.ExecContext(ctx, rewrite.Dumped(q, o.Mode())); err != nil && !catalog.IsExpired(err) {
 			return err
 		}
 	}
 	return nil
-}
-
-// errEventExpired are the errors for an event whose time has passed.
-var errEventExpired = []uint16{1544, 1588, 1589}
-
-// modesOf returns the SQL mode in which to create an object. A table does not store one.
-func modesOf(o Object) string {
-	if o.Kind == KindTable {
-		return permissiveSQLMode
-	}
-	return withoutRemovedModes("sql_mode", o.Mode)
 }
 
 // tryTriggers finds the triggers that the cluster rejects. None may exist while rows are copied.
@@ -224,7 +190,7 @@ func (m *objectCreator) tryTriggers(ctx context.Context, triggers []Object) erro
 		return err
 	}
 	for _, t := range triggers {
-		if err := m.remove(ctx, t.id()); err != nil {
+		if err := m.remove(ctx, t.ID); err != nil {
 			return err
 		}
 	}
@@ -236,14 +202,14 @@ func (m *objectCreator) tryTriggers(ctx context.Context, triggers []Object) erro
 // rows.
 func (m *objectCreator) advanceCounters(ctx context.Context, tables []Object) error {
 	for _, t := range tables {
-		next := t.autoIncrement().At(2).Text
+		next := autoIncrement(t).At(2).Text
 		if next == "" {
 			continue
 		}
 		err := m.to.Retry(ctx, "set the AUTO_INCREMENT value of "+t.String(), func(conn *sql.Conn) error {
-			shown, err := firstRow(ctx, conn, "SHOW CREATE TABLE "+t.quoted())
-			if err == nil && (Object{Text: shown["create table"]}).autoIncrement().At(2).Text != next {
-				_, err = conn.ExecContext(ctx, "ALTER TABLE "+t.quoted()+" AUTO_INCREMENT = "+next)
+			shown, err := table.FirstRecord(ctx, conn, "SHOW CREATE TABLE "+t.Qualified().Quoted())
+			if err == nil && autoIncrement(Object{Text: shown["create table"]}).At(2).Text != next {
+				_, err = conn.ExecContext(ctx, "ALTER TABLE "+t.Qualified().Quoted()+" AUTO_INCREMENT = "+next)
 			}
 			return err
 		})

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/migration/filter"
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 )
 
 // lossy are definitions that SHOW CREATE prints inexactly, or in a form that later versions reject.
@@ -25,6 +26,10 @@ var lossy = []string{
 	"SET sql_mode = 'NO_BACKSLASH_ESCAPES'", `CREATE EVENT slash ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' COMMENT 'C:\new' DO DO '\n'`,
 	"CREATE FUNCTION slash(a ENUM('\\')) RETURNS TEXT DETERMINISTIC COMMENT 'it''s\n\\' RETURN '\\n'",
 	"SET sql_mode = 'HIGH_NOT_PRECEDENCE'", "CREATE EVENT tidy ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DO DELETE FROM counted", "SET sql_mode = DEFAULT",
+	"SET NAMES latin1", "CREATE TABLE other.`\xe9` (id INT PRIMARY KEY)",
+	"CREATE TRIGGER other.`t\xe9` BEFORE INSERT ON other.`\xe9` FOR EACH ROW SET @s = '\xe9'",
+	"CREATE FUNCTION other.`f\xe9`(`\xe9` CHAR(1)) RETURNS TEXT DETERMINISTIC COMMENT '\xe9' RETURN CONCAT(`\xe9`, '\xe9')",
+	"CREATE EVENT other.`e\xe9` ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' COMMENT '\xe9' DO SET @s = '\xe9'", "SET NAMES utf8mb4",
 }
 
 func TestDefinitionsOfOlderServers(t *testing.T) {
@@ -78,6 +83,12 @@ func checkExact(t *testing.T, old *sourceServer, from *Source, to *Cluster) {
 	if got, want := scanText(t, to.db, slashes), scanText(t, old.db, slashes); got != want {
 		t.Errorf("programs of NO_BACKSLASH_ESCAPES have %q, want %q", got, want)
 	}
+	const latin1 = `SELECT CONCAT_WS('|', trigger_name, event_object_table, action_statement, routine_name, routine_comment, routine_definition,
+		event_name, event_comment, event_definition) FROM information_schema.triggers, information_schema.routines, information_schema.events
+		WHERE trigger_schema = 'other' AND routine_schema = 'other' AND event_schema = 'other'`
+	if got, want := scanText(t, to.db, latin1), scanText(t, old.db, latin1); got != want {
+		t.Errorf("programs of a latin1 client have %q, want %q", got, want)
+	}
 	limited := openAs(t, old, "limited", "LOCK TABLES")
 	if _, err := Copy(testContext(t), limited, to, testOptions(t)); err == nil || !strings.Contains(err.Error(), "app.defaults") {
 		t.Errorf("ENUM members that the account cannot read: %v", err)
@@ -104,9 +115,10 @@ func checkFilter(t *testing.T, from *Source, to *Cluster) {
 	from.Select(filter.Filter{Include: []string{"app"}, Exclude: []string{"*.a", "app.count*"}})
 	mustCopy(t, from, to) // resumes a copy of everything
 	places, err := listObjects(testContext(t), to.db, func(string, string) bool { return true })
-	want := []objectID{
-		{KindTable, "app", "defaults"}, {KindTable, "app", "heap"}, {KindFunction, "app", "slash"}, {KindFunction, "app", "total"},
-		{KindEvent, "app", "slash"}, {KindEvent, "app", "tidy"},
+	want := []catalog.ID{
+		{Kind: catalog.Table, Schema: "app", Name: "defaults"}, {Kind: catalog.Table, Schema: "app", Name: "heap"},
+		{Kind: catalog.Function, Schema: "app", Name: "slash"}, {Kind: catalog.Function, Schema: "app", Name: "total"},
+		{Kind: catalog.Event, Schema: "app", Name: "slash"}, {Kind: catalog.Event, Schema: "app", Name: "tidy"},
 	}
 	if err != nil || !slices.Equal(places, want) {
 		t.Errorf("the cluster has %v (%v)", places, err)

@@ -4,20 +4,20 @@ import (
 	"context"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 )
 
 // events reports which scheduled events will run in the cluster.
 func (c *checker) events(ctx context.Context) error {
-	rows, err := c.list(ctx,
-		"SELECT event_schema, event_name, status FROM information_schema.events WHERE status <> 'DISABLED' AND event_schema NOT IN ("+systemSchemas+") ORDER BY 1, 2")
+	events, err := catalog.Events(ctx, c.conn, migrated)
 	if err != nil {
 		return err
 	}
 	var enabled, replicated []string
-	for _, r := range rows {
-		switch name := r[0] + "." + r[1]; {
-		case !c.source.selects(r[0], ""):
-		case r[2] == "ENABLED":
+	for _, e := range events {
+		switch name := e.Schema + "." + e.Name; {
+		case !c.source.selects(e.Schema, ""), e.Status == "DISABLED":
+		case e.Status == "ENABLED":
 			enabled = append(enabled, name)
 		case !c.member:
 			replicated = append(replicated, name)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 // RecordSchema holds the record of an import in the cluster.
@@ -24,7 +26,7 @@ func (c *Cluster) CreateReplicaAccount(ctx context.Context, user, password strin
 			return end, fmt.Errorf("create the account %s: %w", user, err)
 		}
 	}
-	row, err := firstRow(ctx, c.db, "SHOW BINARY LOG STATUS")
+	row, err := table.FirstRecord(ctx, c.db, "SHOW BINARY LOG STATUS")
 	if err == nil {
 		end.File = row["file"]
 		end.Offset, err = strconv.ParseUint(row["position"], 10, 64)

@@ -7,8 +7,10 @@ import (
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/migration/acl"
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 // Finish completes a copy without subsequent replication: it enables the events that run on the
@@ -40,17 +42,12 @@ func removeRecord(ctx context.Context, s *reconnect.Session) error {
 			return err
 		}
 		// Even a DROP DATABASE without effect is logged, and replicas of the cluster would get it.
-		if there, err := list(ctx, conn, "SELECT 1 FROM information_schema.schemata WHERE schema_name = ?", recordSchema); err != nil {
+		if collation, err := catalog.SchemaCollation(ctx, conn, recordSchema); err != nil {
 			return err
-		} else if len(there) > 0 {
-			statements = append(statements, objectID{kind: KindSchema, name: recordSchema}.drop())
+		} else if collation != "" {
+			statements = append(statements, schemaID(recordSchema).Drop())
 		}
-		for _, statement := range statements {
-			if _, err := conn.ExecContext(ctx, statement); err != nil {
-				return err
-			}
-		}
-		return nil
+		return table.Exec(ctx, conn, statements...)
 	})
 }
 

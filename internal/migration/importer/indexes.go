@@ -57,14 +57,14 @@ func (c *copier) indexes(ctx context.Context, tables []Object) error {
 	g.SetLimit(c.o.Workers)
 	for _, t := range tables {
 		_, list := splitIndexes(t.Text)
-		if c.creator.record.created[t.id()] != withoutIndexes+t.checksum() || len(list) == 0 {
+		if c.creator.record.created[t.ID] != withoutIndexes+checksum(t) || len(list) == 0 {
 			continue
 		}
 		g.Go(func() error {
-			s := c.to.session("index of " + t.checksum())
+			s := c.to.session("index of " + checksum(t))
 			defer s.Close()
 			return s.Retry(working, "create the indexes of "+t.String(), func(conn *sql.Conn) error {
-				_, err := conn.ExecContext(working, "ALTER TABLE "+t.quoted()+" ADD "+strings.Join(list, ", ADD "))
+				_, err := conn.ExecContext(working, "ALTER TABLE "+t.Qualified().Quoted()+" ADD "+strings.Join(list, ", ADD "))
 				if wire.HasCode(err, errDuplicateKey) {
 					return nil // an earlier attempt succeeded, but its response was lost
 				}
@@ -76,11 +76,11 @@ func (c *copier) indexes(ctx context.Context, tables []Object) error {
 		return err
 	}
 	for _, t := range tables {
-		if c.creator.record.created[t.id()] != withoutIndexes+t.checksum() {
+		if c.creator.record.created[t.ID] != withoutIndexes+checksum(t) {
 			continue
 		}
 		err := c.main.Retry(ctx, "keep a record of the import", func(conn *sql.Conn) error {
-			return c.creator.record.put(ctx, conn, t.id(), t.checksum())
+			return c.creator.record.put(ctx, conn, t.ID, checksum(t))
 		})
 		if err != nil {
 			return err

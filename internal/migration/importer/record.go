@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -20,14 +21,6 @@ const (
 	errUnknownTable  = 1146
 	errUnknownSchema = 1049
 )
-
-// objectID identifies an object in the cluster.
-type objectID struct {
-	kind         Kind
-	schema, name string
-}
-
-func (o Object) id() objectID { return objectID{o.Kind, o.Schema, o.Name} }
 
 // Record is the state of an import, stored in the cluster.
 type Record struct {
@@ -45,7 +38,7 @@ type Record struct {
 	// completed. It is nil before that, after Adopt, and in the records of earlier releases.
 	Kept []string `json:"kept"`
 	// created holds the checksum of each created definition, or "" if the definition is unknown.
-	created map[objectID]string
+	created map[catalog.ID]string
 }
 
 // ReadRecord returns the record of an import, nil if there is none.
@@ -55,19 +48,19 @@ func (c *Cluster) ReadRecord(ctx context.Context) (*Record, error) {
 	if wire.HasCode(err, errUnknownTable, errUnknownSchema) || errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
 	}
-	r := &Record{created: map[objectID]string{}}
+	r := &Record{created: map[catalog.ID]string{}}
 	if err == nil {
 		err = json.Unmarshal([]byte(text), r)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the record of the import: %w", err)
 	}
-	rows, err := list(ctx, c.db, "SELECT kind, sch, name, sum FROM "+recordSchema+".objects")
+	rows, err := table.Strings(ctx, c.db, "SELECT kind, sch, name, sum FROM "+recordSchema+".objects")
 	if err != nil {
 		return nil, fmt.Errorf("read the record of the import: %w", err)
 	}
 	for _, o := range rows {
-		r.created[objectID{Kind(o[0]), o[1], o[2]}] = o[3]
+		r.created[catalog.ID{Kind: catalog.Kind(o[0]), Schema: o[1], Name: o[2]}] = o[3]
 	}
 	return r, nil
 }
@@ -87,10 +80,8 @@ func (r *Record) write(ctx context.Context, s *reconnect.Session) error {
 		return fmt.Errorf("encode the record of the import: %w", err)
 	}
 	return s.Retry(ctx, "keep a record of the import", func(conn *sql.Conn) error {
-		for _, q := range recordTables {
-			if _, err := conn.ExecContext(ctx, q); err != nil {
-				return err
-			}
+		if err := table.Exec(ctx, conn, recordTables...); err != nil {
+			return err
 		}
 		_, err := conn.ExecContext(ctx, "REPLACE INTO "+recordSchema+".state VALUES (1, ?)", string(text))
 		return err
@@ -98,8 +89,8 @@ func (r *Record) write(ctx context.Context, s *reconnect.Session) error {
 }
 
 // put stores the checksum of an object.
-func (r *Record) put(ctx context.Context, conn *sql.Conn, p objectID, sum string) error {
-	_, err := conn.ExecContext(ctx, "REPLACE INTO "+recordSchema+".objects VALUES (?, ?, ?, ?)", string(p.kind), p.schema, p.name, sum)
+func (r *Record) put(ctx context.Context, conn *sql.Conn, p catalog.ID, sum string) error {
+	_, err := conn.ExecContext(ctx, "REPLACE INTO "+recordSchema+".objects VALUES (?, ?, ?, ?)", string(p.Kind), p.Schema, p.Name, sum)
 	if err == nil {
 		r.created[p] = sum
 	}
@@ -107,41 +98,37 @@ func (r *Record) put(ctx context.Context, conn *sql.Conn, p objectID, sum string
 }
 
 // forget removes an object from the record.
-func (r *Record) forget(ctx context.Context, conn *sql.Conn, p objectID) error {
-	_, err := conn.ExecContext(ctx, "DELETE FROM "+recordSchema+".objects WHERE kind = ? AND sch = ? AND name = ?", string(p.kind), p.schema, p.name)
+func (r *Record) forget(ctx context.Context, conn *sql.Conn, p catalog.ID) error {
+	_, err := conn.ExecContext(ctx, "DELETE FROM "+recordSchema+".objects WHERE kind = ? AND sch = ? AND name = ?", string(p.Kind), p.Schema, p.Name)
 	if err == nil {
 		delete(r.created, p)
 	}
 	return err
 }
 
-// drop is the statement that removes an object.
-func (p objectID) drop() string {
-	switch p.kind {
-	case KindSchema:
-		return "DROP DATABASE IF EXISTS " + sqltext.Name(p.name)
-	case KindAccount:
-		return "DROP USER IF EXISTS " + Object{Schema: p.schema, Name: p.name}.account()
+// dropStatement returns the statement that removes an object or an account.
+func dropStatement(p catalog.ID) string {
+	if p.Kind == kindAccount {
+		return "DROP USER IF EXISTS " + sqltext.Text(p.Name) + "@" + sqltext.Text(p.Schema)
 	}
-	return "DROP " + string(p.kind) + " IF EXISTS " + sqltext.Name(p.schema) + "." + sqltext.Name(p.name)
+	return p.Drop()
 }
 
 // foreign lists the objects in the cluster that no import has created. Those with the same name as
 // a source object are returned in taken, and the rest in others.
 func (r *Record) foreign(ctx context.Context, cluster table.Queryer, source []Object) (taken, others []string, err error) {
-	wanted := map[objectID]bool{}
+	wanted := map[catalog.ID]bool{}
 	for _, o := range source {
-		wanted[o.id()] = true
+		wanted[o.ID] = true
 	}
 	places, err := listObjects(ctx, cluster, func(schema, _ string) bool { return !isScratch(schema) })
 	for _, p := range places {
-		name := Object{Kind: p.kind, Schema: p.schema, Name: p.name}.String()
 		switch _, imported := r.created[p]; {
 		case imported:
 		case wanted[p]:
-			taken = append(taken, name)
+			taken = append(taken, p.String())
 		default:
-			others = append(others, name)
+			others = append(others, p.String())
 		}
 	}
 	return taken, others, err
@@ -150,22 +137,22 @@ func (r *Record) foreign(ctx context.Context, cluster table.Queryer, source []Ob
 // NotImported returns, by schema, the names of the objects on a member's server that the initial copy
 // has not created. It returns none if there is no record of a copy.
 func NotImported(ctx context.Context, server table.Queryer) (map[string][]string, error) {
-	rows, err := list(ctx, server, "SELECT kind, sch, name FROM "+recordSchema+".objects")
+	rows, err := table.Strings(ctx, server, "SELECT kind, sch, name FROM "+recordSchema+".objects")
 	if wire.HasCode(err, errUnknownTable, errUnknownSchema) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the record of the import: %w", err)
 	}
-	made := map[objectID]bool{}
+	made := map[catalog.ID]bool{}
 	for _, r := range rows {
-		made[objectID{Kind(r[0]), r[1], r[2]}] = true
+		made[catalog.ID{Kind: catalog.Kind(r[0]), Schema: r[1], Name: r[2]}] = true
 	}
 	places, err := listObjects(ctx, server, func(schema, _ string) bool { return !isScratch(schema) })
 	others := map[string][]string{}
 	for _, p := range places {
 		if !made[p] {
-			others[p.schema] = append(others[p.schema], p.name)
+			others[p.Schema] = append(others[p.Schema], p.Name)
 		}
 	}
 	return others, err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
@@ -22,7 +23,7 @@ func Adopt(ctx context.Context, c *Cluster) error {
 	err = s.Retry(ctx, "record the replicated objects", func(conn *sql.Conn) error {
 		unrecorded, missing, err := r.changes(ctx, conn)
 		for _, p := range unrecorded {
-			if err == nil && !slices.Contains(r.Kept, p.key()) {
+			if err == nil && !slices.Contains(r.Kept, keptKey(p)) {
 				err = r.put(ctx, conn, p, "")
 			}
 		}
@@ -40,23 +41,23 @@ func Adopt(ctx context.Context, c *Cluster) error {
 	return r.write(ctx, s)
 }
 
-// key identifies an object in Record.Kept.
-func (p objectID) key() string { return fmt.Sprintf("%s %q.%q", p.kind, p.schema, p.name) }
+// keptKey identifies an object in Record.Kept.
+func keptKey(p catalog.ID) string { return fmt.Sprintf("%s %q.%q", p.Kind, p.Schema, p.Name) }
 
 // changes compares the record with the cluster's schemas and their contents.
-func (r *Record) changes(ctx context.Context, cluster table.Queryer) (unrecorded, missing []objectID, err error) {
+func (r *Record) changes(ctx context.Context, cluster table.Queryer) (unrecorded, missing []catalog.ID, err error) {
 	places, err := listObjects(ctx, cluster, func(string, string) bool { return true })
 	if err != nil {
 		return nil, nil, err
 	}
-	schemas, err := list(ctx, cluster, "SELECT schema_name FROM information_schema.schemata WHERE schema_name NOT IN ("+systemSchemas+")")
+	schemas, err := catalog.Schemas(ctx, cluster, migrated)
 	if err != nil {
 		return nil, nil, err
 	}
 	for _, s := range schemas {
-		places = append(places, objectID{kind: KindSchema, name: s[0]})
+		places = append(places, schemaID(s.Name))
 	}
-	exists := map[objectID]bool{}
+	exists := map[catalog.ID]bool{}
 	for _, p := range places {
 		exists[p] = true
 		if _, recorded := r.created[p]; !recorded {
@@ -64,7 +65,7 @@ func (r *Record) changes(ctx context.Context, cluster table.Queryer) (unrecorded
 		}
 	}
 	for p := range r.created {
-		if p.kind != KindAccount && !exists[p] {
+		if p.Kind != kindAccount && !exists[p] {
 			missing = append(missing, p)
 		}
 	}

@@ -14,7 +14,6 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/cluster/consistency"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
@@ -33,7 +32,7 @@ func (e *snapshotLostError) Unwrap() error { return e.error }
 
 // sourceTable is a table whose rows are copied or compared.
 type sourceTable struct {
-	consistency.Table
+	Table      table.Name
 	definition table.Definition // on the source server
 	fresh      bool             // the cluster had no rows of it when the round began
 	size       int              // approximate number of rows in a chunk
@@ -41,20 +40,31 @@ type sourceTable struct {
 }
 
 // describe reads the definition of a table. It has no columns if the table does not exist.
-func describe(ctx context.Context, s table.Session, name consistency.Table) (*sourceTable, error) {
-	d, err := table.Describe(ctx, s, table.Name(name))
+func describe(ctx context.Context, s table.Session, name table.Name) (*sourceTable, error) {
+	d, err := table.Describe(ctx, s, name)
 	if errors.Is(err, table.ErrNotFound) {
 		err = nil
 	}
 	return &sourceTable{Table: name, definition: d}, err
 }
 
+func (t *sourceTable) String() string { return t.Table.String() }
+
 func (t *sourceTable) quoted() string { return t.definition.Name.Quoted() }
 
 // task is a chunk of a table.
 type task struct {
 	*sourceTable
-	chunk consistency.Chunk
+	chunk table.Range
+}
+
+// chunkMatches compares the chunk on the source server and in the cluster.
+func (t task) chunkMatches(ctx context.Context, from, conn *sql.Conn) (same bool, rows int64, err error) {
+	same, rows, err = t.definition.Matches(ctx, from, t.definition.Name, conn, t.chunk.Filter())
+	if errors.Is(err, table.ErrOriginal) {
+		err = &snapshotLostError{err}
+	}
+	return same, rows, err
 }
 
 // chunkCopier copies one chunk at a time.

@@ -69,7 +69,7 @@ func (b *batch) load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	warnings, err := list(ctx, b.conn, "SHOW WARNINGS LIMIT 1")
+	warnings, err := table.Strings(ctx, b.conn, "SHOW WARNINGS LIMIT 1")
 	if err != nil {
 		return err
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/cluster/consistency"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/tablegen"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
@@ -37,7 +36,7 @@ func TestImportOfGeneratedTables(t *testing.T) {
 		defer g.Drop(t, there, "shop")
 		defer g.Drop(t, here, "shop")
 		want := tablegen.Images(t, there, "shop", g.Name)
-		described, err := describe(t.Context(), there, consistency.Table{Schema: "shop", Name: g.Name})
+		described, err := describe(t.Context(), there, table.Name{Schema: "shop", Name: g.Name})
 		if err := errors.Join(err, table.Exec(t.Context(), there, table.Settings, startSnapshot, setSavepoint)); err != nil {
 			t.Fatal(err)
 		}

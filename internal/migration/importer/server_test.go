@@ -16,6 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 func testContext(t *testing.T) context.Context {
@@ -98,7 +99,8 @@ func testOptions(t *testing.T) Options {
 // checkEqualRows compares all rows of all tables, value by value.
 func checkEqualRows(t *testing.T, old, cluster *sql.DB) {
 	t.Helper()
-	tables, err := list(testContext(t), old, listings[0].query)
+	tables, err := table.Strings(testContext(t), old, "SELECT table_schema, table_name FROM information_schema.tables "+
+		"WHERE table_type = 'BASE TABLE' AND table_schema NOT IN ("+systemSchemas+")")
 	if err != nil || len(tables) == 0 {
 		t.Fatalf("there are %d tables, %v", len(tables), err)
 	}
@@ -129,7 +131,7 @@ func rowsOf(t *testing.T, db *sql.DB, name []string) []string {
 			t.Fatal(err)
 		}
 	}
-	columns, err := list(testContext(t), conn,
+	columns, err := table.Strings(testContext(t), conn,
 		"SELECT column_name, data_type FROM information_schema.columns WHERE table_schema = ? AND table_name = ? ORDER BY ordinal_position", name[0], name[1])
 	if err != nil {
 		t.Fatal(err)
@@ -144,7 +146,7 @@ func rowsOf(t *testing.T, db *sql.DB, name []string) []string {
 				sqltext.Name(c[0])))
 		}
 	}
-	rows, err := list(testContext(t), conn, "SELECT "+strings.Join(read, ", ")+" FROM "+sqltext.Name(name[0])+"."+sqltext.Name(name[1]))
+	rows, err := table.Strings(testContext(t), conn, "SELECT "+strings.Join(read, ", ")+" FROM "+sqltext.Name(name[0])+"."+sqltext.Name(name[1]))
 	if err != nil {
 		t.Fatalf("%v: %v", name, err)
 	}

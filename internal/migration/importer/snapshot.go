@@ -11,6 +11,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/cluster/consistency"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -181,7 +182,7 @@ func (s *snapshot) noCommits(ctx context.Context) error {
 	if err == nil && owners > 0 {
 		// An applier that waits now still owns its GTID at the next count, unless the position moves.
 		var waiting [][]string
-		if waiting, err = list(ctx, s.control, waitingAppliersQuery); len(waiting) > 0 {
+		if waiting, err = table.Strings(ctx, s.control, waitingAppliersQuery); len(waiting) > 0 {
 			owners, err = s.owners(ctx)
 			owners -= len(waiting)
 		}
@@ -218,7 +219,7 @@ func (s *snapshot) noPreparedXA(ctx context.Context) error {
 // preparedXA counts prepared XA transactions. It returns 0 if the account may not list them.
 func preparedXA(ctx context.Context, conn *sql.Conn) (int, error) {
 	const errXAPrivilege = 1401
-	prepared, err := list(ctx, conn, "XA RECOVER")
+	prepared, err := table.Strings(ctx, conn, "XA RECOVER")
 	if wire.HasCode(err, errXAPrivilege) || wire.HasCode(err, denied...) {
 		return 0, nil
 	}

@@ -102,7 +102,7 @@ const blockerStatement = "SELECT SLEEP(4), (SELECT 1 FROM %s WHERE FALSE FOR UPD
 
 // requestGlobalLock reports false if the account or a read-only server does not allow the request.
 func (p *pause) requestGlobalLock(ctx context.Context, control *session) (bool, error) {
-	tables, err := list(ctx, control,
+	tables, err := table.Strings(ctx, control,
 		"SELECT table_schema, table_name FROM information_schema.tables WHERE engine = 'InnoDB' AND table_schema NOT IN ("+systemSchemas+") LIMIT 1")
 	if err != nil || len(tables) == 0 {
 		return false, err
@@ -129,7 +129,7 @@ func (p *pause) requestGlobalLock(ctx context.Context, control *session) (bool, 
 // safeToRequest returns errBusy if the blocker could end before the request, or if a statement waits
 // for the metadata lock of a transaction: delaying that transaction would cause a deadlock.
 func (p *pause) safeToRequest(ctx context.Context, control *session, blockerStarted time.Time) error {
-	waiting, err := list(ctx, control, "SELECT id FROM information_schema.processlist WHERE state = 'Waiting for table metadata lock' LIMIT 1")
+	waiting, err := table.Strings(ctx, control, "SELECT id FROM information_schema.processlist WHERE state = 'Waiting for table metadata lock' LIMIT 1")
 	switch {
 	case err != nil:
 		return err
@@ -145,7 +145,7 @@ func (p *pause) safeToRequest(ctx context.Context, control *session, blockerStar
 // first.
 func (r *request) awaitState(ctx context.Context, control *session, state string) (bool, error) {
 	for !r.ended() {
-		found, err := list(ctx, control, "SELECT 1 FROM information_schema.processlist WHERE id = ? AND state = ?", r.id, state)
+		found, err := table.Strings(ctx, control, "SELECT 1 FROM information_schema.processlist WHERE id = ? AND state = ?", r.id, state)
 		if err != nil || len(found) > 0 {
 			return err == nil, err
 		}
@@ -156,7 +156,7 @@ func (r *request) awaitState(ctx context.Context, control *session, state string
 }
 
 func (p *pause) lockTables(ctx context.Context, control *session) error {
-	tables, err := list(ctx, control, `SELECT table_schema, table_name FROM information_schema.tables
+	tables, err := table.Strings(ctx, control, `SELECT table_schema, table_name FROM information_schema.tables
 		WHERE engine = 'InnoDB' AND table_schema NOT IN (`+systemSchemas+`) ORDER BY update_time DESC LIMIT ?`, maxLockedTables)
 	if err != nil {
 		return err

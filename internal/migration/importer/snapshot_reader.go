@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/cluster/consistency"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -39,7 +38,7 @@ func newReader(s *session) *Reader {
 
 // tableRead describes a reader's current access to one table.
 type tableRead struct {
-	table consistency.Table
+	table table.Name
 	since time.Time
 }
 
@@ -66,7 +65,7 @@ func (r *Reader) verify(ctx context.Context, server string) error {
 }
 
 // use calls f, which may read the table, and then releases the table's metadata lock.
-func (r *Reader) use(ctx context.Context, t consistency.Table, f func(context.Context) error) error {
+func (r *Reader) use(ctx context.Context, t table.Name, f func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(r.interrupted, cancel)()
@@ -114,7 +113,7 @@ func (s *snapshot) killBlockingReaders(ctx context.Context) error {
 	if len(slow) == 0 {
 		return nil
 	}
-	waiters, err := list(ctx, s.control, waitersQuery)
+	waiters, err := table.Strings(ctx, s.control, waitersQuery)
 	if err != nil {
 		return err
 	}

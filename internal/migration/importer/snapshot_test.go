@@ -11,10 +11,10 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/cluster/consistency"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
@@ -64,7 +64,7 @@ func writers(t *testing.T, old *sourceServer, n int) func() (stop func()) {
 // commitsBefore counts the InnoDB transactions in the binary log between two positions.
 func commitsBefore(t *testing.T, db *sql.DB, from, to Position) (n int) {
 	t.Helper()
-	events, err := list(testContext(t), db, fmt.Sprintf("SHOW BINLOG EVENTS IN '%s' FROM %d", from.File, from.Offset))
+	events, err := table.Strings(testContext(t), db, fmt.Sprintf("SHOW BINLOG EVENTS IN '%s' FROM %d", from.File, from.Offset))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -169,7 +169,7 @@ func checkYield(t *testing.T, old *sourceServer, from *Source) {
 	defer s.close()
 	ended := make(chan error, 1)
 	go func() {
-		ended <- s.readers[0].use(testContext(t), consistency.Table{Schema: "app", Name: "t"}, func(ctx context.Context) error {
+		ended <- s.readers[0].use(testContext(t), table.Name{Schema: "app", Name: "t"}, func(ctx context.Context) error {
 			_, err := s.readers[0].ExecContext(ctx, "SELECT SLEEP(300) FROM app.t LIMIT 1")
 			return err
 		})
@@ -201,7 +201,7 @@ func checkAbandonedPause(t *testing.T, old *sourceServer, from *Source) {
 }
 
 func TestReadersYieldOnlyToWaitersForTheirTable(t *testing.T) {
-	r := tableRead{table: consistency.Table{Schema: "app", Name: "t"}}
+	r := tableRead{table: table.Name{Schema: "app", Name: "t"}}
 	for text, want := range map[string]bool{
 		"ALTER TABLE app.T ADD c INT": true, "LOCK TABLES `t` WRITE": true, "DROP DATABASE app": true, "DROP TRIGGER app.audit": true,
 		"ALTER TABLE app.other ADD c INT": false, "DROP DATABASE other": false,
@@ -221,7 +221,7 @@ func TestSnapshotWhileStatementWithEmojiRuns(t *testing.T) {
 	report.Go(func() { _, _ = old.db.ExecContext(testContext(t), "SELECT SLEEP(300), '😀'") })
 	var sleeping [][]string
 	testenv.EventuallyNil(t, "the statement", func() (err error) {
-		if sleeping, err = list(t.Context(), old.db, "SELECT id FROM information_schema.processlist WHERE state = ?", "User sleep"); len(sleeping) == 0 {
+		if sleeping, err = table.Strings(t.Context(), old.db, "SELECT id FROM information_schema.processlist WHERE state = ?", "User sleep"); len(sleeping) == 0 {
 			return fmt.Errorf("it is not listed: %w", err)
 		}
 		return nil

@@ -5,20 +5,29 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/migration/filter"
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// systemSchemas are never migrated.
-const systemSchemas = "'mysql', 'information_schema', 'performance_schema', 'sys', 'ndbinfo', '" + recordSchema + "'"
+// migrated omits the schemas that are never migrated. systemSchemas lists them for a query.
+var (
+	migrated      = catalog.Scope{Except: append([]string{"ndbinfo", recordSchema}, catalog.SystemSchemas...)}
+	systemSchemas = sqltext.TextList(migrated.Except)
+)
+
+// IsSystemSchema reports whether a schema belongs to each server itself, and is never migrated.
+func IsSystemSchema(name string) bool { return slices.Contains(migrated.Except, name) }
 
 // Source is the source server of a migration.
 type Source struct {
@@ -82,7 +91,7 @@ func loginHint(err error) string {
 const PasswordVariable = "PHXSQL_IMPORT_PASSWORD"
 
 func variablesOf(ctx context.Context, db table.Queryer) (map[string]string, error) {
-	rows, err := list(ctx, db, "SHOW GLOBAL VARIABLES")
+	rows, err := table.Strings(ctx, db, "SHOW GLOBAL VARIABLES")
 	if err != nil {
 		return nil, fmt.Errorf("read the server's variables: %w", err)
 	}
@@ -91,41 +100,6 @@ func variablesOf(ctx context.Context, db table.Queryer) (map[string]string, erro
 		all[strings.ToLower(r[0])] = r[1]
 	}
 	return all, nil
-}
-
-// list returns the rows of a query as strings. NULL becomes the empty string.
-func list(ctx context.Context, db table.Queryer, query string, args ...any) ([][]string, error) {
-	var all [][]string
-	err := table.Inspect(ctx, db, query, args, func(rows *sql.Rows) error {
-		names, err := rows.Columns()
-		if err != nil {
-			return err
-		}
-		values, into := make([]sql.NullString, len(names)), make([]any, len(names))
-		for i := range values {
-			into[i] = &values[i]
-		}
-		err = rows.Scan(into...)
-		row := make([]string, len(names))
-		for i, v := range values {
-			row[i] = v.String
-		}
-		all = append(all, row)
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	return all, nil
-}
-
-// firstRow returns the first row of a query as in table.Records, or nil if there is none.
-func firstRow(ctx context.Context, db table.Queryer, query string) (map[string]string, error) {
-	rows, err := table.Records[map[string]string](ctx, db, query)
-	if err != nil || len(rows) == 0 {
-		return nil, err
-	}
-	return rows[0], nil
 }
 
 // unknownVariable is the error for a variable that the version does not have.
@@ -180,7 +154,7 @@ func (o *Source) position(ctx context.Context, conn *sql.Conn) (Position, error)
 	if !o.Version.Before(8, 2, 0) {
 		query = "SHOW BINARY LOG STATUS"
 	}
-	row, err := firstRow(ctx, conn, query)
+	row, err := table.FirstRecord(ctx, conn, query)
 	if err != nil || row == nil {
 		return Position{}, fmt.Errorf("read the position of the source server's binary log: %w", errors.Join(err, errNoRow(row)))
 	}

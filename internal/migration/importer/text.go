@@ -7,16 +7,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// lexerMode returns the mode in which the server reads the definition.
-func (o Object) lexerMode() sqltext.Mode {
-	return sqltext.Mode{Encoding: sqltext.EncodingOf(o.Client)}.WithSQLMode(o.Mode)
-}
-
-func (o Object) tokens() sqltext.Tokens { return sqltext.Tokenize(o.Text, o.lexerMode()) }
-
 // autoIncrement returns the table option AUTO_INCREMENT = value, if the definition has it.
-func (o Object) autoIncrement() sqltext.Tokens {
-	s := o.tokens()
+func autoIncrement(o Object) sqltext.Tokens {
+	s := o.Tokens()
 	if i := s.Find(0, "auto_increment"); s.Match(i, "auto_increment", "=") && i+2 < len(s) {
 		return s[i : i+3]
 	}
@@ -24,15 +17,15 @@ func (o Object) autoIncrement() sqltext.Tokens {
 }
 
 // withoutAutoIncrement returns a table's definition without the next AUTO_INCREMENT value.
-func (o Object) withoutAutoIncrement() string {
+func withoutAutoIncrement(o Object) string {
 	e := sqltext.Editor{Text: o.Text}
-	e.Remove(o.autoIncrement())
+	e.Remove(autoIncrement(o))
 	return e.String()
 }
 
-// calls returns the first of the given built-in functions that the definition calls, or "".
-func (o Object) calls(functions ...string) string {
-	s := o.tokens()
+// calledFunction returns the first of the given built-in functions that the definition calls, or "".
+func calledFunction(o Object, functions ...string) string {
+	s := o.Tokens()
 	for i, t := range s {
 		if t.Is(functions...) && s.Is(i+1, "(") && !s.Is(i-1, ".") {
 			return t.Text
@@ -43,8 +36,8 @@ func (o Object) calls(functions ...string) string {
 
 // references returns the names in the definition that may refer to tables: all qualified names, and
 // names that follow a keyword such as FROM.
-func (o Object) references() (names []table.Name) {
-	s := o.tokens()
+func references(o Object) (names []table.Name) {
+	s := o.Tokens()
 	for i, t := range s {
 		switch {
 		case !t.IsName() || s.Is(i-1, "."):
@@ -59,8 +52,8 @@ func (o Object) references() (names []table.Name) {
 
 // withoutLocations returns a table's definition without the clauses that refer to files and
 // connections of the source server.
-func (o Object) withoutLocations() string {
-	s, e := o.tokens(), sqltext.Editor{Text: o.Text}
+func withoutLocations(o Object) string {
+	s, e := o.Tokens(), sqltext.Editor{Text: o.Text}
 	for i := range s {
 		value := max(s.Skip(i, "data", "directory", "="), s.Skip(i, "index", "directory", "="), s.Skip(i, "connection", "="))
 		switch {
@@ -71,17 +64,6 @@ func (o Object) withoutLocations() string {
 		}
 	}
 	return e.String()
-}
-
-// withoutNotPreserve returns an event without the default clause ON COMPLETION NOT PRESERVE, which is a
-// syntax error in the SQL mode HIGH_NOT_PRECEDENCE.
-func (o Object) withoutNotPreserve() Object {
-	s, e := o.tokens(), sqltext.Editor{Text: o.Text}
-	if i := s.Find(0, "completion") - 1; s.Match(i, "on", "completion", "not", "preserve") {
-		e.Remove(s[i : i+4])
-	}
-	o.Text = e.String()
-	return o
 }
 
 // unsupportedFunctions were removed from MySQL, or read files of the server.

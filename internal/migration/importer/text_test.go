@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
@@ -26,26 +27,16 @@ func TestParseAndCompareVersions(t *testing.T) {
 
 func TestLocationClausesAreRemoved(t *testing.T) {
 	const text = "CREATE TABLE `t` (\n  `a` int\n) /*!50100 TABLESPACE `x``y` */ ENGINE=InnoDB DATA DIRECTORY='/mnt/a''b/' COMMENT='c CONNECTION=''x'''"
-	if got := (Object{Text: text}).withoutLocations(); got != "CREATE TABLE `t` (\n  `a` int\n) /*!50100 */ ENGINE=InnoDB COMMENT='c CONNECTION=''x'''" {
+	if got := withoutLocations(Object{Text: text}); got != "CREATE TABLE `t` (\n  `a` int\n) /*!50100 */ ENGINE=InnoDB COMMENT='c CONNECTION=''x'''" {
 		t.Error(got)
-	}
-}
-
-func TestEventsAreCreatedDisabled(t *testing.T) {
-	const head, body = "CREATE DEFINER=`a`@`b` EVENT `e ON COMPLETION PRESERVE ENABLE` ON SCHEDULE EVERY 1 DAY STARTS '2020-01-01 00:00:00' ON COMPLETION NOT PRESERVE ", " COMMENT 'ENABLE' DO SELECT 'ENABLE'"
-	for status, on := range map[string]bool{"ENABLE": true, "DISABLE": false, "DISABLE ON SLAVE": false} {
-		if got := (Object{Text: head + status + body}).disabled(); got != head+"DISABLE"+body {
-			t.Errorf("%s: %s", status, got)
-		}
-		if isEnabled(Object{Text: head + status + body}) != on {
-			t.Errorf("isEnabled with status %s = %v", status, !on)
-		}
 	}
 }
 
 // Inserting and deleting rows does not change the checksum of a definition.
 func TestDefinitionChecksumIgnoresAutoIncrement(t *testing.T) {
-	table := func(text string) string { return Object{Kind: KindTable, Name: "t", Text: text}.checksum() }
+	table := func(text string) string {
+		return checksum(Object{ID: catalog.ID{Kind: catalog.Table, Name: "t"}, Text: text})
+	}
 	if table("(\n `a` int\n) ENGINE=InnoDB AUTO_INCREMENT=7 DEFAULT CHARSET=latin1") != table("(\n `a` int\n) ENGINE=InnoDB AUTO_INCREMENT=9 DEFAULT CHARSET=latin1") {
 		t.Error("the AUTO_INCREMENT value changes the checksum")
 	}

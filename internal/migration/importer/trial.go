@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
@@ -38,7 +39,7 @@ func isScratch(schema string) bool { return schema != "" && scratchName.FindStri
 func (c *Cluster) try(ctx context.Context, objects []Object, examine func(*trial) error) (tables, others []string, err error) {
 	t := &trial{to: c.session("check"), scratch: map[string]string{}, known: map[[2]string]bool{}}
 	defer t.to.Close()
-	for i, o := range byKind(objects, KindSchema) {
+	for i, o := range byKind(objects, catalog.Schema) {
 		t.scratch[o.Name] = scratchPrefix + strconv.Itoa(i)
 	}
 	for _, o := range objects {
@@ -52,12 +53,12 @@ func (c *Cluster) try(ctx context.Context, objects []Object, examine func(*trial
 		defer cancel()
 		err = errors.Join(err, dropScratch(cleanup, t.to))
 	}()
-	for _, kind := range append(creationOrder[:len(creationOrder):len(creationOrder)], KindTrigger) {
+	for _, kind := range append(creationOrder[:len(creationOrder):len(creationOrder)], catalog.Trigger) {
 		failed, err := createAll(ctx, byKind(objects, kind), t.create)
 		if err != nil {
 			return nil, nil, err
 		}
-		if kind == KindSchema || kind == KindTable {
+		if kind == catalog.Schema || kind == catalog.Table {
 			tables = append(tables, t.withRealNames(failed)...)
 		} else {
 			others = append(others, t.withRealNames(failed)...)
@@ -69,7 +70,7 @@ func (c *Cluster) try(ctx context.Context, objects []Object, examine func(*trial
 func (t *trial) create(ctx context.Context, o Object) error {
 	moved := t.inScratchSchema(o)
 	err := t.to.Retry(ctx, "create "+o.String(), func(conn *sql.Conn) error {
-		if o.Kind == KindSchema {
+		if o.Kind == catalog.Schema {
 			_, err := conn.ExecContext(ctx, moved.Text)
 			return err
 		}
@@ -84,19 +85,19 @@ func (t *trial) create(ctx context.Context, o Object) error {
 // inScratchSchema returns the object in its scratch schema. The server resolves the references of tables and
 // views when it creates them, but not those in the body of a stored program.
 func (t *trial) inScratchSchema(o Object) Object {
-	s, e := o.tokens(), sqltext.Editor{Text: o.Text}
+	s, e := o.Tokens(), sqltext.Editor{Text: o.Text}
 	name := s.SkipIfExists(s.Object() + 1)
-	if o.Kind == KindSchema {
+	if o.Kind == catalog.Schema {
 		e.Replace(s[name:name+1], t.scratch[o.Name])
-		return Object{Kind: KindSchema, Name: t.scratch[o.Name], Text: e.String()}
+		return Object{ID: schemaID(t.scratch[o.Name]), Text: e.String()}
 	}
 	triggerTable := s.Find(name, "on") + 1
 	for i, token := range s {
 		switch {
 		case !s.Is(i+1, ".") || s.Is(i-1, "."):
-		case i == name, i == triggerTable && o.Kind == KindTrigger:
+		case i == name, i == triggerTable && o.Kind == catalog.Trigger:
 			e.Replace(s[i:i+1], " "+t.scratch[o.Schema])
-		case (o.Kind == KindTable || o.Kind == KindView) && t.known[[2]string{token.Value(), s.At(i + 2).Value()}]:
+		case (o.Kind == catalog.Table || o.Kind == catalog.View) && t.known[[2]string{token.Value(), s.At(i + 2).Value()}]:
 			e.Replace(s[i:i+1], " "+t.scratch[token.Value()])
 		}
 	}
@@ -118,10 +119,10 @@ func (t *trial) withRealNames(messages []string) []string {
 // dropScratch drops all scratch schemas. The session must be the one named "check".
 func dropScratch(ctx context.Context, to *reconnect.Session) error {
 	return to.Retry(ctx, "drop the schemas "+scratchPrefix+"*", func(conn *sql.Conn) error {
-		schemas, err := list(ctx, conn, "SELECT schema_name FROM information_schema.schemata")
+		schemas, err := catalog.Schemas(ctx, conn, catalog.Scope{})
 		for _, s := range schemas {
-			if err == nil && isScratch(s[0]) {
-				_, err = conn.ExecContext(ctx, objectID{kind: KindSchema, name: s[0]}.drop())
+			if err == nil && isScratch(s.Name) {
+				_, err = conn.ExecContext(ctx, schemaID(s.Name).Drop())
 			}
 		}
 		return err

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/cluster/consistency"
 	"github.com/phxsql/phxsql/internal/migration/importer"
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 // Each server computes the values that table DDL stores, and different releases can compute
@@ -46,11 +46,11 @@ func (a *alterations) last() time.Time { return a.tracker.Last() }
 
 // since returns a predicate for the tables that may have been altered at or after t, or nil if
 // there are none.
-func (a *alterations) since(t time.Time) func(consistency.Table) bool {
+func (a *alterations) since(t time.Time) func(table.Name) bool {
 	if a.last().Before(t) {
 		return nil
 	}
-	return func(table consistency.Table) bool { return !a.tracker.LastOf(table.Schema, table.Name).Before(t) }
+	return func(n table.Name) bool { return !a.tracker.LastOf(n.Schema, n.Name).Before(t) }
 }
 
 // comparesRows reports whether a cut-over requires that all rows have been compared.

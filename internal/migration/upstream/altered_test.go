@@ -5,17 +5,17 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/cluster/consistency"
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 func TestAlterationsSelectTablesAlteredSinceLastComparison(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var a alterations
-		table := func(name string) consistency.Table { return consistency.Table{Schema: "Shop", Name: name} }
+		named := func(name string) table.Name { return table.Name{Schema: "Shop", Name: name} }
 		later := func() time.Time { return <-time.After(time.Second) }
 		a.beginEpoch(1)
-		if !a.since(time.Time{})(table("any")) {
+		if !a.since(time.Time{})(named("any")) {
 			t.Error("without a comparison, a table is not selected")
 		}
 		a.record([]ddl.Name{{Schema: "Shop", Name: "before"}})
@@ -24,10 +24,10 @@ func TestAlterationsSelectTablesAlteredSinceLastComparison(t *testing.T) {
 			t.Error("a new connection of the same leader selects tables")
 		}
 		a.record([]ddl.Name{{Schema: "Shop", Name: "After"}})
-		if is := a.since(covered); !is(table("after")) || is(table("before")) || is(table("any")) {
+		if is := a.since(covered); !is(named("after")) || is(named("before")) || is(named("any")) {
 			t.Error("want exactly the altered table to be selected")
 		}
-		if a.beginEpoch(3); !a.since(covered)(table("any")) {
+		if a.beginEpoch(3); !a.since(covered)(named("any")) {
 			t.Error("DDL that another leader has read is not accounted for")
 		}
 	})

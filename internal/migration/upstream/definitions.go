@@ -2,12 +2,12 @@ package upstream
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/migration/filter"
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
@@ -31,28 +31,36 @@ func (d definition) String() string {
 	return text
 }
 
-var definitionQueries = []string{
-	"SELECT IF(table_type = 'VIEW', 'view', 'table'), table_schema, table_name, '' FROM information_schema.tables",
+// tablePartsQueries list the columns and indexes of all tables.
+var tablePartsQueries = []string{
 	"SELECT 'column', table_schema, table_name, column_name FROM information_schema.columns",
 	"SELECT IF(non_unique, 'index', 'unique index'), table_schema, table_name, index_name FROM information_schema.statistics WHERE seq_in_index = 1",
-	"SELECT 'trigger', event_object_schema, event_object_table, trigger_name FROM information_schema.triggers",
-	"SELECT LOWER(routine_type), routine_schema, '', routine_name FROM information_schema.routines",
-	"SELECT 'event', event_schema, '', event_name FROM information_schema.events",
 }
 
 func readDefinitions(ctx context.Context, s table.Session, selected filter.Filter) (map[definition]bool, error) {
 	all := map[definition]bool{}
-	for _, query := range definitionQueries {
-		err := table.Each(ctx, s, query, nil, func(rows *sql.Rows) error {
-			var d definition
-			err := rows.Scan(&d.kind, &d.schema, &d.table, &d.name)
-			if !isSystem(d.schema) && selected.Schema(d.schema) && (d.table == "" || selected.Table(d.schema, d.table)) {
-				all[d] = true
-			}
-			return err
-		})
+	add := func(d definition) {
+		if !isSystem(d.schema) && selected.Schema(d.schema) && (d.table == "" || selected.Table(d.schema, d.table)) {
+			all[d] = true
+		}
+	}
+	entries, err := catalog.List(ctx, s, catalog.Scope{Except: catalog.SystemSchemas}, catalog.Contents...)
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range entries {
+		if e.Kind == catalog.Table || e.Kind == catalog.View {
+			e.Name = ""
+		}
+		add(definition{string(e.Kind), e.Schema, e.Table, e.Name})
+	}
+	for _, query := range tablePartsQueries {
+		parts, err := table.Strings(ctx, s, query)
 		if err != nil {
-			return nil, fmt.Errorf("list definitions: %w", err)
+			return nil, fmt.Errorf("list columns and indexes: %w", err)
+		}
+		for _, p := range parts {
+			add(definition{p[0], p[1], p[2], p[3]})
 		}
 	}
 	return all, nil

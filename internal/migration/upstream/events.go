@@ -8,6 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/migration/importer"
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -67,20 +68,15 @@ func (m *mirror) readScheduler(ctx context.Context, s *mirrorSessions) (eventSta
 }
 
 func sourceEvents(ctx context.Context, source *sql.Conn) (map[eventName]string, error) {
-	rows, err := source.QueryContext(ctx, "SELECT event_schema, event_name, status FROM information_schema.events")
+	events, err := catalog.Events(ctx, source, catalog.Scope{})
 	if err != nil {
-		return nil, fmt.Errorf("list the source's events: %w", err)
+		return nil, fmt.Errorf("examine the source: %w", err)
 	}
-	defer rows.Close()
 	statuses := map[eventName]string{}
-	for rows.Next() {
-		var e mysqld.Event
-		if err := rows.Scan(&e.Schema, &e.Name, &e.Status); err != nil {
-			return nil, fmt.Errorf("list the source's events: %w", err)
-		}
-		statuses[nameOf(e)] = e.Status
+	for _, e := range events {
+		statuses[nameOf(mysqld.Event{Schema: e.Schema, Name: e.Name})] = e.Status
 	}
-	return statuses, rows.Err()
+	return statuses, nil
 }
 
 // reconcileEvents gives each imported event the status that it has on the source. Until the final

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
@@ -55,18 +56,15 @@ func (n *node) foreignKeysAfter(ctx context.Context, r *stream) (foreignKeys, er
 		return keys, err
 	}
 	defer end()
-	rows, err := table.Records[map[string]string](ctx, own,
-		`SELECT constraint_schema AS child_schema, table_name AS child, unique_constraint_schema AS parent_schema,
-		referenced_table_name AS parent, @@lower_case_table_names AS fold FROM information_schema.referential_constraints`)
-	if err != nil {
-		return keys, fmt.Errorf("list foreign keys: %w", err)
+	if err := own.QueryRowContext(ctx, "SELECT @@lower_case_table_names <> 0").Scan(&keys.fold); err != nil {
+		return keys, fmt.Errorf("read lower_case_table_names: %w", err)
 	}
-	for _, row := range rows {
-		keys.fold = row["fold"] != "0"
-		parent := keys.name(row["parent_schema"], row["parent"])
-		keys.children[parent] = append(keys.children[parent], keys.name(row["child_schema"], row["child"]))
+	all, err := catalog.ForeignKeys(ctx, own)
+	for _, k := range all {
+		parent := keys.name(k.Parent.Schema, k.Parent.Name)
+		keys.children[parent] = append(keys.children[parent], keys.name(k.Child.Schema, k.Child.Name))
 	}
-	return keys, nil
+	return keys, err
 }
 
 // effectOfDrop reduces a DROP TABLE that has failed at a foreign key to the tables that it dropped. It

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/migration/filter"
+	"github.com/phxsql/phxsql/internal/migration/importer"
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
@@ -17,14 +18,8 @@ var (
 	errUnknownObjects = errors.New("the names of the objects that the statement changes cannot be read")
 )
 
-// isSystem reports whether a schema belongs to each server itself, and is never replicated.
-func isSystem(schema string) bool {
-	switch strings.ToLower(schema) {
-	case "mysql", "sys", "performance_schema", "information_schema", "ndbinfo", "phxsql_import":
-		return true
-	}
-	return false
-}
+// isSystem reports whether a schema is never replicated. It ignores letter case.
+func isSystem(schema string) bool { return importer.IsSystemSchema(strings.ToLower(schema)) }
 
 // selection decides which part of one statement is replicated.
 type selection struct {

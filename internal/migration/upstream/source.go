@@ -3,7 +3,6 @@ package upstream
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -113,23 +112,18 @@ func (s *source) end(ctx context.Context) (binlogEnd, error) {
 }
 
 func (s *source) status(ctx context.Context, statement string) (binlogEnd, error) {
-	rows, err := s.db.QueryContext(ctx, statement)
+	row, err := table.FirstRecord(ctx, s.db, statement)
 	if err != nil {
 		return binlogEnd{}, fmt.Errorf("%s: %w", statement, err)
 	}
-	defer rows.Close() //nolint:errcheck // reported by rows.Err
-	if !rows.Next() {
-		return binlogEnd{}, errors.Join(fmt.Errorf("%s: binary logging is disabled on the source", statement), rows.Err())
+	if row == nil {
+		return binlogEnd{}, fmt.Errorf("%s: binary logging is disabled on the source", statement)
 	}
-	var file, position, db, ignored, executed sql.NullString
-	if err := rows.Scan(&file, &position, &db, &ignored, &executed); err != nil {
-		return binlogEnd{}, fmt.Errorf("%s: %w", statement, err)
+	e := binlogEnd{file: row["file"]}
+	if e.position, err = strconv.ParseUint(row["position"], 10, 64); err != nil {
+		return binlogEnd{}, fmt.Errorf("%s: position %q: %w", statement, row["position"], err)
 	}
-	e := binlogEnd{file: file.String}
-	if e.position, err = strconv.ParseUint(position.String, 10, 64); err != nil {
-		return binlogEnd{}, fmt.Errorf("%s: position %q: %w", statement, position.String, err)
-	}
-	e.executed, err = gtid.ParseSet(strings.Join(strings.Fields(executed.String), ""))
+	e.executed, err = gtid.ParseSet(strings.Join(strings.Fields(row["executed_gtid_set"]), ""))
 	return e, err
 }
 

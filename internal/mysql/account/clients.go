@@ -9,6 +9,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
@@ -112,18 +113,13 @@ func (a *Clients) createDefiner(ctx context.Context) error {
 func (a *Clients) knownPrivileges(ctx context.Context, want []string) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, sqladmin.QueryTimeout)
 	defer cancel()
-	rows, err := a.server.DB().QueryContext(ctx, "SHOW PRIVILEGES")
+	rows, err := table.Strings(ctx, a.server.DB(), "SHOW PRIVILEGES")
 	if err != nil {
 		return nil, fmt.Errorf("list privileges: %w", err)
 	}
-	defer rows.Close() //nolint:errcheck // checked by rows.Err
 	have := map[string]bool{}
-	for rows.Next() {
-		var name, scope, comment string
-		if err := rows.Scan(&name, &scope, &comment); err != nil {
-			return nil, fmt.Errorf("list privileges: %w", err)
-		}
-		have[strings.ToUpper(name)] = true
+	for _, row := range rows {
+		have[strings.ToUpper(row[0])] = true
 	}
 	var known []string
 	for _, w := range want {
@@ -131,5 +127,5 @@ func (a *Clients) knownPrivileges(ctx context.Context, want []string) ([]string,
 			known = append(known, w)
 		}
 	}
-	return known, rows.Err()
+	return known, nil
 }

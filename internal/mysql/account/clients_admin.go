@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 // Client is an account that belongs to clients.
@@ -24,21 +25,13 @@ const isClientAccount = `u.user NOT LIKE 'mysql.%' AND u.user NOT LIKE 'phxsql\\
 func (s *Clients) List(ctx context.Context) ([]Client, error) {
 	ctx, cancel := context.WithTimeout(ctx, sqladmin.QueryTimeout)
 	defer cancel()
-	rows, err := s.server.DB().QueryContext(ctx, `SELECT u.user, u.host, u.account_locked = 'Y', u.create_user_priv = 'Y' AND u.grant_priv = 'Y'
-		FROM mysql.user u WHERE `+isClientAccount+` ORDER BY u.user, u.host`)
+	accounts, err := table.Collect(ctx, s.server.DB(), `SELECT u.user, u.host, u.account_locked = 'Y', u.create_user_priv = 'Y' AND u.grant_priv = 'Y'
+		FROM mysql.user u WHERE `+isClientAccount+` ORDER BY u.user, u.host`,
+		nil, func(a *Client) []any { return []any{&a.User, &a.Host, &a.Locked, &a.Admin} })
 	if err != nil {
 		return nil, fmt.Errorf("list accounts: %w", err)
 	}
-	defer rows.Close() //nolint:errcheck // checked by rows.Err
-	accounts := []Client{}
-	for rows.Next() {
-		var a Client
-		if err := rows.Scan(&a.User, &a.Host, &a.Locked, &a.Admin); err != nil {
-			return nil, fmt.Errorf("list accounts: %w", err)
-		}
-		accounts = append(accounts, a)
-	}
-	return accounts, rows.Err()
+	return append([]Client{}, accounts...), nil // an empty list is not null in JSON
 }
 
 // SetPassword changes the password of a client account and unlocks it. Like Create, it writes to
@@ -65,21 +58,11 @@ func (a *Clients) MakeAdmin(ctx context.Context, user, host string) error {
 func (s *Clients) RenewAdmins(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, sqladmin.QueryTimeout)
 	defer cancel()
-	rows, err := s.server.DB().QueryContext(ctx, `SELECT u.user, u.host FROM mysql.user u WHERE u.create_user_priv = 'Y' AND u.grant_priv = 'Y' AND `+isClientAccount+`
-		AND JSON_CONTAINS(u.user_attributes->'$.Restrictions', '{"Database": "mysql", "Privileges": ["EVENT", "LOCK TABLES", "ALTER ROUTINE"]}')`)
+	old, err := table.Collect(ctx, s.server.DB(), `SELECT u.user, u.host FROM mysql.user u
+		WHERE u.create_user_priv = 'Y' AND u.grant_priv = 'Y' AND `+isClientAccount+`
+		AND JSON_CONTAINS(u.user_attributes->'$.Restrictions', '{"Database": "mysql", "Privileges": ["EVENT", "LOCK TABLES", "ALTER ROUTINE"]}')`,
+		nil, func(a *Client) []any { return []any{&a.User, &a.Host} })
 	if err != nil {
-		return fmt.Errorf("look for administrators: %w", err)
-	}
-	defer rows.Close() //nolint:errcheck // checked by rows.Err
-	var old []Client
-	for rows.Next() {
-		var a Client
-		if err := rows.Scan(&a.User, &a.Host); err != nil {
-			return fmt.Errorf("look for administrators: %w", err)
-		}
-		old = append(old, a)
-	}
-	if err := rows.Err(); err != nil {
 		return fmt.Errorf("look for administrators: %w", err)
 	}
 	for _, a := range old {
@@ -97,21 +80,12 @@ func (s *Clients) RenewAdmins(ctx context.Context) error {
 // OfLocalhost returns the accounts whose host is localhost, except locked accounts and those of the
 // server and the agent.
 func (a *Clients) OfLocalhost(ctx context.Context) ([]string, error) {
-	rows, err := a.server.DB().QueryContext(ctx, `SELECT CONCAT(QUOTE(user), '@', QUOTE(host)) FROM mysql.user WHERE host = 'localhost'
+	all, err := table.Values[string](ctx, a.server.DB(), `SELECT CONCAT(QUOTE(user), '@', QUOTE(host)) FROM mysql.user WHERE host = 'localhost'
 		AND account_locked = 'N' AND user <> 'root' AND user NOT LIKE 'mysql.%' AND user NOT LIKE 'phxsql\\_%' ORDER BY user`)
 	if err != nil {
 		return nil, fmt.Errorf("list accounts of localhost: %w", err)
 	}
-	defer rows.Close() //nolint:errcheck // checked by rows.Err
-	var all []string
-	for rows.Next() {
-		var name string
-		if err := rows.Scan(&name); err != nil {
-			return nil, fmt.Errorf("list accounts of localhost: %w", err)
-		}
-		all = append(all, name)
-	}
-	return all, rows.Err()
+	return all, nil
 }
 
 // WantsTLS reports whether a login with this user name needs TLS all the way to the server, because

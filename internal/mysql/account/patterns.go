@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 // With partial_revokes the server does not match schema patterns, so a grant on a pattern is
@@ -237,21 +238,11 @@ func (a *Clients) unexpanded(ctx context.Context) ([]patternMatch, error) {
 	ctx, cancel := context.WithTimeout(ctx, sqladmin.QueryTimeout)
 	defer cancel()
 	recorded := "JSON_EXTRACT(u.user_attributes, CONCAT('$.metadata." + patternAttribute + ".', " + noteKey("p", "d.db") + ")) = " + privilegeMask()
-	rows, err := a.server.DB().QueryContext(ctx, "SELECT d.user, d.host, d.db, s.schema_name, "+matchKey+", "+privilegeList()+
-		patternMatches+" AND NOT "+matchRecorded+" AND NOT "+matchDecided+" AND "+recorded)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close() //nolint:errcheck // checked by rows.Err
-	var all []patternMatch
-	for rows.Next() {
-		var m patternMatch
-		if err := rows.Scan(&m.user, &m.host, &m.pattern, &m.schema, &m.key, &m.privileges); err != nil {
-			return nil, err
-		}
-		all = append(all, m)
-	}
-	return all, rows.Err()
+	return table.Collect(ctx, a.server.DB(), "SELECT d.user, d.host, d.db, s.schema_name, "+matchKey+", "+privilegeList()+
+		patternMatches+" AND NOT "+matchRecorded+" AND NOT "+matchDecided+" AND "+recorded,
+		nil, func(m *patternMatch) []any {
+			return []any{&m.user, &m.host, &m.pattern, &m.schema, &m.key, &m.privileges}
+		})
 }
 
 // expand grants the privileges of a match, and then revokes those that a client has revoked from

@@ -6,6 +6,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/batch"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
 // agentAccountOptions follows the password in CREATE USER for the agent accounts. It exempts them
@@ -59,7 +60,7 @@ func rootAsDefiner() []string {
 		"GRANT " + strings.Join(rewrite.AdminPrivileges, ", ") + " ON *.* TO " + root,
 		"REVOKE " + rewrite.SystemRevoked + " ON mysql.* FROM " + root,
 	} {
-		lines = append(lines, "SET @phxsql = IF(@phxsql_root, '"+strings.ReplaceAll(once, "'", "''")+"', 'DO 0')",
+		lines = append(lines, "SET @phxsql = IF(@phxsql_root, "+sqltext.Mode{NoBackslashEscapes: true}.Text(once)+", 'DO 0')",
 			"PREPARE phxsql FROM @phxsql", "EXECUTE phxsql", "DEALLOCATE PREPARE phxsql")
 	}
 	return lines

@@ -203,13 +203,9 @@ func (h *HeldAlter) removeChannel(ctx context.Context) error {
 		return nil
 	}
 	for {
-		var workers []uint64
-		err := eachRow(ctx, conn, `SELECT t.PROCESSLIST_ID FROM `+coordinators+` c
+		workers, err := collectRows(ctx, conn, `SELECT t.PROCESSLIST_ID FROM `+coordinators+` c
 			JOIN performance_schema.threads t ON t.PARENT_THREAD_ID = c.THREAD_ID WHERE c.CHANNEL_NAME = ? AND t.PROCESSLIST_ID IS NOT NULL`,
-			[]any{AlterChannel}, func(rows *sql.Rows) error {
-				workers = append(workers, 0)
-				return rows.Scan(&workers[len(workers)-1])
-			})
+			[]any{AlterChannel}, func(id *uint64) []any { return []any{id} })
 		if err != nil {
 			return err
 		}

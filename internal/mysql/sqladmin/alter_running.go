@@ -60,17 +60,13 @@ const lockType = `IF(l.LOCK_TYPE = '` + LockUpgradable + `' AND (t.PROCESSLIST_S
 // Locks returns the granted locks, oldest thread first. A statement keeps its lock until it has
 // committed or failed.
 func (a *Alters) Locks(ctx context.Context) ([]TableLock, error) {
-	var locks []TableLock
-	err := eachRow(ctx, a.db, `SELECT t.THREAD_ID, COALESCE(t.PROCESSLIST_ID, 0), COALESCE(t.PROCESSLIST_STATE, ''),
+	locks, err := collectRows(ctx, a.db, `SELECT t.THREAD_ID, COALESCE(t.PROCESSLIST_ID, 0), COALESCE(t.PROCESSLIST_STATE, ''),
 			(SELECT COALESCE(MAX(EVENT_ID), 0) FROM performance_schema.events_statements_current WHERE THREAD_ID = t.THREAD_ID),
 			l.OBJECT_SCHEMA, l.OBJECT_NAME, `+lockType+`
 		FROM performance_schema.metadata_locks l STRAIGHT_JOIN performance_schema.threads t ON t.THREAD_ID = l.OWNER_THREAD_ID
 		WHERE l.OBJECT_TYPE = 'TABLE' AND l.LOCK_STATUS = 'GRANTED' AND l.LOCK_TYPE IN (?, ?, ?) ORDER BY 1`,
-		[]any{LockUpgradable, LockNoWrite, LockExclusive}, func(rows *sql.Rows) error {
-			var l TableLock
-			err := rows.Scan(&l.Statement.Thread, &l.Connection, &l.State, &l.Statement.Event, &l.Schema, &l.Table, &l.Type)
-			locks = append(locks, l)
-			return err
+		[]any{LockUpgradable, LockNoWrite, LockExclusive}, func(l *TableLock) []any {
+			return []any{&l.Statement.Thread, &l.Connection, &l.State, &l.Statement.Event, &l.Schema, &l.Table, &l.Type}
 		})
 	if err != nil {
 		return nil, fmt.Errorf("list metadata locks: %w", err)
@@ -188,4 +184,11 @@ func eachRow(ctx context.Context, q table.Session, query string, args []any, f f
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()
 	return table.Inspect(ctx, q, query, args, f)
+}
+
+// collectRows is table.Collect for a query that must finish within QueryTimeout.
+func collectRows[T any](ctx context.Context, q table.Queryer, query string, args []any, fields func(*T) []any) ([]T, error) {
+	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
+	defer cancel()
+	return table.Collect(ctx, q, query, args, fields)
 }

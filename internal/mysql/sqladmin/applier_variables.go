@@ -13,6 +13,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
@@ -174,7 +175,7 @@ func (v *ApplierVariables) closeTables(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("close open tables: %w", err)
 	}
-	defer discard(conn)
+	defer reconnect.Discard(conn)
 	// Tables that are in use at the timeout are closed when their statements end.
 	if err := table.Exec(ctx, conn, ShortLockWait, "FLUSH LOCAL TABLES"); err != nil && !wire.HasCode(err, wire.CodeLockWaitTimeout) {
 		return fmt.Errorf("close open tables: %w", err)

@@ -29,20 +29,19 @@ type Applier struct {
 
 // Appliers lists the replication threads that report progress or wait for a lock.
 func (r *Replica) Appliers(ctx context.Context) ([]Applier, error) {
-	var list []Applier
-	err := r.inspect(ctx, "list replication workers", `SELECT p.id, COALESCE(c.CHANNEL_NAME, ''),
+	list, err := collectRows(ctx, r.db, `SELECT p.id, COALESCE(c.CHANNEL_NAME, ''),
 			COALESCE(p.`+waitsForLock+`, 0), COALESCE(s.WORK_COMPLETED, 0), COALESCE(s.WORK_ESTIMATED, 0)
 		FROM (SELECT id, state FROM information_schema.processlist WHERE `+isApplierSession+`) p
 		LEFT JOIN performance_schema.threads t ON t.PROCESSLIST_ID = p.id
 		LEFT JOIN `+coordinators+` c ON c.THREAD_ID = t.PARENT_THREAD_ID
 		LEFT JOIN performance_schema.events_stages_current s ON s.THREAD_ID = t.THREAD_ID AND s.END_EVENT_ID IS NULL
-		WHERE s.WORK_ESTIMATED > 0 OR p.`+waitsForLock+` ORDER BY p.id`, nil, func(row *sql.Rows) error {
-		var a Applier
-		err := row.Scan(&a.Session, &a.Channel, &a.WaitsForLock, &a.Completed, &a.Estimated)
-		list = append(list, a)
-		return err
+		WHERE s.WORK_ESTIMATED > 0 OR p.`+waitsForLock+` ORDER BY p.id`, nil, func(a *Applier) []any {
+		return []any{&a.Session, &a.Channel, &a.WaitsForLock, &a.Completed, &a.Estimated}
 	})
-	return list, err
+	if err != nil {
+		return nil, fmt.Errorf("list replication workers: %w", err)
+	}
+	return list, nil
 }
 
 // AppliedRows returns the number of rows that the largest open transaction of replication has

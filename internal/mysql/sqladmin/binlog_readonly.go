@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/reconnect"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 // binlogPosition is a position in the binary log. The zero value is the start of the log.
@@ -18,17 +20,17 @@ type binlogPosition struct {
 // recordReadOnlyPosition records the end of the binary log now that the server is read-only, so
 // that Logged can skip the earlier part, which may be long.
 func (b *Binlog) recordReadOnlyPosition(ctx context.Context) error {
-	row, err := b.namedRow(ctx, "SHOW BINARY LOG STATUS")
+	row, err := table.FirstRecord(ctx, b.db, "SHOW BINARY LOG STATUS")
 	if err != nil {
-		return err
+		return fmt.Errorf("read the end of the binary log: %w", err)
 	}
-	pos, err := strconv.ParseUint(row["Position"], 10, 64)
+	pos, err := strconv.ParseUint(row["position"], 10, 64)
 	if err != nil {
 		return fmt.Errorf("read the end of the binary log: %w", err)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.readOnlyAt = binlogPosition{row["File"], pos}
+	b.readOnlyAt = binlogPosition{row["file"], pos}
 	return nil
 }
 
@@ -57,21 +59,11 @@ func (b *Binlog) Logged(ctx context.Context, want *gtid.Set, harmless func(state
 func (b *Binlog) files(ctx context.Context) ([]binlogFile, error) {
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()
-	rows, err := b.db.QueryContext(ctx, "SHOW BINARY LOGS")
+	files, err := table.Collect(ctx, b.db, "SHOW BINARY LOGS", nil, func(f *binlogFile) []any { return []any{&f.name, &f.size, new(string)} })
 	if err != nil {
 		return nil, fmt.Errorf("list binary logs: %w", err)
 	}
-	defer rows.Close() //nolint:errcheck // checked by rows.Err
-	var files []binlogFile
-	for rows.Next() {
-		var f binlogFile
-		var encrypted string
-		if err := rows.Scan(&f.name, &f.size, &encrypted); err != nil {
-			return nil, fmt.Errorf("list binary logs: %w", err)
-		}
-		files = append(files, f)
-	}
-	return files, rows.Err()
+	return files, nil
 }
 
 // read calls pass for each transaction from a position to the end of its file, and reports whether
@@ -146,7 +138,7 @@ func (b *Binlog) ExecuteEmpty(ctx context.Context, set *gtid.Set) error {
 	if err != nil {
 		return fmt.Errorf("execute empty transactions: %w", err)
 	}
-	defer discard(conn)
+	defer reconnect.Discard(conn)
 	for g := range set.All() {
 		for _, q := range []string{"SET gtid_next = '" + g.String() + "'", "BEGIN", "COMMIT"} {
 			if _, err := conn.ExecContext(ctx, q); err != nil {

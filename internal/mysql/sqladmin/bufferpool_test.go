@@ -10,6 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 func TestPageLists(t *testing.T) {
@@ -83,7 +84,7 @@ func TestBufferPoolLoadsPagesByTablespaceName(t *testing.T) {
 	sqltest.SetWritable(t, s, true)
 	for name := range tables { // the free pages are now allocated
 		sqltest.Exec(t, s, fmt.Sprintf("INSERT INTO shop.%s SELECT id + 1000, v FROM shop.%[1]s", name))
-		if row, err := s.namedRow(ctx, "CHECK TABLE shop."+name); err != nil || row["Msg_text"] != "OK" {
+		if row, err := table.FirstRecord(ctx, s.db, "CHECK TABLE shop."+name); err != nil || row["msg_text"] != "OK" {
 			t.Errorf("CHECK TABLE %s: %v, %v", name, row, err)
 		}
 	}

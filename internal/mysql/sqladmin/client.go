@@ -11,6 +11,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/batch"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 )
 
 const (
@@ -184,35 +185,6 @@ func (c *Client) AnyReadOnly(ctx context.Context) (bool, error) {
 	return on, err
 }
 
-// namedRow returns the first row of a query by column name, or nil if there are no rows.
-func (c *Client) namedRow(ctx context.Context, query string) (map[string]string, error) {
-	rows, err := c.db.QueryContext(ctx, query)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", query, err)
-	}
-	defer rows.Close() //nolint:errcheck // checked by rows.Err
-	if !rows.Next() {
-		return nil, rows.Err()
-	}
-	names, err := rows.Columns()
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", query, err)
-	}
-	values := make([]sql.NullString, len(names))
-	into := make([]any, len(names))
-	for i := range values {
-		into[i] = &values[i]
-	}
-	if err := rows.Scan(into...); err != nil {
-		return nil, fmt.Errorf("%s: %w", query, err)
-	}
-	row := make(map[string]string, len(names))
-	for i, name := range names {
-		row[name] = values[i].String
-	}
-	return row, nil
-}
-
 // Session opens a dedicated session as the agent. The end function closes it instead of returning
 // it to the pool, so its settings and open state never affect another user of the pool.
 func (c *Client) Session(ctx context.Context) (session *sql.Conn, end func(), err error) {
@@ -220,7 +192,7 @@ func (c *Client) Session(ctx context.Context) (session *sql.Conn, end func(), er
 	if err != nil {
 		return nil, nil, fmt.Errorf("open session: %w", err)
 	}
-	return conn, func() { discard(conn) }, nil
+	return conn, func() { reconnect.Discard(conn) }, nil
 }
 
 // agentSessionVariables returns the settings of the agent's sessions. User settings in

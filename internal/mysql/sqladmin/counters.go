@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 // Counters returns global status variables by name, such as Questions. Unknown names are omitted.
@@ -15,23 +17,15 @@ func (s *Sessions) Counters(ctx context.Context, names ...string) (map[string]fl
 	for i, name := range names {
 		args[i] = name
 	}
-	rows, err := s.db.QueryContext(ctx, "SHOW GLOBAL STATUS WHERE Variable_name IN (?"+strings.Repeat(", ?", len(names)-1)+")", args...)
+	rows, err := table.Strings(ctx, s.db, "SHOW GLOBAL STATUS WHERE Variable_name IN (?"+strings.Repeat(", ?", len(names)-1)+")", args...)
 	if err != nil {
 		return nil, fmt.Errorf("read status: %w", err)
 	}
-	defer rows.Close() //nolint:errcheck // checked by rows.Err
 	values := make(map[string]float64, len(names))
-	for rows.Next() {
-		var name, text string
-		if err := rows.Scan(&name, &text); err != nil {
-			return nil, fmt.Errorf("read status: %w", err)
+	for _, row := range rows {
+		if v, err := strconv.ParseFloat(row[1], 64); err == nil {
+			values[row[0]] = v
 		}
-		if v, err := strconv.ParseFloat(text, 64); err == nil {
-			values[name] = v
-		}
-	}
-	if err := rows.Err(); err != nil {
-		return nil, fmt.Errorf("read status: %w", err)
 	}
 	return values, nil
 }

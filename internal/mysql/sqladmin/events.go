@@ -3,17 +3,15 @@ package sqladmin
 import (
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
-	"github.com/go-sql-driver/mysql"
-
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
+	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 // Scheduled events run only on the master. Two mechanisms ensure this:
@@ -28,12 +26,6 @@ import (
 //
 // A replica cannot distinguish disabled from enabled events, because both arrive as
 // REPLICA_SIDE_DISABLED. The caller of Enable must supply that information.
-
-// errEventPast holds the error codes for altering an event whose execution time has passed.
-var errEventPast = map[uint16]bool{1544: true, 1588: true, 1589: true}
-
-// charsetName matches the names that are safe to put in a statement without quotes.
-var charsetName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]*$`)
 
 // ErrReadOnly is returned for an attempt to write on a server that is not the master.
 var ErrReadOnly = errors.New("mysqld is read-only")
@@ -118,7 +110,7 @@ func EnableEvents(ctx context.Context, db *sql.DB, selected func(schema, name st
 	if err != nil {
 		return fmt.Errorf("enable events: %w", err)
 	}
-	defer discard(conn)
+	defer reconnect.Discard(conn)
 	all, err := ListEvents(ctx, conn)
 	if err != nil {
 		return err
@@ -131,25 +123,19 @@ func EnableEvents(ctx context.Context, db *sql.DB, selected func(schema, name st
 func ListEvents(ctx context.Context, conn *sql.Conn) ([]Event, error) {
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()
-	rows, err := conn.QueryContext(ctx, `SELECT event_schema, event_name, status, definer, sql_mode, CAST(sql_mode AS UNSIGNED), time_zone,
+	const query = `SELECT event_schema, event_name, status, definer, sql_mode, CAST(sql_mode AS UNSIGNED), time_zone,
 		character_set_client, collation_connection, database_collation, client.id, connection.id
 		FROM information_schema.events
 		JOIN information_schema.collations client ON client.character_set_name = character_set_client AND client.is_default = 'Yes'
-		JOIN information_schema.collations connection ON connection.collation_name = collation_connection ORDER BY 1, 2`)
+		JOIN information_schema.collations connection ON connection.collation_name = collation_connection ORDER BY 1, 2`
+	events, err := table.Collect(ctx, conn, query, nil, func(e *Event) []any {
+		return []any{&e.Schema, &e.Name, &e.Status, &e.definer, &e.sqlMode, &e.SQLMode, &e.TimeZone,
+			&e.client, &e.collation, &e.dbCol, &e.ClientID, &e.CollationID}
+	})
 	if err != nil {
 		return nil, fmt.Errorf("list events: %w", err)
 	}
-	defer rows.Close() //nolint:errcheck // checked by rows.Err
-	var events []Event
-	for rows.Next() {
-		var e Event
-		if err := rows.Scan(&e.Schema, &e.Name, &e.Status, &e.definer, &e.sqlMode, &e.SQLMode, &e.TimeZone,
-			&e.client, &e.collation, &e.dbCol, &e.ClientID, &e.CollationID); err != nil {
-			return nil, fmt.Errorf("list events: %w", err)
-		}
-		events = append(events, e)
-	}
-	return events, rows.Err()
+	return events, nil
 }
 
 // AlterEvents enables or disables each event. One that cannot be altered does not stop the others.
@@ -172,32 +158,9 @@ func AlterEvents(ctx context.Context, conn *sql.Conn, events []Event, enable fun
 
 // Statement returns the ALTER EVENT that changes only the status, in the event's client character set.
 func (e Event) Statement(ctx context.Context, conn *sql.Conn, enable bool) (string, error) {
-	text, set := e.statement(enable), e.client
-	if strings.HasPrefix(set, "utf8") || !strings.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf }) {
-		return text, nil
-	}
-	if !charsetName.MatchString(set) {
-		return "", fmt.Errorf("character set %q is not known", set)
-	}
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()
-	var encoded []byte
-	var whole bool
-	row := conn.QueryRowContext(ctx, "SELECT CAST(CONVERT(? USING "+set+") AS BINARY), CONVERT(CONVERT(? USING "+set+") USING utf8mb4) = CAST(? AS BINARY)",
-		text, text, text)
-	if err := row.Scan(&encoded, &whole); err != nil {
-		return "", fmt.Errorf("convert names to %s: %w", set, err)
-	}
-	if !whole {
-		return "", fmt.Errorf("a name cannot be represented in %s, the character set in which the event was created", set)
-	}
-	return string(encoded), nil
-}
-
-// discard closes a session instead of returning it to the pool.
-func discard(conn *sql.Conn) {
-	_ = conn.Raw(func(any) error { return driver.ErrBadConn })
-	_ = conn.Close()
+	return catalog.Convert(ctx, conn, e.statement(enable), e.client)
 }
 
 // statement enables or disables the event and changes nothing else.
@@ -221,9 +184,7 @@ func (e Event) alter(ctx context.Context, conn *sql.Conn, text string) error {
 	if err != nil {
 		return err
 	}
-	_, err = conn.ExecContext(ctx, text)
-	var refused *mysql.MySQLError
-	if errors.As(err, &refused) && errEventPast[refused.Number] {
+	if _, err = conn.ExecContext(ctx, text); catalog.IsExpired(err) {
 		return nil
 	}
 	return err

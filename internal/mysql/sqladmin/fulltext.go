@@ -154,12 +154,9 @@ func (f *FullTextIndexes) store() error {
 
 // list returns the smallest table first. Crash recovery has written its changes to the files.
 func (f *FullTextIndexes) list(ctx context.Context) (tables []fullTextTable, err error) {
-	err = table.Each(ctx, f.db, "SELECT DISTINCT table_schema, table_name FROM information_schema.statistics WHERE index_type = 'FULLTEXT'", nil,
-		func(rows *sql.Rows) error {
-			var t fullTextTable
-			err := rows.Scan(&t.name.Schema, &t.name.Name)
-			tables = append(tables, t)
-			return err
+	tables, err = table.Collect(ctx, f.db, "SELECT DISTINCT table_schema, table_name FROM information_schema.statistics WHERE index_type = 'FULLTEXT'", nil,
+		func(t *fullTextTable) []any {
+			return []any{&t.name.Schema, &t.name.Name}
 		})
 	for i := 0; err == nil && i < len(tables); i++ {
 		err = f.locate(ctx, &tables[i])

@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
@@ -23,7 +24,7 @@ func TestFullTextFindsAllRowsAfterACrash(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { discard(conn) })
+		t.Cleanup(func() { reconnect.Discard(conn) })
 		exec := func(statements ...string) {
 			t.Helper()
 			if err := table.Exec(sqltest.Context(t), conn, statements...); err != nil {

@@ -2,7 +2,6 @@ package sqladmin
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"strconv"
@@ -167,12 +166,7 @@ func (i *Inspector) CreateStatement(ctx context.Context, name table.Name) (strin
 type ObjectText struct{ Schema, Name, Text string }
 
 func (i *Inspector) objectTexts(ctx context.Context, query string) (list []ObjectText, err error) {
-	err = table.Each(ctx, i.db, query, nil, func(rows *sql.Rows) error {
-		var o ObjectText
-		err := rows.Scan(&o.Schema, &o.Name, &o.Text)
-		list = append(list, o)
-		return err
-	})
+	list, err = table.Collect(ctx, i.db, query, nil, func(o *ObjectText) []any { return []any{&o.Schema, &o.Name, &o.Text} })
 	if err != nil {
 		return nil, fmt.Errorf("read definitions: %w", err)
 	}

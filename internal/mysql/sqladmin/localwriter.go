@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
@@ -36,7 +37,7 @@ func (w *localWriter) write(ctx context.Context, f func(*sql.Conn) error) (err e
 		return err
 	}
 	// Binary logging is disabled on this connection, so it must not return to the pool.
-	defer discard(conn)
+	defer reconnect.Discard(conn)
 	if err := ExecOn(ctx, conn, "disable binary logging", "SET SESSION sql_log_bin = 0"); err != nil {
 		return err
 	}

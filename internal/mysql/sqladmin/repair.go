@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -49,12 +50,12 @@ func (r *Repairs) Rows(ctx context.Context, f func(*sql.Conn, Promise) error) (e
 	if err != nil {
 		return fmt.Errorf("repair rows: %w", err)
 	}
-	defer discard(guard)
+	defer reconnect.Discard(guard)
 	conn, err := r.db.Conn(ctx)
 	if err != nil {
 		return fmt.Errorf("repair rows: %w", err)
 	}
-	defer discard(conn)
+	defer reconnect.Discard(conn)
 	var id uint64
 	if err := conn.QueryRowContext(ctx, "SELECT CONNECTION_ID()").Scan(&id); err != nil {
 		return fmt.Errorf("repair rows: %w", err)

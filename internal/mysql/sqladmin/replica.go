@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
@@ -217,23 +218,26 @@ func (r *Replica) Status(ctx context.Context) (ReplicaStatus, error) {
 func (r *Replica) status(ctx context.Context) (ReplicaStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()
-	row, err := r.namedRow(ctx, "SHOW REPLICA STATUS FOR CHANNEL ''")
-	if err != nil || row == nil {
-		return ReplicaStatus{Lag: -1}, err
+	row, err := table.FirstRecord(ctx, r.db, "SHOW REPLICA STATUS FOR CHANNEL ''")
+	if err != nil {
+		return ReplicaStatus{Lag: -1}, fmt.Errorf("read the replica status: %w", err)
+	}
+	if row == nil {
+		return ReplicaStatus{Lag: -1}, nil
 	}
 	st := ReplicaStatus{
 		Configured: true,
-		IOState:    row["Replica_IO_Running"],
-		IO:         row["Replica_IO_Running"] == "Yes",
-		SQL:        row["Replica_SQL_Running"] == "Yes",
-		IOError:    row["Last_IO_Error"],
-		SQLError:   row["Last_SQL_Error"],
-		Retrieved:  row["Retrieved_Gtid_Set"],
+		IOState:    row["replica_io_running"],
+		IO:         row["replica_io_running"] == "Yes",
+		SQL:        row["replica_sql_running"] == "Yes",
+		IOError:    row["last_io_error"],
+		SQLError:   row["last_sql_error"],
+		Retrieved:  row["retrieved_gtid_set"],
 		Lag:        -1,
 	}
-	st.IOErrno, _ = strconv.Atoi(row["Last_IO_Errno"])   // 0 if the column is empty
-	st.SQLErrno, _ = strconv.Atoi(row["Last_SQL_Errno"]) // likewise
-	if n, err := strconv.Atoi(row["Seconds_Behind_Source"]); err == nil {
+	st.IOErrno, _ = strconv.Atoi(row["last_io_errno"])   // 0 if the column is empty
+	st.SQLErrno, _ = strconv.Atoi(row["last_sql_errno"]) // likewise
+	if n, err := strconv.Atoi(row["seconds_behind_source"]); err == nil {
 		st.Lag = time.Duration(n) * time.Second
 	}
 	if !st.SQL && st.SQLErrno != 0 {

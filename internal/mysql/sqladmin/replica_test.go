@@ -12,6 +12,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/reconnect"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 func TestReplicaFollowsAndStops(t *testing.T) {
@@ -187,13 +189,13 @@ func eventStatus(t *testing.T, s *Server) map[string]string {
 
 func eventText(t *testing.T, s *Server, name string) string {
 	t.Helper()
-	row, err := s.namedRow(sqltest.Context(t), "SHOW CREATE EVENT d."+name)
+	row, err := table.FirstRecord(sqltest.Context(t), s.db, "SHOW CREATE EVENT d."+name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	text := strings.ReplaceAll(row["Create Event"], "DISABLE ON REPLICA", "ENABLE")
+	text := strings.ReplaceAll(row["create event"], "DISABLE ON REPLICA", "ENABLE")
 	return strings.Join([]string{text, row["sql_mode"], row["time_zone"], row["character_set_client"],
-		row["collation_connection"], row["Database Collation"]}, "\n")
+		row["collation_connection"], row["database collation"]}, "\n")
 }
 
 func TestEventsRunOnlyOnMaster(t *testing.T) {
@@ -227,7 +229,7 @@ func TestEventsRunOnlyOnMaster(t *testing.T) {
 			t.Fatalf("%s: %v", q, err)
 		}
 	}
-	discard(conn)
+	reconnect.Discard(conn)
 	disabled := func(schema, name string) bool { return schema == "d" && strings.Contains(name, "off") }
 	caughtUp(t, source, replica)
 	want := eventStatus(t, source)
@@ -319,7 +321,7 @@ func stopIsAbandoned(t *testing.T, source, replica *Server) {
 	go func() { done <- replica.Replica.WithoutApplier(ctx, func(context.Context) error { return nil }) }()
 	await("info LIKE 'STOP REPLICA%'")
 	cancel()
-	discard(blocker)
+	reconnect.Discard(blocker)
 	<-done
 	if st, err := replica.Replica.Status(sqltest.Context(t)); err != nil || st.Err() != nil {
 		t.Errorf("after an abandoned stop: %v, %v", st.Err(), err)

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 // Routine names a stored procedure or function, or a library of code for them.
@@ -33,23 +35,15 @@ func (s *Repairs) OrphanedGrants(ctx context.Context) ([]Routine, error) {
 		libraries = `EXISTS (SELECT 1 FROM information_schema.libraries l WHERE p.routine_type = 'LIBRARY'
 			AND l.library_schema = p.db AND l.library_name = p.routine_name)`
 	}
-	rows, err := s.db.QueryContext(ctx, `SELECT DISTINCT p.routine_type, p.db, p.routine_name COLLATE utf8mb3_bin FROM mysql.procs_priv p
+	list, err := table.Collect(ctx, s.db, `SELECT DISTINCT p.routine_type, p.db, p.routine_name COLLATE utf8mb3_bin FROM mysql.procs_priv p
 		WHERE @@GLOBAL.automatic_sp_privileges AND NOT `+libraries+` AND NOT EXISTS (
 			SELECT 1 FROM information_schema.routines r WHERE r.routine_schema = p.db
-			AND r.routine_type = p.routine_type AND r.routine_name = p.routine_name)`)
+			AND r.routine_type = p.routine_type AND r.routine_name = p.routine_name)`,
+		nil, func(r *Routine) []any { return []any{&r.Type, &r.Schema, &r.Name} })
 	if err != nil {
 		return nil, fmt.Errorf("list grants on routines: %w", err)
 	}
-	defer rows.Close() //nolint:errcheck // checked by rows.Err
-	var list []Routine
-	for rows.Next() {
-		var r Routine
-		if err := rows.Scan(&r.Type, &r.Schema, &r.Name); err != nil {
-			return nil, fmt.Errorf("list grants on routines: %w", err)
-		}
-		list = append(list, r)
-	}
-	return list, rows.Err()
+	return list, nil
 }
 
 // hasLibraries reports whether the server's version supports libraries.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 // A read-only server still writes some statements, such as FLUSH STATUS, to its binary log. Such a
@@ -52,11 +54,10 @@ type SemiSync struct {
 func (b *Binlog) SemiSync(ctx context.Context) (SemiSync, error) {
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()
-	rows, err := b.db.QueryContext(ctx, "SHOW GLOBAL STATUS LIKE 'Rpl\\_semi\\_sync\\_source\\_%'")
+	rows, err := table.Strings(ctx, b.db, "SHOW GLOBAL STATUS LIKE 'Rpl\\_semi\\_sync\\_source\\_%'")
 	if err != nil {
 		return SemiSync{}, fmt.Errorf("read semi-sync status: %w", err)
 	}
-	defer rows.Close() //nolint:errcheck // checked by rows.Err
 	var out SemiSync
 	fields := map[string]*int64{
 		"Rpl_semi_sync_source_clients":       &out.Clients,
@@ -64,16 +65,13 @@ func (b *Binlog) SemiSync(ctx context.Context) (SemiSync, error) {
 		"Rpl_semi_sync_source_yes_tx":        &out.Yes,
 		"Rpl_semi_sync_source_no_tx":         &out.No,
 	}
-	for rows.Next() {
-		var name, value string
-		if err := rows.Scan(&name, &value); err != nil {
-			return SemiSync{}, fmt.Errorf("read semi-sync status: %w", err)
-		}
+	for _, row := range rows {
+		name, value := row[0], row[1]
 		if dst := fields[name]; dst != nil {
 			if _, err := fmt.Sscan(value, dst); err != nil {
 				return SemiSync{}, fmt.Errorf("read semi-sync status %s: %w", name, err)
 			}
 		}
 	}
-	return out, rows.Err()
+	return out, nil
 }

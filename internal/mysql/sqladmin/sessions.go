@@ -110,17 +110,7 @@ func (s *Sessions) Committing(ctx context.Context) (int, error) {
 }
 
 func (c *Client) ids(ctx context.Context, query string) ([]uint64, error) {
-	var ids []uint64
-	err := eachRow(ctx, c.db, query, nil, func(row *sql.Rows) error {
-		var id uint64
-		err := row.Scan(&id)
-		ids = append(ids, id)
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	return ids, nil
+	return collectRows(ctx, c.db, query, nil, func(id *uint64) []any { return []any{id} })
 }
 
 // Process is a row of the server's process list.

@@ -3,10 +3,10 @@ package sqladmin
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"fmt"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 // Program is a stored routine, a trigger or a view.
@@ -32,11 +32,11 @@ func (s *Sessions) Programs(ctx context.Context) ([]Program, error) {
 			continue
 		}
 		// The bodies in INFORMATION_SCHEMA lack the escapes in string literals.
-		row, err := s.namedRow(ctx, "SHOW CREATE "+p.kind+" "+sqltext.Name(p.Schema)+"."+sqltext.Name(p.name))
+		row, err := table.FirstRecord(ctx, s.db, "SHOW CREATE "+p.kind+" "+sqltext.Name(p.Schema)+"."+sqltext.Name(p.name))
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("read %s %s.%s: %w", p.kind, p.Schema, p.name, err)
 		}
-		p.Definition, p.SQLMode = cmp.Or(row["Create Procedure"], row["Create Function"], row["SQL Original Statement"]), row["sql_mode"]
+		p.Definition, p.SQLMode = cmp.Or(row["create procedure"], row["create function"], row["sql original statement"]), row["sql_mode"]
 		if p.Definition == "" {
 			return nil, fmt.Errorf("read %s %s.%s: the server does not show its definition", p.kind, p.Schema, p.name)
 		}
@@ -45,24 +45,14 @@ func (s *Sessions) Programs(ctx context.Context) ([]Program, error) {
 }
 
 func (s *Sessions) listPrograms(ctx context.Context) ([]Program, error) {
-	rows, err := s.db.QueryContext(ctx, `
+	rows, err := table.Strings(ctx, s.db, `
 		SELECT CAST(routine_type AS BINARY), CAST(routine_schema AS BINARY), CAST(routine_name AS BINARY), NULL
 			FROM information_schema.routines WHERE routine_schema <> 'sys'
 		UNION ALL SELECT 'TRIGGER', trigger_schema, trigger_name, NULL FROM information_schema.triggers WHERE trigger_schema <> 'sys'
 		UNION ALL SELECT 'VIEW', table_schema, table_name, view_definition FROM information_schema.views WHERE table_schema <> 'sys'`)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
 	var programs []Program
-	for rows.Next() {
-		var p Program
-		var definition sql.NullString
-		if err := rows.Scan(&p.kind, &p.Schema, &p.name, &definition); err != nil {
-			return nil, err
-		}
-		p.Definition = definition.String
-		programs = append(programs, p)
+	for _, row := range rows {
+		programs = append(programs, Program{kind: row[0], Schema: row[1], name: row[2], Definition: row[3]})
 	}
-	return programs, rows.Err()
+	return programs, err
 }

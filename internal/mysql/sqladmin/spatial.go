@@ -100,13 +100,10 @@ func (s *SpatialIndexes) showAtStop(ctx context.Context) error {
 func (s *SpatialIndexes) showAtStart(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.tables = nil
-	err := table.Each(ctx, s.server.db, `SELECT table_schema, table_name FROM information_schema.tables_extensions
-		WHERE JSON_CONTAINS_PATH(secondary_engine_attribute, 'one', '$.phxsql_hidden_indexes')`, nil, func(row *sql.Rows) error {
-		var name table.Name
-		err := row.Scan(&name.Schema, &name.Name)
-		s.tables = append(s.tables, name)
-		return err
+	var err error
+	s.tables, err = table.Collect(ctx, s.server.db, `SELECT table_schema, table_name FROM information_schema.tables_extensions
+		WHERE JSON_CONTAINS_PATH(secondary_engine_attribute, 'one', '$.phxsql_hidden_indexes')`, nil, func(name *table.Name) []any {
+		return []any{&name.Schema, &name.Name}
 	})
 	if err != nil {
 		return fmt.Errorf("find hidden indexes: %w", err)

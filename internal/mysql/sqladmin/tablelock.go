@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 
+	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
@@ -27,7 +28,7 @@ type holder struct {
 func (h *holder) close() {
 	h.abort()
 	<-h.granted
-	discard(h.conn)
+	reconnect.Discard(h.conn)
 }
 
 // lock requests a shared lock in a new session, and returns when the Performance Schema shows the

@@ -2,7 +2,7 @@ package sqladmin
 
 import (
 	"context"
-	"database/sql"
+	"fmt"
 
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
@@ -20,16 +20,15 @@ type TableRows struct {
 // of that index and, unlike information_schema.TABLES, opens no table, so it waits for no metadata
 // lock of a client. It misses tables with STATS_PERSISTENT=0.
 func (t *Tables) Keyless(ctx context.Context, minRows uint64) ([]TableRows, error) {
-	var list []TableRows
-	err := t.inspect(ctx, "list tables without a key", `SELECT /*+ SET_VAR(lock_wait_timeout = 1) */
+	list, err := collectRows(ctx, t.db, `SELECT /*+ SET_VAR(lock_wait_timeout = 1) */
 			s.database_name, SUBSTRING_INDEX(s.table_name, '#p#', 1) AS name, SUM(s.n_rows) AS total
 		FROM mysql.innodb_table_stats s STRAIGHT_JOIN mysql.innodb_index_stats i USING (database_name, table_name)
 		WHERE (s.n_rows >= ? OR s.table_name LIKE '%#p#%') AND s.table_name NOT LIKE '#sql%' AND i.index_name = 'GEN_CLUST_INDEX' AND i.stat_name = 'size'
-		GROUP BY s.database_name, name HAVING total >= ? ORDER BY total DESC, s.database_name, name`, []any{minRows, minRows}, func(row *sql.Rows) error {
-		var r TableRows
-		err := row.Scan(&r.Table.Schema, &r.Table.Name, &r.Rows)
-		list = append(list, r)
-		return err
+		GROUP BY s.database_name, name HAVING total >= ? ORDER BY total DESC, s.database_name, name`, []any{minRows, minRows}, func(r *TableRows) []any {
+		return []any{&r.Table.Schema, &r.Table.Name, &r.Rows}
 	})
-	return list, err
+	if err != nil {
+		return nil, fmt.Errorf("list tables without a key: %w", err)
+	}
+	return list, nil
 }

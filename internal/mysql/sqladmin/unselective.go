@@ -2,7 +2,6 @@ package sqladmin
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 	"slices"
 	"strings"
@@ -25,13 +24,10 @@ const (
 //
 // Settled must report that nothing in the backlog depends on the definitions of tables.
 func (s *SpatialIndexes) HideUnselective(ctx context.Context, settled func() bool) error {
-	var tables []table.Name
-	err := eachRow(ctx, s.server.db, `SELECT DISTINCT l.OBJECT_SCHEMA, l.OBJECT_NAME FROM performance_schema.metadata_locks l
+	tables, err := collectRows(ctx, s.server.db, `SELECT DISTINCT l.OBJECT_SCHEMA, l.OBJECT_NAME FROM performance_schema.metadata_locks l
 		JOIN performance_schema.threads t ON t.THREAD_ID = l.OWNER_THREAD_ID JOIN `+coordinators+` c ON c.THREAD_ID = t.PARENT_THREAD_ID
-		WHERE l.OBJECT_TYPE = 'TABLE' AND l.LOCK_TYPE = 'SHARED_WRITE' AND l.OBJECT_SCHEMA <> 'mysql'`, nil, func(rows *sql.Rows) error {
-		tables = append(tables, table.Name{})
-		return rows.Scan(&tables[len(tables)-1].Schema, &tables[len(tables)-1].Name)
-	})
+		WHERE l.OBJECT_TYPE = 'TABLE' AND l.LOCK_TYPE = 'SHARED_WRITE' AND l.OBJECT_SCHEMA <> 'mysql'`,
+		nil, func(n *table.Name) []any { return []any{&n.Schema, &n.Name} })
 	for _, name := range tables {
 		var indexes []string
 		if err == nil {

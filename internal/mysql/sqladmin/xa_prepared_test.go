@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 )
 
 func prepare(t *testing.T, s *Server, id string, row int) {
@@ -20,7 +21,7 @@ func prepare(t *testing.T, s *Server, id string, row int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer discard(conn)
+	defer reconnect.Discard(conn)
 	for _, q := range []string{"XA START " + id, "INSERT INTO d.t VALUES (?)", "XA END " + id, "XA PREPARE " + id} {
 		var args []any
 		if strings.Contains(q, "?") {

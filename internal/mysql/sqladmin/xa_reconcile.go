@@ -131,26 +131,22 @@ func (s *Admin) Evicted() bool { return s.evicted.Load() }
 func (s *Admin) Prepared(ctx context.Context) ([]binlog.XAID, error) {
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()
-	rows, err := s.db.QueryContext(ctx, "XA RECOVER CONVERT XID")
-	if err != nil {
-		return nil, fmt.Errorf("list prepared transactions: %w", err)
-	}
-	defer rows.Close() //nolint:errcheck // checked by rows.Err
 	var list []binlog.XAID
-	for rows.Next() {
+	err := table.Each(ctx, s.db, "XA RECOVER CONVERT XID", nil, func(rows *sql.Rows) error {
 		var format int64
 		var global, branch int
 		var text string
 		if err := rows.Scan(&format, &global, &branch, &text); err != nil {
-			return nil, fmt.Errorf("list prepared transactions: %w", err)
+			return err
 		}
 		data, err := hex.DecodeString(strings.TrimPrefix(text, "0x"))
 		if err != nil || global < 0 || branch < 0 || global+branch != len(data) {
-			return nil, fmt.Errorf("list prepared transactions: %q of %d and %d bytes cannot be read", text, global, branch)
+			return fmt.Errorf("%q of %d and %d bytes cannot be read", text, global, branch)
 		}
 		list = append(list, binlog.XAID{Format: int32(format), Global: string(data[:global]), Branch: string(data[global:])})
-	}
-	if err := rows.Err(); err != nil {
+		return nil
+	})
+	if err != nil {
 		return nil, fmt.Errorf("list prepared transactions: %w", err)
 	}
 	return list, nil

@@ -2,7 +2,6 @@ package sqladmin
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -10,11 +9,9 @@ import (
 
 // WrittenBy lists the tables that the open transaction of a connection may have written.
 func (i *Inspector) WrittenBy(ctx context.Context, connection uint32) (list []table.Name, err error) {
-	err = table.Each(ctx, i.db, fmt.Sprintf(`SELECT DISTINCT object_schema, object_name FROM performance_schema.metadata_locks
-		WHERE object_type = 'TABLE' AND lock_type LIKE 'SHARED\_WRITE%%' AND owner_thread_id = PS_THREAD_ID(%d)`, connection), nil, func(row *sql.Rows) error {
-		list = append(list, table.Name{})
-		return row.Scan(&list[len(list)-1].Schema, &list[len(list)-1].Name)
-	})
+	list, err = table.Collect(ctx, i.db, fmt.Sprintf(`SELECT DISTINCT object_schema, object_name FROM performance_schema.metadata_locks
+		WHERE object_type = 'TABLE' AND lock_type LIKE 'SHARED\_WRITE%%' AND owner_thread_id = PS_THREAD_ID(%d)`, connection),
+		nil, func(n *table.Name) []any { return []any{&n.Schema, &n.Name} })
 	return list, err
 }
 

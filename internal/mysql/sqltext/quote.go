@@ -8,6 +8,15 @@ func Name(name string) string { return Mode{}.Name(name) }
 // Text quotes a string in UTF-8 for sessions without NO_BACKSLASH_ESCAPES.
 func Text(text string) string { return Mode{}.Text(text) }
 
+// TextList quotes strings as Text does, and separates them with commas.
+func TextList(texts []string) string {
+	quoted := make([]string, len(texts))
+	for i, text := range texts {
+		quoted[i] = Text(text)
+	}
+	return strings.Join(quoted, ", ")
+}
+
 // Name quotes an identifier for a session in this mode.
 func (m Mode) Name(name string) string { return m.quote(name, '`', false) }
 

@@ -20,17 +20,9 @@ func ShowCreate(ctx context.Context, s Session, object string) (map[string]strin
 	}
 	result := map[string]string{}
 	err := Each(ctx, s, "SHOW CREATE "+object, nil, func(rows *sql.Rows) error {
-		names, err := rows.Columns()
-		if err != nil {
-			return err
-		}
-		values, into := make([]sql.NullString, len(names)), make([]any, len(names))
-		for i := range values {
-			into[i] = &values[i]
-		}
-		err = rows.Scan(into...)
-		for i, name := range names {
-			result[name] = values[i].String
+		names, values, err := scanStrings(rows)
+		for i, value := range values {
+			result[names[i]] = value
 		}
 		return err
 	})

@@ -1,5 +1,6 @@
-// Package table reads table definitions, and copies and compares rows without changing a value.
-// Row repair, table restore, import and the consistency check all use it.
+// Package table reads table definitions, divides tables into chunks, and copies and compares rows
+// without changing a value. Row repair, table restore, import and the consistency check all use it.
+// It also has the functions that read the result of any query, such as Each and Collect.
 //
 // Values travel through SQL, because a client account cannot read or apply row images. Where the
 // server's usual text loses information, the package uses another form:
@@ -31,10 +32,11 @@ type Session interface {
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
 }
 
-const sqlMode = "NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,NO_ENGINE_SUBSTITUTION"
+// SQLMode accepts any value that a table can hold, such as zero dates and the AUTO_INCREMENT value 0.
+const SQLMode = "NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,NO_ENGINE_SUBSTITUTION"
 
 // Settings prepares a session of MySQL 5.7 or later. Callers may append further assignments.
-const Settings = "SET SESSION time_zone = '+00:00', sql_mode = '" + sqlMode + "', group_concat_max_len = 1073741824, sql_select_limit = 18446744073709551615"
+const Settings = "SET SESSION time_zone = '+00:00', sql_mode = '" + SQLMode + "', group_concat_max_len = 1073741824, sql_select_limit = 18446744073709551615"
 
 // Name identifies a table or another object of a schema.
 type Name struct{ Schema, Name string }
@@ -43,28 +45,3 @@ func (n Name) String() string { return n.Schema + "." + n.Name }
 
 // Quoted returns the name for use in a statement.
 func (n Name) Quoted() string { return sqltext.Name(n.Schema) + "." + sqltext.Name(n.Name) }
-
-// Each calls f for each row of a query, and stops at the first error.
-func Each(ctx context.Context, s Queryer, query string, args []any, f func(*sql.Rows) error) error {
-	rows, err := s.QueryContext(ctx, query, args...)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		if err := f(rows); err != nil {
-			return err
-		}
-	}
-	return rows.Err()
-}
-
-// Exec executes statements in order, and stops at the first error.
-func Exec(ctx context.Context, s Session, statements ...string) error {
-	for _, statement := range statements {
-		if _, err := s.ExecContext(ctx, statement); err != nil {
-			return err
-		}
-	}
-	return nil
-}

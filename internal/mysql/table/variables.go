@@ -21,7 +21,7 @@ var variables = [...]variable{
 	divPrecision: {"div_precision_increment", slices.Concat(numbers(4, 30), numbers(0, 3))},
 	{"time_zone", timeZones()},
 	{"default_week_format", numbers(0, 7)},
-	{"sql_mode", []string{"'" + sqlMode + "'", "'" + sqlMode + ",TIME_TRUNCATE_FRACTIONAL'", "'" + sqlMode + ",PAD_CHAR_TO_FULL_LENGTH'"}},
+	{"sql_mode", []string{"'" + SQLMode + "'", "'" + SQLMode + ",TIME_TRUNCATE_FRACTIONAL'", "'" + SQLMode + ",PAD_CHAR_TO_FULL_LENGTH'"}},
 	{"lc_time_names", numbers(0, 110)},
 	{"block_encryption_mode", encryptionModes()},
 }

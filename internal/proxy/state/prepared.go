@@ -217,10 +217,7 @@ func (p *prepared) prepare(e *environment) error {
 		return err
 	}
 	if p.name != "" {
-		literal := "'" + strings.ReplaceAll(p.text, "'", "''") + "'"
-		if !p.settings.mode.NoBackslashEscapes {
-			literal = sqltext.Text(p.text)
-		}
+		literal := sqltext.Mode{NoBackslashEscapes: p.settings.mode.NoBackslashEscapes}.Text(p.text)
 		err := e.exec("PREPARE " + sqltext.Name(p.name) + " FROM " + literal)
 		p.missing = err != nil
 		return err

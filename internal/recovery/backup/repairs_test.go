@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -28,7 +29,7 @@ func (s scriptedLog) Read(i paxos.Instance) (e paxos.Entry, err error) {
 	if repair := strings.HasPrefix(word, "repair"); repair || strings.HasPrefix(word, "compare") {
 		round := consistency.Round{ID: word, Pass: uint64(word[len(word)-1]), Repair: repair, Chunks: []consistency.Chunk{{Table: orders}}}
 		if strings.HasPrefix(word, "compareEnd") {
-			round.Chunks[0].Key, round.Chunks[0].After = []string{"id"}, []consistency.Value{{Raw: []byte{1}}}
+			round.Chunks[0].Key, round.Chunks[0].After = []string{"id"}, []table.KeyValue{{Raw: []byte{1}}}
 		}
 		v.Events, err = round.Encode()
 	} else {

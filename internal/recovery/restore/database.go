@@ -9,6 +9,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
@@ -56,7 +57,7 @@ func (l *DatabaseLoader) Check(ctx context.Context) error {
 
 // prepare ensures that the database exists and is empty.
 func (l *DatabaseLoader) prepare(ctx context.Context) error {
-	collation, err := schemaCollation(ctx, l.session.Conn, l.into)
+	collation, err := catalog.SchemaCollation(ctx, l.session.Conn, l.into)
 	if err != nil {
 		return err
 	}
@@ -73,17 +74,11 @@ func (l *DatabaseLoader) prepare(ctx context.Context) error {
 var errNotEmpty = errors.New("the database is not empty")
 
 func (l *DatabaseLoader) requireEmpty(ctx context.Context) error {
-	for _, kind := range []objectKind{kindTable, kindView, kindFunction, kindProcedure, kindEvent} {
-		names, err := kind.list(ctx, l.session.Conn, l.into)
-		if err != nil {
-			return err
-		}
-		if len(names) > 0 {
-			return hint.Add(fmt.Errorf("%w: the cluster has the %s %v", errNotEmpty, kind.keyword, names[0]),
-				"nothing was changed; choose another name with --into")
-		}
+	found, err := catalog.List(ctx, l.session.Conn, catalog.Scope{Schema: l.into}, catalog.Contents...)
+	if len(found) > 0 {
+		return hint.Add(fmt.Errorf("%w: the cluster has the %v", errNotEmpty, found[0].ID), "nothing was changed; choose another name with --into")
 	}
-	return nil
+	return err
 }
 
 // abandon removes the staged tables, and the database if this loader created it and it is empty.
@@ -150,52 +145,40 @@ func (l *DatabaseLoader) setCollation(collation string) string {
 	return "ALTER DATABASE " + sqltext.Name(l.into) + " COLLATE " + sqltext.Name(collation)
 }
 
-// createAll retries the failed objects as long as it makes progress, because views can depend on
-// each other.
+// createAll creates as many of the objects as it can, unless it is interrupted or the cluster is
+// unreachable.
 func (l *DatabaseLoader) createAll(ctx context.Context, objects []object, collation string) error {
-	for {
-		var failed []object
-		var errs []error
-		for _, o := range objects {
-			err := l.create(ctx, o, collation)
-			if err == nil {
-				continue
-			}
-			failed, errs = append(failed, o), append(errs, err)
-			if o.unusable == nil && reconnect.IsTransient(err) { // interrupted, or the cluster is unreachable
-				return errors.Join(append(errs, fmt.Errorf("stopped at %s %v; later objects were not attempted", o.kind.keyword, o.name))...)
-			}
-		}
-		if len(failed) == len(objects) {
-			return errors.Join(errs...)
-		}
-		objects = failed
+	rejected, err := catalog.CreateAll(objects, func(o object) error { return l.create(ctx, o, collation) },
+		func(err error) bool { return !errors.Is(err, catalog.ErrUnrepresentable) && reconnect.IsTransient(err) })
+	if err != nil {
+		rejected = append(rejected, err, errors.New("later objects were not attempted"))
 	}
+	return errors.Join(rejected...)
 }
 
 // create creates an object with its original session settings. A stored program also records the
 // collation of its database, which is changed for that time if necessary.
 func (l *DatabaseLoader) create(ctx context.Context, o object, collation string) (err error) {
-	what := fmt.Sprintf("create %s %v", o.kind.keyword, o.name)
+	what := "create " + o.String()
 	if o.unusable != nil {
 		return fmt.Errorf("%s: %w", what, o.unusable)
 	}
-	statements := []string{"USE " + sqltext.Name(l.into), o.settings, o.text, "SET NAMES utf8mb4", clusterSession}
-	if o.databaseCollation != "" && o.databaseCollation != collation {
-		statements = slices.Insert(statements, 0, l.setCollation(o.databaseCollation))
+	statements := append(o.Statements(), clusterSession)
+	if o.SchemaCollation != "" && o.SchemaCollation != collation {
+		statements = slices.Insert(statements, 0, l.setCollation(o.SchemaCollation))
 		defer func() {
 			err = errors.Join(err, l.session.Retry(ctx, what, func(*sql.Conn) error { return l.exec(ctx, l.setCollation(collation)) }))
 		}()
 	}
 	err = l.once(ctx, what, func() error {
-		if err := l.exec(ctx, statements...); err != nil || o.kind == kindEvent {
+		if err := l.exec(ctx, statements...); err != nil || o.Kind == catalog.Event {
 			return err // the server discards an event whose schedule has ended
 		}
-		_, err := table.ShowCreate(ctx, l.session.Conn, o.kind.keyword+" "+o.name.Quoted()) // confirms the name
+		_, err := table.ShowCreate(ctx, l.session.Conn, string(o.Kind)+" "+o.Qualified().Quoted()) // confirms the name
 		return err
 	}, func() (bool, error) {
-		names, err := o.kind.list(ctx, l.session.Conn, l.into)
-		return slices.Contains(names, o.name), err
+		found, err := catalog.List(ctx, l.session.Conn, catalog.Scope{Schema: l.into}, o.Kind)
+		return slices.ContainsFunc(found, func(e catalog.Entry) bool { return e.Name == o.Name }), err
 	})
 	if err != nil {
 		l.session.Close() // it may still have the object's settings

@@ -2,55 +2,21 @@ package restore
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// objectKind is a kind of object in a database.
-type objectKind struct {
-	keyword string
-	column  string // the column of SHOW CREATE that holds the statement
-	query   string // lists the names in a schema, in creation order
-}
-
-var (
-	kindTable = objectKind{"table", "Create Table",
-		"SELECT table_name FROM information_schema.tables WHERE table_schema = ? AND table_type = 'BASE TABLE' ORDER BY 1"}
-	kindView     = objectKind{"view", "Create View", "SELECT table_name FROM information_schema.views WHERE table_schema = ? ORDER BY 1"}
-	kindFunction = objectKind{"function", "Create Function",
-		"SELECT routine_name FROM information_schema.routines WHERE routine_schema = ? AND routine_type = 'FUNCTION' ORDER BY 1"}
-	kindProcedure = objectKind{"procedure", "Create Procedure",
-		"SELECT routine_name FROM information_schema.routines WHERE routine_schema = ? AND routine_type = 'PROCEDURE' ORDER BY 1"}
-	kindTrigger = objectKind{"trigger", "SQL Original Statement",
-		"SELECT trigger_name FROM information_schema.triggers WHERE trigger_schema = ? ORDER BY action_order, 1"}
-	kindEvent = objectKind{"event", "Create Event", "SELECT event_name FROM information_schema.events WHERE event_schema = ? ORDER BY 1"}
-)
-
-func (k objectKind) list(ctx context.Context, conn *sql.Conn, schema string) (names []table.Name, err error) {
-	err = table.Each(ctx, conn, k.query, []any{schema}, func(rows *sql.Rows) error {
-		names = append(names, table.Name{Schema: schema})
-		return rows.Scan(&names[len(names)-1].Name)
-	})
-	if err != nil {
-		return nil, fmt.Errorf("list the %ss of %s: %w", k.keyword, schema, err)
-	}
-	return names, nil
-}
-
 // object is a view or a stored program, ready to be created in the cluster.
 type object struct {
-	kind              objectKind
-	name              table.Name
-	settings, text    string
-	databaseCollation string
-	unusable          error // why the text would create a different object
+	catalog.Object
+	unusable error // why the text would create a different object
 }
 
 // database holds the definitions of a restored database.
@@ -67,11 +33,11 @@ func (d *database) result() DatabaseResult {
 		r.Rows += t.copied
 	}
 	for _, o := range d.objects {
-		switch o.kind {
-		case kindView:
+		switch o.Kind {
+		case catalog.View:
 			r.Views++
-		case kindEvent:
-			r.Events = append(r.Events, o.name)
+		case catalog.Event:
+			r.Events = append(r.Events, o.Qualified())
 		default:
 			r.Routines++
 		}
@@ -81,7 +47,7 @@ func (d *database) result() DatabaseResult {
 
 func (l *DatabaseLoader) read(ctx context.Context, source *tableSource, schema string) (d *database, err error) {
 	d = &database{}
-	if d.collation, err = schemaCollation(ctx, source.conn, schema); err != nil {
+	if d.collation, err = catalog.SchemaCollation(ctx, source.conn, schema); err != nil {
 		return nil, err
 	}
 	if d.collation == "" {
@@ -91,14 +57,15 @@ func (l *DatabaseLoader) read(ctx context.Context, source *tableSource, schema s
 	if err := table.Exec(ctx, source.conn, "USE "+sqltext.Name(schema)); err != nil {
 		return nil, fmt.Errorf("read database %s: %w", schema, err)
 	}
-	for _, kind := range []objectKind{kindTable, kindTrigger, kindFunction, kindProcedure, kindView, kindEvent} {
-		names, err := kind.list(ctx, source.conn, schema)
-		for i := 0; err == nil && i < len(names); i++ {
-			if kind == kindTable {
-				err = l.readTable(ctx, source, d, names[i])
-			} else {
-				err = l.readObject(ctx, source, d, kind, names[i])
-			}
+	entries, err := catalog.List(ctx, source.conn, catalog.Scope{Schema: schema}, catalog.Contents...)
+	if err != nil {
+		return nil, fmt.Errorf("read database %s: %w", schema, err)
+	}
+	for _, e := range entries { // the tables come first
+		if e.Schema = schema; e.Kind == catalog.Table {
+			err = l.readTable(ctx, source, d, e.Qualified())
+		} else {
+			err = l.readObject(ctx, source, d, e)
 		}
 		if err != nil {
 			return nil, err
@@ -124,33 +91,25 @@ func (l *DatabaseLoader) readTable(ctx context.Context, source *tableSource, d *
 }
 
 // readObject adds a view or a stored program to d.
-func (l *DatabaseLoader) readObject(ctx context.Context, source *tableSource, d *database, kind objectKind, name table.Name) error {
-	shown, err := table.ShowCreate(ctx, source.conn, kind.keyword+" "+name.Quoted())
-	if err != nil {
-		return err
-	}
-	o := object{kind: kind, name: table.Name{Schema: l.into, Name: name.Name},
-		settings: creationSettings(shown), databaseCollation: shown["Database Collation"]}
-	charset := shown["character_set_client"]
-	mode := sqltext.Mode{Encoding: sqltext.EncodingOf(charset)}.WithSQLMode(shown["sql_mode"])
-	text, understood := parseDefinition(kind, shown[kind.column], mode, d.tables)
-	if !understood {
-		return fmt.Errorf("parse the definition of %s %v: unexpected syntax", kind.keyword, name)
-	}
-	if o.text, err = text.encode(ctx, source.conn, charset); errors.Is(err, errUnrepresentable) {
+func (l *DatabaseLoader) readObject(ctx context.Context, source *tableSource, d *database, e catalog.Entry) (err error) {
+	var o object
+	if o.Object, err = catalog.Read(ctx, source.conn, e.ID); errors.Is(err, catalog.ErrUnrepresentable) {
 		o.unusable = err
 	} else if err != nil {
+		return fmt.Errorf("read %v: %w", e.ID, err)
+	}
+	if o.Schema = l.into; e.Kind == catalog.Trigger && o.unusable == nil && !o.moveToStagedTable(e.Table, d.tables) {
+		return fmt.Errorf("find the table of %v", e.ID)
+	}
+	schema, err := catalog.Convert(ctx, source.conn, e.Schema, o.Client)
+	if err != nil && !errors.Is(err, catalog.ErrUnrepresentable) {
 		return err
 	}
-	schema, err := convert(ctx, source.conn, name.Schema, charset)
-	if err != nil && !errors.Is(err, errUnrepresentable) {
-		return err
-	}
-	if name.Schema != l.into && qualifiesWith(sqltext.Tokenize(o.text, mode), schema) {
-		return hint.Add(fmt.Errorf("the %s %v refers to %s by name, so its copy would use the original database", kind.keyword, name, name.Schema),
+	if e.Schema != l.into && qualifiesWith(o.Tokens(), schema) {
+		return hint.Add(fmt.Errorf("the %v refers to %s by name, so its copy would use the original database", e.ID, e.Schema),
 			"restore the database under its own name, or restore single tables with --table")
 	}
-	if kind == kindTrigger {
+	if e.Kind == catalog.Trigger {
 		d.triggers = append(d.triggers, o)
 	} else {
 		d.objects = append(d.objects, o)
@@ -158,15 +117,18 @@ func (l *DatabaseLoader) readObject(ctx context.Context, source *tableSource, d 
 	return nil
 }
 
-// creationSettings returns the statement that sets the variables reported by SHOW CREATE.
-func creationSettings(shown map[string]string) string {
-	var assignments []string
-	for _, variable := range []string{"character_set_client", "collation_connection", "sql_mode", "time_zone"} {
-		if value, ok := shown[variable]; ok {
-			assignments = append(assignments, variable+" = "+sqltext.Text(value))
-		}
+// moveToStagedTable redirects CREATE TRIGGER to the staged copy of its table. RENAME TABLE later moves
+// the trigger with the table.
+func (o *object) moveToStagedTable(name string, tables []*tableCopy) bool {
+	tokens := o.Tokens()
+	on := tokens.Find(0, "on")
+	i := slices.IndexFunc(tables, func(t *tableCopy) bool { return t.final.Name == name })
+	if on < 0 || i < 0 {
+		return false
 	}
-	return "SET SESSION " + strings.Join(assignments, ", ")
+	subject := tokens.At(on + 1)
+	o.Text = o.Text[:subject.From] + tables[i].staged.Name + o.Text[subject.To():]
+	return true
 }
 
 // qualifiesWith reports whether a name may be qualified with the schema, also in a string that

@@ -33,6 +33,8 @@ var shopObjects = []string{
 	"CREATE TABLE `\xe9` (n INT)", "CREATE TRIGGER `t\xe9` BEFORE INSERT ON `\xe9` FOR EACH ROW SET @s = '\xe9'",
 	"CREATE FUNCTION `f\xe9`(`\xe9` CHAR(1)) RETURNS ENUM('\xe9') DETERMINISTIC COMMENT '\xe9' RETURN `\xe9`",
 	"CREATE EVENT `e\xe9` ON SCHEDULE EVERY 1 DAY STARTS '2026-01-01' COMMENT '\xe9' DO SET @s = '\xe9'",
+	`CREATE PROCEDURE slash() COMMENT 'C:\new' DO 1`,
+	"SET sql_mode = 'HIGH_NOT_PRECEDENCE'", "CREATE EVENT high ON SCHEDULE EVERY 1 DAY STARTS '2026-01-01' DO DO 1",
 	"SET NAMES gbk, sql_mode = ''", "CREATE PROCEDURE `\xd6\xd0`(s ENUM('\x95\x5c')) COMMENT '\xd6\xd0\n)' SELECT '\x95\x5c'",
 	"SET NAMES utf8mb4", tablegen.Settings,
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -36,17 +37,17 @@ func (l *TableLoader) Check(ctx context.Context) error {
 	if err := l.session.Open(ctx, 0); err != nil {
 		return err
 	}
-	switch collation, err := schemaCollation(ctx, l.session.Conn, l.into.Schema); {
+	switch collation, err := catalog.SchemaCollation(ctx, l.session.Conn, l.into.Schema); {
 	case err != nil:
 		return err
 	case collation == "":
 		return hint.Add(fmt.Errorf("the cluster has no schema %s, or the account has no privileges on it", l.into.Schema),
 			"CREATE DATABASE "+sqltext.Name(l.into.Schema))
 	}
-	switch status, err := statusOf(ctx, l.session.Conn, l.into); {
+	switch status, err := catalog.StatusOf(ctx, l.session.Conn, l.into); {
 	case err != nil:
 		return err
-	case status.exists():
+	case status.Exists():
 		return l.nameTaken()
 	}
 	return l.probe(ctx)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/hint"
@@ -21,7 +22,7 @@ const (
 // tableCopy is a table that is being copied from a restored server into the cluster.
 type tableCopy struct {
 	source        table.Definition
-	status        tableStatus
+	status        catalog.TableStatus
 	staged, final table.Name
 	create        string // creates the staged table in the current schema
 	copied        int64  // rows committed in the cluster
@@ -61,7 +62,7 @@ func rowProgress(tables []*tableCopy, onProgress func(Progress)) func() {
 		}
 		p := Progress{Phase: "table"}
 		for _, t := range tables {
-			p.Done, p.Total = p.Done+t.copied, p.Total+max(t.copied, t.status.estimatedRows)
+			p.Done, p.Total = p.Done+t.copied, p.Total+max(t.copied, t.status.Rows)
 		}
 		last = time.Now()
 		onProgress(p)
@@ -106,7 +107,7 @@ func (s *staging) insert(ctx context.Context, t *tableCopy, g table.Group) error
 	target, want := t.source.As(t.staged), t.copied+int64(len(g.Rows))
 	err := s.once(ctx, "write rows", func() error {
 		// Unlike FLUSH TABLES, this closes the table without a global privilege.
-		if err := g.Reopen(ctx, s.session.Conn, target, "ALTER TABLE "+t.staged.Quoted()+" COMMENT = "+sqltext.Text(t.status.comment)); err != nil {
+		if err := g.Reopen(ctx, s.session.Conn, target, "ALTER TABLE "+t.staged.Quoted()+" COMMENT = "+sqltext.Text(t.status.Comment)); err != nil {
 			return err
 		}
 		return g.Commit(ctx, s.session.Conn, target)
@@ -126,13 +127,9 @@ func (s *staging) insert(ctx context.Context, t *tableCopy, g table.Group) error
 
 // verify compares the checksums of the staged table and the original.
 func (s *staging) verify(ctx context.Context, source *tableSource, t *tableCopy) error {
-	want, err := t.source.Sum(ctx, source.conn, table.LatestChecksum, table.Filter{})
-	if err != nil {
-		return err
-	}
 	return s.session.Retry(ctx, "verify "+t.final.String(), func(conn *sql.Conn) error {
-		got, err := t.source.As(t.staged).Sum(ctx, conn, table.LatestChecksum, table.Filter{})
-		if err == nil && got != want {
+		same, _, err := t.source.Matches(ctx, source.conn, t.staged, conn, table.Filter{})
+		if err == nil && !same {
 			err = hint.Add(fmt.Errorf("the checksum differs from the backup's: %w", table.ErrInexact),
 				"restore a whole cluster instead, which copies the data files")
 		}

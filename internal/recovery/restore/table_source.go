@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/hint"
@@ -44,42 +45,15 @@ func openSource(ctx context.Context, server *mysqld.Server) (*tableSource, error
 	return s, nil
 }
 
-// tableStatus is a row of information_schema.tables.
-type tableStatus struct {
-	kind, comment string
-	estimatedRows int64
-	autoIncrement uint64
-}
-
-func (s tableStatus) exists() bool { return s.kind != "" }
-
-func statusOf(ctx context.Context, conn *sql.Conn, name table.Name) (s tableStatus, err error) {
-	err = conn.QueryRowContext(ctx, `SELECT table_type, table_comment, COALESCE(table_rows, 0), COALESCE(auto_increment, 0)
-		FROM information_schema.tables WHERE table_schema = ? AND table_name = ?`, name.Schema, name.Name).Scan(&s.kind, &s.comment, &s.estimatedRows, &s.autoIncrement)
-	if err != nil && !errors.Is(err, sql.ErrNoRows) {
-		return s, fmt.Errorf("look up %v: %w", name, err)
-	}
-	return s, nil
-}
-
-// schemaCollation returns the default collation of a schema, or "" if the schema does not exist.
-func schemaCollation(ctx context.Context, conn *sql.Conn, schema string) (collation string, err error) {
-	err = conn.QueryRowContext(ctx, "SELECT default_collation_name FROM information_schema.schemata WHERE schema_name = ?", schema).Scan(&collation)
-	if err != nil && !errors.Is(err, sql.ErrNoRows) {
-		return "", fmt.Errorf("look up database %s: %w", schema, err)
-	}
-	return collation, nil
-}
-
 func (s *tableSource) describe(ctx context.Context, name table.Name) (*tableCopy, error) {
-	status, err := statusOf(ctx, s.conn, name)
+	status, err := catalog.StatusOf(ctx, s.conn, name)
 	switch {
 	case err != nil:
 		return nil, err
-	case !status.exists():
+	case !status.Exists():
 		return nil, hint.Add(fmt.Errorf("there was no table %v at this point in time", name), "use the name that SHOW TABLES printed, or choose another time")
-	case status.kind != "BASE TABLE":
-		return nil, hint.Add(fmt.Errorf("%v is not a table but a %s", name, strings.ToLower(status.kind)), "restore its base tables, or use --database")
+	case status.Type != catalog.BaseTable:
+		return nil, hint.Add(fmt.Errorf("%v is not a table but a %s", name, strings.ToLower(status.Type)), "restore its base tables, or use --database")
 	}
 	d, err := table.Describe(ctx, s.conn, name)
 	return &tableCopy{source: d, status: status}, err
@@ -93,8 +67,8 @@ func (s *tableSource) standaloneDefinition(ctx context.Context, t *tableCopy) (s
 		"CREATE DATABASE IF NOT EXISTS " + clone.Schema, "DROP TABLE IF EXISTS " + clone.Quoted(),
 		"CREATE TABLE " + clone.Quoted() + " LIKE " + t.source.Name.Quoted(),
 	}
-	if t.status.autoIncrement > 0 {
-		statements = append(statements, fmt.Sprintf("ALTER TABLE %s AUTO_INCREMENT = %d", clone.Quoted(), t.status.autoIncrement))
+	if t.status.AutoIncrement > 0 {
+		statements = append(statements, fmt.Sprintf("ALTER TABLE %s AUTO_INCREMENT = %d", clone.Quoted(), t.status.AutoIncrement))
 	}
 	if err := table.Exec(ctx, s.conn, statements...); err != nil {
 		return "", fmt.Errorf("read the definition of %v: %w", t.source.Name, err)

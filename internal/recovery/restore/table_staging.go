@@ -13,6 +13,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -54,7 +55,8 @@ func newStaging(cluster *mysql.Config, into table.Name) (*staging, error) {
 		Busy: hint.Add(fmt.Errorf("another restore into %s is in progress", strings.TrimSuffix(into.String(), ".")),
 			"wait for it to finish, or choose another name"),
 		IsPermanent: func(err error) bool {
-			return slices.ContainsFunc([]error{errRowCount, errForeignMarker, errNotEmpty, table.ErrInexact}, func(e error) bool { return errors.Is(err, e) })
+			permanent := []error{errRowCount, errForeignMarker, errNotEmpty, table.ErrInexact, table.ErrOriginal}
+			return slices.ContainsFunc(permanent, func(e error) bool { return errors.Is(err, e) })
 		},
 	})
 	return s, nil
@@ -115,21 +117,21 @@ var errForeignMarker = errors.New("it was not created by a restore")
 
 // remove drops the staged tables and the marker.
 func (s *staging) remove(ctx context.Context) error {
-	status, err := statusOf(ctx, s.session.Conn, s.marker)
-	if err != nil || !status.exists() {
+	status, err := catalog.StatusOf(ctx, s.session.Conn, s.marker)
+	if err != nil || !status.Exists() {
 		return err
 	}
-	if status.comment != markerComment {
+	if status.Comment != markerComment {
 		return hint.Add(fmt.Errorf("remove table %v: %w", s.marker, errForeignMarker), "rename it, or restore under another name")
 	}
-	tables, err := kindTable.list(ctx, s.session.Conn, s.marker.Schema)
+	tables, err := catalog.List(ctx, s.session.Conn, catalog.Scope{Schema: s.marker.Schema}, catalog.Table)
 	if err != nil {
 		return err
 	}
 	names := []string{s.marker.Quoted()}
 	for _, t := range tables {
 		if strings.HasPrefix(t.Name, s.marker.Name+"_") {
-			names = append(names, t.Quoted())
+			names = append(names, t.Qualified().Quoted())
 		}
 	}
 	return s.exec(ctx, "DROP TABLE "+strings.Join(names, ", "))
@@ -163,8 +165,8 @@ func (s *staging) publish(ctx context.Context, tables []*tableCopy) error {
 		}
 	}
 	return s.once(ctx, "rename the restored tables", func() error { return s.exec(ctx, "RENAME TABLE "+strings.Join(renames, ", ")) }, func() (bool, error) {
-		staged, stagedErr := statusOf(ctx, s.session.Conn, tables[0].staged)
-		final, finalErr := statusOf(ctx, s.session.Conn, tables[0].final)
-		return !staged.exists() && final.exists(), errors.Join(stagedErr, finalErr)
+		staged, stagedErr := catalog.StatusOf(ctx, s.session.Conn, tables[0].staged)
+		final, finalErr := catalog.StatusOf(ctx, s.session.Conn, tables[0].final)
+		return !staged.Exists() && final.Exists(), errors.Join(stagedErr, finalErr)
 	})
 }

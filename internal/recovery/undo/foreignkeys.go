@@ -3,11 +3,13 @@ package undo
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
@@ -34,35 +36,22 @@ type reference struct {
 	displaced bool
 }
 
-const foreignKeysQuery = `SELECT c.table_schema, c.table_name, GROUP_CONCAT(c.column_name ORDER BY c.ordinal_position SEPARATOR '\0'),
-	c.referenced_table_schema, c.referenced_table_name,
-GROUP_CONCAT(c.referenced_column_name ORDER BY c.ordinal_position SEPARATOR '\0'), r.delete_rule, r.update_rule
-	FROM information_schema.key_column_usage c JOIN information_schema.referential_constraints r USING (constraint_schema, constraint_name, table_name)
-	WHERE c.referenced_table_name IS NOT NULL GROUP BY 1, 2, 4, 5, 7, 8, c.constraint_name`
-
 // readForeignKeys returns the constraints that involve the targets, and attaches them.
 func readForeignKeys(ctx context.Context, s table.Session, targets map[table.Name]*target) (keys []*foreignKey, err error) {
-	err = table.Each(ctx, s, foreignKeysQuery, nil, func(rows *sql.Rows) error {
-		k := &foreignKey{}
-		var columns [2]string
-		err := rows.Scan(&k.child.table.Schema, &k.child.table.Name, &columns[0],
-			&k.parent.table.Schema, &k.parent.table.Name, &columns[1], &k.onDelete, &k.onUpdate)
-		if err != nil || targets[k.child.table] == nil && targets[k.parent.table] == nil {
-			return err
+	all, err := catalog.ForeignKeys(ctx, s)
+	for _, c := range all {
+		if targets[c.Child] == nil && targets[c.Parent] == nil {
+			continue
+		}
+		k := &foreignKey{onDelete: c.OnDelete, onUpdate: c.OnUpdate}
+		k.child = reference{constraint: k, table: c.Child, names: c.ChildColumns}
+		k.parent = reference{constraint: k, table: c.Parent, names: c.ParentColumns}
+		if err := errors.Join(k.child.attach(targets[c.Child]), k.parent.attach(targets[c.Parent])); err != nil {
+			return nil, fmt.Errorf("read foreign keys: %w", err)
 		}
 		keys = append(keys, k)
-		for i, r := range []*reference{&k.child, &k.parent} {
-			r.constraint, r.names = k, strings.Split(columns[i], "\x00")
-			if err := r.attach(targets[r.table]); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-	if err != nil {
-		return nil, fmt.Errorf("read foreign keys: %w", err)
 	}
-	return keys, nil
+	return keys, err
 }
 
 func (r *reference) attach(t *target) error {

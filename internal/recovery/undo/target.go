@@ -3,7 +3,6 @@ package undo
 import (
 	"context"
 	"crypto/sha256"
-	"database/sql"
 	"fmt"
 	"math"
 	"slices"
@@ -86,30 +85,25 @@ func (t *target) isLogged(i int) bool {
 	return !slices.ContainsFunc(t.layouts, func(l *layout) bool { return !slices.Contains(l.position, i) })
 }
 
-const uniqueKeysQuery = `SELECT index_name, GROUP_CONCAT(COALESCE(column_name, '') ORDER BY seq_in_index SEPARATOR '\0') FROM information_schema.statistics
-	WHERE table_schema = ? AND table_name = ? AND non_unique = 0 AND is_visible = 'YES' GROUP BY index_name ORDER BY index_name <> 'PRIMARY', index_name`
-
-// chooseKey selects the first unique key whose columns are NOT NULL and in the log.
+// chooseKey selects the first visible unique key whose columns are NOT NULL and in the log.
 func (t *target) chooseKey(ctx context.Context, s table.Session) error {
-	return table.Each(ctx, s, uniqueKeysQuery, []any{t.name.Schema, t.name.Name}, func(rows *sql.Rows) error {
-		var name, columns string
-		if err := rows.Scan(&name, &columns); err != nil || t.key != nil {
-			return err
+	keys, err := table.Keys(ctx, s, t.name)
+	unusable := func(i int) bool { return i < 0 || t.columns[i].Nullable || !t.isLogged(i) }
+	for _, key := range keys {
+		var columns []int
+		for _, part := range key.Parts {
+			columns = append(columns, t.index(part.Column))
 		}
-		var key []int
-		for column := range strings.SplitSeq(columns, "\x00") {
-			i := t.index(column)
-			if i < 0 || t.columns[i].Nullable || !t.isLogged(i) {
-				return nil
-			}
-			key = append(key, i)
+		if !key.Visible || slices.ContainsFunc(columns, unusable) {
+			continue
 		}
-		t.key, t.primary = key, name == "PRIMARY"
-		for _, i := range key {
+		t.key, t.primary = columns, key.Name == table.PrimaryKey
+		for _, i := range columns {
 			t.searched[i] = true
 		}
-		return nil
-	})
+		break
+	}
+	return err
 }
 
 // row holds a comparable form of each column's value, or "" if the value is not known. For the

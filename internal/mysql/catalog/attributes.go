@@ -1,0 +1,156 @@
+package catalog
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/table"
+)
+
+// SchemaDefaults is a schema with its default character set and collation.
+type SchemaDefaults struct{ Name, Charset, Collation string }
+
+// Schemas lists schemas by name.
+func Schemas(ctx context.Context, q table.Queryer, scope Scope) ([]SchemaDefaults, error) {
+	where, args := scope.where("schema_name", "''")
+	all, err := table.Collect(ctx, q, `SELECT schema_name, default_character_set_name, default_collation_name
+		FROM information_schema.schemata WHERE `+where+" ORDER BY 1", args,
+		func(s *SchemaDefaults) []any { return []any{&s.Name, &s.Charset, &s.Collation} })
+	if err != nil {
+		return nil, fmt.Errorf("list schemas: %w", err)
+	}
+	return all, nil
+}
+
+// SchemaCollation returns the default collation of a schema, or "" if the schema does not exist.
+func SchemaCollation(ctx context.Context, q table.Queryer, schema string) (string, error) {
+	if schema == "" { // would select all schemas
+		return "", nil
+	}
+	found, err := Schemas(ctx, q, Scope{Schema: schema})
+	if len(found) == 0 {
+		return "", err
+	}
+	return found[0].Collation, nil
+}
+
+// BaseTable is the TableStatus.Type of a table, as opposed to a view.
+const BaseTable = "BASE TABLE"
+
+// TableStatus describes a table or view. Attributes that do not apply are zero.
+type TableStatus struct {
+	Table                          table.Name
+	Type, Engine, Options, Comment string
+	AutoIncrement                  uint64
+	// Rows, RowLength, DataBytes and IndexBytes are the server's estimates.
+	Rows, RowLength, DataBytes, IndexBytes int64
+}
+
+// Exists reports whether StatusOf has found a table or view.
+func (s TableStatus) Exists() bool { return s.Type != "" }
+
+// IsInnoDB reports whether the table's storage engine is InnoDB.
+func (s TableStatus) IsInnoDB() bool { return strings.EqualFold(s.Engine, "InnoDB") }
+
+// Statuses describes tables and views, sorted by name. Unlike List, it may open the tables, and so
+// wait for their metadata locks.
+func Statuses(ctx context.Context, q table.Queryer, scope Scope) ([]TableStatus, error) {
+	where, args := scope.where("table_schema", "table_name")
+	rows, err := table.Strings(ctx, q, `SELECT table_schema, table_name, table_type, engine, create_options, table_comment,
+		auto_increment, table_rows, avg_row_length, data_length, index_length
+		FROM information_schema.tables WHERE `+where+" ORDER BY 1, 2", args...)
+	if err != nil {
+		return nil, fmt.Errorf("read the status of tables: %w", err)
+	}
+	all := make([]TableStatus, len(rows))
+	for i, r := range rows {
+		s := TableStatus{Table: table.Name{Schema: r[0], Name: r[1]}, Type: r[2], Engine: r[3], Options: r[4], Comment: r[5]}
+		s.AutoIncrement, _ = strconv.ParseUint(r[6], 10, 64) // 0 for NULL
+		for n, estimate := range []*int64{&s.Rows, &s.RowLength, &s.DataBytes, &s.IndexBytes} {
+			*estimate, _ = strconv.ParseInt(r[7+n], 10, 64)
+		}
+		if s.Rows > math.MaxInt32 && s.RowLength == 0 {
+			s.Rows = 0 // InnoDB's estimate has wrapped around below zero
+		}
+		all[i] = s
+	}
+	return all, nil
+}
+
+// StatusOf describes one table or view. The result is zero if there is none.
+func StatusOf(ctx context.Context, q table.Queryer, name table.Name) (TableStatus, error) {
+	if name.Schema == "" || name.Name == "" { // would select other tables
+		return TableStatus{}, nil
+	}
+	found, err := Statuses(ctx, q, Only(name))
+	if err != nil {
+		return TableStatus{}, fmt.Errorf("look up %v: %w", name, err)
+	}
+	if len(found) == 0 {
+		return TableStatus{}, nil
+	}
+	return found[0], nil
+}
+
+// EventStatus is an event with its status: ENABLED, DISABLED, or on a replica SLAVESIDE_DISABLED or
+// REPLICA_SIDE_DISABLED.
+type EventStatus struct{ Schema, Name, Status string }
+
+// Events lists events by name.
+func Events(ctx context.Context, q table.Queryer, scope Scope) ([]EventStatus, error) {
+	where, args := scope.where("event_schema", "''")
+	all, err := table.Collect(ctx, q, "SELECT event_schema, event_name, status FROM information_schema.events WHERE "+where+" ORDER BY 1, 2", args,
+		func(e *EventStatus) []any { return []any{&e.Schema, &e.Name, &e.Status} })
+	if err != nil {
+		return nil, fmt.Errorf("list events: %w", err)
+	}
+	return all, nil
+}
+
+// ForeignKey is a foreign key constraint.
+type ForeignKey struct {
+	Name                        string
+	Child, Parent               table.Name
+	ChildColumns, ParentColumns []string
+	// OnDelete and OnUpdate are the referential actions. They are empty if the account may not see them.
+	OnDelete, OnUpdate string
+}
+
+// ForeignKeys lists the foreign keys of all tables. It joins the two tables of information_schema
+// itself, because MySQL 5.7 has no index for that join, and ignores the letter case of names in it.
+func ForeignKeys(ctx context.Context, q table.Queryer) (keys []ForeignKey, err error) {
+	position := map[[3]string]int{} // by schema, table and constraint
+	const columns = `SELECT constraint_name, table_schema, table_name, column_name,
+		referenced_table_schema, referenced_table_name, referenced_column_name
+		FROM information_schema.key_column_usage WHERE referenced_table_name IS NOT NULL ORDER BY 2, 3, 1, ordinal_position`
+	err = table.Each(ctx, q, columns, nil, func(rows *sql.Rows) error {
+		var k ForeignKey
+		var child, parent string
+		err := rows.Scan(&k.Name, &k.Child.Schema, &k.Child.Name, &child, &k.Parent.Schema, &k.Parent.Name, &parent)
+		id := [3]string{k.Child.Schema, k.Child.Name, k.Name}
+		if _, known := position[id]; !known {
+			position[id], keys = len(keys), append(keys, k)
+		}
+		key := &keys[position[id]]
+		key.ChildColumns, key.ParentColumns = append(key.ChildColumns, child), append(key.ParentColumns, parent)
+		return err
+	})
+	var actions [][]string
+	if err == nil && len(keys) > 0 {
+		actions, err = table.Strings(ctx, q,
+			"SELECT constraint_schema, table_name, constraint_name, delete_rule, update_rule FROM information_schema.referential_constraints")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("list foreign keys: %w", err)
+	}
+	for _, row := range actions {
+		if i, known := position[[3]string(row)]; known {
+			keys[i].OnDelete, keys[i].OnUpdate = row[3], row[4]
+		}
+	}
+	return keys, nil
+}

@@ -1,0 +1,128 @@
+// Package catalog lists the schemas of a server and the objects in them, reads their definitions,
+// and builds the statements that recreate them. Import, restore, row repair and undo all use it.
+// Package table describes the columns and keys of a single table, and copies its rows.
+//
+// It reads MySQL 5.7 and later, with the privileges of an ordinary account. The server hides the
+// objects on which the account has no privileges.
+//
+// A stored program or view depends on the session that created it: on its SQL mode, character sets
+// and time zone. An Object holds these settings, and Object.Statements restores them.
+package catalog
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+)
+
+// Kind is the type of an object. Its value is the SQL keyword, and is stored in import records.
+type Kind string
+
+// The kinds of objects.
+const (
+	Schema    Kind = "schema"
+	Table     Kind = "table"
+	Function  Kind = "function"
+	Procedure Kind = "procedure"
+	View      Kind = "view"
+	Trigger   Kind = "trigger"
+	Event     Kind = "event"
+)
+
+// ID identifies an object. The name of a schema is in Name, and its Schema is empty.
+type ID struct {
+	Kind         Kind
+	Schema, Name string
+}
+
+// String returns the kind and the qualified name.
+func (id ID) String() string {
+	if id.Kind == Schema {
+		return "schema " + id.Name
+	}
+	return fmt.Sprintf("%s %v", id.Kind, id.Qualified())
+}
+
+// Qualified returns the name of an object that is in a schema.
+func (id ID) Qualified() table.Name { return table.Name{Schema: id.Schema, Name: id.Name} }
+
+// Drop returns the statement that drops the object if it exists.
+func (id ID) Drop() string {
+	if id.Kind == Schema {
+		return "DROP DATABASE IF EXISTS " + sqltext.Name(id.Name)
+	}
+	return "DROP " + strings.ToUpper(string(id.Kind)) + " IF EXISTS " + id.Qualified().Quoted()
+}
+
+// SystemSchemas are the schemas that every server has. Callers must not modify the slice.
+var SystemSchemas = []string{"mysql", "information_schema", "performance_schema", "sys"}
+
+// Scope selects objects. The zero value selects those of all schemas.
+type Scope struct {
+	Schema string   // the only schema, if it is set
+	Table  string   // the only table or view, if it is set; it also selects the table's triggers
+	Except []string // schemas to omit
+}
+
+// Only returns the scope of one table.
+func Only(name table.Name) Scope { return Scope{Schema: name.Schema, Table: name.Name} }
+
+// where returns the condition of the scope, given the columns that hold the schema and the table.
+func (s Scope) where(schemaColumn, tableColumn string) (condition string, args []any) {
+	condition = "TRUE"
+	if s.Schema != "" {
+		condition, args = condition+" AND "+schemaColumn+" = ?", append(args, s.Schema)
+	}
+	if s.Table != "" {
+		condition, args = condition+" AND "+tableColumn+" = ?", append(args, s.Table)
+	}
+	if len(s.Except) > 0 {
+		condition += " AND " + schemaColumn + " NOT IN (" + sqltext.TextList(s.Except) + ")"
+	}
+	return condition, args
+}
+
+// Entry is an object in the result of List.
+type Entry struct {
+	ID
+	// Table is the name of a table or view itself, or the table of a trigger. It is otherwise empty.
+	Table string
+}
+
+// listings describe the information_schema table that lists each kind.
+var listings = map[Kind]struct{ from, condition, schema, name, table, order string }{
+	Table:     {"tables", "table_type = 'BASE TABLE'", "table_schema", "table_name", "table_name", "1, 2"},
+	View:      {"views", "TRUE", "table_schema", "table_name", "table_name", "1, 2"},
+	Function:  {"routines", "routine_type = 'FUNCTION'", "routine_schema", "routine_name", "''", "1, 2"},
+	Procedure: {"routines", "routine_type = 'PROCEDURE'", "routine_schema", "routine_name", "''", "1, 2"},
+	Event:     {"events", "TRUE", "event_schema", "event_name", "''", "1, 2"},
+	Trigger: {"triggers", "TRUE", "event_object_schema", "trigger_name", "event_object_table",
+		"1, 3, action_timing, event_manipulation, action_order"},
+}
+
+// Contents are the kinds of objects that a schema contains. Callers must not modify the slice.
+var Contents = []Kind{Table, Function, Procedure, View, Trigger, Event}
+
+// List returns the objects of some of the Contents, kind by kind. Triggers are in firing order, in
+// which they must be recreated. The other kinds are sorted by name.
+func List(ctx context.Context, q table.Queryer, scope Scope, kinds ...Kind) ([]Entry, error) {
+	var all []Entry
+	for _, kind := range kinds {
+		l := listings[kind]
+		where, args := scope.where(l.schema, l.table)
+		query := fmt.Sprintf("SELECT %s, %s, %s FROM information_schema.%s WHERE %s AND %s ORDER BY %s",
+			l.schema, l.name, l.table, l.from, l.condition, where, l.order)
+		entries, err := table.Collect(ctx, q, query, args, func(e *Entry) []any {
+			e.Kind = kind
+			return []any{&e.Schema, &e.Name, &e.Table}
+		})
+		if err != nil {
+			return nil, fmt.Errorf("list %ss: %w", kind, err)
+		}
+		all = append(all, entries...)
+	}
+	return all, nil
+}

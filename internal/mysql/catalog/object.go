@@ -1,0 +1,149 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
+
+// Object is the definition of an object.
+type Object struct {
+	ID
+	// Text is the CREATE statement, in the character set Client.
+	Text string
+	// The settings of the session that created the object are empty where they do not apply.
+	SQLMode, Client, Collation, TimeZone string
+	// SchemaCollation is the default collation that the schema had when a stored program was created.
+	SchemaCollation string
+}
+
+// ErrHidden means that the account lacks the privilege to read a definition.
+var ErrHidden = errors.New("the account may not see its text")
+
+// IsDropped reports whether an error means that an object, or its schema, no longer exists.
+func IsDropped(err error) bool {
+	const unknownSchema, unknownRoutine, unknownTrigger, unknownEvent = 1049, 1305, 1360, 1539
+	return errors.Is(err, table.ErrNotFound) ||
+		wire.HasCode(err, unknownSchema, wire.CodeNoSuchTable, unknownRoutine, unknownTrigger, unknownEvent)
+}
+
+// IsExpired reports whether the server has rejected CREATE EVENT or ALTER EVENT because the event's
+// time has passed.
+func IsExpired(err error) bool { return wire.HasCode(err, 1544, 1588, 1589) }
+
+// Read returns the definition of one of the Contents, and corrects what SHOW CREATE prints inexactly.
+// The server omits the session's default schema from the names in a view.
+//
+// If no statement can create the same object, the error is table.ErrInexact or ErrUnrepresentable.
+func Read(ctx context.Context, s table.Session, id ID) (Object, error) {
+	keyword := strings.ToUpper(string(id.Kind[:1])) + string(id.Kind[1:])
+	shown, err := table.ShowCreate(ctx, s, keyword+" "+id.Qualified().Quoted())
+	o := Object{
+		ID: id, Text: cmp.Or(shown["Create "+keyword], shown["SQL Original Statement"]),
+		SQLMode: shown["sql_mode"], Client: shown["character_set_client"], Collation: shown["collation_connection"],
+		TimeZone: shown["time_zone"], SchemaCollation: shown["Database Collation"],
+	}
+	switch {
+	case err != nil:
+		return o, err
+	case o.Text == "":
+		return o, ErrHidden
+	case id.Kind == Table && table.MayBeInexact(o.Text):
+		d, err := table.Describe(ctx, s, id.Qualified())
+		if err == nil {
+			o.Text, err = d.CreateStatement(ctx, s)
+		}
+		return o, err
+	case id.Kind == Table, id.Kind == View:
+		return o, nil
+	}
+	text, err := o.encodeProgram(ctx, s)
+	if err != nil {
+		return o, err
+	}
+	if o.Text = rewrite.PrintedProgram(text, o.Mode()); id.Kind == Event && o.eventStatus() == nil {
+		return o, errSyntax // Statements could not disable it
+	}
+	return o, nil
+}
+
+// Mode returns the mode in which the server parses Text.
+func (o Object) Mode() sqltext.Mode {
+	return sqltext.Mode{Encoding: sqltext.EncodingOf(o.Client)}.WithSQLMode(o.SQLMode)
+}
+
+// Tokens returns the tokens of Text.
+func (o Object) Tokens() sqltext.Tokens { return sqltext.Tokenize(o.Text, o.Mode()) }
+
+// Statements returns the statements that create one of the Contents with its original session
+// settings. An event is created disabled. The statements leave a utf8mb4 session with another
+// default schema, SQL mode and time zone. If one fails, the session must be discarded.
+//
+// They do not restore SchemaCollation, which takes ALTER DATABASE. The extra statements precede CREATE.
+func (o Object) Statements(extra ...string) []string {
+	mode, text := o.SQLMode, o.Text
+	switch o.Kind {
+	case Table, View: // they store no SQL mode
+		mode = table.SQLMode
+	case Event:
+		text = o.disabledEvent()
+	}
+	settings := "SET SESSION sql_mode = " + sqltext.Text(mode) + ", time_zone = " + sqltext.Text(cmp.Or(o.TimeZone, "+00:00"))
+	if o.Client != "" {
+		settings += ", character_set_client = " + sqltext.Text(o.Client) + ", collation_connection = " + sqltext.Text(o.Collation)
+	}
+	return slices.Concat([]string{"USE " + sqltext.Name(o.Schema), settings}, extra, []string{text, "SET NAMES utf8mb4"})
+}
+
+// eventStatus returns the clause ENABLE or DISABLE [ON REPLICA] of an event.
+func (o Object) eventStatus() sqltext.Tokens {
+	s := o.Tokens()
+	i := s.Find(0, "enable", "disable")
+	if i < 0 {
+		return nil
+	}
+	return s[i:max(s.Skip(i+1, "on", "slave"), s.Skip(i+1, "on", "replica"))]
+}
+
+// IsEnabled reports whether an event is enabled.
+func (o Object) IsEnabled() bool { return o.eventStatus().Is(0, "enable") }
+
+// disabledEvent returns the text of an event with the status DISABLE. It also removes the default
+// clause ON COMPLETION NOT PRESERVE, which is a syntax error in the SQL mode HIGH_NOT_PRECEDENCE.
+func (o Object) disabledEvent() string {
+	s, e := o.Tokens(), sqltext.Editor{Text: o.Text}
+	if i := s.Find(0, "completion") - 1; s.Match(i, "on", "completion", "not", "preserve") {
+		e.Remove(s[i : i+4])
+	}
+	if status := o.eventStatus(); status != nil {
+		e.Replace(status, "DISABLE")
+	}
+	return e.String()
+}
+
+// CreateAll calls create for each object. It repeats that for the rejected objects as long as others
+// succeed, because views can depend on each other, and returns the errors of those that remain. If
+// fatal accepts an error, CreateAll stops and returns it as err.
+func CreateAll[T any](objects []T, create func(T) error, fatal func(error) bool) (rejected []error, err error) {
+	for {
+		var remaining []T
+		for _, o := range objects {
+			if err := create(o); err != nil && fatal(err) {
+				return rejected, err
+			} else if err != nil {
+				remaining, rejected = append(remaining, o), append(rejected, err)
+			}
+		}
+		if len(remaining) == len(objects) {
+			return rejected, nil
+		}
+		objects, rejected = remaining, nil
+	}
+}

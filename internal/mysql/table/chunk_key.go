@@ -1,0 +1,175 @@
+package table
+
+import (
+	"database/sql"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+)
+
+// The data types that can bound a chunk. Their values compare in a statement as they do in an index,
+// and the server turns such a comparison into an index range, which it does not for ENUM and SET.
+var (
+	keyIntegers = map[string]bool{"tinyint": true, "smallint": true, "mediumint": true, "int": true, "bigint": true, "year": true, "bit": true}
+	keyTexts    = map[string]bool{
+		"char": true, "varchar": true, "tinytext": true, "text": true, "mediumtext": true, "longtext": true,
+		"date": true, "time": true, "datetime": true, "timestamp": true, "decimal": true,
+	}
+	keyBinaries = map[string]bool{"binary": true, "varbinary": true, "tinyblob": true, "blob": true, "mediumblob": true, "longblob": true}
+)
+
+// keyColumn is a column of a chunkKey.
+type keyColumn struct {
+	Column
+	descending bool
+	prefix     int // the length of the values in the index; 0 if it holds whole values
+}
+
+// long reports whether a value can exceed maxKeyValue.
+func (k keyColumn) long() bool {
+	var length int
+	if _, err := fmt.Sscanf(k.Type, "varchar(%d)", &length); err == nil {
+		return 4*length > maxKeyValue
+	}
+	if _, err := fmt.Sscanf(k.Type, "varbinary(%d)", &length); err == nil {
+		return length > maxKeyValue
+	}
+	return strings.HasSuffix(k.DataType, "text") || strings.HasSuffix(k.DataType, "blob")
+}
+
+// chunkKey holds the leading columns of the index by which a table is divided. It has no parts if
+// there is no such index.
+type chunkKey struct {
+	index   string
+	parts   []keyColumn
+	partial bool // the index has further columns, so any number of rows can share a value
+}
+
+// chunkKeyOf returns the columns of a unique index up to the first one that cannot bound a chunk.
+func (d Definition) chunkKeyOf(key Key) chunkKey {
+	k, stored := chunkKey{index: key.Name}, d.Stored()
+	for _, p := range key.Parts {
+		part := keyColumn{descending: p.Descending, prefix: p.Prefix}
+		if i := slices.IndexFunc(stored, func(c Column) bool { return c.Name == p.Column }); i >= 0 {
+			part.Column = stored[i]
+		}
+		suitable := keyIntegers[part.DataType] || keyTexts[part.DataType] || keyBinaries[part.DataType]
+		if k.partial = !suitable || p.Nullable || len(k.parts) == MaxKeyColumns; k.partial {
+			break
+		}
+		k.parts = append(k.parts, part)
+	}
+	return k
+}
+
+// chooseKey prefers a whole unique index to the leading columns of the primary key. Without
+// extended, it chooses as AscendingPrimaryKey requires.
+func chooseKey(keys []chunkKey, extended bool) (key chunkKey) {
+	if i := slices.IndexFunc(keys, func(k chunkKey) bool { return !k.partial && (extended || k.index == PrimaryKey) }); i >= 0 {
+		key = keys[i]
+	} else if len(keys) > 0 && keys[0].index == PrimaryKey {
+		key = keys[0]
+	}
+	key.parts = slices.Clone(key.parts)
+	for i := range key.parts {
+		key.parts[i].descending = key.parts[i].descending && extended
+	}
+	return key
+}
+
+// throughPrefix ends the key with the first column that is indexed by a prefix. The server derives no
+// lower limit from later columns, so each chunk would read all earlier rows with the same prefix.
+func (k chunkKey) throughPrefix() chunkKey {
+	if i := slices.IndexFunc(k.parts, func(p keyColumn) bool { return p.prefix > 0 }); i >= 0 && i+1 < len(k.parts) {
+		k.parts, k.partial = k.parts[:i+1], true
+	}
+	return k
+}
+
+// exact reports whether n consecutive results of query always span about n rows.
+func (k chunkKey) exact() bool {
+	return len(k.parts) > 0 && !k.partial && !slices.ContainsFunc(k.parts, func(p keyColumn) bool { return p.prefix > 0 || p.long() })
+}
+
+func (k chunkKey) names() (names []string) {
+	for _, p := range k.parts {
+		names = append(names, p.Name)
+	}
+	return names
+}
+
+// expressions returns the SQL for each value of a bound. If the last column is indexed by a prefix,
+// so is its bound, because some versions of MySQL 8.4 derive no index range from a longer value.
+func (k chunkKey) expressions() (list []string) {
+	for i, p := range k.parts {
+		value := sqltext.Name(p.Name)
+		switch {
+		case p.DataType == "bit":
+			value = "CAST(" + value + " AS UNSIGNED)"
+		case p.prefix > 0 && i == len(k.parts)-1:
+			value = fmt.Sprintf("LEFT(%s, %d)", value, p.prefix)
+		}
+		list = append(list, value)
+	}
+	return list
+}
+
+// query returns the clauses that select the values that can be bounds, in the order of the key.
+// Bounds travel as UTF-8, so it skips strings that would change when converted and converted back.
+func (k chunkKey) query() (columns, condition, order string) {
+	selected, ordered := k.expressions(), make([]string, len(k.parts))
+	for i, p := range k.parts {
+		if ordered[i] = sqltext.Name(p.Name); p.descending {
+			ordered[i] += " DESC"
+		}
+		if charset, _, _ := strings.Cut(p.Collation, "_"); charset != "" && !strings.HasPrefix(charset, "utf8") {
+			condition += fmt.Sprintf(" AND HEX(CONVERT(CONVERT(%[1]s USING utf8mb4) USING %[2]s)) = HEX(%[1]s)", selected[i], charset)
+		}
+		if p.long() {
+			condition += fmt.Sprintf(" AND LENGTH(%s) <= %d", selected[i], maxKeyValue)
+		}
+	}
+	return strings.Join(selected, ", "), condition, " ORDER BY " + strings.Join(ordered, ", ")
+}
+
+// scan reads a result row of query.
+func (k chunkKey) scan(rows *sql.Rows) ([]KeyValue, error) {
+	raw := make([]sql.RawBytes, len(k.parts))
+	into := make([]any, len(raw))
+	for i := range raw {
+		into[i] = &raw[i]
+	}
+	if err := rows.Scan(into...); err != nil {
+		return nil, err
+	}
+	var values []KeyValue
+	for i, p := range k.parts {
+		text, v := string(raw[i]), KeyValue{Descending: p.descending}
+		switch {
+		case keyIntegers[p.DataType]:
+			v.Int = &text
+		case keyBinaries[p.DataType]:
+			v.Raw = []byte(text)
+		default:
+			v.Text = &text
+		}
+		values = append(values, v)
+	}
+	return values, nil
+}
+
+// fits reports whether the lower bound is a position in the order of a key.
+func (r Range) fits(key []keyColumn) bool {
+	if len(r.Key) != len(key) || len(r.After) != len(key) {
+		return false
+	}
+	for i, k := range key {
+		v := r.After[i]
+		if r.Key[i] != k.Name || (v.Int != nil) != keyIntegers[k.DataType] || (v.Text != nil) != keyTexts[k.DataType] || v.Descending != k.descending {
+			return false
+		}
+	}
+	return true
+}

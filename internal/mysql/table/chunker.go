@@ -1,0 +1,149 @@
+package table
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"slices"
+	"strconv"
+)
+
+// ErrNoChunkKey means that a table is too large for one chunk and cannot be divided.
+var ErrNoChunkKey = fmt.Errorf("it has more than %d rows and no key suitable for chunking", LargeRows)
+
+// KeyChoice limits the indexes by which a Chunker may divide a table.
+type KeyChoice int
+
+const (
+	// AnyKey allows a unique index, or else the leading columns of the primary key.
+	AnyKey KeyChoice = iota
+	// AscendingPrimaryKey allows only the ranges that members of earlier releases can read.
+	AscendingPrimaryKey
+	// WholeKey allows only all columns of a unique index, so that no two rows have the same key.
+	WholeKey
+)
+
+// Chunker divides one table into ranges.
+type Chunker struct {
+	Definition
+	key chunkKey
+}
+
+// NewChunker reads the columns and keys of a table. It returns ErrNotFound if there is none.
+func NewChunker(ctx context.Context, s Session, name Name, choice KeyChoice) (*Chunker, error) {
+	d, err := Describe(ctx, s, name)
+	if err != nil {
+		return nil, err
+	}
+	keys, err := Keys(ctx, s, name)
+	if err != nil {
+		return nil, err
+	}
+	var candidates []chunkKey
+	for _, key := range keys {
+		if key.Visible {
+			candidates = append(candidates, d.chunkKeyOf(key))
+		}
+	}
+	key := chooseKey(candidates, choice != AscendingPrimaryKey)
+	if choice != WholeKey {
+		key = key.throughPrefix()
+	} else if key.partial {
+		key = chunkKey{}
+	}
+	return &Chunker{d, key}, nil
+}
+
+// NextChunk is Chunker.Next with the table's current definition, which it also returns. It is for
+// callers that hold a digest of each row of a chunk in memory: it chooses a WholeKey, and returns
+// ErrNoChunkKey for a large table that has none.
+func NextChunk(ctx context.Context, s Session, name Name, rest Range, size int) (Definition, Range, error) {
+	c, err := NewChunker(ctx, s, name, WholeKey)
+	if err != nil {
+		return Definition{}, Range{}, err
+	}
+	r, _, err := c.Next(ctx, s, rest, size)
+	if err == nil && r.Large && r.After == nil && r.Through == nil {
+		err = ErrNoChunkKey
+	}
+	return c.Definition, r, err
+}
+
+// Exact reports whether all ranges but the last have about the requested number of rows.
+func (c *Chunker) Exact() bool { return c.key.exact() }
+
+// Next returns the range of about size rows that begins at the lower bound of rest, and an estimate of
+// its rows. If that bound belongs to another key, it returns the first range. The last range has no
+// upper bound.
+func (c *Chunker) Next(ctx context.Context, s Session, rest Range, size int) (r Range, rows int, err error) {
+	if r.Key = c.key.names(); len(r.Key) > 0 {
+		if r.Secondary = c.key.index != PrimaryKey; rest.fits(c.key.parts) {
+			r.After = rest.After
+		}
+		if r.Through, err = c.bound(ctx, s, r, size); err != nil {
+			return r, 0, fmt.Errorf("find the next chunk of %v: %w", c.Name, err)
+		}
+	}
+	if c.key.exact() {
+		return r, size, nil
+	}
+	f := r.Filter()
+	count, err := Values[int](ctx, s, "SELECT COUNT(*) FROM ("+c.Select("1", f)+" LIMIT "+strconv.Itoa(LargeRows+1)+") x", f.Args...)
+	if err != nil {
+		return r, 0, fmt.Errorf("count the rows of %v: %w", c.Name, err)
+	}
+	r.Large = count[0] > LargeRows
+	return r, count[0], nil
+}
+
+// bound returns the key of the size-th row after the lower bound, or nil if there are fewer rows.
+func (c *Chunker) bound(ctx context.Context, s Session, r Range, size int) (key []KeyValue, err error) {
+	columns, condition, order := c.key.query()
+	where, args := r.bounds()
+	if slices.ContainsFunc(c.key.parts, func(k keyColumn) bool { return k.prefix > 0 }) {
+		// ORDER BY would sort the rest of the table. The order of the index is close enough, because
+		// any value after the lower bound is a correct upper bound.
+		advances, more := r.boundsOf(c.key.expressions())
+		where, args, order = where+" AND "+advances, append(args, more...), ""
+	}
+	query := c.Select(columns, Filter{Where: where + condition, Index: c.key.index}) + order
+	err = Each(ctx, s, query+" LIMIT 1 OFFSET "+strconv.Itoa(size-1), args, func(rows *sql.Rows) (err error) {
+		key, err = c.key.scan(rows)
+		return err
+	})
+	return key, err
+}
+
+// Split divides a range into about the given number of parts. It returns nil if the range has no key
+// or only one key value, or if the table lacks a column of the key.
+func (d Definition) Split(ctx context.Context, s Session, r Range, parts int) ([]Range, error) {
+	var key chunkKey
+	stored, bound := d.Stored(), slices.Concat(r.After, r.Through)
+	for i, name := range r.Key {
+		n := slices.IndexFunc(stored, func(c Column) bool { return c.Name == name })
+		if n < 0 {
+			return nil, nil
+		}
+		key.parts = append(key.parts, keyColumn{Column: stored[n], descending: len(bound) > 0 && bound[i].Descending})
+	}
+	if len(key.parts) == 0 {
+		return nil, nil
+	}
+	columns, condition, order := key.query()
+	f := r.Filter()
+	keys, err := collect(ctx, s, d.Select("DISTINCT "+columns, f)+condition+order, f.Args, key.scan)
+	if err != nil {
+		return nil, fmt.Errorf("split a chunk of %v: %w", d.Name, err)
+	}
+	if len(keys) < 2 {
+		return nil, nil
+	}
+	var out []Range
+	for part := range slices.Chunk(keys, (len(keys)+parts-1)/parts) {
+		next := r
+		next.Through = part[len(part)-1]
+		out, r.After = append(out, next), next.Through
+	}
+	out[len(out)-1].Through = r.Through
+	return out, nil
+}

@@ -1,0 +1,111 @@
+package table
+
+import (
+	"context"
+	"database/sql"
+	"strings"
+)
+
+// Queryer is a session or a pool.
+type Queryer interface {
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+}
+
+// Each calls f for each row of a query, and stops at the first error.
+func Each(ctx context.Context, s Queryer, query string, args []any, f func(*sql.Rows) error) error {
+	rows, err := s.QueryContext(ctx, query, args...)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		if err := f(rows); err != nil {
+			return err
+		}
+	}
+	return rows.Err()
+}
+
+// Collect returns one T for each row of a query. The function fields returns the destinations of the
+// columns, as for sql.Rows.Scan. Like Inspect, it can read the process list, as can the functions
+// that are built on it.
+func Collect[T any](ctx context.Context, q Queryer, query string, args []any, fields func(*T) []any) ([]T, error) {
+	return collect(ctx, q, query, args, func(rows *sql.Rows) (item T, err error) {
+		err = rows.Scan(fields(&item)...)
+		return item, err
+	})
+}
+
+func collect[T any](ctx context.Context, q Queryer, query string, args []any, scan func(*sql.Rows) (T, error)) ([]T, error) {
+	var all []T
+	err := Inspect(ctx, q, query, args, func(rows *sql.Rows) error {
+		item, err := scan(rows)
+		all = append(all, item)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return all, nil
+}
+
+// Values returns the result of a query that has one column.
+func Values[T any](ctx context.Context, q Queryer, query string, args ...any) ([]T, error) {
+	return Collect(ctx, q, query, args, func(value *T) []any { return []any{value} })
+}
+
+// Strings returns the rows of a query as strings. NULL becomes the empty string.
+func Strings(ctx context.Context, q Queryer, query string, args ...any) ([][]string, error) {
+	return collect(ctx, q, query, args, func(rows *sql.Rows) ([]string, error) {
+		_, values, err := scanStrings(rows)
+		return values, err
+	})
+}
+
+// Records returns the rows of a query as maps from lowercase column names to values; NULL is empty.
+// The column names of SHOW statements and system tables differ less between versions than their order.
+func Records[R ~map[string]string](ctx context.Context, q Queryer, query string, args ...any) ([]R, error) {
+	return collect(ctx, q, query, args, func(rows *sql.Rows) (R, error) {
+		names, values, err := scanStrings(rows)
+		record := make(R, len(values))
+		for i, value := range values {
+			record[strings.ToLower(names[i])] = value
+		}
+		return record, err
+	})
+}
+
+// FirstRecord returns the first result of Records, or nil if there is none.
+func FirstRecord(ctx context.Context, q Queryer, query string) (map[string]string, error) {
+	records, err := Records[map[string]string](ctx, q, query)
+	if len(records) == 0 {
+		return nil, err
+	}
+	return records[0], nil
+}
+
+// scanStrings returns the names and values of the columns of the current row.
+func scanStrings(rows *sql.Rows) (names, values []string, err error) {
+	if names, err = rows.Columns(); err != nil {
+		return nil, nil, err
+	}
+	scanned, into := make([]sql.NullString, len(names)), make([]any, len(names))
+	for i := range scanned {
+		into[i] = &scanned[i]
+	}
+	err = rows.Scan(into...)
+	for _, value := range scanned {
+		values = append(values, value.String)
+	}
+	return names, values, err
+}
+
+// Exec executes statements in order, and stops at the first error.
+func Exec(ctx context.Context, s Session, statements ...string) error {
+	for _, statement := range statements {
+		if _, err := s.ExecContext(ctx, statement); err != nil {
+			return err
+		}
+	}
+	return nil
+}
