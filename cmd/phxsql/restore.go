@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 
@@ -116,7 +117,7 @@ func (o *restoreOptions) run(ctx context.Context, io stdio) (err error) {
 			o.removeEmptyNode()
 		}
 	}()
-	cfg, err := config.Load(path)
+	cfg, err := o.loadConfig(path)
 	if err != nil {
 		return err
 	}
@@ -242,12 +243,12 @@ func (o *restoreOptions) node() (string, error) {
 	}
 	path := filepath.Join(o.dir, "node.toml")
 	if _, err := os.Stat(path); err == nil {
-		return path, o.checkPorts(path) // left by an earlier attempt; the data directory is checked later
+		return path, nil // left by an earlier attempt; its ports and the data directory are checked later
 	}
 	set := map[string]string{"node.id": "1", "node.data_dir": `"data"`, "cluster.secret_file": `"cluster.secret"`}
 	if o.basePort != 0 {
 		for n, name := range []string{"rw", "ro", "peer", "admin"} {
-			set["listen."+name] = fmt.Sprintf(`"127.0.0.1:%d"`, o.basePort+n)
+			set["listen."+name] = strconv.Quote(o.address(n))
 		}
 	}
 	text, err := config.SetKeys(config.Sample, set)
@@ -289,16 +290,19 @@ func restoreLine(p restore.Progress) string {
 	return line
 }
 
-// checkPorts refuses a --base-port that an existing configuration file would override.
-func (o *restoreOptions) checkPorts(path string) error {
-	if o.basePort == 0 {
-		return nil
-	}
+// address returns the listen address at an offset from --base-port.
+func (o *restoreOptions) address(offset int) string {
+	return fmt.Sprintf("127.0.0.1:%d", o.basePort+offset)
+}
+
+// loadConfig loads the restored node's configuration. It refuses a --base-port that the file of an
+// earlier attempt would override.
+func (o *restoreOptions) loadConfig(path string) (config.Config, error) {
 	cfg, err := config.Load(path)
-	if err == nil && cfg.Listen.RW != fmt.Sprintf("127.0.0.1:%d", o.basePort) {
-		return hint.Usage(path+" already exists and has other ports", "omit --base-port to use them, or specify a new directory")
+	if err == nil && o.basePort != 0 && cfg.Listen.RW != o.address(0) {
+		err = hint.Usage(path+" already exists and has other ports", "omit --base-port to use them, or specify a new directory")
 	}
-	return err
+	return cfg, err
 }
 
 // removeEmptyNode removes the files that node has created, unless the restore has left data. A server

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
@@ -94,13 +93,13 @@ func TestRestoreCreatesNodeConfig(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c, err := config.Load(path)
+		c, err := o.loadConfig(path)
 		if err != nil || c.Node.DataDir != filepath.Join(o.dir, "data") || !identity.HasSecret(c.Cluster.SecretFile) || c.Listen.Admin != "127.0.0.1:4309" {
 			t.Errorf("%+v, %v", c.Node, err)
 		}
 	}
 	o.basePort++
-	if _, err := o.node(); err == nil {
+	if _, err := o.loadConfig(filepath.Join(o.dir, "node.toml")); err == nil {
 		t.Error("a different --base-port is ignored")
 	}
 }
