@@ -90,8 +90,8 @@ source server. Without @HOST, it then applies to all accounts that have this nam
 			return api.ResetResult{}, err
 		}
 		st, err := api.GetFollowStatus.Call(ctx, c)
-		importing := err == nil && st.State != api.FollowNobody // other errors are reported by the request below
-		return api.ResetAccount.Call(ctx, c, api.ResetRequest{Account: args[0], Password: text, Admin: admin, OfSource: importing, By: c.By})
+		importing := err == nil && st.State != api.FollowNone // other errors are reported by the request below
+		return api.ResetAccount.Call(ctx, c, api.ResetRequest{Account: args[0], Password: text, Admin: admin, FromSource: importing, By: c.By})
 	}, renderReset)
 	password.flags(cmd)
 	cmd.Flags().BoolVar(&admin, "admin", false, "grant administrator privileges, and create the account if it does not exist")

@@ -109,5 +109,5 @@ func comparedText(p api.AuditProgress) string {
 	if p.TablesTotal > 0 {
 		text += fmt.Sprintf(", %d of %d tables", p.Tables, p.TablesTotal)
 	}
-	return text + timeLeft(api.Copy{Remaining: p.Remaining})
+	return text + timeLeft(api.RebuildProgress{Remaining: p.Remaining})
 }

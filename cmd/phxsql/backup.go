@@ -282,7 +282,7 @@ func backupLine(st api.Status, b api.Backup) string {
 	if b.Unexamined {
 		return s + "the contents of " + b.Target + " are not known yet"
 	}
-	switch at := st.BackupAt(); {
+	switch at := st.LatestRestorePoint(); {
 	case b.Unrestorable != "" && at.IsZero():
 		s += "nothing can be restored from " + b.Target
 	case b.Unrestorable != "":

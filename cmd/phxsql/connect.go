@@ -148,7 +148,7 @@ func (t *target) open() (*api.Client, error) {
 			own[dialable(cs[i].Listen.Admin)] = api.ClientTLS(cred)
 		}
 	}
-	c := api.NewClientAs(addrs, api.ClientTLS(cred), own)
+	c := api.NewClientWithOverrides(addrs, api.ClientTLS(cred), own)
 	c.By = operatorName()
 	return c, nil
 }

@@ -25,7 +25,7 @@ transaction at which it is paused, if any. The initial copy reports its progress
 }
 
 func renderFollow(w io.Writer, st api.FollowStatus) error {
-	if st.State == api.FollowNobody {
+	if st.State == api.FollowNone {
 		fmt.Fprintln(w, "the cluster is not replicating from a source server")
 		if e := st.Ended; e != nil {
 			fmt.Fprintf(w, "it took over from %s at %s, with the GTID set %s\n", e.Source, e.At.Format(time.RFC3339), e.GTIDs)
@@ -71,7 +71,7 @@ func renderNotices(w io.Writer, notices []api.Problem) {
 
 func renderPause(w io.Writer, p *api.FollowPause) {
 	name := p.GTID
-	if p.Numbered {
+	if p.AssignedGTID {
 		name += " (numbered by the cluster)"
 	}
 	fmt.Fprintf(w, "paused at transaction %s, committed on the source at %s\n", name, p.Committed.Local().Format(time.DateTime))
@@ -109,7 +109,7 @@ func renderCompared(w io.Writer, c *api.FollowCompared) {
 		done = "all were compared with the source, most recently at " + c.Done.Local().Format(time.DateTime)
 	}
 	if c.Rows > 0 {
-		done = fmt.Sprintf("%d of about %d compared in this pass; %s", c.Rows, c.About, done)
+		done = fmt.Sprintf("%d of about %d compared in this pass; %s", c.Rows, c.RowsTotal, done)
 	}
 	fmt.Fprintf(w, "rows: %s\n", done)
 	if c.Problem != "" {

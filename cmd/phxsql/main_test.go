@@ -80,7 +80,7 @@ func hung() Status {
 // The status of a partitioned node points the operator to a member that is still serving.
 func TestStatusOfPartitionedNodeQueriesOtherMembers(t *testing.T) {
 	st := partitioned()
-	st.CutOff.Ask = []string{"db1:3309", "db2:3309", "db3:3309"}
+	st.Partition.AdminAddrs = []string{"db1:3309", "db2:3309", "db3:3309"}
 	ask := func(_ context.Context, addr string) (api.Status, error) {
 		switch addr {
 		case "db1:3309":
@@ -183,15 +183,15 @@ func TestSwitchover(t *testing.T) {
 
 func TestStatusShowsRebuildProgress(t *testing.T) {
 	st := healthy()
-	st.Members[0].Log.Bytes, st.Members[0].Log.HeldBy = 3<<30, []paxos.NodeID{2, 3}
-	st.Members[1].Copy = &api.Copy{Phase: "copying", Donor: 3, Bytes: 300 << 20, Total: 573 << 20, Rate: 91 << 20, Remaining: api.Seconds(3 * time.Second)}
-	st.Members[2].Copy = &api.Copy{Phase: "applying", Donor: 1, Bytes: 5 << 20}
+	st.Members[0].Log.Bytes, st.Members[0].Log.RetainedFor = 3<<30, []paxos.NodeID{2, 3}
+	st.Members[1].Rebuild = &api.RebuildProgress{Phase: "copying", Donor: 3, Bytes: 300 << 20, Total: 573 << 20, Rate: 91 << 20, Remaining: api.Seconds(3 * time.Second)}
+	st.Members[2].Rebuild = &api.RebuildProgress{Phase: "applying", Donor: 1, Bytes: 5 << 20}
 	var b strings.Builder
 	renderStatus(&b, st)
 	st.Members[2].Alive, st.Members[2].Heard = false, api.Seconds(4*time.Second)
-	st.Members[1].Copy = &api.Copy{Phase: "executing", Bytes: 1 << 20, Total: 4 << 20, Rate: 1 << 20, Why: "a copy would take longer"}
+	st.Members[1].Rebuild = &api.RebuildProgress{Phase: "executing", Bytes: 1 << 20, Total: 4 << 20, Rate: 1 << 20, Reason: "a copy would take longer"}
 	renderStatus(&b, st)
-	st.Members[1].Copy = &api.Copy{Phase: "proving", Rows: 100, RowsTotal: 300, Remaining: api.Seconds(2 * time.Second)}
+	st.Members[1].Rebuild = &api.RebuildProgress{Phase: "proving", Rows: 100, RowsTotal: 300, Remaining: api.Seconds(2 * time.Second)}
 	renderStatus(&b, st)
 	for _, want := range []string{
 		"node2: loading its data by applying the log: 1.0 MiB of about 4.0 MiB, 1.0 MiB/s (a copy would take longer)\n",
@@ -222,9 +222,9 @@ func TestProgressOfAJoin(t *testing.T) {
 		}, progress{step: "refused", line: "node2: id_taken", refused: api.Problem{Name: "id_taken", Reason: "member 2 is another machine"}}},
 		{func() {
 			m.State, m.Role, m.Problems, m.LagTransactions = api.StateStarting, "learner", nil, 7
-			m.Copy = &api.Copy{Phase: "applying", Donor: 1, Bytes: 5 << 20}
+			m.Rebuild = &api.RebuildProgress{Phase: "applying", Donor: 1, Bytes: 5 << 20}
 		}, progress{step: "applying", line: "node2: has cloned member 1 (5.0 MiB), and is applying the rest of the log, lag 7 trx"}},
-		{func() { m.Copy, m.State, m.LagTransactions = nil, api.StateFollower, 0 }, progress{step: "follower", line: "node2: learner, follower"}},
+		{func() { m.Rebuild, m.State, m.LagTransactions = nil, api.StateFollower, 0 }, progress{step: "follower", line: "node2: learner, follower"}},
 		{func() { m.Role = "voter" }, progress{step: "done", line: "node2 is a voter of cluster " + st.Cluster + " now: follower", done: true}},
 	} {
 		c.change()

@@ -72,8 +72,8 @@ func (f *fakeNode) CreateToken(_ context.Context, r api.TokenRequest) (api.Token
 func (*fakeNode) Tokens(context.Context) (api.TokenList, error) {
 	made, ended := time.Date(2026, 3, 1, 10, 0, 0, 0, time.UTC), time.Date(2026, 3, 1, 10, 5, 0, 0, time.UTC)
 	return api.TokenList{Tokens: []api.TokenInfo{
-		{ID: "0a1b2c3d", Role: "voter", State: api.TokenUsed, Made: made, By: "ann@db1", Expires: made.Add(time.Hour), Ended: &ended},
-		{ID: "4e5f6071", Role: "witness", State: api.TokenValid, Made: made, Expires: made.Add(2 * time.Hour)},
+		{ID: "0a1b2c3d", Role: "voter", State: api.TokenUsed, Created: made, By: "ann@db1", Expires: made.Add(time.Hour), Ended: &ended},
+		{ID: "4e5f6071", Role: "witness", State: api.TokenValid, Created: made, Expires: made.Add(2 * time.Hour)},
 	}}, nil
 }
 
@@ -226,8 +226,8 @@ func failing() Status {
 // partitioned is the same cluster as seen by node 1 when it can reach no other member.
 func partitioned() Status {
 	st := healthy()
-	st.CutOff = &api.CutOff{Since: st.Time.Add(-10 * time.Second), Hears: []paxos.NodeID{}, OtherVoters: 2, Ask: []string{}}
-	st.Problems = []api.Problem{st.CutOff.Problem(), {Name: "no_master", Reason: "no member is known to accept writes"}}
+	st.Partition = &api.Partition{Since: st.Time.Add(-10 * time.Second), Reachable: []paxos.NodeID{}, OtherVoters: 2, AdminAddrs: []string{}}
+	st.Problems = []api.Problem{st.Partition.Problem(), {Name: "no_master", Reason: "no member is known to accept writes"}}
 	st.Members[0].Lease.Holder = 0
 	st.Members[0].Problems = []api.Problem{{Name: "no_leader", Reason: "there is no leader"}}
 	for i, heard := range []api.Seconds{ms(10_000), ms(-1000)} {

@@ -38,14 +38,14 @@ the whole log is retained.`,
 		Example: "  phxsql readers keep debezium",
 		Args:    oneArg,
 	}, io.out, func(ctx context.Context, c *api.Client, args []string) (api.KeptReader, error) {
-		return api.KeepReader.Call(ctx, c, api.KeepRequest{Name: args[0], By: c.By})
+		return api.KeepReader.Call(ctx, c, api.ReaderRequest{Name: args[0], By: c.By})
 	}, renderKept))
 	cmd.AddCommand(apiCommand(&cobra.Command{
 		Use:   "forget NAME",
 		Short: "Stop retaining the log for a reader",
 		Args:  oneArg,
 	}, io.out, func(ctx context.Context, c *api.Client, args []string) (api.KeptReader, error) {
-		return api.ForgetReader.Call(ctx, c, api.KeepRequest{Name: args[0], By: c.By})
+		return api.ForgetReader.Call(ctx, c, api.ReaderRequest{Name: args[0], By: c.By})
 	}, renderForgotten))
 	return cmd
 }
@@ -63,7 +63,7 @@ func renderForgotten(w io.Writer, r api.KeptReader) error {
 // readsText describes whether a reader is connected, or when it last was.
 func readsText(r api.KeptReader) string {
 	switch {
-	case r.Reads:
+	case r.Connected:
 		return fmt.Sprintf("is connected to member %d", r.Server)
 	case r.Seen.IsZero():
 		return "has not connected yet"
@@ -94,7 +94,7 @@ func renderReaders(w io.Writer, list api.ReaderList) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	for _, why := range list.Silent {
+	for _, why := range list.Incomplete {
 		fmt.Fprintf(w, "incomplete: %s\n", why)
 	}
 	return nil

@@ -18,16 +18,16 @@ func (readNode) Readers(context.Context) (api.ReaderList, error) {
 		Server: 2, ID: 4711, Account: "cdc@%", Name: "orders\nx", ServerID: 9, File: "binlog.000007", Position: 1234, Behind: 3 << 20,
 		Since: time.Now().Add(-90 * time.Minute),
 	}}, Kept: []api.KeptReader{
-		{Name: "cdc", Server: 2, Seen: time.Now(), Reads: true, File: "binlog.000007", Position: 1234, Behind: 3 << 20},
+		{Name: "cdc", Server: 2, Seen: time.Now(), Connected: true, File: "binlog.000007", Position: 1234, Behind: 3 << 20},
 		{Name: "away", Server: 2, Seen: time.Now().Add(-time.Hour), File: "binlog.000001", Position: 4, Lost: true}, {Name: "new"},
-	}, Silent: []string{"member 3 is silent"}}, nil
+	}, Incomplete: []string{"member 3 is silent"}}, nil
 }
 
-func (readNode) KeepReader(_ context.Context, req api.KeepRequest) (api.KeptReader, error) {
+func (readNode) KeepReader(_ context.Context, req api.ReaderRequest) (api.KeptReader, error) {
 	return api.KeptReader{Name: req.Name}, nil
 }
 
-func (readNode) ForgetReader(_ context.Context, req api.KeepRequest) (api.KeptReader, error) {
+func (readNode) ForgetReader(_ context.Context, req api.ReaderRequest) (api.KeptReader, error) {
 	return api.KeptReader{Name: req.Name, Seen: time.Now().Add(-time.Hour)}, nil
 }
 

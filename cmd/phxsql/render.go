@@ -48,8 +48,8 @@ func renderStatus(w io.Writer, st api.Status, notes ...string) {
 	renderLogExtent(w, st)
 	renderReadOnly(w, st)
 	for _, m := range st.Members {
-		if m.Copy != nil && m.Alive {
-			fmt.Fprintf(w, "\n%s: %s\n", m.DisplayName(), copyLine(*m.Copy))
+		if m.Rebuild != nil && m.Alive {
+			fmt.Fprintf(w, "\n%s: %s\n", m.DisplayName(), copyLine(*m.Rebuild))
 		}
 		if m.Audit != nil && m.Alive {
 			fmt.Fprintf(w, "\n%s: consistency check, %s\n", m.DisplayName(), auditProgressText(*m.Audit))
@@ -66,7 +66,7 @@ func renderStatus(w io.Writer, st api.Status, notes ...string) {
 		}
 	}
 	for _, m := range st.Members {
-		if m.ID == st.Self && len(m.Log.HeldBy)+len(m.Log.HeldByReaders) > 0 {
+		if m.ID == st.Self && len(m.Log.RetainedFor)+len(m.Log.RetainedForReaders) > 0 {
 			fmt.Fprintf(w, "\n%s retains its log (%s) for %s\n", m.DisplayName(), sizeText(m.Log.Bytes), heldFor(st, m.Log))
 		}
 	}
@@ -128,17 +128,17 @@ func flowReason(f api.Flow) string {
 // member.
 func heldFor(st api.Status, l api.Log) string {
 	var list []string
-	for _, name := range l.HeldByReaders {
+	for _, name := range l.RetainedForReaders {
 		list = append(list, "the reader "+tableCell(name))
 	}
-	for _, id := range l.HeldBy {
+	for _, id := range l.RetainedFor {
 		text := fmt.Sprintf("member %d", id)
 		for _, m := range st.Members {
 			switch {
 			case m.ID != id:
 			case !m.Alive:
 				text += " (" + lastContactText(m) + ")"
-			case m.Copy != nil:
+			case m.Rebuild != nil:
 				text += " (loading its data)"
 			case m.LagTransactions > 0:
 				text += fmt.Sprintf(" (%d transactions behind)", m.LagTransactions)
@@ -158,7 +158,7 @@ func headline(st api.Status) string {
 	if master, ok := st.CurrentMaster(); ok {
 		who = "master " + master.DisplayName()
 	}
-	if c := st.CutOff; c != nil {
+	if c := st.Partition; c != nil {
 		since := ""
 		if !c.Since.IsZero() {
 			since = " for " + shortTime(st.Time.Sub(c.Since))
@@ -200,7 +200,7 @@ func lease(m api.MemberStatus) string {
 }
 
 func lag(m api.MemberStatus) string {
-	if m.Hangs() {
+	if m.EngineStalled() {
 		return "-"
 	}
 	if m.LagTransactions == 0 && m.LagSeconds <= 0 {
@@ -215,7 +215,7 @@ func lag(m api.MemberStatus) string {
 
 func engineCell(m api.MemberStatus) string {
 	state := m.Engine.State
-	if m.Hangs() {
+	if m.EngineStalled() {
 		state = "hung"
 	}
 	return orDash(strings.TrimSpace(state + " " + m.Engine.Version))
@@ -229,7 +229,7 @@ func number(n uint64) string {
 }
 
 // copyLine describes the progress of a member that is loading its data.
-func copyLine(c api.Copy) string {
+func copyLine(c api.RebuildProgress) string {
 	if c.Phase == "proving" {
 		return "verifying its new data against the master: " + comparedText(c.Verification())
 	}
@@ -246,14 +246,14 @@ func copyLine(c api.Copy) string {
 	return fmt.Sprintf("cloning member %d: %s of about %s, %s/s", c.Donor, sizeText(c.Bytes), sizeText(c.Total), sizeText(c.Rate)) + timeLeft(c) + whyText(c)
 }
 
-func whyText(c api.Copy) string {
-	if c.Why == "" {
+func whyText(c api.RebuildProgress) string {
+	if c.Reason == "" {
 		return ""
 	}
-	return " (" + c.Why + ")"
+	return " (" + c.Reason + ")"
 }
 
-func timeLeft(c api.Copy) string {
+func timeLeft(c api.RebuildProgress) string {
 	if c.Remaining <= 0 {
 		return ""
 	}
@@ -282,7 +282,7 @@ func renderProblems(w io.Writer, st api.Status) {
 // impliedByPartition reports whether a problem is only a consequence of the node's partition, which
 // is already reported.
 func impliedByPartition(st api.Status, p api.Problem) bool {
-	return st.CutOff != nil && (p.Name == "no_master" || p.Name == "no_leader")
+	return st.Partition != nil && (p.Name == "no_master" || p.Name == "no_leader")
 }
 
 func renderProblem(w io.Writer, who string, p api.Problem) {

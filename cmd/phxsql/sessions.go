@@ -32,17 +32,17 @@ the client is connected.`,
 		Use:   "end SESSION",
 		Short: "Terminate a client session and roll back its open transaction",
 		Args:  oneArg,
-	}, io.out, func(ctx context.Context, c *api.Client, args []string) (api.EndResult, error) {
+	}, io.out, func(ctx context.Context, c *api.Client, args []string) (api.EndSessionResult, error) {
 		member, id, err := parseSession(args[0])
 		if err != nil {
-			return api.EndResult{}, err
+			return api.EndSessionResult{}, err
 		}
-		return api.EndSession.Call(ctx, c, api.EndRequest{Server: member, ID: id, By: c.By})
+		return api.EndSession.Call(ctx, c, api.EndSessionRequest{Server: member, ID: id, By: c.By})
 	}, renderEnded))
 	return cmd
 }
 
-func renderEnded(w io.Writer, res api.EndResult) error {
+func renderEnded(w io.Writer, res api.EndSessionResult) error {
 	_, err := fmt.Fprintf(w, "ended session %s of %s from %s\n", res.Name(), orDash(res.User), res.Client)
 	return err
 }
@@ -76,7 +76,7 @@ func renderSessions(w io.Writer, list api.SessionList) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	for _, why := range list.Silent {
+	for _, why := range list.Incomplete {
 		fmt.Fprintf(w, "incomplete: %s\n", why)
 	}
 	return nil

@@ -17,11 +17,11 @@ func (busyNode) Sessions(context.Context) (api.SessionList, error) {
 	return api.SessionList{Sessions: []api.Session{{
 		Server: 1, ID: 4711, Via: 2, Port: "rw", Client: "10.0.0.7:51234", TLS: true, User: "app", Schema: "shop",
 		Command: "Query", State: "executing", Seconds: 3, Statement: rowdata.Value("SELECT *\n\x1b[31mFROM t WHERE " + strings.Repeat("a", 100)),
-	}}, Silent: []string{"member 3 is silent"}}, nil
+	}}, Incomplete: []string{"member 3 is silent"}}, nil
 }
 
-func (busyNode) EndSession(_ context.Context, req api.EndRequest) (api.EndResult, error) {
-	return api.EndResult{Session: api.Session{Server: req.Server, ID: req.ID, User: "app", Client: "10.0.0.7:51234"}}, nil
+func (busyNode) EndSession(_ context.Context, req api.EndSessionRequest) (api.EndSessionResult, error) {
+	return api.EndSessionResult{Session: api.Session{Server: req.Server, ID: req.ID, User: "app", Client: "10.0.0.7:51234"}}, nil
 }
 
 func TestSessions(t *testing.T) {

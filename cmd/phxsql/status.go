@@ -58,20 +58,20 @@ const unreachableQueryTimeout = 1500 * time.Millisecond
 // queryUnreachable asks the members that a partitioned node cannot reach whether they are serving.
 // They may still be reachable over the clients' network.
 func queryUnreachable(ctx context.Context, st api.Status, ask func(context.Context, string) (api.Status, error)) []string {
-	if st.CutOff == nil || len(st.CutOff.Ask) == 0 {
+	if st.Partition == nil || len(st.Partition.AdminAddrs) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, unreachableQueryTimeout)
 	defer cancel()
-	lines, serving := make([]string, len(st.CutOff.Ask)), make([]bool, len(st.CutOff.Ask))
+	lines, serving := make([]string, len(st.Partition.AdminAddrs)), make([]bool, len(st.Partition.AdminAddrs))
 	var wg sync.WaitGroup
-	for i, addr := range st.CutOff.Ask {
+	for i, addr := range st.Partition.AdminAddrs {
 		wg.Go(func() {
 			other, err := ask(ctx, addr)
 			switch {
 			case err != nil:
 				lines[i] = "queried " + addr + ": no response"
-			case other.CutOff != nil:
+			case other.Partition != nil:
 				lines[i] = "queried " + addr + ": it is also partitioned"
 			default:
 				serving[i] = true
@@ -80,7 +80,7 @@ func queryUnreachable(ctx context.Context, st api.Status, ask func(context.Conte
 		})
 	}
 	wg.Wait()
-	for i, addr := range st.CutOff.Ask {
+	for i, addr := range st.Partition.AdminAddrs {
 		if serving[i] {
 			return append(lines, "use that member: phxsql status --addr "+addr)
 		}

@@ -95,7 +95,7 @@ func renderTokens(w io.Writer, res api.TokenList) error {
 			ended = localTime(*t.Ended)
 		}
 		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", t.ID, cmp.Or(t.Role, "any"), t.State, ended,
-			orDash(localTime(t.Expires)), localTime(t.Made), orDash(t.By), orDash(t.Name))
+			orDash(localTime(t.Expires)), localTime(t.Created), orDash(t.By), orDash(t.Name))
 	}
 	return tw.Flush()
 }

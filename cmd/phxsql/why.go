@@ -27,7 +27,7 @@ rolled back, with evidence that none of them had been acknowledged.`,
 		},
 	}, std.out, func(ctx context.Context, c *api.Client, _ []string) (api.WhyResult, error) {
 		res, err := api.GetWhy.Call(ctx, c, api.WhyQuery{})
-		res.Accounts = res.Accounts[max(0, len(res.Accounts)-last):]
+		res.Failovers = res.Failovers[max(0, len(res.Failovers)-last):]
 		return res, err
 	}, func(w io.Writer, res api.WhyResult) error {
 		printWhy(w, res, last)
@@ -39,20 +39,20 @@ rolled back, with evidence that none of them had been acknowledged.`,
 
 // printWhy writes the failover reports, oldest first, followed by the most recent other events.
 func printWhy(w io.Writer, res api.WhyResult, last int) {
-	if res.CutOff != nil {
+	if res.Partition != nil {
 		defer func() {
 			fmt.Fprintln(w, "\nNot well: the latest changes may be missing from this list")
-			renderProblem(w, "cluster", res.CutOff.Problem())
+			renderProblem(w, "cluster", res.Partition.Problem())
 		}()
 	}
-	if len(res.Accounts) == 0 && len(res.Beside) == 0 {
+	if len(res.Failovers) == 0 && len(res.OtherEvents) == 0 {
 		fmt.Fprintln(w, "no events yet")
 		return
 	}
-	for i := range res.Accounts {
-		fmt.Fprint(w, res.Accounts[i].Text())
+	for i := range res.Failovers {
+		fmt.Fprint(w, res.Failovers[i].Text())
 	}
-	others := res.Beside
+	others := res.OtherEvents
 	if n := 5 * last; len(others) > n {
 		others = others[len(others)-n:]
 	}

@@ -68,7 +68,7 @@ func (b *binlogReaders) Readers(ctx context.Context) (api.ReaderList, error) {
 	lists, failed := peers.AskOthers[[]api.Reader](ctx, b.peers, callReaders, peers.Nothing{})
 	list := api.ReaderList{Readers: slices.Concat(append(lists, b.localReaders())...), Kept: b.kept.List()}
 	for _, err := range failed {
-		list.Silent = append(list.Silent, api.OneLine(err.Error()))
+		list.Incomplete = append(list.Incomplete, api.OneLine(err.Error()))
 	}
 	slices.SortFunc(list.Readers, func(a, b api.Reader) int {
 		return cmp.Or(cmp.Compare(a.Server, b.Server), cmp.Compare(a.ID, b.ID))
@@ -77,11 +77,11 @@ func (b *binlogReaders) Readers(ctx context.Context) (api.ReaderList, error) {
 }
 
 // KeepReader registers a reader, so that the log is retained for it.
-func (b *binlogReaders) KeepReader(ctx context.Context, req api.KeepRequest) (api.KeptReader, error) {
+func (b *binlogReaders) KeepReader(ctx context.Context, req api.ReaderRequest) (api.KeptReader, error) {
 	return b.kept.Keep(ctx, req)
 }
 
 // ForgetReader unregisters a reader.
-func (b *binlogReaders) ForgetReader(ctx context.Context, req api.KeepRequest) (api.KeptReader, error) {
+func (b *binlogReaders) ForgetReader(ctx context.Context, req api.ReaderRequest) (api.KeptReader, error) {
 	return b.kept.Forget(ctx, req)
 }

@@ -31,7 +31,7 @@ type peerReport struct {
 }
 
 // cutOff returns a non-nil result if this node reaches too few members to know the cluster's state.
-func cutOff(a *Agent, ms paxos.Members, now time.Time) *api.CutOff {
+func cutOff(a *Agent, ms paxos.Members, now time.Time) *api.Partition {
 	lead := a.group.Leader()
 	hasLeader := lead.Leader != 0 && (lead.Leader != a.cfg.Node.ID || a.group.LeaseRemaining() > 0)
 	reports := map[paxos.NodeID]peerReport{}
@@ -45,8 +45,8 @@ func cutOff(a *Agent, ms paxos.Members, now time.Time) *api.CutOff {
 
 // detectCutOff returns nil if this node has recent announcements from a majority of the voters and
 // from their leader. leaderless means that this node knows of no leader.
-func detectCutOff(ms paxos.Members, self paxos.NodeID, leaderless bool, now time.Time, reports map[paxos.NodeID]peerReport) *api.CutOff {
-	c := &api.CutOff{Hears: []paxos.NodeID{}, Ask: []string{}}
+func detectCutOff(ms paxos.Members, self paxos.NodeID, leaderless bool, now time.Time, reports map[paxos.NodeID]peerReport) *api.Partition {
+	c := &api.Partition{Reachable: []paxos.NodeID{}, AdminAddrs: []string{}}
 	var ages []time.Duration // of the voters' last announcements
 	reachable := 0
 	for _, m := range ms.List {
@@ -67,7 +67,7 @@ func detectCutOff(ms paxos.Members, self paxos.NodeID, leaderless bool, now time
 		}
 		c.OtherVoters++
 		if heard {
-			c.Hears = append(c.Hears, m.ID)
+			c.Reachable = append(c.Reachable, m.ID)
 		}
 	}
 	quorum := ms.Quorum()
@@ -76,14 +76,14 @@ func detectCutOff(ms paxos.Members, self paxos.NodeID, leaderless bool, now time
 			slices.Sort(ages)
 			c.Since = now.Add(-ages[quorum-1]).UTC()
 		}
-	} else if c.Leader = unreachableLeader(c.Hears, self, leaderless, reports); c.Leader == 0 {
+	} else if c.Leader = unreachableLeader(c.Reachable, self, leaderless, reports); c.Leader == 0 {
 		return nil
 	} else if w, ok := reports[c.Leader]; ok {
 		c.Since = now.Add(-w.age).UTC()
 	}
 	for _, m := range ms.List {
 		if w := reports[m.ID]; w.admin != "" && (c.Leader != 0 || w.age >= aliveTimeout(leaderless)) {
-			c.Ask = append(c.Ask, w.admin)
+			c.AdminAddrs = append(c.AdminAddrs, w.admin)
 		}
 	}
 	return c
@@ -108,8 +108,8 @@ func unreachableLeader(heard []paxos.NodeID, self paxos.NodeID, leaderless bool,
 func noMaster(st api.Status) api.Problem {
 	p := api.Problem{Name: "no_master", Reason: "no member is known to accept writes",
 		Hint: "query another member: add --addr HOST:3309 to the command"}
-	if st.CutOff != nil {
-		p.Hint = st.CutOff.Problem().Hint
+	if st.Partition != nil {
+		p.Hint = st.Partition.Problem().Hint
 	}
 	if st.Outage == nil {
 		return p

@@ -21,33 +21,33 @@ func TestCutOffWhenMajorityUnreachable(t *testing.T) {
 		roles      []paxos.Role // of nodes 1, 2, ...; node 1 asks
 		ages       []time.Duration
 		leaderless bool // node 1 knows of no leader
-		want       *api.CutOff
+		want       *api.Partition
 	}{
 		{"all are heard", []paxos.Role{paxos.Voter, paxos.Voter, paxos.Voter}, []time.Duration{0, time.Second, time.Second}, false, nil},
 		{"one is silent", []paxos.Role{paxos.Voter, paxos.Voter, paxos.Voter}, []time.Duration{0, time.Hour, time.Second}, true, nil},
 		{
 			"both are silent", []paxos.Role{paxos.Voter, paxos.Voter, paxos.Voter}, []time.Duration{0, time.Hour, time.Minute}, true,
-			&api.CutOff{Since: ago(time.Minute), Hears: []paxos.NodeID{}, OtherVoters: 2, Ask: []string{"db2", "db3"}},
+			&api.Partition{Since: ago(time.Minute), Reachable: []paxos.NodeID{}, OtherVoters: 2, AdminAddrs: []string{"db2", "db3"}},
 		},
 		{"a moment of silence under a leader", []paxos.Role{paxos.Voter, paxos.Voter, paxos.Voter},
 			[]time.Duration{0, 2 * time.Second, 2 * time.Second}, false, nil},
 		{
 			"the same without one", []paxos.Role{paxos.Voter, paxos.Voter, paxos.Voter}, []time.Duration{0, 2 * time.Second, 2 * time.Second}, true,
-			&api.CutOff{Since: ago(2 * time.Second), Hears: []paxos.NodeID{}, OtherVoters: 2, Ask: []string{"db2", "db3"}},
+			&api.Partition{Since: ago(2 * time.Second), Reachable: []paxos.NodeID{}, OtherVoters: 2, AdminAddrs: []string{"db2", "db3"}},
 		},
 		{
 			"just started", []paxos.Role{paxos.Voter, paxos.Voter, paxos.Voter}, []time.Duration{0, never, never}, true,
-			&api.CutOff{Hears: []paxos.NodeID{}, OtherVoters: 2, Ask: []string{}},
+			&api.Partition{Reachable: []paxos.NodeID{}, OtherVoters: 2, AdminAddrs: []string{}},
 		},
 		{
 			"a minority of five", []paxos.Role{paxos.Voter, paxos.Voter, paxos.Witness, paxos.Voter, paxos.Voter},
 			[]time.Duration{0, time.Second, time.Minute, time.Hour, never}, true,
-			&api.CutOff{Since: ago(time.Minute), Hears: []paxos.NodeID{2}, OtherVoters: 4, Ask: []string{"db3", "db4"}},
+			&api.Partition{Since: ago(time.Minute), Reachable: []paxos.NodeID{2}, OtherVoters: 4, AdminAddrs: []string{"db3", "db4"}},
 		},
 		{
 			"a learner, whose own voice does not count", []paxos.Role{paxos.Learner, paxos.Voter, paxos.Voter, paxos.Voter},
 			[]time.Duration{0, time.Second, time.Minute, time.Hour}, true,
-			&api.CutOff{Since: ago(time.Minute), Hears: []paxos.NodeID{2}, OtherVoters: 3, Ask: []string{"db3", "db4"}},
+			&api.Partition{Since: ago(time.Minute), Reachable: []paxos.NodeID{2}, OtherVoters: 3, AdminAddrs: []string{"db3", "db4"}},
 		},
 		{"the only member", []paxos.Role{paxos.Voter}, []time.Duration{0}, true, nil},
 	} {
@@ -75,11 +75,11 @@ func TestCutOffWhenOnlyLeaderUnreachable(t *testing.T) {
 	reports := func(leader paxos.NodeID, age time.Duration) map[paxos.NodeID]peerReport {
 		return map[paxos.NodeID]peerReport{2: {time.Second, "db2", leader}, 3: {age, "db3", 3}}
 	}
-	want := &api.CutOff{Since: now.Add(-time.Minute), Leader: 3, Hears: []paxos.NodeID{2}, OtherVoters: 2, Ask: []string{"db2", "db3"}}
+	want := &api.Partition{Since: now.Add(-time.Minute), Leader: 3, Reachable: []paxos.NodeID{2}, OtherVoters: 2, AdminAddrs: []string{"db2", "db3"}}
 	if d := cmp.Diff(want, detectCutOff(ms, 1, true, now, reports(3, time.Minute))); d != "" {
 		t.Error(d)
 	}
-	for name, got := range map[string]*api.CutOff{
+	for name, got := range map[string]*api.Partition{
 		"the leader is heard":         detectCutOff(ms, 1, true, now, reports(3, time.Second)),
 		"the other follows nobody":    detectCutOff(ms, 1, true, now, reports(0, time.Minute)),
 		"the other follows this node": detectCutOff(ms, 1, true, now, reports(1, time.Minute)),

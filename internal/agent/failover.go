@@ -46,7 +46,7 @@ func outageHint(o *api.Outage, members []api.MemberStatus) string {
 	if name == "" {
 		name = fmt.Sprintf("node %d", leader.ID)
 	}
-	if b := backlog.Of(leader); b != nil && leader.State == api.StatePromoting && !leader.Hangs() {
+	if b := backlog.Of(leader); b != nil && leader.State == api.StatePromoting && !leader.EngineStalled() {
 		return fmt.Sprintf("%s was elected and accepts writes once it has caught up. It %s. Do not restart it: that rolls back what it is applying", name, b)
 	}
 	return fmt.Sprintf("%s was elected, and its state is %s; if this persists, see the problems of the members", name, leader.State)

@@ -94,7 +94,7 @@ func TestRequireSecureTransportOption(t *testing.T) {
 		if got := requiresTLS(&all); got != c.want {
 			t.Errorf("%+v: clients need TLS: %v", c, got)
 		}
-		if left := config.OptionsForAll(c.forAll); len(left) > 0 {
+		if left := config.SharedOptions(c.forAll); len(left) > 0 {
 			t.Errorf("the server has %v, too", left)
 		}
 	}

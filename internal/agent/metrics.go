@@ -107,7 +107,7 @@ func (m *nodeMetrics) Collect(ch chan<- prometheus.Metric) {
 	}
 	for _, r := range m.readers() {
 		reads := 0.0
-		if r.Reads {
+		if r.Connected {
 			reads = 1
 		}
 		send("phxsql_reader_reads", prometheus.GaugeValue, reads, r.Name)

@@ -16,7 +16,7 @@ func TestReadiness(t *testing.T) {
 		}
 	}
 	for _, v := range []readyView{
-		{state: api.StateBlank, hasMaster: true}, {state: api.StateProving, hasMaster: true}, {state: api.StateRemoved, hasMaster: true},
+		{state: api.StateBlank, hasMaster: true}, {state: api.StateVerifying, hasMaster: true}, {state: api.StateRemoved, hasMaster: true},
 		{state: follower}, {state: master}, {state: master, hasMaster: true, stopping: true}, {state: master, hasMaster: true, forming: true},
 		{state: follower, hasMaster: true, joining: true}, {state: follower, hasMaster: true, lagging: true}, {state: follower, hasMaster: true, barred: true},
 		{state: follower, hasMaster: true, unconnected: []paxos.NodeID{3}},

@@ -109,7 +109,7 @@ func (a *Agent) member() api.MemberStatus {
 	if s.Seen.Executed != nil {
 		m.Engine.GTIDExecuted = s.Seen.Executed.String()
 	}
-	m.Log = api.Log{First: a.group.First(), Chosen: a.group.Chosen(), Applied: s.Applied, Bytes: a.wal.Size(), Held: a.retention.Held()}
+	m.Log = api.Log{First: a.group.First(), Chosen: a.group.Chosen(), Applied: s.Applied, Bytes: a.wal.Size(), Durable: a.retention.Held()}
 	if m.Engine.GTIDExecuted != "" && a.arriving(s) {
 		m.Log.Applied = max(m.Log.Applied, a.journal.Held(s.Seen.Executed)) // s.Applied advances only once the whole initial backlog is applied
 	}
@@ -117,7 +117,7 @@ func (a *Agent) member() api.MemberStatus {
 		backlog.AddUnfetched(&m, master.Member)
 	}
 	m.Log.Limit, m.Log.Since = a.retention.Extent()
-	m.Log.HeldBy, m.Log.HeldByReaders = a.retention.HeldBy(), a.retention.HeldByReaders()
+	m.Log.RetainedFor, m.Log.RetainedForReaders = a.retention.HeldBy(), a.retention.HeldByReaders()
 	m.Problems = append(m.Problems, a.readers.kept.Problems()...)
 	var disk unix.Statfs_t
 	if unix.Statfs(a.cfg.Node.DataDir, &disk) == nil {
@@ -127,7 +127,7 @@ func (a *Agent) member() api.MemberStatus {
 	at := a.settings.At()
 	m.SettingsAt, m.AccountsAt = &at, a.accounts.Rotated()
 	m.Problems = append(m.Problems, a.retention.Problems(m.Log, s.Serves())...)
-	m.Copy, m.Load = a.rebuild.Progress(), a.activity.Load()
+	m.Rebuild, m.Load = a.rebuild.Progress(), a.activity.Load()
 	m.Repaired, m.Audit = a.auditor.Repaired(), a.auditor.Progress()
 	if m.Follow = a.replicator.Status(); m.Follow != nil && m.Follow.Problem != nil {
 		m.Problems = append(m.Problems, *m.Follow.Problem)
@@ -160,27 +160,27 @@ func (a *Agent) Status(context.Context) (api.Status, error) {
 	master := false
 	_, belongs := members.Find(a.cfg.Node.ID)
 	if belongs {
-		st.CutOff = cutOff(a, members, now)
+		st.Partition = cutOff(a, members, now)
 	} else { // removed or still joining, so the members may not send it announcements
 		st.Members = append(st.Members, a.member())
 	}
 	for _, m := range members.List {
-		ms := a.memberStatus(m, now, st.CutOff != nil)
+		ms := a.memberStatus(m, now, st.Partition != nil)
 		master = master || ms.Master
 		st.Members = append(st.Members, ms)
 	}
 	slices.SortFunc(st.Members, func(x, y api.MemberStatus) int { return cmp.Compare(x.ID, y.ID) })
 	clarifyNoLeader(st.Members)
 	if !master && upstream.Outside(a.journal.Journal) == decide.OutsideNone {
-		if st.CutOff == nil && belongs {
+		if st.Partition == nil && belongs {
 			st.Outage = outageOf(a, now)
 		}
 		st.Problems = append(st.Problems, noMaster(st))
 	}
-	if p, ok := noEligibleMember(st.Members); ok && belongs && st.CutOff == nil {
+	if p, ok := noEligibleMember(st.Members); ok && belongs && st.Partition == nil {
 		st.Problems = append(st.Problems, p)
 	}
-	if master && st.CutOff == nil {
+	if master && st.Partition == nil {
 		st.Failover = backlog.Failover(backlog.Cluster{
 			Members: st.Members, Quorum: members.Quorum(), Lease: a.settings.Now().Consensus.Lease.D(), Paused: a.settings.Paused(),
 		})
@@ -188,8 +188,8 @@ func (a *Agent) Status(context.Context) (api.Status, error) {
 	st.Problems = append(st.Problems, mixedVendors(st.Members)...)
 	st.ReadOnly = a.settings.ReadOnly()
 	st.KeylessTables = a.keyless.Tables()
-	if st.CutOff != nil {
-		st.Problems = slices.Insert(st.Problems, 0, st.CutOff.Problem())
+	if st.Partition != nil {
+		st.Problems = slices.Insert(st.Problems, 0, st.Partition.Problem())
 	}
 	return st, nil
 }

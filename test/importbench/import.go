@@ -62,7 +62,7 @@ func (b *bench) finish(ctx context.Context, w *writers) error {
 		c := st.Compared
 		if c != nil && time.Since(printed) > progressInterval {
 			printed = time.Now()
-			fmt.Printf("           %d rows of about %d compared; %v behind; %s\n", c.Rows, c.About, time.Duration(st.Lag), c.Problem)
+			fmt.Printf("           %d rows of about %d compared; %v behind; %s\n", c.Rows, c.RowsTotal, time.Duration(st.Lag), c.Problem)
 		}
 		if err != nil || c == nil || c.Done.IsZero() {
 			return fmt.Errorf("not all rows are compared: %+v, %+v, %w", c, st.Problem, err)

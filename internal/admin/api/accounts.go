@@ -22,7 +22,7 @@ type RotateResult struct {
 	Waiting []paxos.NodeID `json:"waiting"`
 }
 
-func (r *RotateRequest) check() error    { return checkBy(r.By) }
+func (r *RotateRequest) check() error { return checkBy(r.By) }
 
 func (r *RotateRequest) logAttrs() []any { return []any{telemetry.KeyUser, r.By} }
 
@@ -50,9 +50,9 @@ type ResetRequest struct {
 	// Admin grants the same privileges as the account that init creates, and creates the account if
 	// it does not exist.
 	Admin bool `json:"admin,omitempty"`
-	// OfSource indicates that an import is replicating, and that Password is the account's password
+	// FromSource indicates that an import is replicating, and that Password is the account's password
 	// on the source server. It is verified there, and no minimum length applies.
-	OfSource bool `json:"of_source,omitempty"`
+	FromSource bool `json:"of_source,omitempty"`
 	// By is the caller's self-reported identity.
 	By string `json:"by,omitempty"`
 }
@@ -85,10 +85,10 @@ func (r *ResetRequest) check() error {
 	case user != "root" && reserved(user):
 		return BadRequest("bad_user", fmt.Sprintf("%q is a reserved account", user),
 			"use 'phxsql accounts rotate' to change the passwords of the agents' accounts")
-	case r.OfSource && (r.Password == "" || r.Admin || len(r.Password) > maxSourcePassword):
+	case r.FromSource && (r.Password == "" || r.Admin || len(r.Password) > maxSourcePassword):
 		return BadRequest("import_replicates", "while an import replicates, an account can only get the password that it has on the source server",
 			"give that password with --password-stdin or --password-file, without --admin; change accounts on the source")
-	case !r.OfSource && r.Password != "" && len(r.Password) < minPassword:
+	case !r.FromSource && r.Password != "" && len(r.Password) < minPassword:
 		return BadRequest("bad_password", fmt.Sprintf("the password has %d characters, but at least %d are required", len(r.Password), minPassword),
 			"omit it to generate a random password")
 	}

@@ -88,8 +88,8 @@ type BackupTrial struct {
 	Wrong rowdata.Message `json:"wrong,omitempty"`
 }
 
-// BackupAt returns the newest point in time that can be restored, or zero if no member knows one.
-func (s *Status) BackupAt() time.Time {
+// LatestRestorePoint returns the newest point in time that can be restored, or zero if no member knows one.
+func (s *Status) LatestRestorePoint() time.Time {
 	var at time.Time
 	for _, m := range s.Members {
 		switch b := m.Backup; {
@@ -103,9 +103,9 @@ func (s *Status) BackupAt() time.Time {
 	return at
 }
 
-// BackupTried returns the time of the last successful trial restore that any member reports, or
+// LastTrialRestore returns the time of the last successful trial restore that any member reports, or
 // zero.
-func (s *Status) BackupTried() time.Time {
+func (s *Status) LastTrialRestore() time.Time {
 	var at time.Time
 	for _, m := range s.Members {
 		if m.Backup != nil && m.Backup.Trial != nil && m.Backup.Trial.Good.After(at) {

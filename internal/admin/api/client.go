@@ -44,7 +44,7 @@ const (
 type Client struct {
 	addrs   []string
 	http    *http.Client
-	byAddr  map[string]*http.Client // see NewClientAs
+	byAddr  map[string]*http.Client // see NewClientWithOverrides
 	timeout time.Duration           // see responseTimeout
 	// By identifies the caller in the nodes' action logs. It is not verified.
 	By string
@@ -54,10 +54,10 @@ type Client struct {
 
 // NewClient returns a client of the members at the given host:port addresses. Each request goes to
 // the first one that is reachable. No connection is opened before the first request.
-func NewClient(addrs []string, t *tls.Config) *Client { return NewClientAs(addrs, t, nil) }
+func NewClient(addrs []string, t *tls.Config) *Client { return NewClientWithOverrides(addrs, t, nil) }
 
-// NewClientAs returns a client that uses other TLS credentials for some of its addresses.
-func NewClientAs(addrs []string, t *tls.Config, own map[string]*tls.Config) *Client {
+// NewClientWithOverrides returns a client that uses other TLS credentials for some of its addresses.
+func NewClientWithOverrides(addrs []string, t *tls.Config, own map[string]*tls.Config) *Client {
 	c := &Client{addrs: addrs, timeout: responseTimeout, http: newHTTP(t), byAddr: map[string]*http.Client{}}
 	for addr, t := range own {
 		c.byAddr[addr] = newHTTP(t)
@@ -73,8 +73,8 @@ func newHTTP(t *tls.Config) *http.Client {
 	}}
 }
 
-// Also adds fallback addresses that are tried if the earlier ones are unreachable.
-func (c *Client) Also(addrs ...string) {
+// AddFallbacks adds addresses that are tried if the earlier ones are unreachable.
+func (c *Client) AddFallbacks(addrs ...string) {
 	for _, a := range addrs {
 		if a != "" && !slices.Contains(c.addrs, a) {
 			c.addrs = append(c.addrs, a)

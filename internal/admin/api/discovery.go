@@ -26,10 +26,10 @@ type Discovery struct {
 	Hosts []string `json:"hosts"`
 	// Known are the hosts of the members that the node knows of, whether or not they are in Hosts.
 	Known []string `json:"known,omitempty"`
-	// Former is a cluster that this empty host was a member of, and Trace is the file that records
-	// this.
-	Former string `json:"former,omitempty"`
-	Trace  string `json:"trace,omitempty"`
+	// Former is a cluster that this empty host was a member of. FormerFile is the file that
+	// records this.
+	Former     string `json:"former,omitempty"`
+	FormerFile string `json:"trace,omitempty"`
 	// Empty is set while the node has no ID, and no trace of any cluster.
 	Empty bool `json:"empty,omitempty"`
 	// ID is 0 until the node has chosen one. Log is the identity of its log.

@@ -9,9 +9,9 @@ import (
 // MemberEngine tells which release of MySQL a member runs, and which it would run after a restart.
 // Both are empty for a witness.
 type MemberEngine struct {
-	Member paxos.NodeID `json:"member"`
-	Runs   string       `json:"runs"`
-	Next   string       `json:"next"`
+	Member  paxos.NodeID `json:"member"`
+	Running string       `json:"runs"`
+	Next    string       `json:"next"`
 	// Latest is the release that an upgrade to a later series would select. Older releases omit it.
 	Latest string `json:"latest,omitempty"`
 	// Problem is the reason why the releases are unknown.

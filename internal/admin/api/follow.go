@@ -43,8 +43,8 @@ type FollowStart struct {
 
 // The states of replication from a source server.
 const (
-	FollowNobody    = ""
-	FollowRuns      = "following"
+	FollowNone      = ""
+	FollowRunning   = "following"
 	FollowFinishing = "finishing" // the source server is read-only, or about to be
 )
 
@@ -87,11 +87,11 @@ type FollowStatus struct {
 // FollowPause describes a transaction of the source that the cluster cannot apply.
 type FollowPause struct {
 	// GTID is the source's, or the one that the cluster gave the transaction if the source has none.
-	GTID      string          `json:"gtid"`
-	Numbered  bool            `json:"numbered,omitempty"` // the source has no GTIDs
-	Committed time.Time       `json:"committed"`          // on the source
-	Since     time.Time       `json:"since"`
-	Reason    rowdata.Message `json:"reason"`
+	GTID         string          `json:"gtid"`
+	AssignedGTID bool            `json:"numbered,omitempty"` // the source has no GTIDs
+	Committed    time.Time       `json:"committed"`          // on the source
+	Since        time.Time       `json:"since"`
+	Reason       rowdata.Message `json:"reason"`
 	// Statement is empty for changes of rows. Schema is its default database.
 	Statement rowdata.Value `json:"statement,omitempty"`
 	Schema    string        `json:"schema,omitempty"`
@@ -136,10 +136,10 @@ func (r *FollowResume) logAttrs() []any {
 
 // FollowCompared is the result of comparing the leader's rows with the source server's.
 type FollowCompared struct {
-	// The current pass has compared Rows of approximately About rows, and Tables complete tables.
-	Rows   int64 `json:"rows"`
-	About  int64 `json:"about"`
-	Tables int64 `json:"tables"`
+	// The current pass has compared Rows of approximately RowsTotal rows, and Tables complete tables.
+	Rows      int64 `json:"rows"`
+	RowsTotal int64 `json:"about"`
+	Tables    int64 `json:"tables"`
 	// Done is when all rows were compared last.
 	Done time.Time `json:"done,omitzero"`
 	// Differ names tables with rows that differ, each in a sentence.

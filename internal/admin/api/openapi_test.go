@@ -51,8 +51,12 @@ func (s schemas) of(t reflect.Type) object {
 	panic("no schema for " + t.String())
 }
 
-// schemaNames disambiguate the types of other packages.
-var schemaNames = map[string]string{"events.Account": "MasterChange", "events.Event": "ClusterEvent", "telemetry.Event": "NodeEvent"}
+// schemaNames are the published names of the schemas whose Go types have another name.
+var schemaNames = map[string]string{
+	"events.FailoverReport": "MasterChange", "events.Event": "ClusterEvent", "events.Rollback": "Undone", "telemetry.Event": "NodeEvent",
+	"api.Partition": "CutOff", "api.RebuildProgress": "Copy",
+	"api.EndSessionRequest": "EndRequest", "api.EndSessionResult": "EndResult", "api.ReaderRequest": "KeepRequest",
+}
 
 func (s schemas) reference(t reflect.Type) object {
 	name, renamed := schemaNames[t.String()]

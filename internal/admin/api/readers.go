@@ -48,16 +48,16 @@ type KeptReader struct {
 	// Server is the member to which the reader was last connected, and Seen the time of that.
 	Server paxos.NodeID `json:"server,omitempty"`
 	Seen   time.Time    `json:"seen,omitzero"`
-	// Reads reports that it is connected. Behind is the number of binary log bytes after its
+	// Connected reports that it is connected. Behind is the number of binary log bytes after its
 	// position.
-	Reads  bool   `json:"reads,omitempty"`
-	Behind uint64 `json:"behind,omitempty"`
+	Connected bool   `json:"reads,omitempty"`
+	Behind    uint64 `json:"behind,omitempty"`
 	// Lost reports that all members have purged log that it needs.
 	Lost bool `json:"lost,omitempty"`
 }
 
-// KeepRequest names a reader.
-type KeepRequest struct {
+// ReaderRequest names a reader.
+type ReaderRequest struct {
 	Name string `json:"name"`
 	// By is the caller's self-reported identity.
 	By string `json:"by,omitempty"`
@@ -66,14 +66,14 @@ type KeepRequest struct {
 // maxReaderName limits the name of a reader, in bytes.
 const maxReaderName = 100
 
-func (r *KeepRequest) check() error {
+func (r *ReaderRequest) check() error {
 	if r.Name == "" || len(r.Name) > maxReaderName || !utf8.ValidString(r.Name) || strings.ContainsFunc(r.Name, unicode.IsControl) {
 		return BadRequest("bad_reader", fmt.Sprintf("%.*q is not a reader name", maxReaderName, r.Name), "'phxsql readers' lists their names and accounts")
 	}
 	return checkBy(r.By)
 }
 
-func (r *KeepRequest) logAttrs() []any {
+func (r *ReaderRequest) logAttrs() []any {
 	return []any{telemetry.KeyName, r.Name, telemetry.KeyUser, r.By}
 }
 
@@ -82,6 +82,6 @@ type ReaderList struct {
 	Readers []Reader `json:"readers"`
 	// Kept are the readers for which the log is retained, connected or not.
 	Kept []KeptReader `json:"kept"`
-	// Silent are members whose readers are not known, with the reasons.
-	Silent []string `json:"silent,omitempty"`
+	// Incomplete describes the members whose readers are not known, with the reasons.
+	Incomplete []string `json:"silent,omitempty"`
 }

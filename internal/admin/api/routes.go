@@ -69,7 +69,7 @@ var (
 	ListActiveSessions = get[SessionQuery, ActiveSessions]("/v1/sessions/active", AccessLook, noTimeout,
 		Route{Summary: "Sessions with their transactions and lock waits", Console: true})
 	// EndSession terminates a session on any member.
-	EndSession = post[EndRequest, EndResult]("/v1/sessions/end", AccessOperate, commitTimeout,
+	EndSession = post[EndSessionRequest, EndSessionResult]("/v1/sessions/end", AccessOperate, commitTimeout,
 		Route{Summary: "End a session", LogMessage: "session termination requested", Console: true})
 )
 
@@ -89,10 +89,10 @@ var (
 	ListReaders = resource[ReaderList]("/v1/readers", AccessLook, statusTimeout,
 		Route{Summary: "The binary log readers", Console: true})
 	// KeepReader retains the log for a reader while it is disconnected.
-	KeepReader = post[KeepRequest, KeptReader]("/v1/readers/keep", AccessOperate, commitTimeout,
+	KeepReader = post[ReaderRequest, KeptReader]("/v1/readers/keep", AccessOperate, commitTimeout,
 		Route{Summary: "Retain the log for a reader", LogMessage: "log retention for a reader requested"})
 	// ForgetReader reverses KeepReader.
-	ForgetReader = post[KeepRequest, KeptReader]("/v1/readers/forget", AccessOperate, commitTimeout,
+	ForgetReader = post[ReaderRequest, KeptReader]("/v1/readers/forget", AccessOperate, commitTimeout,
 		Route{Summary: "Stop retaining the log for a reader", LogMessage: "reader removal requested"})
 )
 
@@ -148,7 +148,7 @@ var (
 	// Discover accepts any certificate that is derived from the cluster secret, and no token.
 	Discover = get[DiscoveryQuery, Discovery]("/v1/discovery", AccessOpen, noTimeout,
 		Route{Summary: "Internal: what a node with automatic membership holds; requires a cluster certificate"})
-	// OpenClone connects another member to the node's mysqld; see DialCopy.
+	// OpenClone connects another member to the node's mysqld; see DialClone.
 	OpenClone = declare(http.MethodPost, "/v1/copy", AccessMembers, noTimeout,
 		Route{Summary: "Internal: upgrade the connection to a clone stream", mediaType: "application/octet-stream"})
 )

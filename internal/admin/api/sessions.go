@@ -30,31 +30,31 @@ type Session struct {
 // SessionList lists the sessions on all running members.
 type SessionList struct {
 	Sessions []Session `json:"sessions"`
-	// Silent are members whose sessions are not known, with the reasons.
-	Silent []string `json:"silent,omitempty"`
+	// Incomplete describes the members whose sessions are not known, with the reasons.
+	Incomplete []string `json:"silent,omitempty"`
 }
 
-// EndRequest terminates a session.
-type EndRequest struct {
+// EndSessionRequest terminates a session.
+type EndSessionRequest struct {
 	Server paxos.NodeID `json:"server"`
 	ID     uint32       `json:"id"`
 	// By is the caller's self-reported identity.
 	By string `json:"by,omitempty"`
 }
 
-// EndResult is the session that was ended.
-type EndResult struct {
+// EndSessionResult is the session that was ended.
+type EndSessionResult struct {
 	Session
 }
 
-func (r *EndRequest) check() error {
+func (r *EndSessionRequest) check() error {
 	if r.Server == 0 || r.ID == 0 {
 		return BadRequest("bad_session", "a session is identified by its member and its connection ID", "'phxsql sessions' lists the sessions")
 	}
 	return checkBy(r.By)
 }
 
-func (r *EndRequest) logAttrs() []any {
+func (r *EndSessionRequest) logAttrs() []any {
 	return []any{telemetry.KeyMember, uint64(r.Server), telemetry.KeyUser, r.By}
 }
 

@@ -61,7 +61,7 @@ type TokenInfo struct {
 	Role    string    `json:"role,omitempty"` // empty: any
 	Name    string    `json:"name,omitempty"` // see TokenRequest
 	State   string    `json:"state"`          // see TokenValid
-	Made    time.Time `json:"made"`
+	Created time.Time `json:"made"`
 	By      string    `json:"by,omitempty"`
 	Expires time.Time `json:"expires,omitzero"` // zero: never
 	// Ended is when it was used or revoked.

@@ -46,7 +46,7 @@ const (
 	StateRemoved   State = "removed"   // is no longer a member
 	StateWitness   State = "witness"   // votes and keeps the log; has no server
 	StateStarting  State = "starting"  // the agent or its mysqld is starting
-	StateProving   State = "proving"   // replicates, but serves no reads until its new or repaired data is verified
+	StateVerifying State = "proving"   // replicates, but serves no reads until its new or repaired data is verified
 	StateFollower  State = "follower"  // replicates
 	StatePromoting State = "promoting" // is the leader, and applies its backlog before it serves
 	StateMaster    State = "master"    // accepts writes
@@ -66,9 +66,9 @@ type Status struct {
 	// Members are sorted by ID. Other members are described by their latest announcements. A blank
 	// node knows only itself.
 	Members []MemberStatus `json:"members"`
-	// CutOff is present while the node is partitioned. Its information about other members is then
+	// Partition is present while the node is partitioned. Its information about other members is then
 	// stale.
-	CutOff *CutOff `json:"cut_off,omitempty"`
+	Partition *Partition `json:"cut_off,omitempty"`
 	// Failover is present while there is a master, and Outage while there is none.
 	Failover *Failover `json:"failover,omitempty"`
 	Outage   *Outage   `json:"outage,omitempty"`
@@ -122,8 +122,8 @@ type MemberStatus struct {
 	Flow *Flow `json:"flow,omitempty"`
 	// DiskFree is the free space on the member's data disk; 0 if unknown.
 	DiskFree int64 `json:"disk_free_bytes,omitempty"`
-	// Copy is present while the member obtains new data.
-	Copy *Copy `json:"copy,omitempty"`
+	// Rebuild is present while the member obtains new data.
+	Rebuild *RebuildProgress `json:"copy,omitempty"`
 	// Backup is present on the member that writes backups.
 	Backup *Backup `json:"backup,omitempty"`
 	// Follow is present while the cluster replicates from an external server.
@@ -154,8 +154,8 @@ type MemberStatus struct {
 	Secrets []string `json:"secrets,omitempty"`
 }
 
-// Hangs reports that the member's server is running but does not respond, so its status is stale.
-func (m *MemberStatus) Hangs() bool {
+// EngineStalled reports that the member's server is running but does not respond, so its status is stale.
+func (m *MemberStatus) EngineStalled() bool {
 	return slices.ContainsFunc(m.Problems, func(p Problem) bool { return p.Name == "engine_stalled" })
 }
 
@@ -178,13 +178,13 @@ type Log struct {
 	// transaction. Both are absent while they are unknown.
 	Limit int64     `json:"limit,omitempty"`
 	Since time.Time `json:"since,omitzero"`
-	// Held is the instance through which the log's transactions are durable in the member's mysqld.
+	// Durable is the instance through which the log's transactions are durable in the member's mysqld.
 	// The member no longer needs the log up to that position.
-	Held paxos.Instance `json:"held"`
-	// HeldBy are the members for which this one retains the log.
-	HeldBy []paxos.NodeID `json:"held_by,omitempty"`
-	// HeldByReaders are the binary log readers for which it does so; see KeptReader.
-	HeldByReaders []string `json:"held_by_readers,omitempty"`
+	Durable paxos.Instance `json:"held"`
+	// RetainedFor are the members for which this one retains the log.
+	RetainedFor []paxos.NodeID `json:"held_by,omitempty"`
+	// RetainedForReaders are the binary log readers for which it does so; see KeptReader.
+	RetainedForReaders []string `json:"held_by_readers,omitempty"`
 }
 
 // Engine is the state of a member's mysqld.
@@ -213,8 +213,8 @@ type Flow struct {
 	Waited Seconds `json:"waited_seconds"`
 }
 
-// Copy is the progress of a member that obtains new data, usually by cloning another member.
-type Copy struct {
+// RebuildProgress is the progress of a member that obtains new data, usually by cloning another member.
+type RebuildProgress struct {
 	// Phase is executing (replaying the log instead of cloning), copying (cloning), applying
 	// (catching up after the clone) or proving (verifying the rows against the master).
 	Phase string       `json:"phase"`
@@ -224,8 +224,8 @@ type Copy struct {
 	Rate  int64        `json:"rate"`  // bytes per second
 	// Remaining is how long the phase will still take at its present rate.
 	Remaining Seconds `json:"remaining_seconds"`
-	// Why explains the choice between replaying and cloning; empty if there was no choice.
-	Why string `json:"why,omitempty"`
+	// Reason explains the choice between replaying and cloning; empty if there was no choice.
+	Reason string `json:"why,omitempty"`
 	// Rows were compared so far, of about RowsTotal.
 	Rows      uint64 `json:"rows,omitempty"`
 	RowsTotal int64  `json:"rows_total,omitempty"`
@@ -235,7 +235,7 @@ type Copy struct {
 }
 
 // Verification returns the progress of the phase proving.
-func (c Copy) Verification() AuditProgress {
+func (c RebuildProgress) Verification() AuditProgress {
 	return AuditProgress{Rows: c.Rows, RowsTotal: uint64(max(c.RowsTotal, 0)), Tables: c.Tables, TablesTotal: c.TablesTotal, Remaining: c.Remaining}
 }
 
@@ -273,7 +273,7 @@ type SwitchoverRequest struct {
 	To string `json:"to"`
 }
 
-func (r *SwitchoverRequest) check() error    { return nil }
+func (r *SwitchoverRequest) check() error { return nil }
 
 func (r *SwitchoverRequest) logAttrs() []any { return []any{telemetry.KeyTo, r.To} }
 

@@ -13,13 +13,13 @@ func (q *WhyQuery) check() error    { return nil }
 
 // WhyResult is the cluster's history.
 type WhyResult struct {
-	// Accounts are the failover reports, one for each change of master, oldest first.
-	Accounts []events.Account `json:"accounts"`
+	// Failovers are the failover reports, one for each change of master, oldest first.
+	Failovers []events.FailoverReport `json:"accounts"`
 	// Events are all events that the node knows, oldest first. Those that are not in the log yet
 	// have no instance and come last.
 	Events []events.Event `json:"events"`
-	// Beside are the remaining events, which belong to no change of master.
-	Beside []events.Event `json:"beside"`
-	// CutOff is present while the node is partitioned, and therefore lacks the latest events.
-	CutOff *CutOff `json:"cut_off,omitempty"`
+	// OtherEvents are the remaining events, which belong to no change of master.
+	OtherEvents []events.Event `json:"beside"`
+	// Partition is present while the node is partitioned, and therefore lacks the latest events.
+	Partition *Partition `json:"cut_off,omitempty"`
 }

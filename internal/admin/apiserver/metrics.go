@@ -19,7 +19,7 @@ type statusMetrics struct {
 	telemetry.Descriptions
 }
 
-var states = []api.State{api.StateBlank, api.StateJoining, api.StateRemoved, api.StateWitness, api.StateStarting, api.StateProving,
+var states = []api.State{api.StateBlank, api.StateJoining, api.StateRemoved, api.StateWitness, api.StateStarting, api.StateVerifying,
 	api.StateFollower, api.StatePromoting, api.StateMaster, api.StateDemoting, api.StateFaulty, api.StateUnknown}
 
 // newStatusMetrics returns a separate gatherer, so that these metrics exist even if the node has
@@ -86,18 +86,18 @@ func (m *statusMetrics) Collect(ch chan<- prometheus.Metric) {
 	}
 	gauge("phxsql_cluster_problems", float64(len(st.Problems)))
 	failoverMetrics(st, gauge)
-	if at := st.BackupAt(); !at.IsZero() {
+	if at := st.LatestRestorePoint(); !at.IsZero() {
 		gauge("phxsql_backup_age_seconds", max(0, st.Time.Sub(at).Seconds()))
 	}
 	if restorable, known := st.BackupRestorable(); restorable {
 		gauge("phxsql_backup_restorable", 1)
 	} else if known {
 		gauge("phxsql_backup_restorable", 0)
-		if st.BackupAt().IsZero() {
+		if st.LatestRestorePoint().IsZero() {
 			gauge("phxsql_backup_age_seconds", math.Inf(1))
 		}
 	}
-	if at := st.BackupTried(); !at.IsZero() {
+	if at := st.LastTrialRestore(); !at.IsZero() {
 		gauge("phxsql_backup_tried_age_seconds", max(0, st.Time.Sub(at).Seconds()))
 	}
 	for _, s := range st.Members {

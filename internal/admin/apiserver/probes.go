@@ -19,7 +19,7 @@ func (s *Server) health(w http.ResponseWriter, r *http.Request) {
 // qualifies: its read-write port forwards to the source.
 func (s *Server) primary(w http.ResponseWriter, r *http.Request) {
 	m := s.self(r)
-	writeHealth(w, r, m, m.Master || m.Follow != nil && m.Follow.Connected && m.Follow.State == api.FollowRuns)
+	writeHealth(w, r, m, m.Master || m.Follow != nil && m.Follow.Connected && m.Follow.State == api.FollowRunning)
 }
 
 // replica responds with 200 on a follower that responds and is within the requested lag.
@@ -30,7 +30,7 @@ func (s *Server) replica(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	m := s.self(r)
-	writeHealth(w, r, m, m.State == api.StateFollower && !m.Hangs() && (q.MaxLag == nil || withinLag(m, *q.MaxLag)))
+	writeHealth(w, r, m, m.State == api.StateFollower && !m.EngineStalled() && (q.MaxLag == nil || withinLag(m, *q.MaxLag)))
 }
 
 // self returns this node's own entry in the status. Its state is StateUnknown if the status is not

@@ -27,7 +27,7 @@ func TestLoadBalancersFindNodes(t *testing.T) {
 		{"one whose server hangs", hung, 503, 503, 503},
 		{"a blank node", api.MemberStatus{ID: 1, State: api.StateBlank}, 503, 503, 503},
 		{"a witness", api.MemberStatus{ID: 1, State: api.StateWitness, Lease: api.Lease{Holder: 2}}, 503, 503, 503},
-		{"a node with new data", api.MemberStatus{ID: 1, State: api.StateProving, Lease: api.Lease{Holder: 2}}, 503, 503, 503},
+		{"a node with new data", api.MemberStatus{ID: 1, State: api.StateVerifying, Lease: api.Lease{Holder: 2}}, 503, 503, 503},
 	} {
 		s := newServer(&fakeNode{status: api.Status{Self: 1, Members: []api.MemberStatus{c.m}}}, Options{})
 		for path, want := range map[string]int{"/primary": c.primary, "/replica": c.replica, "/replica?max_lag=5s": c.recent} {

@@ -30,8 +30,8 @@ var (
 	}
 	publicKinds  = []events.Kind{events.Repaired, events.Outvoted, events.ReaderLost}
 	publicCauses = []events.Cause{
-		events.CauseSwitchover, events.CauseStop, events.CauseLease, events.CauseAgent, events.CauseMachine, events.CauseSilent,
-		events.CauseRefused, events.CauseCutOff, events.CauseFirst, events.CauseUnknown, events.CauseGaveAway,
+		events.CauseSwitchover, events.CauseStop, events.CauseLease, events.CauseAgentDied, events.CauseMachineDown, events.CauseSilent,
+		events.CauseNotRunning, events.CauseUnreachable, events.CauseFirst, events.CauseUnknown, events.CauseNamedSuccessor,
 	}
 	publicLogKeys = []string{
 		telemetry.KeyAddr, telemetry.KeyAttempt, telemetry.KeyBallot, telemetry.KeyBytes, telemetry.KeyClient, telemetry.KeyCluster,
@@ -117,10 +117,10 @@ func redactByType(pointer any) (done bool) {
 		return true
 	case *events.Event:
 		redactUnless(slices.Contains(publicKinds, v.Kind) || slices.Contains(publicCauses, v.Cause), &v.Reason)
-	case *events.Account:
+	case *events.FailoverReport:
 		public := slices.Contains(publicCauses, v.Cause)
-		redactUnless(public, &v.Why)
-		redactUnless(public || v.Old != v.New, &v.Seen) // a master that succeeds itself repeats why it ended
+		redactUnless(public, &v.Reason)
+		redactUnless(public || v.Old != v.New, &v.Observed) // a master that succeeds itself repeats why it ended
 	case *telemetry.EventAttr:
 		redactUnless(slices.Contains(publicLogKeys, v.Key), &v.Value)
 	case *api.LogEntry: // Describer writes the details of these kinds; the others quote the entry

@@ -46,10 +46,10 @@ func plantedHandlers() []Handler {
 	follow.Compared.Differ = append(follow.Compared.Differ, "[earlier release]")
 	history := []events.Event{
 		planted[events.Event](),
-		{ID: "a", Node: 1, Kind: events.Began, Epoch: 1, Cause: events.CauseFirst, Reason: "[first master]"},
-		{ID: "b", Node: 1, Kind: events.Ended, Epoch: 1, Cause: events.CauseServer, Reason: "[crash report]"},
-		{ID: "c", Node: 1, Kind: events.Began, Epoch: 2, Peer: 1, Cause: events.CauseServer, Reason: "[repeated crash report]"},
-		{ID: "d", Node: 1, Kind: events.LeftOut, Reason: "[omitted statement]"},
+		{ID: "a", Node: 1, Kind: events.MasterStarted, Epoch: 1, Cause: events.CauseFirst, Reason: "[first master]"},
+		{ID: "b", Node: 1, Kind: events.MasterEnded, Epoch: 1, Cause: events.CauseServerDied, Reason: "[crash report]"},
+		{ID: "c", Node: 1, Kind: events.MasterStarted, Epoch: 2, Peer: 1, Cause: events.CauseServerDied, Reason: "[repeated crash report]"},
+		{ID: "d", Node: 1, Kind: events.StatementSkipped, Reason: "[omitted statement]"},
 		{ID: "e", Node: 1, Kind: events.Diverged, Cause: events.CauseDiverged, Reason: "[key range]"},
 	}
 	change := api.SettingsChange{Set: map[string]string{"follow.paused": "[internal state]", "log.keep": "[setting]"}, Public: []string{"log.keep"}}

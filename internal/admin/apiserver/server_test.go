@@ -363,7 +363,7 @@ func TestHealthFollowsTheState(t *testing.T) {
 	s := newServer(n, Options{Logger: slog.New(slog.DiscardHandler)})
 	for state, want := range map[api.State]int{
 		api.StateBlank: 200, api.StateFollower: 200, api.StateMaster: 200,
-		api.StateStarting: 503, api.StateProving: 503, api.StateFaulty: 503, api.StateDemoting: 503, api.StatePromoting: 503,
+		api.StateStarting: 503, api.StateVerifying: 503, api.StateFaulty: 503, api.StateDemoting: 503, api.StatePromoting: 503,
 	} {
 		n.status = api.Status{Self: 2, Members: []api.MemberStatus{{ID: 1, State: api.StateMaster}, {ID: 2, State: state}}}
 		if got := serveRequest(s, "GET", "/healthz", ""); got.Code != want {

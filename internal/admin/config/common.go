@@ -30,9 +30,9 @@ const (
 // member cannot adopt another member's value.
 var fixedAtInit = map[string]bool{"lower_case_table_names": true, "innodb_page_size": true}
 
-// MadeWith returns the common options that cannot be changed after the data directory is
+// OptionsFixedAtInit returns the common options that cannot be changed after the data directory is
 // initialized.
-func MadeWith() []string { return slices.Sorted(maps.Keys(fixedAtInit)) }
+func OptionsFixedAtInit() []string { return slices.Sorted(maps.Keys(fixedAtInit)) }
 
 // Common returns the common options according to this node's own file and machine.
 func (c *Config) Common() Common {
@@ -106,9 +106,9 @@ func IsCommon(key string) bool {
 	return option && common || key == zoneKey
 }
 
-// OptionsForAll extracts the mysqld options from cluster-wide settings. It omits the option that
+// SharedOptions extracts the mysqld options from cluster-wide settings. It omits the option that
 // the node enforces itself; see mysqld.SplitSecureTransport.
-func OptionsForAll(values map[string]string) map[string]string {
+func SharedOptions(values map[string]string) map[string]string {
 	options := map[string]string{}
 	for key, v := range values {
 		if name, ok := optionKey(key); ok {

@@ -73,9 +73,9 @@ type Audit struct {
 	Interval Duration `toml:"interval" scope:"cluster"`
 	// Rate is the number of rows that each member reads per second; see MaxRate.
 	Rate int `toml:"rate" scope:"cluster"`
-	// ProveRate is the rate at which a member's new data is verified against the master before it
+	// VerifyRate is the rate at which a member's new data is verified against the master before it
 	// serves reads. The master's value applies.
-	ProveRate int `toml:"prove_rate" scope:"cluster"`
+	VerifyRate int `toml:"prove_rate" scope:"cluster"`
 	// MaxRate is the limit to which both rates rise while commits are not affected.
 	MaxRate int `toml:"max_rate" scope:"cluster"`
 }
@@ -289,7 +289,7 @@ func Default() Config {
 		Replication: Replication{BatchedApply: true, ConcurrentAlter: true, GroupCommit: true},
 		Proxy:       Proxy{MaxConnections: 4000, ConnectTimeout: Duration(10 * time.Second), Reads: "any", KeepPasswords: true},
 		Switchover:  Switchover{Limit: Duration(15 * time.Second), Drain: Duration(2 * time.Second)},
-		Audit:       Audit{Enabled: true, Interval: Duration(time.Hour), Rate: 5000, ProveRate: 50000, MaxRate: 500000},
+		Audit:       Audit{Enabled: true, Interval: Duration(time.Hour), Rate: 5000, VerifyRate: 50000, MaxRate: 500000},
 		Backup:      Backup{Keep: Duration(7 * 24 * time.Hour), Interval: Duration(24 * time.Hour), Verify: Duration(24 * time.Hour)},
 		Admin:       Admin{OpenMetrics: true},
 		Logging:     Logging{Level: "info", Format: "text"},

@@ -108,7 +108,7 @@ func TestLoadFull(t *testing.T) {
 		Proxy: Proxy{MaxConnections: 100, ConnectTimeout: Duration(90 * time.Second), Reads: "500ms", RequireTLS: true,
 			LogClients: true, TLSCert: "/certs/door.pem", TLSKey: "/certs/door.key", TLSClientCA: "/certs/clients.pem"},
 		Switchover: Switchover{Limit: Duration(20 * time.Second), Drain: Duration(5 * time.Second)},
-		Audit:      Audit{Interval: Duration(30 * time.Minute), Rate: 700, ProveRate: 7000, MaxRate: 70000},
+		Audit:      Audit{Interval: Duration(30 * time.Minute), Rate: 700, VerifyRate: 7000, MaxRate: 70000},
 		Backup: Backup{
 			Target: "s3://vault/shop?endpoint=https://store.example.com", PublicKey: "none",
 			Keep: Duration(48 * time.Hour), Interval: Duration(6 * time.Hour),

@@ -84,7 +84,7 @@ func TestCommonOptionsOverrideTheFile(t *testing.T) {
 	}
 	all := map[string]string{"engine.options.long_query_time": "0.5", "log.keep": "1GiB"}
 	if set, err = got.Overlay(all); err != nil || set.Engine.Options["long_query_time"] != "0.5" ||
-		!maps.Equal(OptionsForAll(all), map[string]string{"long_query_time": "0.5"}) {
+		!maps.Equal(SharedOptions(all), map[string]string{"long_query_time": "0.5"}) {
 		t.Errorf("an option that need not be common: %q, %v", set.Engine.Options, err)
 	}
 	for key, why := range map[string]string{

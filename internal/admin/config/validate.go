@@ -187,7 +187,7 @@ func (c *Config) checkConsensus(k *checker) {
 
 func (c *Config) checkAudit(k *checker) {
 	k.between("audit.interval", c.Audit.Interval, time.Second, 365*24*time.Hour)
-	for key, rate := range map[string]int{"audit.rate": c.Audit.Rate, "audit.prove_rate": c.Audit.ProveRate, "audit.max_rate": c.Audit.MaxRate} {
+	for key, rate := range map[string]int{"audit.rate": c.Audit.Rate, "audit.prove_rate": c.Audit.VerifyRate, "audit.max_rate": c.Audit.MaxRate} {
 		k.add(rate >= 100 && rate <= 10_000_000, key, fmt.Sprintf("is %d, must be between 100 and 10000000", rate), "")
 	}
 }

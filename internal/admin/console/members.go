@@ -52,7 +52,7 @@ func (m *members) choose(ctx context.Context, addrs []string) {
 				addrs = append(addrs, member.AdminAddr)
 			}
 		}
-		quorate := st.Cluster != "" && st.CutOff == nil
+		quorate := st.Cluster != "" && st.Partition == nil
 		if best == "" || quorate {
 			best = addrs[i]
 		}

@@ -24,25 +24,25 @@ type Kind string
 
 // The kinds of events. Programs compare them; they never change.
 const (
-	// Began: a node became the master of an epoch and began to serve clients.
-	Began Kind = "began"
+	// MasterStarted: a node became the master of an epoch and began to serve clients.
+	MasterStarted Kind = "began"
 	// FirstCommit: the first transaction of a client in an epoch was chosen.
 	FirstCommit Kind = "first_commit"
-	// Ended: a master reports that it closed its gate. Took is how long its server had hung.
-	Ended Kind = "ended"
-	// Resumed: a master reopened its gate in the same epoch, after Took without writes.
-	Resumed Kind = "resumed"
-	// Returned: a node that was the master when its process exited has restarted.
-	Returned Kind = "returned"
+	// MasterEnded: a master reports that it closed its gate. Took is how long its server had hung.
+	MasterEnded Kind = "ended"
+	// MasterResumed: a master reopened its gate in the same epoch, after Took without writes.
+	MasterResumed Kind = "resumed"
+	// MasterRestarted: a node that was the master when its process exited has restarted.
+	MasterRestarted Kind = "returned"
 	// Discarded: a node rolled back transactions that were never chosen.
 	Discarded Kind = "discarded"
 	// Crashed: the server of a node other than the master exited unexpectedly.
 	Crashed Kind = "crashed"
-	// SwitchAsked and SwitchFailed: an operator requested a switchover, and why it failed.
-	SwitchAsked  Kind = "switchover_asked"
-	SwitchFailed Kind = "switchover_failed"
-	// Unfit: a persistent problem prevents a node from being the master.
-	Unfit Kind = "unfit"
+	// SwitchoverRequested and SwitchoverFailed: an operator requested a switchover, and why it failed.
+	SwitchoverRequested Kind = "switchover_asked"
+	SwitchoverFailed    Kind = "switchover_failed"
+	// UnfitForMaster: a persistent problem prevents a node from being the master.
+	UnfitForMaster Kind = "unfit"
 	// Rebuilt: a node's data was rebuilt.
 	Rebuilt Kind = "rebuilt"
 	// Audited: a consistency check ran. Diverged: a member's rows differ.
@@ -64,10 +64,10 @@ const (
 	MasterAccepted Kind = "master_accepted"
 	// ReaderLost: the log was purged beyond the position of a reader for which it was retained.
 	ReaderLost Kind = "reader_lost"
-	// LeftOut: a statement from the source server of an import was not applied.
-	LeftOut Kind = "left_out"
-	// BackupTried: a trial restore of the latest backup ran. Reason describes the defect, if any.
-	BackupTried Kind = "backup_tried"
+	// StatementSkipped: a statement from the source server of an import was not applied.
+	StatementSkipped Kind = "left_out"
+	// TrialRestoreRan: a trial restore of the latest backup ran. Reason describes the defect, if any.
+	TrialRestoreRan Kind = "backup_tried"
 	// BackupTimeline: the log did not continue the archive, so backups began a new timeline.
 	BackupTimeline Kind = "backup_timeline"
 	// SessionsMoved: sessions of a node's clients migrated to the master of Epoch, or were closed.
@@ -79,24 +79,24 @@ type Cause string
 
 // The causes of a change of master.
 const (
-	CauseSwitchover Cause = "switchover"      // an operator requested it
-	CauseStop       Cause = "stopped"         // the node was shut down
-	CauseServer     Cause = "server_died"     // mysqld exited unexpectedly
-	CauseTail       Cause = "tail_ended"      // mysqld's binary log could no longer be read
-	CauseLease      Cause = "lease_expired"   // the quorum did not respond in time
-	CauseDeposed    Cause = "deposed"         // another member became the leader
-	CauseHealth     Cause = "unhealthy"       // a health check failed: disk, stalled server
-	CauseDiverged   Cause = "diverged"        // its data differs from the log
-	CauseRemoved    Cause = "removed"         // it is no longer a voter
-	CausePromotion  Cause = "handed_over"     // it transferred leadership for another reason
-	CauseAgent      Cause = "agent_died"      // the agent's process exited unexpectedly
-	CauseMachine    Cause = "machine_down"    // the machine rebooted
-	CauseSilent     Cause = "silent"          // observed by others: connected, but sending nothing
-	CauseRefused    Cause = "not_running"     // observed by others: connection refused
-	CauseCutOff     Cause = "unreachable"     // observed by others: unreachable
-	CauseFirst      Cause = "first"           // there was no master before
-	CauseUnknown    Cause = "not_known"       // there was no leader since the new master's agent started
-	CauseGaveAway   Cause = "gave_leadership" // observed by others: it named its successor
+	CauseSwitchover     Cause = "switchover"      // an operator requested it
+	CauseStop           Cause = "stopped"         // the node was shut down
+	CauseServerDied     Cause = "server_died"     // mysqld exited unexpectedly
+	CauseTailEnded      Cause = "tail_ended"      // mysqld's binary log could no longer be read
+	CauseLease          Cause = "lease_expired"   // the quorum did not respond in time
+	CauseDeposed        Cause = "deposed"         // another member became the leader
+	CauseHealth         Cause = "unhealthy"       // a health check failed: disk, stalled server
+	CauseDiverged       Cause = "diverged"        // its data differs from the log
+	CauseRemoved        Cause = "removed"         // it is no longer a voter
+	CauseHandedOver     Cause = "handed_over"     // it transferred leadership for another reason
+	CauseAgentDied      Cause = "agent_died"      // the agent's process exited unexpectedly
+	CauseMachineDown    Cause = "machine_down"    // the machine rebooted
+	CauseSilent         Cause = "silent"          // observed by others: connected, but sending nothing
+	CauseNotRunning     Cause = "not_running"     // observed by others: connection refused
+	CauseUnreachable    Cause = "unreachable"     // observed by others: unreachable
+	CauseFirst          Cause = "first"           // there was no master before
+	CauseUnknown        Cause = "not_known"       // there was no leader since the new master's agent started
+	CauseNamedSuccessor Cause = "gave_leadership" // observed by others: it named its successor
 )
 
 // CauseJoined marks a Rebuilt event as the first data of a new member.
@@ -124,10 +124,10 @@ type Discard struct {
 	EngineKnown bool   `json:"engine_known"`
 	AckKnown    bool   `json:"ack_known"`
 	BeforeAck   uint64 `json:"before_ack"`
-	// Evidence is the directory on the node that holds them. Cut reports that the file there is
+	// Evidence is the directory on the node that holds them. Truncated reports that the file there is
 	// truncated.
-	Evidence string `json:"evidence,omitempty"`
-	Cut      bool   `json:"cut,omitempty"`
+	Evidence  string `json:"evidence,omitempty"`
+	Truncated bool   `json:"cut,omitempty"`
 }
 
 // Clean reports whether none of the rolled-back transactions had been acknowledged.
@@ -157,8 +157,8 @@ type Event struct {
 	Epoch  uint64       `json:"epoch,omitempty"`
 	Cause  Cause        `json:"cause,omitempty"`
 	Reason string       `json:"reason,omitempty"` // human-readable
-	// Peer is the other node involved: the previous master in Began, and the successor, if one was
-	// named, in Ended.
+	// Peer is the other node involved: the previous master in MasterStarted, and the successor, if one was
+	// named, in MasterEnded.
 	Peer    paxos.NodeID  `json:"peer,omitempty"`
 	Took    time.Duration `json:"took_ns,omitempty"`
 	Phases  []Phase       `json:"phases,omitempty"`
@@ -167,12 +167,12 @@ type Event struct {
 	Audit   *Audit        `json:"audit,omitempty"`
 	// Sessions is set in SessionsMoved.
 	Sessions *SessionOutcomes `json:"sessions,omitempty"`
-	// LastEpoch is, in Began, the last epoch in which Peer was seen to accept writes. If it is set,
+	// LastEpoch is, in MasterStarted, the last epoch in which Peer was seen to accept writes. If it is set,
 	// Took is the whole outage since then; otherwise it covers only this node's election and
 	// promotion.
 	LastEpoch uint64 `json:"last_epoch,omitempty"`
-	// Alive is, in Returned, the last time at which the node's previous process was known to run.
-	Alive time.Time `json:"alive,omitzero"`
+	// LastAlive is, in MasterRestarted, the last time at which the node's previous process was known to run.
+	LastAlive time.Time `json:"alive,omitzero"`
 
 	// Instance is the event's log position; 0 while it is only on its node's disk. It is not part
 	// of the encoded event.
@@ -181,11 +181,11 @@ type Event struct {
 
 // The limits of an event. Longer values are truncated.
 const (
-	MaxEvent  = 16 << 10
-	maxReason = 1 << 10
-	maxGTIDs  = 8 << 10
-	maxPhases = 24
-	maxList   = 32
+	MaxEventSize = 16 << 10
+	maxReason    = 1 << 10
+	maxGTIDs     = 8 << 10
+	maxPhases    = 24
+	maxList      = 32
 )
 
 // ID identifies the n-th event of one process of a node.
@@ -219,8 +219,8 @@ func (e Event) Encode() []byte {
 // Decode reads the output of Encode, stored at the given instance.
 func Decode(text []byte, at paxos.Instance) (Event, error) {
 	var e Event
-	if len(text) > MaxEvent {
-		return e, fmt.Errorf("decode event: %d bytes, the limit is %d", len(text), MaxEvent)
+	if len(text) > MaxEventSize {
+		return e, fmt.Errorf("decode event: %d bytes, the limit is %d", len(text), MaxEventSize)
 	}
 	if err := json.Unmarshal(text, &e); err != nil {
 		return e, fmt.Errorf("decode event: %w", err)

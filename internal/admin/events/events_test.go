@@ -24,7 +24,7 @@ var noon = time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC)
 // The time of an event is at=SECONDS after noon.
 func TestStories(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
-		var book Book
+		var book Buffer
 		next := paxos.Instance(1)
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			switch d.Cmd {
@@ -41,7 +41,7 @@ func TestStories(t *testing.T) {
 
 func formatReports(list []Event) string {
 	var b strings.Builder
-	reports, rest := Accounts(list)
+	reports, rest := FailoverReports(list)
 	for _, a := range reports {
 		b.WriteString(a.Text())
 	}
@@ -51,7 +51,7 @@ func formatReports(list []Event) string {
 	return b.String()
 }
 
-func addEvents(t *testing.T, book *Book, next *paxos.Instance, d *datadriven.TestData) string {
+func addEvents(t *testing.T, book *Buffer, next *paxos.Instance, d *datadriven.TestData) string {
 	var b strings.Builder
 	for line := range strings.Lines(d.Input) {
 		e := parse(t, strings.TrimSpace(line))
@@ -103,7 +103,7 @@ func parse(t *testing.T, line string) Event {
 		case "alive":
 			var s float64
 			_, err = fmt.Sscan(v, &s)
-			e.Alive = noon.Add(time.Duration(s * float64(time.Second)))
+			e.LastAlive = noon.Add(time.Duration(s * float64(time.Second)))
 		case "took":
 			e.Took, err = time.ParseDuration(v)
 		case "phase":
@@ -132,7 +132,7 @@ func TestEncodeTruncatesLargeEvents(t *testing.T) {
 		Discard: &Discard{GTIDs: strings.Repeat("g", 1<<20), Evidence: strings.Repeat("e", 1<<20)},
 	}
 	b := e.Encode()
-	if len(b) > MaxEvent {
+	if len(b) > MaxEventSize {
 		t.Fatalf("an event of %d bytes", len(b))
 	}
 	if _, err := Decode(b, 1); err != nil {
@@ -144,7 +144,7 @@ func TestEncodeTruncatesLargeEvents(t *testing.T) {
 }
 
 func TestDecodeRejectsInvalidEvents(t *testing.T) {
-	for _, bad := range []string{"", "{", "[]", `{"id":"x"}`, `{"id":"x","node":1}`, `{"id":"x","node":1,"kind":"` + strings.Repeat("k", MaxEvent) + `"}`} {
+	for _, bad := range []string{"", "{", "[]", `{"id":"x"}`, `{"id":"x","node":1}`, `{"id":"x","node":1,"kind":"` + strings.Repeat("k", MaxEventSize) + `"}`} {
 		if e, err := Decode([]byte(bad), 1); err == nil {
 			t.Errorf("%.40q was decoded as %+v", bad, e)
 		}
@@ -155,17 +155,17 @@ func TestDecodeRejectsInvalidEvents(t *testing.T) {
 	}
 }
 
-func TestBookKeepsOnlyNewestEvents(t *testing.T) {
-	var b Book
-	for n := range 2 * Keep {
-		b.Add(Event{ID: fmt.Sprint("log", n), Node: 1, Kind: Began, Instance: paxos.Instance(n + 1)})
-		b.Add(Event{ID: fmt.Sprint("disk", n), Node: 1, Kind: Began})
+func TestBufferKeepsOnlyNewestEvents(t *testing.T) {
+	var b Buffer
+	for n := range 2 * MaxRetained {
+		b.Add(Event{ID: fmt.Sprint("log", n), Node: 1, Kind: MasterStarted, Instance: paxos.Instance(n + 1)})
+		b.Add(Event{ID: fmt.Sprint("disk", n), Node: 1, Kind: MasterStarted})
 	}
 	all := b.Newest(0)
-	if len(all) != 2*Keep || len(b.ids) != 2*Keep || all[0].Instance != Keep+1 || b.Through() != 2*Keep {
-		t.Errorf("%d events, the first at %d, %d ids, through %d", len(all), all[0].Instance, len(b.ids), b.Through())
+	if len(all) != 2*MaxRetained || len(b.ids) != 2*MaxRetained || all[0].Instance != MaxRetained+1 || b.LastInstance() != 2*MaxRetained {
+		t.Errorf("%d events, the first at %d, %d ids, through %d", len(all), all[0].Instance, len(b.ids), b.LastInstance())
 	}
-	if last := b.Newest(3); len(last) != 3 || last[2].ID != fmt.Sprint("disk", 2*Keep-1) {
+	if last := b.Newest(3); len(last) != 3 || last[2].ID != fmt.Sprint("disk", 2*MaxRetained-1) {
 		t.Errorf("the newest are %+v", last)
 	}
 }

@@ -10,22 +10,22 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Account is the failover report on one change of master: which node lost the role and why, which
-// node took over, how long each step took, and what was rolled back.
-type Account struct {
+// FailoverReport describes one change of master: which node lost the role and why, which node
+// took over, how long each step took, and what was rolled back.
+type FailoverReport struct {
 	Epoch uint64       `json:"epoch"`
 	Old   paxos.NodeID `json:"old,omitempty"` // 0 if there was no previous master
 	New   paxos.NodeID `json:"new"`
 	// At is when the new master began to serve clients, by its clock.
 	At time.Time `json:"at"`
-	// Cause and Why are reported by the old master, at the time or after its restart, or else by
-	// the new one. By is the reporting node, and Lost the start of the outage by its clock.
-	Cause Cause        `json:"cause"`
-	Why   string       `json:"why"`
-	By    paxos.NodeID `json:"by"`
-	Lost  time.Time    `json:"lost,omitzero"`
-	// Seen is what the new master observed of the old one.
-	Seen string `json:"seen,omitempty"`
+	// Cause and Reason are reported by the old master, at the time or after its restart, or else by
+	// the new one. Reporter is the reporting node, and OutageStart the start of the outage by its clock.
+	Cause       Cause        `json:"cause"`
+	Reason      string       `json:"why"`
+	Reporter    paxos.NodeID `json:"by"`
+	OutageStart time.Time    `json:"lost,omitzero"`
+	// Observed is what the new master observed of the old one.
+	Observed string `json:"seen,omitempty"`
 	// Took is how long clients had no master, however many elections that spanned. Phases are
 	// shorter in total only if no member observed the whole outage.
 	Took   time.Duration `json:"took_ns"`
@@ -33,30 +33,30 @@ type Account struct {
 	// FirstCommit is the time from At until the first client transaction was chosen; 0 if there has
 	// been none.
 	FirstCommit time.Duration `json:"first_commit_ns,omitempty"`
-	// Undone lists the previous master's transactions that nodes rolled back.
-	Undone []Undone `json:"undone,omitempty"`
+	// Rollbacks lists the previous master's transactions that nodes rolled back.
+	Rollbacks []Rollback `json:"undone,omitempty"`
 	// Sessions is absent if no node has reported any.
 	Sessions *SessionOutcomes `json:"sessions,omitempty"`
 	// Related are earlier events that led to this change.
 	Related []Event `json:"related,omitempty"`
 }
 
-// Undone describes the transactions that one node rolled back, and whether any of them had been
+// Rollback describes the transactions that one node rolled back, and whether any of them had been
 // acknowledged.
-type Undone struct {
-	Node     paxos.NodeID `json:"node"`
-	Discard  Discard      `json:"discard"`
-	Clean    bool         `json:"clean"`
-	Sentence string       `json:"sentence"`
+type Rollback struct {
+	Node        paxos.NodeID `json:"node"`
+	Discard     Discard      `json:"discard"`
+	Clean       bool         `json:"clean"`
+	Description string       `json:"sentence"`
 }
 
-// Accounts returns a failover report for each change of master in a list of events, oldest first,
+// FailoverReports returns a failover report for each change of master in a list of events, oldest first,
 // and the events that belong to none of them.
-func Accounts(list []Event) (reports []Account, rest []Event) {
+func FailoverReports(list []Event) (reports []FailoverReport, rest []Event) {
 	list = slices.Clone(list)
 	var promotions []Event
 	for _, e := range list {
-		if e.Kind == Began {
+		if e.Kind == MasterStarted {
 			promotions = append(promotions, e)
 		}
 	}
@@ -79,11 +79,11 @@ func Accounts(list []Event) (reports []Account, rest []Event) {
 
 // buildReport builds the report on one promotion. It includes the events of all epochs since that
 // of the previous master.
-func buildReport(began, previous Event, list []Event, used map[string]bool) Account {
+func buildReport(began, previous Event, list []Event, used map[string]bool) FailoverReport {
 	began = afterPreviousMaster(began, previous)
-	a := Account{
+	a := FailoverReport{
 		Epoch: began.Epoch, Old: began.Peer, New: began.Node, At: began.At, Took: began.Took, Phases: began.Phases,
-		Cause: began.Cause, Why: began.Reason, By: began.Node, Seen: began.Reason, Lost: began.At.Add(-began.Took),
+		Cause: began.Cause, Reason: began.Reason, Reporter: began.Node, Observed: began.Reason, OutageStart: began.At.Add(-began.Took),
 	}
 	used[began.ID] = true
 	var oldReport Event // the old master's report; one made at the time takes precedence over one after a restart
@@ -95,14 +95,14 @@ func buildReport(began, previous Event, list []Event, used map[string]bool) Acco
 			a.FirstCommit = max(e.Took, 1)
 		case e.Epoch == began.Epoch && e.Sessions != nil:
 			a.Sessions = a.Sessions.plus(*e.Sessions)
-		case !past, e.Kind == Ended && resumed(e, list):
+		case !past, e.Kind == MasterEnded && resumed(e, list):
 			continue
-		case e.Node == a.Old && (e.Kind == Ended && oldReport.Kind != Ended || e.Kind == Returned && oldReport.Kind == ""):
+		case e.Node == a.Old && (e.Kind == MasterEnded && oldReport.Kind != MasterEnded || e.Kind == MasterRestarted && oldReport.Kind == ""):
 			oldReport = e
-			a.Cause, a.Why, a.By = e.Cause, e.Reason, e.Node
+			a.Cause, a.Reason, a.Reporter = e.Cause, e.Reason, e.Node
 		case e.Kind == Discarded && e.Discard != nil:
-			a.Undone = append(a.Undone, Undone{Node: e.Node, Discard: *e.Discard, Clean: e.Discard.Clean(), Sentence: e.Discard.Sentence()})
-		case e.Kind == SwitchAsked || e.Kind == SwitchFailed || e.Kind == Unfit || e.Kind == Ended || e.Kind == Returned:
+			a.Rollbacks = append(a.Rollbacks, Rollback{Node: e.Node, Discard: *e.Discard, Clean: e.Discard.Clean(), Description: e.Discard.Description()})
+		case e.Kind == SwitchoverRequested || e.Kind == SwitchoverFailed || e.Kind == UnfitForMaster || e.Kind == MasterEnded || e.Kind == MasterRestarted:
 			a.Related = append(a.Related, e)
 		default:
 			continue
@@ -117,7 +117,7 @@ func buildReport(began, previous Event, list []Event, used map[string]bool) Acco
 	return a
 }
 
-// afterPreviousMaster corrects a Began event with the preceding Began event. A node that did not
+// afterPreviousMaster corrects a MasterStarted event with the preceding MasterStarted event. A node that did not
 // observe the previous master names the leader of the preceding epoch, which may never have
 // accepted writes.
 func afterPreviousMaster(began, previous Event) Event {
@@ -133,19 +133,19 @@ func afterPreviousMaster(began, previous Event) Event {
 	return began
 }
 
-// resumed reports whether a master opened its gate again after an Ended event.
+// resumed reports whether a master opened its gate again after a MasterEnded event.
 func resumed(ended Event, list []Event) bool {
 	return slices.ContainsFunc(list, func(e Event) bool {
-		return e.Kind == Resumed && e.Node == ended.Node && e.Epoch == ended.Epoch && !e.At.Before(ended.At)
+		return e.Kind == MasterResumed && e.Node == ended.Node && e.Epoch == ended.Epoch && !e.At.Before(ended.At)
 	})
 }
 
 // useMeasuredOutage completes a report whose new master has timed the whole outage. The time of the
-// old master's Ended event is not used: a frozen or partitioned master detects the loss of its role
+// old master's MasterEnded event is not used: a frozen or partitioned master detects the loss of its role
 // late.
-func (a *Account) useMeasuredOutage(oldReport Event) {
-	if oldReport.Kind == Returned && oldReport.Alive.After(a.Lost.Add(aliveInterval)) && oldReport.Alive.Before(a.At) {
-		a.Took = a.At.Sub(oldReport.Alive) // the new master was partitioned while the old one still served
+func (a *FailoverReport) useMeasuredOutage(oldReport Event) {
+	if oldReport.Kind == MasterRestarted && oldReport.LastAlive.After(a.OutageStart.Add(aliveInterval)) && oldReport.LastAlive.Before(a.At) {
+		a.Took = a.At.Sub(oldReport.LastAlive) // the new master was partitioned while the old one still served
 	}
 	if len(a.Phases) > 0 {
 		switch rest, first := a.Took-total(a.Phases), a.Phases[0]; {
@@ -158,28 +158,28 @@ func (a *Account) useMeasuredOutage(oldReport Event) {
 	if total(a.Phases) > a.Took+aliveInterval { // a re-elected master counts from when another node last led
 		a.Phases = lastPhases(a.Phases, a.Took)
 	}
-	if oldReport.Kind == Ended && oldReport.Took > 0 {
+	if oldReport.Kind == MasterEnded && oldReport.Took > 0 {
 		a.Took, a.Phases = a.Took+oldReport.Took, slices.Concat([]Phase{{phaseStalled, oldReport.Took}}, a.Phases)
 	}
-	a.Lost = a.At.Add(-a.Took)
+	a.OutageStart = a.At.Add(-a.Took)
 }
 
 // inferOutage completes a report whose new master knows only its own promotion, because it has
 // restarted or runs an older release. It compares the clocks of two machines.
-func (a *Account) inferOutage(oldReport Event) {
+func (a *FailoverReport) inferOutage(oldReport Event) {
 	switch {
-	case oldReport.Kind == Ended && oldReport.At.Before(a.At):
-		a.Lost = oldReport.At.Add(-oldReport.Took)
-	case oldReport.Kind == Returned && !oldReport.Alive.IsZero() && oldReport.Alive.Before(a.Lost.Add(-aliveInterval)):
-		a.Lost = oldReport.Alive
+	case oldReport.Kind == MasterEnded && oldReport.At.Before(a.At):
+		a.OutageStart = oldReport.At.Add(-oldReport.Took)
+	case oldReport.Kind == MasterRestarted && !oldReport.LastAlive.IsZero() && oldReport.LastAlive.Before(a.OutageStart.Add(-aliveInterval)):
+		a.OutageStart = oldReport.LastAlive
 	}
-	gap := a.At.Sub(a.Lost)
+	gap := a.At.Sub(a.OutageStart)
 	if gap > a.Took+aliveInterval && a.Old != 0 {
 		a.Took = gap
 	}
 	// A leader that transferred leadership can appear unresponsive to its successor. The first
 	// phase then counts a lease expiry that no node waited for.
-	if oldReport.Kind == Ended && len(a.Phases) > 0 && a.Phases[0].Name == phaseDetected && gap < a.Took-a.Phases[0].Took/2 {
+	if oldReport.Kind == MasterEnded && len(a.Phases) > 0 && a.Phases[0].Name == phaseDetected && gap < a.Took-a.Phases[0].Took/2 {
 		a.Took, a.Phases = a.Took-a.Phases[0].Took, a.Phases[1:]
 	}
 }
@@ -212,8 +212,8 @@ const phaseTolerance = 10 * time.Millisecond
 // aliveInterval is the precision of Event.Alive, and the tolerated skew between two machines' clocks.
 const aliveInterval = 2 * time.Second
 
-// Sentence states whether an acknowledged transaction was rolled back, and the evidence.
-func (d *Discard) Sentence() string {
+// Description states whether an acknowledged transaction was rolled back, and the evidence.
+func (d *Discard) Description() string {
 	proof := fmt.Sprintf("the log through instance %d contains none of them", d.Through)
 	if d.EngineKnown {
 		proof += "; the server contains none"
@@ -232,7 +232,7 @@ func (d *Discard) Sentence() string {
 }
 
 // Text formats the report on several lines.
-func (a *Account) Text() string {
+func (a *FailoverReport) Text() string {
 	var b strings.Builder
 	line := func(key, format string, args ...any) {
 		fmt.Fprintf(&b, "  %-9s %s\n", key, fmt.Sprintf(format, args...))
@@ -245,11 +245,11 @@ func (a *Account) Text() string {
 		fmt.Fprintf(&b, "epoch %d: node %d took over from node %d\n", a.Epoch, a.New, a.Old)
 	}
 	if a.Old != 0 {
-		line("lost", "%s", stamp(a.Lost))
-		line("why", "%s: %s (%s)", a.Cause, orNone(a.Why), reporterText(a))
+		line("lost", "%s", stamp(a.OutageStart))
+		line("why", "%s: %s (%s)", a.Cause, orNone(a.Reason), reporterText(a))
 	}
-	if a.By != a.New && a.Seen != "" {
-		line("seen", "node %d: %s", a.New, a.Seen)
+	if a.Reporter != a.New && a.Observed != "" {
+		line("seen", "node %d: %s", a.New, a.Observed)
 	}
 	for _, e := range a.Related {
 		line("and", "%s", e.Line())
@@ -270,33 +270,33 @@ func (a *Account) Text() string {
 	return b.String()
 }
 
-func (a *Account) writeRollbacks(line func(key, format string, args ...any)) {
-	for _, u := range a.Undone {
+func (a *FailoverReport) writeRollbacks(line func(key, format string, args ...any)) {
+	for _, u := range a.Rollbacks {
 		if u.Discard.Count > 0 {
 			line("undone", "node %d rolled back %s: %s", u.Node, count(u.Discard.Count, "transaction"), u.Discard.GTIDs)
 		}
-		line("proof", "node %d: %s", u.Node, u.Sentence)
+		line("proof", "node %d: %s", u.Node, u.Description)
 		if u.Discard.Evidence != "" {
 			line("evidence", "node %d: %s", u.Node, u.Discard.Evidence)
 		}
 	}
 	switch {
-	case len(a.Undone) > 0 || a.Old == 0 || a.Cause == CauseSwitchover:
-	case a.By == a.Old:
+	case len(a.Rollbacks) > 0 || a.Old == 0 || a.Cause == CauseSwitchover:
+	case a.Reporter == a.Old:
 		line("undone", "node %d has reported no rollback", a.Old)
 	default:
 		line("undone", "node %d has not reported yet: it has not returned, or it wrote nothing", a.Old)
 	}
 }
 
-func reporterText(a *Account) string {
+func reporterText(a *FailoverReport) string {
 	switch {
-	case a.By == a.Old && a.By != a.New:
-		return fmt.Sprintf("reported by node %d itself", a.By)
+	case a.Reporter == a.Old && a.Reporter != a.New:
+		return fmt.Sprintf("reported by node %d itself", a.Reporter)
 	case a.Old == 0 || a.Old == a.New:
-		return fmt.Sprintf("reported by node %d", a.By)
+		return fmt.Sprintf("reported by node %d", a.Reporter)
 	}
-	return fmt.Sprintf("as observed by node %d; node %d has not reported yet", a.By, a.Old)
+	return fmt.Sprintf("as observed by node %d; node %d has not reported yet", a.Reporter, a.Old)
 }
 
 func phases(ps []Phase) string {
@@ -317,7 +317,7 @@ func (e *Event) Line() string {
 	if e.Epoch != 0 {
 		s += fmt.Sprintf(" (epoch %d)", e.Epoch)
 	}
-	if e.Kind == Resumed {
+	if e.Kind == MasterResumed {
 		s += " after " + round(e.Took) + " without writes"
 	}
 	if cause != "" {
@@ -327,7 +327,7 @@ func (e *Event) Line() string {
 		s += ": " + e.Reason
 	}
 	if e.Discard != nil {
-		s += ": " + e.Discard.Sentence()
+		s += ": " + e.Discard.Description()
 	}
 	if e.Sessions != nil {
 		s += ": " + e.Sessions.String()

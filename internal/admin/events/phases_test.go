@@ -9,7 +9,7 @@ import (
 
 func TestPhasesOfAReelectedMasterFitTheOutage(t *testing.T) {
 	began := Event{
-		Kind: Began, Node: 2, Peer: 2, Epoch: 3, LastEpoch: 2, At: time.Unix(1000, 0), Took: 18 * time.Second,
+		Kind: MasterStarted, Node: 2, Peer: 2, Epoch: 3, LastEpoch: 2, At: time.Unix(1000, 0), Took: 18 * time.Second,
 		Phases: []Phase{{"detected", time.Second}, {"elected", 110 * time.Second}, {"gate_open", time.Second}},
 	}
 	a := buildReport(began, Event{Node: 2, Epoch: 2}, nil, map[string]bool{})

@@ -40,7 +40,7 @@ func (a *Keeper) Accounts(ctx context.Context) (api.AccountList, error) {
 // ResetAccount resets the password of a client account on the master.
 func (a *Keeper) ResetAccount(ctx context.Context, req api.ResetRequest) (api.ResetResult, error) {
 	var res api.ResetResult
-	if req.OfSource {
+	if req.FromSource {
 		err := a.o.Peers.CallLeader(ctx, CallResetOfSource, req, &res)
 		return res, err
 	}

@@ -184,7 +184,7 @@ func TestMemoryLimit(t *testing.T) {
 func TestSessionOutcomesAddUpInFewEvents(t *testing.T) {
 	var o sessionOutcomes
 	var stats proxy.PortStats
-	list := []events.Event{{ID: "a", Kind: events.Began, Epoch: 1, Node: 1}, {ID: "b", Kind: events.Began, Epoch: 2, Node: 2, Peer: 1}}
+	list := []events.Event{{ID: "a", Kind: events.MasterStarted, Epoch: 1, Node: 1}, {ID: "b", Kind: events.MasterStarted, Epoch: 2, Node: 2, Peer: 1}}
 	for i := range 1000 {
 		master := api.MemberStatus{Master: i < 400 || i > 402, Epoch: uint64(1 + i/401)}
 		if i == 401 || i == 410 || i == 500 || i == 900 { // the last is too late
@@ -196,7 +196,7 @@ func TestSessionOutcomesAddUpInFewEvents(t *testing.T) {
 			list = append(list, e)
 		}
 	}
-	accounts, rest := events.Accounts(list)
+	accounts, rest := events.FailoverReports(list)
 	if len(list) != 5 || len(rest) != 0 || accounts[0].Sessions != nil || !strings.Contains(accounts[1].Text(), "6 migrated, 3 closed (transaction)") {
 		t.Errorf("%d events, %d unrelated:\n%s", len(list), len(rest), accounts[1].Text())
 	}

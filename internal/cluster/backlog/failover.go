@@ -43,7 +43,7 @@ func Failover(c Cluster) *api.Failover {
 			continue
 		}
 		votes++
-		if api.RoleOf(m.Role) != paxos.Voter || m.State != api.StateFollower || m.Hangs() {
+		if api.RoleOf(m.Role) != paxos.Voter || m.State != api.StateFollower || m.EngineStalled() {
 			continue
 		}
 		f := &api.Failover{Cause: api.CauseNone, Member: m.ID, Estimate: new(known(0))}

@@ -99,7 +99,7 @@ func (w *waiter) learn(hosts []string) api.Discovery {
 	}
 	self := w.self
 	if former != "" {
-		self.Former, self.Trace = former, tracePath(&w.cfg, self.Host)
+		self.Former, self.FormerFile = former, tracePath(&w.cfg, self.Host)
 	}
 	return self
 }

@@ -90,7 +90,7 @@ func (p *pacer) rates(c config.Audit) (rate, proveRate int) {
 		return max(configured, min(p.rate, c.MaxRate))
 	}
 	standard := config.Default().Audit
-	return raise(c.Rate, standard.Rate), raise(c.ProveRate, standard.ProveRate)
+	return raise(c.Rate, standard.Rate), raise(c.VerifyRate, standard.VerifyRate)
 }
 
 // watchPace reports commit latency and replication lag to the pacer until ctx ends.

@@ -16,7 +16,7 @@ func TestPacer(t *testing.T) {
 			now = now.Add(time.Second)
 			p.adapt(now, commit, lagging, c.MaxRate)
 		}
-		if rate, proveRate := p.rates(c); rate != want || proveRate != max(want, c.ProveRate) {
+		if rate, proveRate := p.rates(c); rate != want || proveRate != max(want, c.VerifyRate) {
 			t.Errorf("%s: got %d and %d, want %d", what, rate, proveRate, want)
 		}
 	}
@@ -26,7 +26,7 @@ func TestPacer(t *testing.T) {
 	expect("no commits", paceSteps, 0, false, c.MaxRate)
 	expect("the first commits", 1, usual, false, c.Rate)
 	expect("fast commits", paceSteps, usual, false, c.MaxRate)
-	if rate, proveRate := p.rates(config.Audit{Rate: 100, ProveRate: 2 * c.MaxRate, MaxRate: c.MaxRate}); rate != 100 || proveRate != 2*c.MaxRate {
+	if rate, proveRate := p.rates(config.Audit{Rate: 100, VerifyRate: 2 * c.MaxRate, MaxRate: c.MaxRate}); rate != 100 || proveRate != 2*c.MaxRate {
 		t.Errorf("configured rates became %d and %d", rate, proveRate)
 	}
 	expect("slow commits", 10, 2*usual, false, c.Rate)

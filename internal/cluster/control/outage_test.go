@@ -40,7 +40,7 @@ func TestEveryOutageIsRecorded(t *testing.T) {
 	r := reports{time: timeline{log: slog.New(slog.DiscardHandler)},
 		to: Reporter{Record: func(e events.Event) { last = e }, Commit: func(func(gtid.GTID)) {}}}
 	at := time.Unix(100, 0)
-	for epoch, want := range map[uint64]events.Kind{4: events.Resumed, 5: events.Began} {
+	for epoch, want := range map[uint64]events.Kind{4: events.MasterResumed, 5: events.MasterStarted} {
 		v := decide.View{Gate: decide.GateOpen, Epoch: decide.Epoch{Own: 4}}
 		r.closes(&v, "closed", 0)
 		r.opened(epoch, Service{1, 4, at}, at.Add(6*time.Second))

@@ -55,7 +55,7 @@ func (r *reports) setMaster(epoch uint64, open bool) {
 // switchoverStarted records the start of a switchover, unless this node's shutdown is the reason.
 func (r *reports) switchoverStarted(epoch uint64, target paxos.NodeID) {
 	if !r.leaving {
-		r.record(events.Event{Kind: events.SwitchAsked, Epoch: epoch, Peer: target})
+		r.record(events.Event{Kind: events.SwitchoverRequested, Epoch: epoch, Peer: target})
 	}
 }
 
@@ -73,7 +73,7 @@ func (r *reports) elected(given bool, d *leadership, now time.Time) {
 	case d.otherAt.IsZero():
 		r.cause, r.reason = events.CauseUnknown, "there has been no leader since this node started"
 	case given:
-		r.cause, r.reason, began = events.CauseGaveAway, fmt.Sprintf("node %d transferred leadership", d.other), d.otherAt
+		r.cause, r.reason, began = events.CauseNamedSuccessor, fmt.Sprintf("node %d transferred leadership", d.other), d.otherAt
 	default:
 		r.cause, r.reason = events.CauseSilent, "no messages were received from it"
 		if r.to.Loss != nil {
@@ -100,13 +100,13 @@ func (r *reports) opened(epoch uint64, last Service, now time.Time) {
 	if r.to.Record == nil || phases == nil && ended.Kind == "" {
 		return
 	}
-	e := events.Event{At: now, Kind: events.Began, Epoch: epoch, Cause: r.cause, Reason: r.reason, Peer: r.before, Took: took, Phases: phases}
+	e := events.Event{At: now, Kind: events.MasterStarted, Epoch: epoch, Cause: r.cause, Reason: r.reason, Peer: r.before, Took: took, Phases: phases}
 	if last.Master != 0 {
 		e.Peer, e.LastEpoch, e.Took = last.Master, last.Epoch, now.Sub(last.Until)
 	}
 	switch {
 	case phases == nil && ended.Epoch == epoch:
-		r.record(events.Event{At: now, Kind: events.Resumed, Epoch: epoch, Took: e.Took + ended.Took})
+		r.record(events.Event{At: now, Kind: events.MasterResumed, Epoch: epoch, Took: e.Took + ended.Took})
 		return
 	case phases == nil: // a new epoch without an election
 		e.Cause, e.Reason = ended.Cause, ended.Reason
@@ -131,7 +131,7 @@ func (r *reports) closes(v *decide.View, reason string, stalled time.Duration) {
 		r.to.Commit(nil)
 	}
 	r.setMaster(v.Epoch.Own, false)
-	e := events.Event{Kind: events.Ended, Epoch: v.Epoch.Own, Reason: reason, Took: stalled}
+	e := events.Event{Kind: events.MasterEnded, Epoch: v.Epoch.Own, Reason: reason, Took: stalled}
 	if v.Switch != nil && v.Switch.Accepted {
 		e.Peer = v.Switch.Target
 	}
@@ -159,9 +159,9 @@ func endCause(v *decide.View, leaving bool, reason string) (events.Cause, string
 	case !v.Member || v.Role != paxos.Voter:
 		return events.CauseRemoved, reason
 	case v.Engine.State == decide.EngineCrashed:
-		return events.CauseServer, "mysqld exited unexpectedly: " + v.Engine.Reason
+		return events.CauseServerDied, "mysqld exited unexpectedly: " + v.Engine.Reason
 	case v.Engine.State != decide.EngineRunning:
-		return events.CauseServer, reason
+		return events.CauseServerDied, reason
 	case unfit:
 		return events.CauseHealth, h.Name + ": " + h.Reason
 	case v.Engine.Errant != "":
@@ -171,16 +171,16 @@ func endCause(v *decide.View, leaving bool, reason string) (events.Cause, string
 	case !v.Lead.Lease:
 		return events.CauseLease, "the quorum did not respond in time: the network, the other members' disks or this process stalled"
 	case v.Tail != decide.TailAttached:
-		return events.CauseTail, reason
+		return events.CauseTailEnded, reason
 	}
-	return events.CausePromotion, reason
+	return events.CauseHandedOver, reason
 }
 
 // unable records an event when this node becomes unable to be the master.
 func (r *reports) unable(h *healthState, epoch uint64) {
 	names, reasons := h.unfit()
 	if names != r.unfit && names != "" {
-		r.record(events.Event{Kind: events.Unfit, Epoch: epoch, Cause: events.CauseHealth, Reason: reasons})
+		r.record(events.Event{Kind: events.UnfitForMaster, Epoch: epoch, Cause: events.CauseHealth, Reason: reasons})
 	}
 	r.unfit = names
 }

@@ -20,14 +20,14 @@ func TestEndCause(t *testing.T) {
 	for want, change := range map[events.Cause]func(*decide.View){
 		events.CauseSwitchover: func(v *decide.View) { v.Switch = &decide.Switchover{Accepted: true} },
 		events.CauseStop:       func(v *decide.View) { v.Stopping = true },
-		events.CauseServer:     func(v *decide.View) { v.Engine.State = decide.EngineCrashed },
+		events.CauseServerDied: func(v *decide.View) { v.Engine.State = decide.EngineCrashed },
 		events.CauseHealth:     func(v *decide.View) { v.Health = []decide.Problem{{Name: "slow", Severe: true}} },
 		events.CauseDiverged:   func(v *decide.View) { v.Engine.Errant = "aa:1" },
 		events.CauseDeposed:    func(v *decide.View) { v.Lead = decide.Lead{Leader: 2} },
 		events.CauseLease:      func(v *decide.View) { v.Lead.Lease = false },
-		events.CauseTail:       func(v *decide.View) { v.Tail = decide.TailFailed },
+		events.CauseTailEnded:  func(v *decide.View) { v.Tail = decide.TailFailed },
 		events.CauseRemoved:    func(v *decide.View) { v.Member = false },
-		events.CausePromotion:  func(*decide.View) {},
+		events.CauseHandedOver: func(*decide.View) {},
 	} {
 		v := serving()
 		change(&v)
@@ -49,7 +49,7 @@ func TestOutageIncludesLeaseOnlyWithoutTransfer(t *testing.T) {
 		d.update(paxos.Leadership{}, false, false, at)
 		r.elected(given, &d, at.Add(20*time.Millisecond))
 		took, phases := r.time.finish(at.Add(promotion), 2)
-		if took != want || given != (r.cause == events.CauseGaveAway) {
+		if took != want || given != (r.cause == events.CauseNamedSuccessor) {
 			t.Errorf("given %v: it took %v, want %v; %s: %s; %v", given, took, want, r.cause, r.reason, phases)
 		}
 	}

@@ -120,7 +120,7 @@ func (s *Snapshot) State() api.State {
 	case v.Restore.Unproved && !s.Followed:
 		return api.StateStarting
 	case v.Restore.Unproved || v.Restore.Differs != "":
-		return api.StateProving
+		return api.StateVerifying
 	}
 	return api.StateFollower
 }

@@ -174,7 +174,7 @@ func (l *loop) endSwitchover(p decide.Problem) {
 	}
 	l.log.Warn("planned switchover failed", telemetry.KeyTo, uint64(sw.target), telemetry.KeyProblem, p.Name,
 		telemetry.KeyReason, p.Reason, telemetry.KeyDuration, took)
-	l.report.record(events.Event{Kind: events.SwitchFailed, Epoch: l.lead.epoch.Newest, Peer: sw.target, Reason: p.Name + ": " + p.Reason})
+	l.report.record(events.Event{Kind: events.SwitchoverFailed, Epoch: l.lead.epoch.Newest, Peer: sw.target, Reason: p.Name + ": " + p.Reason})
 	sw.answer <- api.Refused(p.Name, p.Reason, p.Hint)
 }
 

@@ -35,8 +35,8 @@ const (
 	maxBurst   = 60
 	burstEvery = 2 * time.Second
 	// maxReceived bounds the queue of events to write to disk. The oldest is dropped, as it would
-	// be from the events.Book.
-	maxReceived = events.Keep
+	// be from the events.Buffer.
+	maxReceived = events.MaxRetained
 )
 
 // Group is the replicated log; see host.Group.
@@ -75,7 +75,7 @@ type Log struct {
 	wake notify.Wakeup
 
 	mu       sync.Mutex
-	book     events.Book
+	book     events.Buffer
 	received []receivedNotice // events from the log that are not on disk yet
 	local    []events.Event   // this node's events that are not on disk yet
 	writing  paxos.Instance   // the first instance that flush is writing, or 0
@@ -249,7 +249,7 @@ func (l *Log) store(list []events.Event) {
 // contains a notice, which an older release could not have read past.
 func (l *Log) Readable() bool {
 	l.mu.Lock()
-	known := l.book.Through() != 0
+	known := l.book.LastInstance() != 0
 	l.mu.Unlock()
 	if known {
 		return true
@@ -331,7 +331,7 @@ func (l *Log) Verdict() (events.Event, bool) {
 		switch {
 		case e.Kind == events.Diverged && e.Peer == l.o.Self:
 			found, open = e, true
-		case (e.Kind == events.Rebuilt || e.Kind == events.Began || e.Kind == events.Promoted) && e.Node == l.o.Self:
+		case (e.Kind == events.Rebuilt || e.Kind == events.MasterStarted || e.Kind == events.Promoted) && e.Node == l.o.Self:
 			open = false
 		}
 	}

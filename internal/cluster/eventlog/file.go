@@ -15,7 +15,7 @@ import (
 )
 
 // maxEventLines is the number of lines above which the events file is compacted.
-const maxEventLines = 4 * events.Keep
+const maxEventLines = 4 * events.MaxRetained
 
 // eventsFile holds the newest events, one JSON object per line. An event from the log has an
 // instance. A later line overrides an earlier one with the same ID. A line torn by a crash is
@@ -33,7 +33,7 @@ func openEventsFile(path string) (*eventsFile, []events.Event, error) {
 	}
 	var list []events.Event
 	lines := bufio.NewScanner(bytes.NewReader(b))
-	lines.Buffer(nil, 2*events.MaxEvent)
+	lines.Buffer(nil, 2*events.MaxEventSize)
 	e := &eventsFile{path: path}
 	for lines.Scan() {
 		e.lines++

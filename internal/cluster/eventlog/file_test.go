@@ -19,7 +19,7 @@ func TestEventsFile(t *testing.T) {
 		t.Fatal(list, err)
 	}
 	event := func(n int) events.Event {
-		return events.Event{ID: fmt.Sprint(n), Node: 1, Kind: events.Began, Instance: paxos.Instance(n)}
+		return events.Event{ID: fmt.Sprint(n), Node: 1, Kind: events.MasterStarted, Instance: paxos.Instance(n)}
 	}
 	if err := f.append([]events.Event{event(1), event(2)}, nil); err != nil {
 		t.Fatal(err)

@@ -93,10 +93,10 @@ func (l *Log) Begin() {
 	if !past.Open {
 		return
 	}
-	e := events.Event{Kind: events.Returned, Alive: l.o.Alive, Epoch: past.Epoch, Cause: events.CauseAgent,
+	e := events.Event{Kind: events.MasterRestarted, LastAlive: l.o.Alive, Epoch: past.Epoch, Cause: events.CauseAgentDied,
 		Reason: "the agent's process exited unexpectedly while it was the master: it was killed or it crashed; see its log"}
 	if now := machineBoot(); past.Machine != "" && now != "" && past.Machine != now {
-		e.Cause, e.Reason = events.CauseMachine,
+		e.Cause, e.Reason = events.CauseMachineDown,
 			"the machine restarted while it was the master: power loss, a kernel panic, or a reboot that killed the agent"
 	}
 	l.Record(e)

@@ -82,12 +82,12 @@ func (s *Salvage) judgeOne(p discarded.Pending, through paxos.Instance, known di
 	}
 	d := &events.Discard{
 		Count: k.Count, GTIDs: k.GTIDs, Chosen: k.Chosen, Through: through, InEngine: k.InEngine, EngineKnown: known.Engine != nil,
-		AckKnown: p.Acked > 0, BeforeAck: k.BeforeAck, Evidence: path, Cut: k.Cut,
+		AckKnown: p.Acked > 0, BeforeAck: k.BeforeAck, Evidence: path, Truncated: k.Cut,
 	}
 	s.events.o.Logger.Info("binary log checked", telemetry.KeyFile, p.File, telemetry.KeyCount, k.Count, telemetry.KeyGTIDs, d.GTIDs, telemetry.KeyDir, path)
 	if !d.Clean() {
 		s.events.o.Logger.Error("transactions taken back that may have been acknowledged", telemetry.KeyGTIDs, d.GTIDs,
-			telemetry.KeyReason, d.Sentence(), telemetry.KeyDir, path, telemetry.KeyHint, "keep the directory and report this")
+			telemetry.KeyReason, d.Description(), telemetry.KeyDir, path, telemetry.KeyHint, "keep the directory and report this")
 	}
 	s.events.Record(events.Event{Kind: events.Discarded, Epoch: p.Epoch, Discard: d})
 	return nil

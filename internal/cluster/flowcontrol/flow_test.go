@@ -343,10 +343,10 @@ func TestProgressSelectsMasterCandidates(t *testing.T) {
 	says := func(state api.State, able bool) peers.Announcement {
 		return peers.Announcement{Boot: "b", Seq: 1, Able: able, Member: api.MemberStatus{State: state}}
 	}
-	master, good, proving := says(api.StateMaster, true), says(api.StateFollower, true), says(api.StateProving, false)
+	master, good, proving := says(api.StateMaster, true), says(api.StateFollower, true), says(api.StateVerifying, false)
 	ill := says(api.StateFollower, false)
 	copying := says(api.StateStarting, true)
-	copying.Member.Copy = &api.Copy{}
+	copying.Member.Rebuild = &api.RebuildProgress{}
 	for _, c := range []struct {
 		two, three peers.Announcement
 		age        time.Duration
@@ -383,8 +383,8 @@ func TestProgressIncludesArrivingMembers(t *testing.T) {
 	p := peers.NewTable()
 	for id, an := range map[paxos.NodeID]peers.Announcement{
 		2: {Able: true, Member: api.MemberStatus{State: api.StateFollower}},
-		3: {Arriving: true, Member: api.MemberStatus{State: api.StateProving}},
-		4: {Arriving: true, Member: api.MemberStatus{State: api.StateStarting, Copy: &api.Copy{}}},
+		3: {Arriving: true, Member: api.MemberStatus{State: api.StateVerifying}},
+		4: {Arriving: true, Member: api.MemberStatus{State: api.StateStarting, Rebuild: &api.RebuildProgress{}}},
 		5: {Member: api.MemberStatus{State: api.StateFollower}},
 	} {
 		an.Seq = 1

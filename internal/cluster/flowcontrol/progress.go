@@ -31,9 +31,9 @@ func progressOf(p *peers.Table, list []paxos.Member, self paxos.NodeID, now time
 		}
 		s := progress{id: m.ID, applied: an.Member.Log.Applied, at: now.Add(-age), arriving: an.Arriving}
 		switch voter := m.Role == paxos.Voter; {
-		case voter && an.Member.State == api.StateProving:
+		case voter && an.Member.State == api.StateVerifying:
 			proving = append(proving, len(out))
-		case voter && an.Able && an.Member.Copy == nil:
+		case voter && an.Able && an.Member.Rebuild == nil:
 			s.able, proved = true, true
 		case !s.arriving:
 			continue

@@ -101,9 +101,9 @@ func (p *Peers) Loss(old paxos.NodeID) (events.Cause, string) {
 		case s.Connected:
 			return events.CauseSilent, "it is still connected, but has not renewed its lease: it or its disk is hung, or it has just been partitioned"
 		case strings.Contains(s.LastError, "connection refused"):
-			return events.CauseRefused, "its port no longer accepts connections: " + s.LastError
+			return events.CauseNotRunning, "its port no longer accepts connections: " + s.LastError
 		case s.LastError != "":
-			return events.CauseCutOff, s.LastError
+			return events.CauseUnreachable, s.LastError
 		}
 	}
 	return events.CauseSilent, "it stopped responding"

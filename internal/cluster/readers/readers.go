@@ -27,7 +27,7 @@ import (
 const readerKeys journal.Prefix[string] = "reader."
 
 const (
-	callKeep   = "reader_keep"   // asks the leader: api.KeepRequest -> api.KeptReader
+	callKeep   = "reader_keep"   // asks the leader: api.ReaderRequest -> api.KeptReader
 	callForget = "reader_forget" // the same
 
 	pollInterval = 2 * time.Second
@@ -212,7 +212,7 @@ func (k *Kept) List() []api.KeptReader {
 	list := k.Known()
 	for i := range list {
 		r := &list[i]
-		r.Reads, r.Lost = now.Sub(r.Seen) < activeFor, lost[r.Name]
+		r.Connected, r.Lost = now.Sub(r.Seen) < activeFor, lost[r.Name]
 		if r.File != "" {
 			r.Behind = binlogserver.Behind(files, r.File, r.Position)
 		}
@@ -240,16 +240,16 @@ func (k *Kept) Problems() []api.Problem {
 }
 
 // Keep registers a reader, so that the log is retained for it. It can be called on any member.
-func (k *Kept) Keep(ctx context.Context, req api.KeepRequest) (res api.KeptReader, err error) {
+func (k *Kept) Keep(ctx context.Context, req api.ReaderRequest) (res api.KeptReader, err error) {
 	return res, k.o.Peers.CallLeader(ctx, callKeep, req, &res)
 }
 
 // Forget unregisters a reader. It can be called on any member.
-func (k *Kept) Forget(ctx context.Context, req api.KeepRequest) (res api.KeptReader, err error) {
+func (k *Kept) Forget(ctx context.Context, req api.ReaderRequest) (res api.KeptReader, err error) {
 	return res, k.o.Peers.CallLeader(ctx, callForget, req, &res)
 }
 
-func (k *Kept) onKeep(ctx context.Context, _ paxos.NodeID, req api.KeepRequest) (api.KeptReader, error) {
+func (k *Kept) onKeep(ctx context.Context, _ paxos.NodeID, req api.ReaderRequest) (api.KeptReader, error) {
 	_, err := k.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		if readerKeys.Key(req.Name).IsSet(now) {
 			return entry.Change{}, nil
@@ -276,7 +276,7 @@ func (k *Kept) checkOthers() error {
 	return nil
 }
 
-func (k *Kept) onForget(ctx context.Context, _ paxos.NodeID, req api.KeepRequest) (api.KeptReader, error) {
+func (k *Kept) onForget(ctx context.Context, _ paxos.NodeID, req api.ReaderRequest) (api.KeptReader, error) {
 	was := k.lookup(req.Name)
 	_, err := k.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		if !readerKeys.Key(req.Name).IsSet(now) {

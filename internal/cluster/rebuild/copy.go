@@ -73,13 +73,13 @@ func (c *cloneProgress) from() paxos.NodeID {
 const minBytesForEstimate = 256 << 20
 
 // status returns the progress for display, or nil if no clone is in progress.
-func (c *cloneProgress) status() *api.Copy {
+func (c *cloneProgress) status() *api.RebuildProgress {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.phase == copyNone {
 		return nil
 	}
-	s := &api.Copy{Phase: c.phase, Donor: c.donor.Node, Bytes: c.bytes.Load(), Total: c.donor.Bytes}
+	s := &api.RebuildProgress{Phase: c.phase, Donor: c.donor.Node, Bytes: c.bytes.Load(), Total: c.donor.Bytes}
 	if took := time.Since(c.began); c.phase == copyFetching && took > 0 {
 		s.Rate = int64(float64(s.Bytes) / took.Seconds())
 		if left := s.Total - s.Bytes; s.Rate > 0 && left > 0 && s.Bytes >= min(s.Total/20, minBytesForEstimate) {
@@ -189,7 +189,7 @@ func (s *Rebuilder) openTunnel(ctx context.Context, o offer) (port int, err erro
 }
 
 func (s *Rebuilder) pipeDonor(ctx context.Context, c net.Conn, o offer) error {
-	d, err := api.DialCopy(ctx, o.Admin, api.ClientTLS(s.o.Credentials))
+	d, err := api.DialClone(ctx, o.Admin, api.ClientTLS(s.o.Credentials))
 	if err != nil {
 		return err
 	}

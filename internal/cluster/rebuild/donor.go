@@ -181,7 +181,7 @@ func (s *Rebuilder) pendingDonor(master offer, offers []offer, failures map[paxo
 			continue // two nodes that wait for each other would leave the master with the only copy of the data
 		}
 		an, alive := s.o.Peers.Alive(m.ID)
-		if alive && an.Member.Copy == nil && install.Series(an.Member.Engine.Version) == install.Series(master.Version) {
+		if alive && an.Member.Rebuild == nil && install.Series(an.Member.Engine.Version) == install.Series(master.Version) {
 			return m.ID
 		}
 	}

@@ -126,7 +126,7 @@ func (s *Rebuilder) Run(ctx context.Context) {
 func (s *Rebuilder) SetRate(maxRate int64) { s.pacer.limit(maxRate) }
 
 // Progress returns the progress of the current rebuild for display, or nil if there is none.
-func (s *Rebuilder) Progress() *api.Copy {
+func (s *Rebuilder) Progress() *api.RebuildProgress {
 	return s.replay.status(s.verifier.status(s.clone.status()))
 }
 

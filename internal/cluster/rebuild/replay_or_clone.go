@@ -146,7 +146,7 @@ func (f *replayProgress) reset() {
 
 // status adds the reason for the choice to c. If c is nil, it returns the replay progress in the
 // same form.
-func (f *replayProgress) status(c *api.Copy) *api.Copy {
+func (f *replayProgress) status(c *api.RebuildProgress) *api.RebuildProgress {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.since.IsZero() {
@@ -154,10 +154,10 @@ func (f *replayProgress) status(c *api.Copy) *api.Copy {
 	}
 	if c != nil {
 		s := *c
-		s.Why = f.why
+		s.Reason = f.why
 		return &s
 	}
-	s := &api.Copy{Phase: copyExecuting, Bytes: f.done, Total: f.done + f.left, Rate: f.rate(), Why: f.why}
+	s := &api.RebuildProgress{Phase: copyExecuting, Bytes: f.done, Total: f.done + f.left, Rate: f.rate(), Reason: f.why}
 	if s.Rate > 0 {
 		s.Remaining = api.Seconds(float64(f.left) / float64(s.Rate) * float64(time.Second))
 	}

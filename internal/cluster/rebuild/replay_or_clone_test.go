@@ -46,7 +46,7 @@ func TestReplayRateIsMeasured(t *testing.T) {
 	if w.note(1, 2*gib-100*mib, 7+100*mib, now.Add(time.Second)) {
 		t.Error("cloning is reconsidered too early")
 	}
-	if s := w.status(nil); s.Phase != copyExecuting || s.Bytes != 100*mib || s.Total != 2*gib || s.Rate != 0 || !strings.Contains(s.Why, "2GiB of log") {
+	if s := w.status(nil); s.Phase != copyExecuting || s.Bytes != 100*mib || s.Total != 2*gib || s.Rate != 0 || !strings.Contains(s.Reason, "2GiB of log") {
 		t.Errorf("status %+v", *s)
 	}
 	if !w.note(1, gib, 7+gib, now.Add(reevaluateInterval)) {

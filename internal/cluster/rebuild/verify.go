@@ -104,13 +104,13 @@ func (p *verifier) done() (rows uint64, skipped []string) {
 }
 
 // status returns c with the verification progress added, or c itself if no verification is running.
-func (p *verifier) status(c *api.Copy) *api.Copy {
+func (p *verifier) status(c *api.RebuildProgress) *api.RebuildProgress {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.began.IsZero() {
 		return c
 	}
-	s := api.Copy{}
+	s := api.RebuildProgress{}
 	if c != nil {
 		s = *c
 	}

@@ -23,7 +23,7 @@ func TestVerificationResumes(t *testing.T) {
 	if !p.continues(1) || p.cursor() != at {
 		t.Error("verification does not resume at its cursor")
 	}
-	s := p.status(&api.Copy{Phase: copyApplying, Donor: 3})
+	s := p.status(&api.RebuildProgress{Phase: copyApplying, Donor: 3})
 	if s.Phase != copyVerifying || s.Donor != 3 || s.Rows != 20 || s.RowsTotal != 40 || s.Remaining <= 0 {
 		t.Errorf("status %+v", *s)
 	}

@@ -14,8 +14,8 @@ import (
 // ownEngine returns the MySQL release that this node runs, and the one that it would run after a
 // restart.
 func (r *Restarter) ownEngine(ctx context.Context) api.MemberEngine {
-	e := api.MemberEngine{Member: r.o.Self, Runs: r.o.Runs}
-	if e.Runs == "" {
+	e := api.MemberEngine{Member: r.o.Self, Running: r.o.Runs}
+	if e.Running == "" {
 		return e
 	}
 	var err error

@@ -319,10 +319,10 @@ func (r *Retention) memberPositions() []memberPosition {
 			s := r.o.Loop.Last()
 			h.unverified = s == nil || s.Unverified
 		} else if an, age, ok := r.o.Peers.Get(m.ID, now); ok {
-			h.held = an.Member.Log.Held
+			h.held = an.Member.Log.Durable
 			h.alive, h.exhausted = age < peers.AliveFor, reportsExhaustion(an.Member)
-			h.copying = h.alive && an.Member.Copy != nil
-			h.unverified = an.Member.Copy != nil || an.Member.State == api.StateProving
+			h.copying = h.alive && an.Member.Rebuild != nil
+			h.unverified = an.Member.Rebuild != nil || an.Member.State == api.StateVerifying
 		}
 		hs = append(hs, h)
 	}
@@ -393,12 +393,12 @@ func heldBy(hs []memberPosition, readers map[string]paxos.Instance, most paxos.I
 // large returns the problem of a log that is near its limit and cannot be trimmed.
 func (r *Retention) large(l api.Log) api.Problem {
 	p := api.Problem{Name: "log_large", Reason: fmt.Sprintf("the log size is %v, and its limit is %v", config.Size(l.Bytes), config.Size(l.Limit>>20<<20))}
-	if len(l.HeldBy) > 0 || len(l.HeldByReaders) == 0 {
-		p.Reason += fmt.Sprintf("; it is needed by members %v", l.HeldBy)
+	if len(l.RetainedFor) > 0 || len(l.RetainedForReaders) == 0 {
+		p.Reason += fmt.Sprintf("; it is needed by members %v", l.RetainedFor)
 		p.Hint = "start or remove these members; at the limit the log is trimmed anyway once a majority has the data, and they are rebuilt by cloning"
 	}
-	if len(l.HeldByReaders) > 0 {
-		p.Reason += "; it is retained for the readers " + strings.Join(l.HeldByReaders, ", ")
+	if len(l.RetainedForReaders) > 0 {
+		p.Reason += "; it is retained for the readers " + strings.Join(l.RetainedForReaders, ", ")
 		p.Hint = strings.TrimPrefix(p.Hint+". Start these readers, or remove one with 'phxsql readers forget NAME'; at the limit the log is trimmed anyway, and they must take a new snapshot", ". ")
 	}
 	if at := r.o.Journal.Undecided(); at != 0 {

@@ -77,7 +77,7 @@ func (r *restarter) run(ctx context.Context) (res Result, err error) {
 		return res, err
 	}
 	for _, m := range st.Members {
-		r.client.Also(m.AdminAddr)
+		r.client.AddFallbacks(m.AdminAddr)
 	}
 	todo, err := restartOrder(st)
 	if err != nil {

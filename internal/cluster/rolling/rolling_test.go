@@ -52,7 +52,7 @@ func TestUpgradePlan(t *testing.T) {
 		{ID: 2, Name: "b", State: api.StateFollower, Alive: true}, {ID: 3, Name: "w", State: api.StateWitness, Alive: true},
 	}}
 	two := func(runs1, next1, runs2, next2 string) []api.MemberEngine {
-		return []api.MemberEngine{{Member: 1, Runs: runs1, Next: next1}, {Member: 2, Runs: runs2, Next: next2}, {Member: 3}}
+		return []api.MemberEngine{{Member: 1, Running: runs1, Next: next1}, {Member: 2, Running: runs2, Next: next2}, {Member: 3}}
 	}
 	withLaterSeries := func(next1 string) []api.MemberEngine {
 		engines := two("8.4.2", next1, "8.4.2", "8.4.2")
@@ -97,7 +97,7 @@ func TestUpgradePlan(t *testing.T) {
 
 func TestPlainRestartKeepsTheSeries(t *testing.T) {
 	for next, refused := range map[string]bool{"9.6.0": false, "9.6.1": false, "9.7.4": true, "": false} {
-		if err := refuseNewSeries([]api.MemberEngine{{Member: 1}, {Member: 2, Runs: "9.6.0", Next: next}}); (err != nil) != refused {
+		if err := refuseNewSeries([]api.MemberEngine{{Member: 1}, {Member: 2, Running: "9.6.0", Next: next}}); (err != nil) != refused {
 			t.Errorf("with %q installed: %v", next, err)
 		}
 	}

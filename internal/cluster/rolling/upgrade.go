@@ -39,10 +39,10 @@ func (u *Upgrade) Run(ctx context.Context, c *api.Client) error {
 	r := restarter{Options: u.Options, client: c, only: map[paxos.NodeID]bool{}, series: map[paxos.NodeID]string{}}
 	for _, e := range todo {
 		r.only[e.Member] = true
-		if e.Latest != "" && install.NewerSeries(e.Next, e.Runs) { // older releases need no permission
+		if e.Latest != "" && install.NewerSeries(e.Next, e.Running) { // older releases need no permission
 			r.series[e.Member] = install.Series(e.Next)
 		}
-		fmt.Fprintf(u.Out, "%s: MySQL %s -> %s\n", st.NameOf(e.Member), e.Runs, e.Next)
+		fmt.Fprintf(u.Out, "%s: MySQL %s -> %s\n", st.NameOf(e.Member), e.Running, e.Next)
 	}
 	_, err = r.run(ctx)
 	return err
@@ -50,7 +50,7 @@ func (u *Upgrade) Run(ctx context.Context, c *api.Client) error {
 
 // plan returns the members to restart.
 func (u *Upgrade) plan(st api.Status, engines []api.MemberEngine) ([]api.MemberEngine, error) {
-	engines = slices.DeleteFunc(slices.Clone(engines), func(e api.MemberEngine) bool { return e.Runs == "" && e.Problem == "" }) // witnesses
+	engines = slices.DeleteFunc(slices.Clone(engines), func(e api.MemberEngine) bool { return e.Running == "" && e.Problem == "" }) // witnesses
 	if u.First != "" {
 		engines = slices.DeleteFunc(engines, func(e api.MemberEngine) bool {
 			return u.First != fmt.Sprint(e.Member) && u.First != st.NameOf(e.Member)
@@ -70,10 +70,10 @@ func (u *Upgrade) plan(st api.Status, engines []api.MemberEngine) ([]api.MemberE
 		switch {
 		case e.Problem != "":
 			unknown = append(unknown, name+": "+e.Problem)
-		case install.NewerSeries(e.Runs, e.Next):
-			older = append(older, fmt.Sprintf("%s runs %s, but its machine has %s", name, e.Runs, e.Next))
+		case install.NewerSeries(e.Running, e.Next):
+			older = append(older, fmt.Sprintf("%s runs %s, but its machine has %s", name, e.Running, e.Next))
 		}
-		if err := install.CheckUpgrade(e.Runs, e.Next); err != nil {
+		if err := install.CheckUpgrade(e.Running, e.Next); err != nil {
 			unsupported = append(unsupported, name+": "+err.Error())
 		}
 		has = append(has, name+" "+e.Next)
@@ -82,7 +82,7 @@ func (u *Upgrade) plan(st api.Status, engines []api.MemberEngine) ([]api.MemberE
 		}
 	}
 	seriesDiffer := slices.ContainsFunc(engines, func(e api.MemberEngine) bool { return install.NewerSeries(newest, e.Next) })
-	later := slices.ContainsFunc(engines, func(e api.MemberEngine) bool { return install.NewerSeries(e.Next, e.Runs) })
+	later := slices.ContainsFunc(engines, func(e api.MemberEngine) bool { return install.NewerSeries(e.Next, e.Running) })
 	switch {
 	case len(unknown) > 0:
 		return nil, api.Refused("engine_unknown", "cannot determine which MySQL version the members would start: "+strings.Join(unknown, "; "),
@@ -100,17 +100,17 @@ func (u *Upgrade) plan(st api.Status, engines []api.MemberEngine) ([]api.MemberE
 		return nil, api.Refused("new_series", "this upgrades to MySQL "+newest+", a later release series: the nodes' data cannot be downgraded",
 			"read its release notes and 'Downgrading' in docs/operating/upgrading.md, then repeat the command with --new-series")
 	}
-	return slices.DeleteFunc(engines, func(e api.MemberEngine) bool { return e.Runs == e.Next }), nil
+	return slices.DeleteFunc(engines, func(e api.MemberEngine) bool { return e.Running == e.Next }), nil
 }
 
 // selectLatest makes a later series the target where one is installed. Without --new-series, patch
 // releases come first.
 func (u *Upgrade) selectLatest(engines []api.MemberEngine) {
-	if !u.NewSeries && slices.ContainsFunc(engines, func(e api.MemberEngine) bool { return e.Next != e.Runs }) {
+	if !u.NewSeries && slices.ContainsFunc(engines, func(e api.MemberEngine) bool { return e.Next != e.Running }) {
 		return
 	}
 	for i, e := range engines {
-		if install.NewerSeries(e.Latest, e.Runs) {
+		if install.NewerSeries(e.Latest, e.Running) {
 			engines[i].Next = e.Latest
 		}
 	}
@@ -119,9 +119,9 @@ func (u *Upgrade) selectLatest(engines []api.MemberEngine) {
 // refuseNewSeries keeps a plain restart from making an upgrade that cannot be undone.
 func refuseNewSeries(engines []api.MemberEngine) error {
 	for _, e := range engines {
-		if install.NewerSeries(e.Next, e.Runs) {
+		if install.NewerSeries(e.Next, e.Running) {
 			return api.Refused("new_series",
-				fmt.Sprintf("a restart would upgrade node %d from MySQL %s to %s, and its data could not be downgraded", e.Member, e.Runs, e.Next),
+				fmt.Sprintf("a restart would upgrade node %d from MySQL %s to %s, and its data could not be downgraded", e.Member, e.Running, e.Next),
 				"upgrade with 'phxsql engine upgrade --new-series', or reinstall the series that the node runs")
 		}
 	}

@@ -20,7 +20,7 @@ import (
 // The peer calls about client sessions.
 const (
 	callSessions   = "client_sessions"    // nothing -> []api.Session: those of the called node's server
-	callEndSession = "client_session_end" // api.EndRequest -> api.EndResult
+	callEndSession = "client_session_end" // api.EndSessionRequest -> api.EndSessionResult
 	callKnown      = "client_known"       // uint32 -> []proxy.Client: see proxy.Proxy.Known
 )
 
@@ -39,7 +39,7 @@ func New(self paxos.NodeID, p *proxy.Proxy, db *mysqld.Server, others *peers.Pee
 	peers.Handle(others, callSessions, func(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) ([]api.Session, error) {
 		return c.localSessions(ctx)
 	})
-	peers.Handle(others, callEndSession, func(ctx context.Context, _ paxos.NodeID, req api.EndRequest) (api.EndResult, error) {
+	peers.Handle(others, callEndSession, func(ctx context.Context, _ paxos.NodeID, req api.EndSessionRequest) (api.EndSessionResult, error) {
 		return c.end(ctx, req)
 	})
 	peers.Handle(others, callKnown, func(_ context.Context, _ paxos.NodeID, number uint32) ([]proxy.Client, error) {
@@ -100,7 +100,7 @@ func (c *Clients) Sessions(ctx context.Context) (api.SessionList, error) {
 	}
 	list := api.SessionList{Sessions: slices.Concat(append(lists, own)...)}
 	for _, err := range failed {
-		list.Silent = append(list.Silent, api.OneLine(err.Error()))
+		list.Incomplete = append(list.Incomplete, api.OneLine(err.Error()))
 	}
 	slices.SortFunc(list.Sessions, func(a, b api.Session) int {
 		return cmp.Or(cmp.Compare(a.Server, b.Server), cmp.Compare(a.ID, b.ID))
@@ -109,20 +109,20 @@ func (c *Clients) Sessions(ctx context.Context) (api.SessionList, error) {
 }
 
 // EndSession terminates a session on the member that serves it.
-func (c *Clients) EndSession(ctx context.Context, req api.EndRequest) (api.EndResult, error) {
-	var res api.EndResult
+func (c *Clients) EndSession(ctx context.Context, req api.EndSessionRequest) (api.EndSessionResult, error) {
+	var res api.EndSessionResult
 	return res, c.peers.Call(ctx, req.Server, callEndSession, req, &res)
 }
 
-func (c *Clients) end(ctx context.Context, req api.EndRequest) (api.EndResult, error) {
+func (c *Clients) end(ctx context.Context, req api.EndSessionRequest) (api.EndSessionResult, error) {
 	all, err := c.localSessions(ctx)
 	if err != nil {
-		return api.EndResult{}, err
+		return api.EndSessionResult{}, err
 	}
 	i := slices.IndexFunc(all, func(s api.Session) bool { return s.ID == req.ID })
 	if i < 0 {
-		return api.EndResult{}, api.NotFound("no_such_session", fmt.Sprintf("member %d has no client session %d", req.Server, req.ID),
+		return api.EndSessionResult{}, api.NotFound("no_such_session", fmt.Sprintf("member %d has no client session %d", req.Server, req.ID),
 			"it may have ended; 'phxsql sessions' lists the sessions")
 	}
-	return api.EndResult{Session: all[i]}, c.db.Sessions.End(ctx, uint64(req.ID))
+	return api.EndSessionResult{Session: all[i]}, c.db.Sessions.End(ctx, uint64(req.ID))
 }

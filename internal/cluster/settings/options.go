@@ -181,7 +181,7 @@ func (sh *Shared) Problems(master bool) []api.Problem {
 		})
 	}
 	own := sh.o.Own()
-	for _, name := range config.MadeWith() {
+	for _, name := range config.OptionsFixedAtInit() {
 		if own[name] != common[name] {
 			ps = append(ps, api.Problem{
 				Name: "options_differ", Reason: fmt.Sprintf("this node has %s = %q, but the cluster has %q", name, own[name], common[name]),

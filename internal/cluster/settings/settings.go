@@ -132,7 +132,7 @@ func (sh *Shared) reload() <-chan struct{} {
 		zone = sh.o.Own()[config.ZoneOption]
 	}
 	sh.o.Server.Options.Configure(c.Engine.Options, zone)
-	sh.o.Server.Options.ForAll(config.OptionsForAll(sharedValues(s)))
+	sh.o.Server.Options.ForAll(config.SharedOptions(sharedValues(s)))
 	return changed
 }
 

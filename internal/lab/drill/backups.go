@@ -64,7 +64,7 @@ func (b *backups) await(ctx context.Context, at time.Time) error {
 	return Eventually(ctx, func() error {
 		wait(ctx, watchInterval)
 		st, err := b.c.Status(ctx)
-		if restorable, _ := st.BackupRestorable(); err == nil && (!restorable || !st.BackupAt().After(at)) {
+		if restorable, _ := st.BackupRestorable(); err == nil && (!restorable || !st.LatestRestorePoint().After(at)) {
 			err = errors.New("the status does not report current backups")
 		}
 		return err

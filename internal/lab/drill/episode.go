@@ -214,7 +214,7 @@ func (r *run) auditFindsNothing(ctx context.Context) error {
 	if !slices.ContainsFunc(r.loads, func(l Load) bool { _, ok := l.(*sqlLoad); return ok }) {
 		return nil
 	}
-	res, err := r.c.API().AuditNow(ctx, api.AuditRequest{AcceptMaster: []string{api.AllTables}}) // so that an outvoted master is reported here, too
+	res, err := api.RunAudit.Call(ctx, r.c.API(), api.AuditRequest{AcceptMaster: []string{api.AllTables}}) // so that an outvoted master is reported here, too
 	if err != nil {
 		return fmt.Errorf("audit: %w", err)
 	}

@@ -123,7 +123,7 @@ func newPage(v *Verdict, acks []int64, end int64) *page {
 	p.promotions(v.Failovers)
 	p.Height = y + 24
 	for _, s := range []api.State{api.StateMaster, api.StateFollower, api.StatePromoting, api.StateDemoting,
-		api.StateStarting, api.StateProving, api.StateFaulty, stateSilent} {
+		api.StateStarting, api.StateVerifying, api.StateFaulty, stateSilent} {
 		p.Legend = append(p.Legend, legend{string(s), string(s)})
 	}
 	return p

@@ -82,7 +82,7 @@ func (r *restores) awaitRanges(ctx context.Context) (ranges []api.BackupRange, e
 		if err := r.await(ctx, r.end); err != nil {
 			return err
 		}
-		list, err := r.c.API().Backups(ctx)
+		list, err := api.ListBackups.Call(ctx, r.c.API())
 		if err != nil || len(list.Clusters) == 0 {
 			return errors.Join(err, errors.New("no backups are listed"))
 		}

@@ -40,7 +40,7 @@ func Connect(secretFile string, nodes []Node) (*Clients, error) {
 		addrs, own[n.Admin] = append(addrs, n.Admin), api.ClientTLS(cred)
 		c.Each = append(c.Each, api.NewClient([]string{n.Admin}, own[n.Admin]))
 	}
-	c.Any = api.NewClientAs(addrs, nil, own)
+	c.Any = api.NewClientWithOverrides(addrs, nil, own)
 	return &c, nil
 }
 

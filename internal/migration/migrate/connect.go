@@ -111,7 +111,7 @@ func refuseReplicating(ctx context.Context, c *api.Client) error {
 	if refused, ok := errors.AsType[*api.Error](err); ok && refused.Status == http.StatusNotFound {
 		return nil // a node that cannot replicate; --copy-only does not need it
 	}
-	if err == nil && st.State != api.FollowNobody {
+	if err == nil && st.State != api.FollowNone {
 		err = hint.Usage("the cluster is already replicating from "+st.Source, "'phxsql import status' shows its progress; 'phxsql import abort' stops it")
 	}
 	return err

@@ -22,7 +22,7 @@ func Finish(ctx context.Context, c *api.Client, req api.FollowFinish, onWait fun
 	if err != nil {
 		return res, err
 	}
-	if st.State != api.FollowNobody {
+	if st.State != api.FollowNone {
 		req.By = c.By
 		if res, err = finishWhenCompared(ctx, c, req, onWait); err != nil {
 			return res, err
@@ -63,7 +63,7 @@ func Abort(ctx context.Context, c *api.Client, remove bool, warn func(error)) (d
 	if err != nil {
 		return done, err
 	}
-	if st.State != api.FollowNobody {
+	if st.State != api.FollowNone {
 		done.Source = st.Source
 		if st, err = api.AbortFollow.Call(ctx, c, api.FollowAbort{By: c.By}); err != nil {
 			return done, err

@@ -50,7 +50,7 @@ func StartFailback(ctx context.Context, c *api.Client, s *failback.Server, via s
 			return res, err
 		}
 	}
-	if _, err := api.KeepReader.Call(ctx, c, api.KeepRequest{Name: failback.User, By: c.By}); err != nil {
+	if _, err := api.KeepReader.Call(ctx, c, api.ReaderRequest{Name: failback.User, By: c.By}); err != nil {
 		return res, err
 	}
 	from := failback.Position{File: cutover.File, Offset: cutover.Position}
@@ -184,7 +184,7 @@ func StopFailback(ctx context.Context, c *api.Client) (dropped bool, err error) 
 
 // forgetFailback lets the cluster trim the log that the source server has not read.
 func forgetFailback(ctx context.Context, c *api.Client) error {
-	_, err := api.ForgetReader.Call(ctx, c, api.KeepRequest{Name: failback.User, By: c.By})
+	_, err := api.ForgetReader.Call(ctx, c, api.ReaderRequest{Name: failback.User, By: c.By})
 	if refused := new(api.Error); errors.As(err, &refused) && refused.Status == http.StatusNotFound {
 		return nil
 	}

@@ -50,7 +50,7 @@ func (f *Replicator) StartFollow(ctx context.Context, req api.FollowStart) (api.
 	until := time.Now().Add(startTimeout)
 	for {
 		st, err := f.FollowStatus(ctx)
-		if err != nil || st.Connected || st.State == api.FollowNobody || time.Now().After(until) {
+		if err != nil || st.Connected || st.State == api.FollowNone || time.Now().After(until) {
 			return st, err
 		}
 		if err := retry.Sleep(ctx, checkInterval/2); err != nil {

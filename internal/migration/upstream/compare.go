@@ -124,7 +124,7 @@ func (c *comparison) publish(done bool, problem error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := &c.status
-	s.Rows, s.About, s.Tables = c.rows.Rows, max(c.rows.Rows, c.rows.About), c.rows.Tables
+	s.Rows, s.RowsTotal, s.Tables = c.rows.Rows, max(c.rows.Rows, c.rows.About), c.rows.Tables
 	if s.Problem = ""; problem != nil {
 		s.Problem = rowdata.Message(problem.Error())
 	}
@@ -281,7 +281,7 @@ func (c *comparer) compareOnce(ctx context.Context) error {
 	c.finishRecheck()
 	rate := c.f.o.Audit().Rate
 	if c.compared(c.st).Done.IsZero() || c.urgent() {
-		rate = max(rate, c.f.o.Audit().ProveRate) // the cut-over waits for this pass
+		rate = max(rate, c.f.o.Audit().VerifyRate) // the cut-over waits for this pass
 	}
 	more := true
 	for began := time.Now(); more && time.Since(began) < maxSnapshotAge && !c.recheckRequested() && !c.outdated(); {

@@ -155,7 +155,7 @@ func (c *cutover) requireComparison(ctx context.Context, st State) error {
 	status := c.comparison.compared(st)
 	c.mu.Lock()
 	if time.Since(c.requested) > repeatedWithin {
-		if c.demanded = c.altered.last(); status != nil && !status.Done.IsZero() && status.About < fewRows {
+		if c.demanded = c.altered.last(); status != nil && !status.Done.IsZero() && status.RowsTotal < fewRows {
 			c.demanded = time.Now()
 		}
 	}

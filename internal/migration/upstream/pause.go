@@ -106,7 +106,7 @@ func (n *node) pause(ctx context.Context, p api.FollowPause) error {
 		p.Committed = p.Since
 	}
 	st, _ := n.state()
-	for p.Numbered = st.byPosition(); !fitsSetting(p); {
+	for p.AssignedGTID = st.byPosition(); !fitsSetting(p); {
 		p.Statement, p.Truncated = rowdata.Value(strings.ToValidUTF8(string(p.Statement[:len(p.Statement)*3/4]), "")), true
 	}
 	if err := n.store(ctx, pausedKey, p); err != nil {
@@ -203,7 +203,7 @@ func (f *Replicator) skipped(statement, why string) {
 		statement = strings.ToValidUTF8(statement[:maxSkippedText], "") + " [truncated]"
 	}
 	f.o.Logger.Warn("statement of the source not applied", telemetry.KeyStatement, statement, telemetry.KeyReason, why)
-	f.o.Record(events.Event{Kind: events.LeftOut, Reason: why + ": " + statement})
+	f.o.Record(events.Event{Kind: events.StatementSkipped, Reason: why + ": " + statement})
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	list := append(f.status.Skipped, rowdata.Value(statement+" ("+why+")"))

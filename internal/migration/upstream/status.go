@@ -47,7 +47,7 @@ func (f *Replicator) Status() *api.FollowStatus {
 		s.Problem = pausedProblem(p)
 	}
 	s.Skipped, s.Notices = slices.Clone(s.Skipped), f.mirror.notices()
-	s.State, s.Source = api.FollowRuns, st.Addr()
+	s.State, s.Source = api.FollowRunning, st.Addr()
 	if st.Finishing {
 		s.State = api.FollowFinishing
 	}

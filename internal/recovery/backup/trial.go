@@ -133,7 +133,7 @@ func (s *session) runTrial(ctx context.Context, newest archive.Copy) trialResult
 	}
 	s.trialBackoff, s.nextTrialAt = 0, time.Time{}
 	s.b.recordResult("trial", nil)
-	e := events.Event{Kind: events.BackupTried, Took: time.Since(began), Reason: errorText(r.wrong)}
+	e := events.Event{Kind: events.TrialRestoreRan, Took: time.Since(began), Reason: errorText(r.wrong)}
 	if r.wrong != nil {
 		o.Logger.Error("the latest backup cannot be restored", telemetry.KeyError, r.wrong, telemetry.KeyHint, trialHint)
 	} else {

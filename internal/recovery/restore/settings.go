@@ -40,7 +40,7 @@ func adoptDataOptions(options map[string]string, recorded string) error {
 	if err != nil {
 		return fmt.Errorf("read the server options of the backup: %w", err)
 	}
-	for _, name := range config.MadeWith() {
+	for _, name := range config.OptionsFixedAtInit() {
 		if value, ok := common[name]; ok {
 			options[name] = value
 		}

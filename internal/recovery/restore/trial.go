@@ -60,7 +60,7 @@ func Try(ctx context.Context, o Options, t Trial) (rows uint64, err error) {
 	o.AtAudit = func(ctx context.Context, s *mysqld.Server, text []byte) error {
 		mu.Lock()
 		defer mu.Unlock()
-		n, differs, err := t.Want.Compare(ctx, comparedServer{s}, text, o.Config.Audit.ProveRate)
+		n, differs, err := t.Want.Compare(ctx, comparedServer{s}, text, o.Config.Audit.VerifyRate)
 		if rows += n; err == nil && differs != "" {
 			err = &DifferError{differs}
 		}

@@ -192,9 +192,9 @@ func retainLogForReader(t *testing.T, c *drill.Cluster, o *externalReplica) {
 	if err := c.Exec(ctx, append([]string{"CREATE TABLE positions.large (a INT PRIMARY KEY, b LONGTEXT)"}, largeInserts(5)...)...); err != nil {
 		t.Fatal(err)
 	}
-	await("the log waits", func(m api.MemberStatus) bool { return slices.Contains(m.Log.HeldByReaders, "outside") })
+	await("the log waits", func(m api.MemberStatus) bool { return slices.Contains(m.Log.RetainedForReaders, "outside") })
 	o.follow(t, c.Nodes[0].RO, "SOURCE_AUTO_POSITION=1")
-	await("it is back", func(m api.MemberStatus) bool { return len(m.Log.HeldByReaders) == 0 })
+	await("it is back", func(m api.MemberStatus) bool { return len(m.Log.RetainedForReaders) == 0 })
 	o.verify(t)
 	for _, undo := range []string{"readers forget outside", "config unset log.keep"} {
 		if out, err := c.Run(ctx, strings.Fields(undo)...); err != nil {

@@ -154,8 +154,8 @@ func outageWithTwoElections(t *testing.T, c *drill.Cluster) {
 	if err = errors.Join(err, drill.Eventually(ctx, func() error { return c.MasterBesides(ctx, old) }), old.Start()); err != nil {
 		t.Fatal(err)
 	}
-	a := awaitFailoverReport(t, c, old, func(events.Account) error { return nil })
-	if a.Took < lasted || !a.Lost.Equal(a.At.Add(-a.Took)) {
+	a := awaitFailoverReport(t, c, old, func(events.FailoverReport) error { return nil })
+	if a.Took < lasted || !a.OutageStart.Equal(a.At.Add(-a.Took)) {
 		t.Errorf("the outage lasted more than %v:\n%s", lasted, a.Text())
 	}
 	t.Log(a.Text())

@@ -32,9 +32,9 @@ func TestWhy(t *testing.T) {
 	if _, err := c.Run(ctx, "switchover"); err != nil {
 		t.Fatal(err)
 	}
-	awaitFailoverReport(t, c, old, func(a events.Account) error {
-		if a.Cause != events.CauseSwitchover || a.By != a.Old {
-			return fmt.Errorf("the reported cause is %s by node %d", a.Cause, a.By)
+	awaitFailoverReport(t, c, old, func(a events.FailoverReport) error {
+		if a.Cause != events.CauseSwitchover || a.Reporter != a.Old {
+			return fmt.Errorf("the reported cause is %s by node %d", a.Cause, a.Reporter)
 		}
 		return nil
 	})
@@ -46,9 +46,9 @@ func TestWhy(t *testing.T) {
 	if err := drill.Eventually(ctx, func() error { return c.MasterBesides(ctx, old) }); err != nil {
 		t.Fatal(err)
 	}
-	awaitFailoverReport(t, c, old, func(a events.Account) error {
-		if a.Cause != events.CauseServer || !strings.Contains(a.Why, "signal: killed") {
-			return fmt.Errorf("the reported cause is %s: %s", a.Cause, a.Why)
+	awaitFailoverReport(t, c, old, func(a events.FailoverReport) error {
+		if a.Cause != events.CauseServerDied || !strings.Contains(a.Reason, "signal: killed") {
+			return fmt.Errorf("the reported cause is %s: %s", a.Cause, a.Reason)
 		}
 		return nil
 	})
@@ -69,14 +69,14 @@ func TestWhy(t *testing.T) {
 	if err := c.WaitHealthy(ctx); err != nil {
 		t.Fatal(err)
 	}
-	a := awaitFailoverReport(t, c, old, func(a events.Account) error {
+	a := awaitFailoverReport(t, c, old, func(a events.FailoverReport) error {
 		switch {
-		case a.Cause != events.CauseAgent || a.By != a.Old || a.Seen == "":
-			return fmt.Errorf("the reported cause is %s by node %d; seen: %q", a.Cause, a.By, a.Seen)
+		case a.Cause != events.CauseAgentDied || a.Reporter != a.Old || a.Observed == "":
+			return fmt.Errorf("the reported cause is %s by node %d; seen: %q", a.Cause, a.Reporter, a.Observed)
 		case a.FirstCommit <= 0:
 			return errors.New("no first commit is told")
-		case len(a.Undone) != 1 || a.Undone[0].Discard.Count != 1 || !a.Undone[0].Clean:
-			return fmt.Errorf("undone is %+v", a.Undone)
+		case len(a.Rollbacks) != 1 || a.Rollbacks[0].Discard.Count != 1 || !a.Rollbacks[0].Clean:
+			return fmt.Errorf("undone is %+v", a.Rollbacks)
 		}
 		return nil
 	})
@@ -89,7 +89,7 @@ func TestWhy(t *testing.T) {
 			t.Errorf("phase %s is not reported: %v", want, a.Phases)
 		}
 	}
-	readEvidence(t, a.Undone[0].Discard.Evidence)
+	readEvidence(t, a.Rollbacks[0].Discard.Evidence)
 	if text, err := c.Run(ctx, "why", "--last", "1"); err != nil {
 		t.Fatal(err)
 	} else {
@@ -99,10 +99,10 @@ func TestWhy(t *testing.T) {
 
 // awaitFailoverReport waits until, on every node, the report of the last failover from old
 // satisfies want. It returns the last node's report.
-func awaitFailoverReport(t *testing.T, c *drill.Cluster, old *drill.Node, want func(events.Account) error) events.Account {
+func awaitFailoverReport(t *testing.T, c *drill.Cluster, old *drill.Node, want func(events.FailoverReport) error) events.FailoverReport {
 	t.Helper()
 	ctx := fixture.Timeout(t, 3*time.Minute)
-	var found events.Account
+	var found events.FailoverReport
 	for _, n := range c.Nodes {
 		err := drill.Eventually(ctx, func() error {
 			text, err := c.Run(ctx, "why", "-o", "json", "--addr", n.Admin)
@@ -113,9 +113,9 @@ func awaitFailoverReport(t *testing.T, c *drill.Cluster, old *drill.Node, want f
 			if err := json.Unmarshal([]byte(text), &res); err != nil {
 				return err
 			}
-			for i := len(res.Accounts) - 1; i >= 0; i-- {
-				if res.Accounts[i].Old == paxos.NodeID(old.ID) {
-					found = res.Accounts[i]
+			for i := len(res.Failovers) - 1; i >= 0; i-- {
+				if res.Failovers[i].Old == paxos.NodeID(old.ID) {
+					found = res.Failovers[i]
 					return want(found)
 				}
 			}

@@ -146,8 +146,8 @@ func awaitPhaseEnd(t *testing.T, ctx context.Context, n *drill.Node, name string
 	t.Helper()
 	err := drill.Eventually(ctx, func() error {
 		m, err := n.Self(ctx)
-		if err == nil && m.Copy != nil && m.Copy.Phase == name {
-			err = fmt.Errorf("node %d is still in the phase: %+v", n.ID, *m.Copy)
+		if err == nil && m.Rebuild != nil && m.Rebuild.Phase == name {
+			err = fmt.Errorf("node %d is still in the phase: %+v", n.ID, *m.Rebuild)
 		}
 		return err
 	})

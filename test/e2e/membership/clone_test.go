@@ -27,11 +27,11 @@ func awaitDonor(t *testing.T, c *drill.Cluster, n *drill.Node, excluded ...*dril
 		if err != nil {
 			return err
 		}
-		if m.Copy == nil || m.Copy.Phase != "copying" || m.Copy.Bytes < 1<<20 {
-			return fmt.Errorf("node %d is not cloning: %+v %+v", n.ID, m.Copy, m.Problems)
+		if m.Rebuild == nil || m.Rebuild.Phase != "copying" || m.Rebuild.Bytes < 1<<20 {
+			return fmt.Errorf("node %d is not cloning: %+v %+v", n.ID, m.Rebuild, m.Problems)
 		}
 		for _, o := range c.Nodes {
-			if o.ID == int(m.Copy.Donor) {
+			if o.ID == int(m.Rebuild.Donor) {
 				donor = o
 			}
 		}

@@ -175,7 +175,7 @@ func TestOperatorPromotesAnIneligibleMember(t *testing.T) {
 	if err := errors.Join(a.KillAll(), a.Start()); err != nil {
 		t.Fatal(err)
 	}
-	expectState(t, a, api.StateProving)
+	expectState(t, a, api.StateVerifying)
 	statusReports(t, c, ctx, b, "no running member is promoted", "shop.items", "phxsql promote NODE --accept-data-loss")
 	if fixture.CheckValue(c, a, "SELECT 1", "1") == nil || fixture.CheckValue(c, b, "SELECT 1", "1") == nil {
 		t.Error("a half-repaired member serves reads")

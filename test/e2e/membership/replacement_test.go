@@ -233,7 +233,7 @@ func (l *lifecycle) awaitJoining(n *drill.Node) {
 	l.t.Helper()
 	err := drill.Eventually(fixture.Timeout(l.t, time.Minute), func() error {
 		m, err := n.Self(l.ctx)
-		if err == nil && m.Copy == nil && m.Role != "learner" {
+		if err == nil && m.Rebuild == nil && m.Role != "learner" {
 			err = fmt.Errorf("node %d is %s: %+v", n.ID, m.State, m.Problems)
 		}
 		return err

@@ -128,7 +128,7 @@ func TestUnverifiedCloneWaitsForMaster(t *testing.T) {
 	m := fixture.Master(t, c, ctx)
 	recipient := fixture.OtherNode(c, m, witness)
 	fixture.WipeData(t, recipient)
-	expectState(t, recipient, api.StateProving)
+	expectState(t, recipient, api.StateVerifying)
 	if err := fixture.CheckValue(c, recipient, "SELECT 1", "1"); err == nil {
 		t.Error("the node serves unverified data")
 	}

@@ -141,7 +141,7 @@ func (m *migration) copy() {
 		}
 		killed = false
 		m.t.Logf("the import is repeated after: %s", lastError(c.err))
-		if m.settledStatus().State != api.FollowNobody {
+		if m.settledStatus().State != api.FollowNone {
 			return
 		}
 		c = m.background(m.importArgs()...)
@@ -222,7 +222,7 @@ func (m *migration) pausedAtComputedRows() bool {
 func (m *migration) awaitConnected() {
 	testenv.Eventually(m.t, "the leader to reach the source server", func() bool {
 		st, err := m.status()
-		return err == nil && (st.Connected || st.State == api.FollowNobody)
+		return err == nil && (st.Connected || st.State == api.FollowNone)
 	})
 }
 
@@ -312,7 +312,7 @@ func (m *migration) cutOver() {
 			m.awaitConnected()
 			continue
 		}
-		if m.ledger.awaitWrite(m.to.Nodes[0].RW); m.settledStatus().State == api.FollowRuns {
+		if m.ledger.awaitWrite(m.to.Nodes[0].RW); m.settledStatus().State == api.FollowRunning {
 			m.catchUp()
 		}
 	}
@@ -341,7 +341,7 @@ func (m *migration) finish(v victim) (killed bool, err error) {
 		case victimSource:
 			m.from.kill()
 			m.await(c, func() bool { return true }, 2*time.Second)
-			m.from.fenced = m.source == "5.7" && m.settledStatus().State == api.FollowNobody
+			m.from.fenced = m.source == "5.7" && m.settledStatus().State == api.FollowNone
 			m.from.start(m.ctx)
 		default:
 			m.kill(v)

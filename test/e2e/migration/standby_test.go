@@ -343,7 +343,7 @@ func cutOverWithKills(t *testing.T, ctx context.Context, c *drill.Cluster, old *
 	var res api.FollowResult
 	if err := drill.Eventually(ctx, func() error {
 		st, err := api.GetFollowStatus.Call(ctx, following)
-		if err == nil && st.State == api.FollowRuns { // the cut-over timed out, so request it again
+		if err == nil && st.State == api.FollowRunning { // the cut-over timed out, so request it again
 			_, err = api.FinishFollow.Call(ctx, following, api.FollowFinish{})
 		}
 		if err != nil || st.Ended == nil {

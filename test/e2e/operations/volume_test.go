@@ -118,7 +118,7 @@ func TestLogFollowsVolumeSize(t *testing.T) {
 	grown := await("a higher limit", func(l api.Log) bool { return l.Limit == 2<<30 && !l.Since.IsZero() })
 	write(400)
 	await("retention by time", func(l api.Log) bool {
-		return l.Held >= l.Chosen && l.First == grown.First && l.Since.Equal(grown.Since)
+		return l.Durable >= l.Chosen && l.First == grown.First && l.Since.Equal(grown.Since)
 	})
 	fixture.MustRun(t, ctx, c, "config", "set", "log.keep_for", "1s")
 	await("a purge", func(l api.Log) bool { return l.First > grown.First && l.Since.After(grown.Since) })

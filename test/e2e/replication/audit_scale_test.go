@@ -150,8 +150,8 @@ func TestVerificationResumes(t *testing.T) {
 	n := fixture.StartJoin(t, c, 2)
 	testenv.EventuallyNil(t, "half of the verification", func() error {
 		m, err := n.Self(ctx)
-		if err == nil && (m.Copy == nil || m.Copy.Rows < 12_000) {
-			err = fmt.Errorf("it is %s: %+v", m.State, m.Copy)
+		if err == nil && (m.Rebuild == nil || m.Rebuild.Rows < 12_000) {
+			err = fmt.Errorf("it is %s: %+v", m.State, m.Rebuild)
 		}
 		return err
 	})

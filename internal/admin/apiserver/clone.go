@@ -17,7 +17,7 @@ func HandleClone(dial func(context.Context) (net.Conn, error)) Handler {
 }
 
 func (s *Server) serveClone(w http.ResponseWriter, r *http.Request, dial func(context.Context) (net.Conn, error)) {
-	if r.Header.Get("Upgrade") != api.CopyProtocol {
+	if r.Header.Get("Upgrade") != api.CloneProtocol {
 		s.fail(w, r, api.BadRequest("no_upgrade", "this route is for other members only", ""))
 		return
 	}
@@ -36,7 +36,7 @@ func (s *Server) serveClone(w http.ResponseWriter, r *http.Request, dial func(co
 	stop := context.AfterFunc(r.Context(), func() { _ = c.Close() })
 	defer stop()
 	_ = c.SetDeadline(time.Time{})
-	if _, err := io.WriteString(c, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+api.CopyProtocol+"\r\n\r\n"); err != nil {
+	if _, err := io.WriteString(c, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+api.CloneProtocol+"\r\n\r\n"); err != nil {
 		return
 	}
 	_ = api.Pipe(api.BufferedConn(c, buf.Reader), server, nil) // the recipient reports errors

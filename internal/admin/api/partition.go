@@ -9,31 +9,31 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// CutOff reports that a node cannot reach a majority of the voters, or the leader that others
+// Partition reports that a node cannot reach a majority of the voters, or the leader that others
 // follow: it is partitioned, or they are down. It then knows neither the master nor the state of
 // the unreachable members.
-type CutOff struct {
+type Partition struct {
 	// Since is when the node last heard from a majority or the leader, by its clock. It is absent
 	// if the node has not since it started.
 	Since time.Time `json:"since,omitzero"`
 	// Leader is the unreachable leader that others follow; 0 if this node reaches no majority.
 	Leader paxos.NodeID `json:"leader,omitempty"`
-	// Hears are the other voters that it reaches, out of OtherVoters.
-	Hears       []paxos.NodeID `json:"hears"`
+	// Reachable are the other voters that it reaches, out of OtherVoters.
+	Reachable   []paxos.NodeID `json:"hears"`
 	OtherVoters int            `json:"other_voters"`
-	// Ask are the admin addresses of members that may know more, as far as the node knows them.
-	Ask []string `json:"ask"`
+	// AdminAddrs are the admin addresses of members that may know more, as far as the node knows them.
+	AdminAddrs []string `json:"ask"`
 }
 
 // Problem describes the partition.
-func (c *CutOff) Problem() Problem {
+func (c *Partition) Problem() Problem {
 	since := "since it started"
 	if !c.Since.IsZero() {
 		since = "since " + c.Since.UTC().Format("2006-01-02 15:04:05") + " UTC"
 	}
 	others := "HOST:3309"
-	if len(c.Ask) > 0 {
-		others = strings.Join(c.Ask, ",")
+	if len(c.AdminAddrs) > 0 {
+		others = strings.Join(c.AdminAddrs, ",")
 	}
 	ask := "query another member: add --addr " + others + " to the command. "
 	if c.Leader != 0 {
@@ -44,8 +44,8 @@ func (c *CutOff) Problem() Problem {
 		}
 	}
 	heard := "none"
-	if len(c.Hears) > 0 {
-		heard = strconv.Itoa(len(c.Hears))
+	if len(c.Reachable) > 0 {
+		heard = strconv.Itoa(len(c.Reachable))
 	}
 	return Problem{
 		"cut_off",

@@ -11,13 +11,13 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// cutOff returns the CutOff of the node's status, or nil if the node is not partitioned.
-func (s *Server) cutOff(ctx context.Context) *api.CutOff {
+// partition returns the Partition of the node's status, or nil if the node is not partitioned.
+func (s *Server) partition(ctx context.Context) *api.Partition {
 	st, err := s.status(ctx)
 	if err != nil {
 		return nil
 	}
-	return st.CutOff
+	return st.Partition
 }
 
 // leaderless are the errors with which a node refuses a request because it knows no leader or
@@ -30,7 +30,7 @@ func (s *Server) explainPartition(r *http.Request, e *api.Error) {
 	if !slices.Contains(leaderless, e.Name) {
 		return
 	}
-	if c := s.cutOff(context.WithoutCancel(r.Context())); c != nil {
+	if c := s.partition(context.WithoutCancel(r.Context())); c != nil {
 		p := c.Problem()
 		e.Reason, e.Hint = p.Reason, p.Hint
 	}
@@ -41,19 +41,19 @@ func (s *Server) explainPartition(r *http.Request, e *api.Error) {
 func HandleWhy(newest func(n int) []events.Event) Handler {
 	return Handler{api.GetWhy.Route, func(s *Server, w http.ResponseWriter, r *http.Request) {
 		call(s, w, r, api.GetWhy, func(ctx context.Context, q api.WhyQuery) (api.WhyResult, error) {
-			res := api.WhyResult{Events: newest(q.Last), CutOff: s.cutOff(ctx)}
-			res.Accounts, res.Beside = events.Accounts(res.Events)
+			res := api.WhyResult{Events: newest(q.Last), Partition: s.partition(ctx)}
+			res.Failovers, res.OtherEvents = events.FailoverReports(res.Events)
 			return res, nil
 		})
 	}}
 }
 
 // HandleEndSession serves api.EndSession. It calls end only for a member that is alive.
-func HandleEndSession(end func(context.Context, api.EndRequest) (api.EndResult, error)) Handler {
+func HandleEndSession(end func(context.Context, api.EndSessionRequest) (api.EndSessionResult, error)) Handler {
 	return Handler{api.EndSession.Route, func(s *Server, w http.ResponseWriter, r *http.Request) {
-		call(s, w, r, api.EndSession, func(ctx context.Context, req api.EndRequest) (api.EndResult, error) {
+		call(s, w, r, api.EndSession, func(ctx context.Context, req api.EndSessionRequest) (api.EndSessionResult, error) {
 			if err := s.requireAlive(ctx, req.Server); err != nil {
-				return api.EndResult{}, err
+				return api.EndSessionResult{}, err
 			}
 			return end(ctx, req)
 		})

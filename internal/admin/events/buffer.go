@@ -6,20 +6,20 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Keep is the number of events that a node retains; the oldest are dropped.
-const Keep = 500
+// MaxRetained is the number of events that a node retains; the oldest are dropped.
+const MaxRetained = 500
 
-// Book is a bounded buffer of the latest events. The zero Book is empty. It is not safe for
+// Buffer holds a bounded number of the latest events. The zero Buffer is empty. It is not safe for
 // concurrent use.
-type Book struct {
+type Buffer struct {
 	list    []Event // events from the log, in log order
 	pending []Event // events that are not in the log yet, in order of occurrence
 	ids     map[string]paxos.Instance
 }
 
-// Add records an event and reports whether the Book changed. An event with an instance comes from
+// Add records an event and reports whether the Buffer changed. An event with an instance comes from
 // the log, and replaces its pending copy.
-func (b *Book) Add(e Event) bool {
+func (b *Buffer) Add(e Event) bool {
 	if b.ids == nil {
 		b.ids = map[string]paxos.Instance{}
 	}
@@ -50,19 +50,19 @@ func (b *Book) Add(e Event) bool {
 	return true
 }
 
-// trim drops the oldest events of a list that exceeds Keep.
-func (b *Book) trim(list *[]Event) {
-	for len(*list) > Keep {
+// trim drops the oldest events of a list that exceeds MaxRetained.
+func (b *Buffer) trim(list *[]Event) {
+	for len(*list) > MaxRetained {
 		delete(b.ids, (*list)[0].ID)
 		*list = slices.Delete(*list, 0, 1)
 	}
 }
 
 // Pending returns the events that are not in the log yet, oldest first.
-func (b *Book) Pending() []Event { return slices.Clone(b.pending) }
+func (b *Buffer) Pending() []Event { return slices.Clone(b.pending) }
 
 // Newest returns the newest n events, oldest first, with pending ones last; 0 returns all.
-func (b *Book) Newest(n int) []Event {
+func (b *Buffer) Newest(n int) []Event {
 	all := slices.Concat(b.list, b.pending)
 	if n > 0 && len(all) > n {
 		all = all[len(all)-n:]
@@ -70,9 +70,9 @@ func (b *Book) Newest(n int) []Event {
 	return all
 }
 
-// Through returns the log position of the latest event that came from the log, or 0 if there is
+// LastInstance returns the log position of the latest event that came from the log, or 0 if there is
 // none.
-func (b *Book) Through() paxos.Instance {
+func (b *Buffer) LastInstance() paxos.Instance {
 	if len(b.list) == 0 {
 		return 0
 	}

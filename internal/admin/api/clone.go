@@ -13,12 +13,12 @@ import (
 	"time"
 )
 
-// CopyProtocol is the HTTP Upgrade protocol that carries clone traffic between two agents: raw
+// CloneProtocol is the HTTP Upgrade protocol that carries clone traffic between two agents: raw
 // bytes in both directions, inside the TLS connection of the admin port.
-const CopyProtocol = "phxsql-copy"
+const CloneProtocol = "phxsql-copy"
 
-// copyWriteTimeout aborts a clone stream on which a write blocks for this long.
-const copyWriteTimeout = 2 * time.Minute
+// cloneWriteTimeout aborts a clone stream on which a write blocks for this long.
+const cloneWriteTimeout = 2 * time.Minute
 
 // BufferedConn returns a connection that reads through r, which may hold bytes that arrived with the
 // HTTP header.
@@ -31,8 +31,8 @@ type buffered struct {
 
 func (b *buffered) Read(p []byte) (int, error) { return b.r.Read(p) }
 
-// DialCopy connects to another member's mysqld through that member's admin port.
-func DialCopy(ctx context.Context, addr string, t *tls.Config) (net.Conn, error) {
+// DialClone connects to another member's mysqld through that member's admin port.
+func DialClone(ctx context.Context, addr string, t *tls.Config) (net.Conn, error) {
 	d := tls.Dialer{NetDialer: &net.Dialer{Timeout: dialTimeout}, Config: t}
 	c, err := d.DialContext(ctx, "tcp", addr)
 	if err != nil {
@@ -42,7 +42,7 @@ func DialCopy(ctx context.Context, addr string, t *tls.Config) (net.Conn, error)
 	req, err := http.NewRequestWithContext(ctx, OpenClone.Method, "http://"+addr+OpenClone.Path, http.NoBody)
 	if err == nil {
 		req.Header.Set("Connection", "Upgrade")
-		req.Header.Set("Upgrade", CopyProtocol)
+		req.Header.Set("Upgrade", CloneProtocol)
 		err = req.Write(c)
 	}
 	var resp *http.Response
@@ -79,7 +79,7 @@ func copyBytes(to, from net.Conn, count *atomic.Int64) error {
 	for {
 		n, err := from.Read(buf)
 		if n > 0 {
-			_ = to.SetWriteDeadline(time.Now().Add(copyWriteTimeout))
+			_ = to.SetWriteDeadline(time.Now().Add(cloneWriteTimeout))
 			if _, werr := to.Write(buf[:n]); werr != nil {
 				return fmt.Errorf("forward clone stream: %w", werr)
 			}
