@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
 // Facts are the inputs of a check that neither server provides.
@@ -147,7 +148,7 @@ func (c *checker) sizes(ctx context.Context) error {
 	if need := r.Bytes + min(r.Bytes, 8<<30) + 1<<30; c.facts.Free > 0 && need > c.facts.Free {
 		r.add(Finding{
 			Name: "disk", Severity: Blocker, What: fmt.Sprintf("the data occupies %s; with the log, a member needs about %s, but one has only %s free",
-				formatBytes(r.Bytes), formatBytes(need), formatBytes(c.facts.Free)),
+				display.Size(r.Bytes), display.Size(need), display.Size(c.facts.Free)),
 			Do: "enlarge the disks of the members, or --exclude tables",
 		})
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
 // ignoredOptions are not compared, because they do not affect results or have their own check.
@@ -81,7 +82,7 @@ func (c *checker) maxAllowedPacket() {
 	if ours := (&Source{variables: c.variables}).number("max_allowed_packet"); theirs > ours {
 		c.report.add(Finding{
 			Name: "max_allowed_packet", Severity: Warning,
-			What: fmt.Sprintf("max_allowed_packet is %s on the source server and %s in the cluster: larger rows cannot be copied", formatBytes(theirs), formatBytes(ours)),
+			What: fmt.Sprintf("max_allowed_packet is %s on the source server and %s in the cluster: larger rows cannot be copied", display.Size(theirs), display.Size(ours)),
 			Do:   fmt.Sprintf("phxsql config set mysqld.max_allowed_packet %d", theirs),
 		})
 	}

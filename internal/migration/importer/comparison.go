@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 )
 
@@ -325,10 +326,7 @@ func (t task) key(row table.Row) string {
 		if strings.Trim(value, "0123456789-.: ") != "" || value == "" {
 			value = strconv.QuoteToGraphic(value)
 		}
-		if r := []rune(value); len(r) > maxKeyText {
-			value = string(r[:maxKeyText]) + "..."
-		}
-		parts = append(parts, name+" = "+value)
+		parts = append(parts, name+" = "+display.ClipRunes(value, maxKeyText))
 	}
 	return strings.Join(parts, ", ")
 }

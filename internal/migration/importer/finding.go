@@ -1,9 +1,6 @@
 package importer
 
-import (
-	"fmt"
-	"slices"
-)
+import "slices"
 
 // Severity is the impact of a finding on the migration.
 type Severity string
@@ -74,15 +71,4 @@ func (r *Report) sort() {
 	slices.SortStableFunc(r.Findings, func(a, b Finding) int {
 		return slices.Index(severities, a.Severity) - slices.Index(severities, b.Severity)
 	})
-}
-
-// formatBytes formats a number of bytes.
-func formatBytes(n int64) string {
-	switch {
-	case n >= 1<<40:
-		return fmt.Sprintf("%.1f TiB", float64(n)/(1<<40))
-	case n >= 1<<30:
-		return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
-	}
-	return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
 }
