@@ -2,7 +2,6 @@ package mysqld
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -130,36 +129,18 @@ func (c Config) vacate(name string) error {
 
 // readMarker returns the marker of a data directory.
 func (c Config) readMarker(name string) (m marker, err error) {
-	b, err := os.ReadFile(filepath.Join(c.path(name), markerName))
-	if err == nil {
-		err = json.Unmarshal(b, &m)
+	m, found, err := datadir.Load[marker](filepath.Join(c.path(name), markerName))
+	if err == nil && !found {
+		err = fmt.Errorf("read %s: %w", markerName, os.ErrNotExist)
 	}
 	return m, err
 }
 
 // writeMarker durably writes the marker.
 func (c Config) writeMarker(dir string, unproved bool) error {
-	b, err := json.Marshal(marker{
+	return datadir.Save(filepath.Join(dir, markerName), marker{
 		Format: 1, Engine: c.Install.Version.String(), Created: time.Now().UTC().Format(time.RFC3339), Unproved: unproved,
 	})
-	if err != nil {
-		return fmt.Errorf("encode marker: %w", err)
-	}
-	tmp := filepath.Join(dir, markerName+".tmp")
-	err = os.WriteFile(tmp, append(b, '\n'), 0o640)
-	if err == nil {
-		err = syncFile(tmp)
-	}
-	if err == nil {
-		err = os.Rename(tmp, filepath.Join(dir, markerName))
-	}
-	if err == nil {
-		err = syncFile(dir)
-	}
-	if err != nil {
-		return fmt.Errorf("write marker: %w", err)
-	}
-	return nil
 }
 
 func (c Config) unproved() bool {

@@ -2,7 +2,6 @@ package mysqld
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 )
 
 // initTimeout limits the initialization of a data directory, which takes 3 s on an idle disk.
@@ -40,12 +41,11 @@ type marker struct {
 // is none, and ErrForeignData for any other.
 func (c Config) checkData() error {
 	data := c.path(dataName)
-	b, err := os.ReadFile(filepath.Join(data, markerName))
-	if err == nil {
-		var m marker
-		if err := json.Unmarshal(b, &m); err != nil || m.Format != 1 {
-			return fmt.Errorf("open data directory %s: read %s: %w", data, markerName, ErrForeignData)
-		}
+	m, found, err := datadir.Load[marker](filepath.Join(data, markerName))
+	if errors.Is(err, datadir.ErrCorrupt) || found && m.Format != 1 {
+		return fmt.Errorf("open data directory %s: read %s: %w", data, markerName, ErrForeignData)
+	}
+	if found {
 		return nil
 	}
 	entries, derr := os.ReadDir(data)
@@ -54,7 +54,7 @@ func (c Config) checkData() error {
 		return fmt.Errorf("open data directory %s: %w", data, ErrNotInitialized)
 	case derr != nil:
 		return fmt.Errorf("open data directory: %w", derr)
-	case !errors.Is(err, os.ErrNotExist):
+	case err != nil:
 		return fmt.Errorf("open data directory: %w", err)
 	}
 	return fmt.Errorf("open data directory %s: %w", data, ErrForeignData)
@@ -106,10 +106,10 @@ func syncTree(dir string) error {
 		if err != nil || !d.IsDir() && !d.Type().IsRegular() {
 			return ignoreMissing(err)
 		}
-		return ignoreMissing(syncFile(path))
+		return ignoreMissing(datadir.Sync(path))
 	})
 	if err == nil {
-		err = syncFile(filepath.Dir(dir))
+		err = datadir.Sync(filepath.Dir(dir))
 	}
 	if err != nil {
 		return fmt.Errorf("sync %s: %w", dir, err)
@@ -139,19 +139,10 @@ func syncFileSystem(dir string) error {
 
 // syncDirAndParent makes the entries of dir, and its entry in its parent, durable.
 func syncDirAndParent(dir string) error {
-	if err := errors.Join(syncFile(dir), syncFile(filepath.Dir(dir))); err != nil {
+	if err := errors.Join(datadir.Sync(dir), datadir.Sync(filepath.Dir(dir))); err != nil {
 		return fmt.Errorf("sync %s: %w", dir, err)
 	}
 	return nil
-}
-
-// syncFile syncs a file or a directory.
-func syncFile(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
 }
 
 // hasSecret reports whether this package has used the directory before.

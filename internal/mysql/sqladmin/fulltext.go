@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -117,7 +116,7 @@ func (f *FullTextIndexes) RecoverAtStart(ctx context.Context) error {
 	f.mu.Unlock()
 	f.record = record
 	if f.store() != nil { // the disk may be full; without a record, all tables are rebuilt
-		if err := os.Remove(f.recordPath()); !errors.Is(err, os.ErrNotExist) {
+		if err := datadir.Remove(f.recordPath()); err != nil {
 			return err
 		}
 	}
@@ -137,19 +136,13 @@ func (f *FullTextIndexes) recordPath() string {
 }
 
 // load returns the zero record if there is no valid one.
-func (f *FullTextIndexes) load() (r fullTextRecord) {
-	if b, err := os.ReadFile(f.recordPath()); err != nil || json.Unmarshal(b, &r) != nil {
-		return fullTextRecord{}
-	}
+func (f *FullTextIndexes) load() fullTextRecord {
+	r, _, _ := datadir.Load[fullTextRecord](f.recordPath())
 	return r
 }
 
 func (f *FullTextIndexes) store() error {
-	b, err := json.Marshal(f.record)
-	if err != nil {
-		return err
-	}
-	return datadir.WriteFile(f.recordPath(), b)
+	return datadir.Save(f.recordPath(), f.record)
 }
 
 // list returns the smallest table first. Crash recovery has written its changes to the files.

@@ -3,7 +3,6 @@ package sqladmin
 import (
 	"context"
 	"database/sql"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -88,11 +87,7 @@ func (r *Repairs) savePending(statements []string) error {
 	if len(statements) == 0 {
 		return r.clearPending()
 	}
-	b, err := json.Marshal(statements)
-	if err == nil {
-		err = datadir.WriteFile(r.cfg.pending(), b)
-	}
-	if err != nil {
+	if err := datadir.Save(r.cfg.pending(), statements); err != nil {
 		return fmt.Errorf("begin repair: %w", err)
 	}
 	return nil
@@ -107,7 +102,7 @@ func (r *Repairs) clearPending() error {
 	defer cancel()
 	err := r.flush(ctx)
 	if err == nil {
-		err = os.Remove(r.cfg.pending())
+		err = datadir.Remove(r.cfg.pending())
 	}
 	if err != nil {
 		return fmt.Errorf("end repair: %w", err)
@@ -117,14 +112,7 @@ func (r *Repairs) clearPending() error {
 
 // executePending executes the pending statements of an unfinished repair, if any.
 func (r *Repairs) executePending(ctx context.Context, conn *sql.Conn) error {
-	b, err := os.ReadFile(r.cfg.pending())
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	var statements []string
-	if err == nil {
-		err = json.Unmarshal(b, &statements)
-	}
+	statements, _, err := datadir.Load[[]string](r.cfg.pending())
 	if err != nil {
 		return fmt.Errorf("end repair: %w", err)
 	}
