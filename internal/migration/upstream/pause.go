@@ -77,27 +77,21 @@ const errRowNotFound, errDuplicateKey = 1032, 1062
 func pauseAfter(first journal.Missing, original gtid.GTID, failure applyFailure) api.FollowPause {
 	p := pauseAt(firstStatement(first.Events), fmt.Sprintf("error %d: %s", failure.errno, causeOf(failure.message)))
 	p.GTID, p.RowsDiffer = original.String(), p.Statement == "" && (failure.errno == errRowNotFound || failure.errno == errDuplicateKey)
-	if h, err := binlog.ParseHeader(first.Events); err == nil && int(h.Size) <= len(first.Events) {
-		p.Committed, _ = binlog.CommitTime(first.Events[:h.Size])
-	}
+	p.Committed, _ = binlog.CommitTime(first.Events)
 	return *p
 }
 
 // firstStatement returns the first statement in events that is not transaction control, or the zero
 // value.
 func firstStatement(events []byte) query {
-	for {
-		h, err := binlog.ParseHeader(events)
-		if err != nil || int(h.Size) > len(events) {
-			return query{}
-		}
-		if q, ok := parseQuery(events[:h.Size]); ok {
+	for event := range binlog.LeadingEvents(events) {
+		if q, ok := parseQuery(event); ok {
 			if !q.s.Is(0, "begin", "commit", "rollback", "savepoint") && !(q.s.Is(0, "xa") && q.s.Is(1, "start", "end")) {
 				return q
 			}
 		}
-		events = events[h.Size:]
 	}
+	return query{}
 }
 
 // pause stops replication until the operator decides.
