@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 func importStatusCommand(io stdio) *cobra.Command {
@@ -61,9 +62,9 @@ func renderFollow(w io.Writer, st api.FollowStatus) error {
 // renderNotices prints problems whose text can come from the source.
 func renderNotices(w io.Writer, notices []api.Problem) {
 	for _, p := range notices {
-		reason, hint := splitHint(p.Reason)
-		if hint != "" && hint != p.Hint {
-			p.Hint = strings.TrimSuffix(hint+"; "+p.Hint, "; ")
+		reason, remedy := hint.Cut(p.Reason)
+		if remedy != "" && remedy != p.Hint {
+			p.Hint = strings.TrimSuffix(remedy+"; "+p.Hint, "; ")
 		}
 		renderProblem(w, "import", api.Problem{Name: p.Name, Reason: singleLine(reason), Hint: singleLine(p.Hint)})
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 // isHealthy reports whether all members are serving and no problem is reported.
@@ -286,12 +287,12 @@ func impliedByPartition(st api.Status, p api.Problem) bool {
 }
 
 func renderProblem(w io.Writer, who string, p api.Problem) {
-	reason, hint := splitHint(p.Reason) // the hint of a wrapped error
-	if hint != "" && p.Hint != "" {
-		hint += "; "
+	reason, remedy := hint.Cut(p.Reason) // the hint of a wrapped error
+	if remedy != "" && p.Hint != "" {
+		remedy += "; "
 	}
 	fmt.Fprintf(w, "  %s: %s: %s\n", who, p.Name, reason)
-	if hint += p.Hint; hint != "" {
-		fmt.Fprintf(w, "    hint: %s\n", hint)
+	if remedy += p.Hint; remedy != "" {
+		fmt.Fprintf(w, "    hint: %s\n", remedy)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -68,24 +67,11 @@ func exitCode(err error) int {
 
 // printError writes an error as "error: ...", followed by its hint on a separate line.
 func printError(w io.Writer, err error) {
-	text, hint := err.Error(), api.HintOf(err)
-	if hint == "" {
-		text, hint = splitHint(text)
+	reason, remedy := hint.Split(err)
+	fmt.Fprintf(w, "error: %s\n", reason)
+	if remedy != "" {
+		fmt.Fprintf(w, "hint: %s\n", remedy)
 	}
-	fmt.Fprintf(w, "error: %s\n", text)
-	if hint != "" {
-		fmt.Fprintf(w, "hint: %s\n", hint)
-	}
-}
-
-// splitHint takes a hint in parentheses off the end of an error's text.
-func splitHint(text string) (rest, hint string) {
-	const mark = " (hint: "
-	i := strings.LastIndex(text, mark)
-	if i < 0 || !strings.HasSuffix(text, ")") {
-		return text, ""
-	}
-	return text[:i], text[i+len(mark) : len(text)-1]
 }
 
 func newRoot(io stdio) *cobra.Command {

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net/http"
 	"strings"
+
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 // Error is the wire form of a refusal or a failure. A handler returns one, wrapped or not, to choose
@@ -18,7 +20,7 @@ type Error struct {
 }
 
 // Error returns the reason. The hint is separate, so that a caller can print it on its own line;
-// see HintOf.
+// see hint.Of.
 func (e *Error) Error() string { return e.Reason }
 
 // Unwrap returns the error that caused this one, or nil.
@@ -79,18 +81,9 @@ func ToError(err error) *Error {
 			"timeout", OneLine(err.Error()), "the outcome is unknown: check the status, then try again"}}
 	}
 	return &Error{Status: http.StatusInternalServerError, Problem: Problem{
-		"internal", OneLine(err.Error()), HintOf(err)}}
+		"internal", OneLine(err.Error()), hint.Of(err)}}
 }
 
 // OneLine joins the lines of a reason. Joined errors have one line each, which would look like
 // several messages when printed.
 func OneLine(text string) string { return strings.ReplaceAll(text, "\n", "; ") }
-
-// HintOf returns the hint of the first error in err's chain that has one.
-func HintOf(err error) string {
-	var h interface{ ErrorHint() string }
-	if errors.As(err, &h) {
-		return h.ErrorHint()
-	}
-	return ""
-}
