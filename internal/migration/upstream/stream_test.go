@@ -8,9 +8,12 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/klauspost/compress/zstd"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
@@ -201,6 +204,34 @@ func TestAnonymousTransactionsAreAssignedGTIDs(t *testing.T) {
 		if file, pos := r.reached(); file != "old.000001" || pos != uint64(o.pos) || !r.feed.empty() {
 			t.Errorf("read to %s:%d, want %d", file, pos, o.pos)
 		}
+	}
+}
+
+// A compressed transaction is logged as the events that it contains.
+func TestCompressedTransactionsAreExpanded(t *testing.T) {
+	encoder, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	o := newFakeBinlog(true)
+	for i, size := range []int{10, 1 << 20} {
+		inner := &fakeBinlog{}
+		inner.rows("shop", size)
+		var events []byte
+		for packets := inner.out.Bytes(); len(packets) > 0; {
+			end := wire.HeaderSize + int(binary.LittleEndian.Uint32(packets)) // the sequence number is 0
+			events, packets = append(events, packets[wire.HeaderSize+1:end]...), packets[end:]
+		}
+		o.gtid(binlog.GTID, uint64(i+1))
+		o.event(binlog.TransactionPayload, encoder.EncodeAll(events, []byte{2, 1, 0, 0})) // compression type zstd, end of the fields
+	}
+	l := &fakeLog{}
+	if err := read(t, o.out.Bytes(), l, &stream{fresh: true}); !errors.Is(err, io.EOF) {
+		t.Fatal(err)
+	}
+	want := []binlog.Type{binlog.GTID, binlog.Query, binlog.TableMap, binlog.WriteRows, binlog.XID}
+	if _, events := transactions(t, l); len(events) != 2 || !slices.Equal(events[0], want) || !slices.Equal(events[1], want) {
+		t.Errorf("events %v, want %v twice", events, want)
 	}
 }
 
