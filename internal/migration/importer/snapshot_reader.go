@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -134,9 +135,10 @@ func (s *snapshot) killBlockingReaders(ctx context.Context) error {
 // default which lock a session waits for, so the statement's text decides, unless it is truncated.
 func (r *tableRead) mayBlock(waiter []string) bool {
 	s := sqltext.Tokenize(waiter[2], sqltext.Mode{})
+	d := ddl.Parse(s)
 	names := func(name string) bool {
 		return slices.ContainsFunc(s, func(t sqltext.Token) bool { return strings.EqualFold(t.Value(), name) })
 	}
 	return waiter[1] == "Waiting for table flush" || len(waiter[2]) == table.ShownBytes || names(r.table.Name) ||
-		s.Is(s.Object(), "database", "schema") && names(r.table.Schema) || s.Match(0, "drop", "trigger")
+		d.Kind == ddl.Database && names(r.table.Schema) || d.Is(ddl.Drop, ddl.Trigger)
 }

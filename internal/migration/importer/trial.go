@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
@@ -86,16 +87,16 @@ func (t *trial) create(ctx context.Context, o Object) error {
 // views when it creates them, but not those in the body of a stored program.
 func (t *trial) inScratchSchema(o Object) Object {
 	s, e := o.Tokens(), sqltext.Editor{Text: o.Text}
-	name := s.SkipIfExists(s.Object() + 1)
+	d := ddl.Parse(s)
+	name := d.Object().From
 	if o.Kind == catalog.Schema {
 		e.Replace(s[name:name+1], t.scratch[o.Name])
 		return Object{ID: schemaID(t.scratch[o.Name]), Text: e.String()}
 	}
-	triggerTable := s.Find(name, "on") + 1
 	for i, token := range s {
 		switch {
 		case !s.Is(i+1, ".") || s.Is(i-1, "."):
-		case i == name, i == triggerTable && o.Kind == catalog.Trigger:
+		case i == name, i == d.On.From && o.Kind == catalog.Trigger:
 			e.Replace(s[i:i+1], " "+t.scratch[o.Schema])
 		case (o.Kind == catalog.Table || o.Kind == catalog.View) && t.known[[2]string{token.Value(), s.At(i + 2).Value()}]:
 			e.Replace(s[i:i+1], " "+t.scratch[token.Value()])
