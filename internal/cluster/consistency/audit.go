@@ -190,7 +190,7 @@ const keyChanged = "its key has changed"
 // Why explains why a chunk's checksum is unknown, or returns "" if it is known.
 func (s Sum) Why(p Chunk) string {
 	if p.Rule != "" && p.Rule != indexRule && s.Unknown == keyChanged || strings.HasPrefix(s.Unknown, unknownRule) {
-		return "its release of phxsql does not compare that"
+		return "its release of phxsql does not support this comparison"
 	}
 	return s.Unknown
 }

@@ -127,7 +127,7 @@ func (p *pass) unmatched(chunks []Chunk, results []Result) (found []Chunk) {
 func (p *pass) noteMembers(withData []paxos.NodeID) {
 	p.res.Nodes = slices.Sorted(maps.Keys(p.nodes))
 	for _, node := range without(withData, p.res.Nodes) {
-		p.miss(fmt.Sprintf("node %d: it took no part in the check", node))
+		p.miss(fmt.Sprintf("node %d: it did not take part in the check", node))
 	}
 	for _, node := range p.res.Nodes {
 		if missed := p.rounds - p.nodes[node]; missed > 0 {

@@ -278,7 +278,7 @@ func (p *pass) recordVerdict(v *Verdict, e *events.Audit) {
 	switch {
 	case v.Failed != "":
 		ev.Kind = events.Diverged
-		ev.Reason = fmt.Sprintf("rows of node %d differ from the master's, and it cannot take these: %s, %s; %s", v.Node, e.Table, e.Range, v.Failed)
+		ev.Reason = fmt.Sprintf("rows of node %d differ from the master's, and they cannot be repaired: %s, %s; %s", v.Node, e.Table, e.Range, v.Failed)
 		log, hint = p.a.o.Logger.Error, "the member is rebuilt, and its data is kept; see 'phxsql why'"
 	case v.Repaired == 0 && v.answered && len(v.deferred) == 0:
 		return // the difference was transient

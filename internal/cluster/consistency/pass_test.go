@@ -106,7 +106,7 @@ func TestRoundFailsIfPositionNotReached(t *testing.T) {
 
 func TestAbsentMemberIsReported(t *testing.T) {
 	p := pass{rounds: 1, nodes: map[paxos.NodeID]int{1: 1, 2: 1}}
-	if p.noteMembers([]paxos.NodeID{1, 2, 3}); !p.res.Incomplete || p.remark() != "not compared: node 3: it took no part in the check" {
+	if p.noteMembers([]paxos.NodeID{1, 2, 3}); !p.res.Incomplete || p.remark() != "not compared: node 3: it did not take part in the check" {
 		t.Errorf("got %+v", p.res)
 	}
 }

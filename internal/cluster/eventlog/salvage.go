@@ -86,7 +86,7 @@ func (s *Salvage) judgeOne(p discarded.Pending, through paxos.Instance, known di
 	}
 	s.events.o.Logger.Info("binary log checked", telemetry.KeyFile, p.File, telemetry.KeyCount, k.Count, telemetry.KeyGTIDs, d.GTIDs, telemetry.KeyDir, path)
 	if !d.Clean() {
-		s.events.o.Logger.Error("transactions taken back that may have been acknowledged", telemetry.KeyGTIDs, d.GTIDs,
+		s.events.o.Logger.Error("rolled back transactions that may have been acknowledged", telemetry.KeyGTIDs, d.GTIDs,
 			telemetry.KeyReason, d.Description(), telemetry.KeyDir, path, telemetry.KeyHint, "keep the directory and report this")
 	}
 	s.events.Record(events.Event{Kind: events.Discarded, Epoch: p.Epoch, Discard: d})

@@ -289,7 +289,7 @@ func (a *Amender) checkNumbering(ctx context.Context, name table.Name, n rewrite
 		name, numberingHint), err)
 }
 
-const numberingHint = "send it as a statement of its own, without LOCK TABLES and without TLS passthrough"
+const numberingHint = "send it as a separate statement, without LOCK TABLES and without TLS passthrough"
 
 // needs reports which inputs of a statement are not the same on all members.
 func needs(n rewrite.Numbering, l sqladmin.Layout) (order, counter bool) {

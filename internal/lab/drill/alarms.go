@@ -11,7 +11,8 @@ import (
 // alarms are the log messages with which an agent reports a violated guarantee. The agent may have
 // repaired the damage itself, so the final state does not always show it.
 var alarms = []string{
-	"transactions taken back that may have been acknowledged",
+	"rolled back transactions that may have been acknowledged",
+	"transactions taken back that may have been acknowledged", // the same alarm in earlier releases
 	"the server holds transactions that the log does not",
 	"this node's rows differ",
 	"rows taken from the master", // a consistency check repaired them, but they should not have differed

@@ -11,7 +11,7 @@ import (
 func TestAlarmsAreFound(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "node1.log")
 	text := `time=1 level=INFO msg="gate opened" node=1
-time=2 level=ERROR msg="transactions taken back that may have been acknowledged" node=1 gtids=a:1
+time=2 level=ERROR msg="rolled back transactions that may have been acknowledged" node=1 gtids=a:1
 time=3 level=INFO msg=restore node=1 reason="the server holds transactions that the log does not"
 time=4 level=INFO msg=restore node=1 reason="the server holds transactions that the log does not"
 time=5 level=WARN msg="request failed" err="panic: is part of a text"

@@ -60,7 +60,7 @@ func (c *checker) lostPrivileges(ctx context.Context, source []acl.Account) erro
 	if len(names) > 0 {
 		c.report.add(Finding{
 			Name: "fewer_privileges", Severity: Warning, What: "accounts with SUPER, FILE, SHUTDOWN or PROXY, which clients of a cluster cannot have",
-			Do: "nothing, unless applications depend on these privileges",
+			Do: "no action is needed, unless applications depend on these privileges",
 		}.withObjects(names))
 	}
 	return nil

@@ -197,7 +197,7 @@ func (c *checker) privileges(ctx context.Context) error {
 	if pauses := have["ALL PRIVILEGES"] || have["LOCK TABLES"] && (have["RELOAD"] || have["FLUSH_TABLES"]); !pauses {
 		c.report.add(Finding{
 			Name: "snapshot_wait", Severity: Note, What: "without RELOAD and LOCK TABLES, a snapshot can start only during a gap in the writes",
-			Do: "nothing, unless the import keeps retrying: then grant both ON *.*, or stop writes for a second",
+			Do: "no action is needed; if the import keeps retrying, grant both ON *.*, or stop writes for a second",
 		})
 	}
 	if !c.facts.CopyOnly && !have["ALL PRIVILEGES"] && !have["SUPER"] && !(have["SYSTEM_VARIABLES_ADMIN"] && have["CONNECTION_ADMIN"]) {
@@ -233,7 +233,7 @@ func (c *checker) binlog(ctx context.Context) error {
 	if v["gtid_mode"] != "ON" {
 		c.report.add(Finding{
 			Name: "no_gtids", Severity: Note, What: "gtid_mode is " + v["gtid_mode"] + ", so replication uses file and position",
-			Do: "nothing; if the source server fails over, abort and repeat the import",
+			Do: "no action is needed; if the source server fails over, abort and repeat the import",
 		})
 	}
 	return c.filters(ctx)

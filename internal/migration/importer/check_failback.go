@@ -36,7 +36,7 @@ func (c *checker) failback(ctx context.Context) error {
 		return err
 	}
 	if !allowed {
-		note("failback_privileges", "no failback with this account: it may not configure replication on the source; hosted services allow that to no account",
+		note("failback_privileges", "no failback with this account: it may not configure replication on the source; hosted services do not grant this privilege",
 			"give 'phxsql failback start' an account with SUPER, RELOAD and EVENT, or use the service's procedure for an external source")
 	}
 	own, err := c.replica(ctx)

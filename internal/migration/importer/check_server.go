@@ -144,7 +144,7 @@ func (c *checker) longTransactions(ctx context.Context) error {
 		`SELECT trx_mysql_thread_id, TIMESTAMPDIFF(SECOND, trx_started, NOW()) FROM information_schema.innodb_trx WHERE trx_started < NOW() - INTERVAL 1 MINUTE`)
 	if wire.HasCode(err, wire.CodeCannotConvert) { // see table.Inspect
 		c.report.addFor([]string{"information_schema.innodb_trx"}, Finding{Name: "transactions_unchecked", Severity: Note,
-			What: "not readable while a statement with an emoji runs, so long-running transactions were not looked for", Do: "repeat the check"})
+			What: "the list of transactions is unreadable while a statement with a 4-byte character runs, so long-running transactions were not checked", Do: "repeat the check"})
 		return nil
 	}
 	var names []string
@@ -175,7 +175,7 @@ func (c *checker) cluster(ctx context.Context) error {
 		err = c.schemaDefaults(ctx, record)
 	}
 	c.report.addFor(others, Finding{Name: "not_empty", Severity: Note, What: "the cluster has other objects, which are kept",
-		Do: "nothing; they are read-only until the cut-over"})
+		Do: "no action is needed; they are read-only until the cut-over"})
 	return err
 }
 

@@ -50,7 +50,7 @@ func (c *checker) asciiColumns(ctx context.Context) error {
 	}
 	remedy := "on the source server, correct the rows WHERE " + nonASCII("c") + ", or change the column to VARBINARY"
 	c.report.addFor(invalid, Finding{Name: "invalid_ascii", Severity: Blocker,
-		What: "ascii columns that hold other bytes, which later releases cannot store", Do: remedy})
+		What: "ascii columns that contain non-ASCII bytes, which later releases cannot store", Do: remedy})
 	c.report.addFor(unknown, Finding{Name: "ascii_unchecked", Severity: Note,
 		What: "ascii columns that are too large to check; a byte above 127 stops the copy", Do: remedy})
 	return nil

@@ -79,7 +79,7 @@ func (c *copier) indexes(ctx context.Context, tables []Object) error {
 		if c.creator.record.created[t.ID] != withoutIndexes+checksum(t) {
 			continue
 		}
-		err := c.main.Retry(ctx, "keep a record of the import", func(conn *sql.Conn) error {
+		err := c.main.Retry(ctx, "record the import", func(conn *sql.Conn) error {
 			return c.creator.record.put(ctx, conn, t.ID, checksum(t))
 		})
 		if err != nil {

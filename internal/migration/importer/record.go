@@ -79,7 +79,7 @@ func (r *Record) write(ctx context.Context, s *reconnect.Session) error {
 	if err != nil {
 		return fmt.Errorf("encode the record of the import: %w", err)
 	}
-	return s.Retry(ctx, "keep a record of the import", func(conn *sql.Conn) error {
+	return s.Retry(ctx, "record the import", func(conn *sql.Conn) error {
 		if err := table.Exec(ctx, conn, recordTables...); err != nil {
 			return err
 		}

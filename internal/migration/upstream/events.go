@@ -114,7 +114,7 @@ func (m *mirror) reconcileEvents(ctx context.Context, s *mirrorSessions, final b
 		}
 	}
 	if len(refused) > 0 {
-		notices = append(notices, notice(eventsDiffer, "events whose status in the cluster is not the source's", refused,
+		notices = append(notices, notice(eventsDiffer, "events whose status in the cluster differs from the source's", refused,
 			"after the cut-over, run ALTER EVENT ... ENABLE or DISABLE"))
 	}
 	if len(idle) > 0 {

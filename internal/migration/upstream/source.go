@@ -233,7 +233,7 @@ func (a sourceInfo) validate(req *api.FollowStart) error {
 	case a.format != "ROW":
 		return refuse("binlog_format is "+a.format, "run 'SET GLOBAL binlog_format = ROW' there, and reconnect its clients before the copy")
 	case req.GTIDs != "" && !a.gtids:
-		return refuse("the server's gtid_mode is not ON", "name a file and position instead of GTIDs")
+		return refuse("the server's gtid_mode is not ON", "specify a file and position instead of GTIDs")
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ type Object struct {
 }
 
 // ErrHidden means that the account lacks the privilege to read a definition.
-var ErrHidden = errors.New("the account may not see its text")
+var ErrHidden = errors.New("the account lacks the privilege to read its definition")
 
 // IsDropped reports whether an error means that an object, or its schema, no longer exists.
 func IsDropped(err error) bool {

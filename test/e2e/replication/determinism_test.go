@@ -372,13 +372,13 @@ func refusedComputations(t *testing.T, c *drill.Cluster) {
 	// The proxy cannot recognize this statement, so it is rolled back when it commits.
 	m := fixture.Master(t, c, ctx)
 	execAll(t, ctx, conn, fmt.Sprintf("SET @s = CONVERT(X'%x' USING utf8mb4)", addKey), "PREPARE s FROM @s")
-	refused("EXECUTE s", "as a statement of its own")
+	refused("EXECUTE s", "as a separate statement")
 	if err := c.WaitHealthy(ctx); err != nil {
 		t.Fatal(err)
 	}
 	checkResultOnMembers(t, ctx, c, "refused",
 		"SELECT COUNT(*) FROM information_schema.columns WHERE table_schema = 'refused' AND column_name = 'id'", "{0 true}")
-	if why, err := c.Run(ctx, "why", "--addr", m.Admin); err != nil || !strings.Contains(why, "as a statement of its own") {
+	if why, err := c.Run(ctx, "why", "--addr", m.Admin); err != nil || !strings.Contains(why, "as a separate statement") {
 		t.Errorf("the history gives no remedy: %v\n%s", err, why)
 	}
 	conn = sessionOn(t, ctx, db, nil, "nested")
