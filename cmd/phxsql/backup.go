@@ -170,7 +170,7 @@ run it outside the cluster.`,
 			if err != nil {
 				return err
 			}
-			keys, err := readKey(key)
+			keys, err := archive.ReadKeys(key)
 			if err != nil {
 				return err
 			}

@@ -2,27 +2,14 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/platform/hint"
-	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/recovery/backup"
 	"github.com/phxsql/phxsql/internal/recovery/restore"
 )
-
-const (
-	verifyPoll = 500 * time.Millisecond
-	// verifyGrace is how long a request may be absent from the status before it counts as lost.
-	verifyGrace = 10 * time.Second
-	// verifyAttempts limits the requests when the member that sends the backups keeps changing.
-	verifyAttempts = 5
-)
-
-var errVerifyLost = errors.New("the member that ran the trial restore is no longer responsible for backups")
 
 func backupVerifyCommand(std stdio) *cobra.Command {
 	var t target
@@ -64,10 +51,7 @@ func verifyAndWait(ctx context.Context, c *api.Client, std stdio, output format)
 	if output == formatJSON {
 		show = func(restore.Progress) {}
 	}
-	v, err := verifyOnce(ctx, c, show)
-	for n := 1; n < verifyAttempts && errors.Is(err, errVerifyLost); n++ {
-		v, err = verifyOnce(ctx, c, show)
-	}
+	v, err := backup.VerifyAndWait(ctx, c, show)
 	switch {
 	case err != nil:
 		return err
@@ -84,58 +68,4 @@ func verifyAndWait(ctx context.Context, c *api.Client, std stdio, output format)
 		return &exitError{exitUnhealthy}
 	}
 	return err
-}
-
-// verifyOnce requests a trial restore and polls the status for its result.
-func verifyOnce(ctx context.Context, c *api.Client, show func(restore.Progress)) (*api.BackupVerification, error) {
-	request, err := api.VerifyBackup.Call(ctx, c, api.BackupRequest{By: c.By})
-	if err != nil {
-		return nil, err
-	}
-	if request.Requested.IsZero() {
-		return nil, hint.Add(errors.New("the trial restore has started, but a member's release does not support --wait"), "'phxsql status' shows the result")
-	}
-	for seen := time.Now(); time.Since(seen) < verifyGrace; {
-		if err := retry.Sleep(ctx, verifyPoll); err != nil {
-			return nil, err
-		}
-		st, err := c.Status(ctx)
-		if err != nil {
-			continue
-		}
-		v, err := verificationOf(st, request)
-		if errors.Is(err, errVerifyLost) {
-			continue
-		}
-		if err != nil || !v.Ended.IsZero() {
-			return v, err
-		}
-		seen = time.Now()
-		for _, m := range st.Members {
-			if m.ID == request.Member && m.Backup != nil && m.Backup.TrialProgress != nil {
-				show(restore.Progress(*m.Backup.TrialProgress))
-			}
-		}
-	}
-	return nil, errVerifyLost
-}
-
-// verificationOf returns the state of a request, or of a later one that has replaced it.
-func verificationOf(st api.Status, request api.BackupResult) (*api.BackupVerification, error) {
-	for _, m := range st.Members {
-		if m.ID != request.Member || !m.Alive || m.Backup == nil {
-			continue
-		}
-		v := m.Backup.Verification
-		if v == nil || v.Requested.Before(request.Requested) {
-			break
-		}
-		for _, p := range m.Problems {
-			if p.Name == api.ProblemBackupStopped && v.Ended.IsZero() {
-				return nil, hint.Add(errors.New("backups have stopped "+p.Reason), p.Hint)
-			}
-		}
-		return v, nil
-	}
-	return nil, errVerifyLost
 }

@@ -10,11 +10,11 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 	"github.com/phxsql/phxsql/internal/recovery/restore"
-	"github.com/phxsql/phxsql/paxos"
 )
 
 const (
@@ -88,7 +88,7 @@ func (o origin) Fill(ctx context.Context, cfg config.Config) error {
 	if err != nil {
 		return err
 	}
-	keys, err := readKey(b.RestoreKeyFile)
+	keys, err := archive.ReadKeys(b.RestoreKeyFile)
 	if err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func (o origin) Fill(ctx context.Context, cfg config.Config) error {
 	at, _ := b.RestoreTime() // validated with the configuration
 	res, err := restore.Run(ctx, restore.Options{
 		Store: store, Cluster: b.RestoreCluster, Moment: archive.Moment{At: at}, Keys: keys,
-		Config: cfg, Group: paxos.Group(dataGroup), Install: in, Logger: o.log,
+		Config: cfg, Group: datadir.LogGroup, Install: in, Logger: o.log,
 		OnProgress: func(p restore.Progress) { o.log.Info("restoring", telemetry.KeyState, restoreLine(p)) },
 	})
 	if err != nil {

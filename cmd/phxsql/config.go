@@ -17,6 +17,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/recovery/archive"
+	"github.com/phxsql/phxsql/internal/recovery/offlinelog"
 )
 
 func configCommand(std stdio) *cobra.Command {
@@ -112,7 +114,7 @@ func checkBinding(c config.Config) config.Faults {
 	if blank, _ := datadir.Blank(c.Node.DataDir); blank {
 		return nil
 	}
-	_, st, err := readOfflineLog(c.Node.DataDir)
+	st, err := offlinelog.ReadState(c.Node.DataDir)
 	if err != nil {
 		return config.Faults{{Key: "node.data_dir", Reason: "the address has changed, and the membership cannot be read: " + err.Error()}}
 	}
@@ -137,7 +139,7 @@ func checkCreation(c config.Config) (faults config.Faults) {
 	switch b := c.Bootstrap; {
 	case !b.Create:
 	case b.RestoreFrom != "":
-		_, err := readKey(b.RestoreKeyFile)
+		_, err := archive.ReadKeys(b.RestoreKeyFile)
 		add("bootstrap.restore_key_file", err)
 	case api.CheckAccount(b.User, "") != nil:
 		add("bootstrap.user", api.CheckAccount(b.User, ""))

@@ -139,7 +139,7 @@ func TestConfigCheckAgreesWithBind(t *testing.T) {
 	ms := paxos.Members{Cluster: "X", List: []paxos.Member{
 		{ID: 1, Role: paxos.Voter, Log: l.Identity(), Addr: "db1:3308"}, {ID: 2, Role: paxos.Voter, Addr: "db2:3308"},
 	}}
-	if err := errors.Join(replica.Install(l, dataGroup, 1, ms), l.Close()); err != nil {
+	if err := errors.Join(replica.Install(l, datadir.LogGroup, 1, ms), l.Close()); err != nil {
 		t.Fatal(err)
 	}
 	for peer, refused := range map[string]bool{"alias1:3308": false, "db1:3308": false, "alias1:4308": true, "copy1:3308": true} {

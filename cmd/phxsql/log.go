@@ -10,6 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/recovery/offlinelog"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -50,7 +51,7 @@ the order in which they were written and reports any damage.`,
 func (o *dumpOptions) dump(ctx context.Context, f func(api.LogEntry) error) error {
 	from, to := paxos.Instance(o.from), paxos.Instance(o.to)
 	if o.dir != "" {
-		return dumpDir(o.dir, from, to, f)
+		return offlinelog.Dump(o.dir, from, to, f)
 	}
 	return o.use(func(c *api.Client) error { return api.DumpLog.Call(ctx, c, api.LogRange{From: from, To: to}, f) })
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/golden"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/vfs"
@@ -33,7 +34,7 @@ func writeLog(t *testing.T, dataDir string) {
 	members := paxos.Members{Cluster: "c1", List: []paxos.Member{{ID: 1, Role: paxos.Voter, Addr: "a:1"}}}
 	put := func(i, round uint64, kind paxos.EntryKind, data []byte) {
 		e := paxos.Entry{Instance: paxos.Instance(i), Ballot: paxos.Ballot{Round: round, Node: 1}, Kind: kind, Data: data}
-		if _, err := l.Append(wal.Record{Group: dataGroup, Kind: wal.KindEntry, Index: i, Payload: paxos.AppendEntry(nil, e)}); err != nil {
+		if _, err := l.Append(wal.Record{Group: datadir.LogGroup, Kind: wal.KindEntry, Index: i, Payload: paxos.AppendEntry(nil, e)}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -44,7 +45,7 @@ func writeLog(t *testing.T, dataDir string) {
 	put(4, 2, paxos.Normal, txn(9, 2))
 	put(5, 2, paxos.Normal, txn(1, 3))
 	const stateChosen = 2 // as package replica writes it
-	if _, err := l.Append(wal.Record{Group: dataGroup, Kind: wal.KindState, Key: stateChosen, Payload: []byte{4, 0, 0, 0, 0, 0, 0, 0}}); err != nil {
+	if _, err := l.Append(wal.Record{Group: datadir.LogGroup, Kind: wal.KindState, Key: stateChosen, Payload: []byte{4, 0, 0, 0, 0, 0, 0, 0}}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := l.Sync(); err != nil {

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,13 +17,12 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/setup"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/platform/textfile"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 	"github.com/phxsql/phxsql/internal/recovery/restore"
-	"github.com/phxsql/phxsql/paxos"
 )
 
 type restoreOptions struct {
@@ -95,7 +93,7 @@ func (o *restoreOptions) run(ctx context.Context, io stdio) (err error) {
 	if err != nil {
 		return err
 	}
-	keys, err := readKey(o.key)
+	keys, err := archive.ReadKeys(o.key)
 	if err != nil {
 		return err
 	}
@@ -132,7 +130,7 @@ func (o *restoreOptions) run(ctx context.Context, io stdio) (err error) {
 	began := time.Now()
 	options := restore.Options{
 		Store: store, Cluster: o.cluster, Moment: m, AllowInexact: o.inexact, Keys: keys,
-		Config: cfg, Group: paxos.Group(dataGroup), Install: in, Upgrade: o.series != "",
+		Config: cfg, Group: datadir.LogGroup, Install: in, Upgrade: o.series != "",
 		Backup: o.backup, AtBackup: o.backup != "", OnProgress: showRestore(io.err), Logger: log,
 	}
 	if loader != nil {
@@ -175,23 +173,6 @@ func printRestoreNotes(io stdio, res restore.Result, path string) {
 	if res.Prepared > 0 {
 		fmt.Fprintf(io.out, "prepared XA transactions (%d) hold their locks until XA COMMIT or XA ROLLBACK; XA RECOVER lists them\n", res.Prepared)
 	}
-}
-
-// readKey reads the key file that decrypts backups. An empty path means that they are not
-// encrypted.
-func readKey(path string) (archive.Keys, error) {
-	if path == "" {
-		return archive.Keys{}, nil
-	}
-	text, err := textfile.Read(path)
-	if err != nil {
-		return archive.Keys{}, fmt.Errorf("read the key: %w", err)
-	}
-	var lines []byte
-	for line := range strings.Lines(text) {
-		lines = append(lines, textfile.Trim(line)+"\n"...)
-	}
-	return archive.ParseKeys(lines)
 }
 
 // recoveryTarget returns the point in time that the flags select.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/platform/proc"
+	"github.com/phxsql/phxsql/internal/platform/systemd"
 )
 
 // configCheckTimeout limits the configuration check by the executable on disk.
@@ -51,8 +52,8 @@ func (s self) check(ctx context.Context) error {
 
 // replace re-executes the program on disk. The process ID does not change, so a supervisor does not
 // notice the restart. It returns only on failure.
-func (s self) replace(sd systemd) error {
-	err := proc.Exec(s.program, []string{s.program, "server", "--config", s.config}, sd.environ())
+func (s self) replace(sd systemd.Socket) error {
+	err := proc.Exec(s.program, []string{s.program, "server", "--config", s.config}, sd.Environ())
 	return fmt.Errorf("restart %s: %w (hint: start the node's service; no data is lost)", s.program, err)
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/bootstrap"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/proc"
+	"github.com/phxsql/phxsql/internal/platform/systemd"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
@@ -61,18 +62,18 @@ func serve(ctx context.Context, path string, cfg config.Config, io stdio) error 
 	if err := proc.Relax(self.program); err != nil {
 		log.Debug("timer slack not set; CPU usage is slightly higher", "error", err)
 	}
-	sd := findSystemd()
-	defer context.AfterFunc(ctx, func() { sd.notify(log, "STOPPING=1") })()
+	sd := systemd.Find()
+	defer context.AfterFunc(ctx, func() { sd.Notify(log, "STOPPING=1") })()
 	go proc.Adapt(ctx)
 	starting, started := context.WithCancel(ctx)
 	defer started()
-	go extendStart(starting, func() uint64 {
+	go systemd.ExtendStart(starting, func() uint64 {
 		read, _ := proc.IO(os.Getpid())
 		return read
-	}, func(state string) { sd.notify(log, state) })
+	}, func(state string) { sd.Notify(log, state) })
 	ready := func() {
 		started()
-		sd.notify(log, "READY=1")
+		sd.Notify(log, "READY=1")
 	}
 	if cfg.Bootstrap.Members != "" {
 		cfg.Node.ID, err = bootstrap.Await(ctx, cfg, origin{cfg, log}, log, ready)

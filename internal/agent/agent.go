@@ -37,12 +37,8 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/programs"
 	"github.com/phxsql/phxsql/internal/recovery/diskcopy"
 	"github.com/phxsql/phxsql/internal/recovery/undo"
-	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/wal"
 )
-
-// dataGroup is the Paxos group of the only log that a node replicates.
-const dataGroup paxos.Group = 1
 
 // ErrRestart is returned by Run when the node has shut down cleanly because a restart was
 // requested. The caller starts it again.

@@ -9,6 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/recovery/backup"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -36,7 +37,7 @@ func buildBackups(a *Agent) {
 		UsedByOthers: a.backups.usedByOthers, Repaired: a.backups.repaired,
 		Settle: a.db.alters.Settle, Pace: a.rebuild.BeginBackup, Logger: a.component("backup"),
 		Trials: backup.Trials{
-			Config: a.settings.Now, Install: a.install, Record: a.auditor.Record, Publish: a.events.Record, Group: dataGroup, Serve: serveTrial,
+			Config: a.settings.Now, Install: a.install, Record: a.auditor.Record, Publish: a.events.Record, Group: datadir.LogGroup, Serve: serveTrial,
 			Follows: func() bool { return a.backups.state() == api.StateFollower },
 		},
 	})

@@ -154,7 +154,7 @@ func (a *Agent) buildLog() (base journal.Base, err error) {
 	if err != nil {
 		return base, err
 	}
-	a.bases = rebuild.BaseStore{Dir: a.cfg.Node.DataDir, Log: a.wal, Group: wal.Group(dataGroup)}
+	a.bases = rebuild.BaseStore{Dir: a.cfg.Node.DataDir, Log: a.wal, Group: datadir.LogGroup}
 	if base, err = a.bases.Recover(); err != nil {
 		return base, err
 	}
@@ -168,7 +168,7 @@ func (a *Agent) buildLog() (base journal.Base, err error) {
 	})
 	pc := paxos.Defaults(a.cfg.Node.ID, randBelow)
 	pc.Lease, pc.Heartbeat, pc.ClockError = time.Duration(a.cfg.Consensus.Lease), time.Duration(a.cfg.Consensus.Heartbeat), a.cfg.Consensus.ClockError
-	a.group, err = a.host.Start(dataGroup, pc)
+	a.group, err = a.host.Start(datadir.LogGroup, pc)
 	return base, err
 }
 

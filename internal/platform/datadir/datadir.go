@@ -137,3 +137,6 @@ func CheckDisk(dir string, limit time.Duration) (took time.Duration, err error) 
 	}
 	return best, nil
 }
+
+// LogGroup is the Paxos group of a node's only replicated log.
+const LogGroup = 1

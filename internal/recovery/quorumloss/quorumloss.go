@@ -25,9 +25,6 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// dataGroup is the WAL group of the node's only replicated log.
-const dataGroup wal.Group = 1
-
 // ErrNoCluster means that the log contains no membership.
 var ErrNoCluster = errors.New("belongs to no cluster")
 
@@ -84,7 +81,7 @@ func Open(cfg config.Config) (*Survivor, error) {
 func (s *Survivor) Close() error { return s.log.Close() }
 
 func (s *Survivor) inspect() error {
-	st, err := replica.Recover(s.log, dataGroup)
+	st, err := replica.Recover(s.log, datadir.LogGroup)
 	if err != nil {
 		return err
 	}
@@ -102,7 +99,7 @@ func (s *Survivor) inspect() error {
 		}
 		s.Changes = append(s.Changes, ms)
 	}
-	_, last := s.log.Bounds(dataGroup)
+	_, last := s.log.Bounds(datadir.LogGroup)
 	s.Last = max(paxos.Instance(last), st.Chosen)
 	for i := s.Last; i > 0 && s.GTID == ""; i-- {
 		e, ok := s.read(i)
@@ -118,7 +115,7 @@ func (s *Survivor) inspect() error {
 }
 
 func (s *Survivor) read(i paxos.Instance) (e paxos.Entry, ok bool) {
-	b, err := s.log.Read(dataGroup, uint64(i))
+	b, err := s.log.Read(datadir.LogGroup, uint64(i))
 	if err == nil {
 		e, err = paxos.DecodeEntry(b)
 	}
@@ -245,7 +242,7 @@ func (r *Report) OtherIDs() []paxos.NodeID {
 
 // Replace gives the log a new membership, without any check; see replica.Refound.
 func (s *Survivor) Replace(ms paxos.Members) error {
-	if err := replica.Refound(s.log, dataGroup, ms); err != nil {
+	if err := replica.Refound(s.log, datadir.LogGroup, ms); err != nil {
 		return err
 	}
 	s.Members = ms

@@ -1,4 +1,5 @@
-package main
+// Package systemd reports the state of a starting or stopping node to systemd; see sd_notify(3).
+package systemd
 
 import (
 	"context"
@@ -14,19 +15,20 @@ import (
 
 const notifySocket = "NOTIFY_SOCKET"
 
-// systemd is the path of systemd's notification socket; see sd_notify(3). It is empty if systemd
-// expects no notifications.
-type systemd string
+// Socket is the path of systemd's notification socket. It is empty if systemd expects no
+// notifications.
+type Socket string
 
-// findSystemd returns the socket and removes it from the environment. Otherwise mysqld would send
+// Find returns the socket and removes it from the environment. Otherwise mysqld would send
 // its own notifications to it.
-func findSystemd() systemd {
-	s := systemd(os.Getenv(notifySocket))
+func Find() Socket {
+	s := Socket(os.Getenv(notifySocket))
 	_ = os.Unsetenv(notifySocket) // it fails for malformed names only
 	return s
 }
 
-func (s systemd) notify(log *slog.Logger, state string) {
+// Notify sends a state, such as "READY=1". It logs a failure.
+func (s Socket) Notify(log *slog.Logger, state string) {
 	if s == "" {
 		return
 	}
@@ -48,9 +50,9 @@ const (
 	startExtension = 90 * time.Second
 )
 
-// extendStart keeps systemd waiting while the node reads its log, until ctx ends. A start that hangs
+// ExtendStart keeps systemd waiting while the node reads its log, until ctx ends. A start that hangs
 // still times out. read returns the bytes that the process has read.
-func extendStart(ctx context.Context, read func() uint64, notify func(state string)) {
+func ExtendStart(ctx context.Context, read func() uint64, notify func(state string)) {
 	for before := read(); retry.Sleep(ctx, startPoll) == nil; {
 		if now := read(); now >= before+startProgress {
 			notify(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", startExtension.Microseconds()))
@@ -59,8 +61,8 @@ func extendStart(ctx context.Context, read func() uint64, notify func(state stri
 	}
 }
 
-// environ returns the environment for re-executing this program, including the socket.
-func (s systemd) environ() []string {
+// Environ returns the environment for re-executing this program, including the socket.
+func (s Socket) Environ() []string {
 	if s == "" {
 		return os.Environ()
 	}

@@ -1,4 +1,6 @@
-package main
+// Package offlinelog reads the replicated log from the files of a data directory, without a running
+// node. It also works on a damaged log.
+package offlinelog
 
 import (
 	"fmt"
@@ -6,18 +8,16 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/consensus/replica"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/vfs"
 	"github.com/phxsql/phxsql/wal"
 )
 
-// dataGroup is the Paxos group of the node's only replicated log.
-const dataGroup wal.Group = 1
-
-// offlineLog holds the results of a first pass over the log files. It implements enough of the log
+// reader holds the results of a first pass over the log files. It implements enough of the log
 // interface for replica.Recover to determine which entries are chosen.
-type offlineLog struct {
+type reader struct {
 	dir    string
 	states map[uint8][]byte
 	// latest maps each instance to the sequence number of its last record, which supersedes earlier
@@ -27,49 +27,55 @@ type offlineLog struct {
 }
 
 // State returns the latest state under a key.
-func (o *offlineLog) State(_ wal.Group, key uint8) ([]byte, bool) {
+func (o *reader) State(_ wal.Group, key uint8) ([]byte, bool) {
 	b, ok := o.states[key]
 	return b, ok
 }
 
 // Bounds reports an empty log: the chosen position does not depend on the entries.
-func (o *offlineLog) Bounds(wal.Group) (first, last uint64) { return 0, 0 }
+func (o *reader) Bounds(wal.Group) (first, last uint64) { return 0, 0 }
 
 // Trimmed returns the latest trim position.
-func (o *offlineLog) Trimmed(wal.Group) uint64 { return o.trim }
+func (o *reader) Trimmed(wal.Group) uint64 { return o.trim }
 
 // Read always returns wal.ErrNotFound, consistent with Bounds.
-func (o *offlineLog) Read(wal.Group, uint64) ([]byte, error) { return nil, wal.ErrNotFound }
+func (o *reader) Read(wal.Group, uint64) ([]byte, error) { return nil, wal.ErrNotFound }
 
 // Append always fails, because the log is read-only.
-func (o *offlineLog) Append(...wal.Record) (wal.LSN, error) { return 0, wal.ErrClosed }
+func (o *reader) Append(...wal.Record) (wal.LSN, error) { return 0, wal.ErrClosed }
 
-// dumpDir calls f for the entries in the log of a data directory, in the order in which they were
+// Dump calls f for the entries in the log of a data directory, in the order in which they were
 // written, and for each damaged region.
-func dumpDir(dataDir string, from, to paxos.Instance, f func(api.LogEntry) error) error {
-	o, st, err := readOfflineLog(dataDir)
+func Dump(dataDir string, from, to paxos.Instance, f func(api.LogEntry) error) error {
+	o, st, err := open(dataDir)
 	if err != nil {
 		return err
 	}
 	return o.print(st.Chosen, from, to, f)
 }
 
-// readOfflineLog scans the log of a data directory, and returns its state without the entries. It
+// ReadState returns the Paxos state in the log of a data directory, without the entries.
+func ReadState(dataDir string) (paxos.State, error) {
+	_, st, err := open(dataDir)
+	return st, err
+}
+
+// open scans the log of a data directory, and returns its state without the entries. It
 // changes nothing and takes no lock.
-func readOfflineLog(dataDir string) (*offlineLog, paxos.State, error) {
-	o := &offlineLog{dir: filepath.Join(dataDir, "log"), states: map[uint8][]byte{}, latest: map[uint64]int{}}
+func open(dataDir string) (*reader, paxos.State, error) {
+	o := &reader{dir: filepath.Join(dataDir, "log"), states: map[uint8][]byte{}, latest: map[uint64]int{}}
 	if _, err := wal.ReadIdentity(vfs.OS{}, o.dir); err != nil {
 		return nil, paxos.State{}, hint.Add(err, "specify the data directory of a node (node.data_dir)")
 	}
 	if err := o.scan(); err != nil {
 		return nil, paxos.State{}, err
 	}
-	st, err := replica.Recover(o, dataGroup)
+	st, err := replica.Recover(o, datadir.LogGroup)
 	return o, st, err
 }
 
 // scan is the first pass.
-func (o *offlineLog) scan() error {
+func (o *reader) scan() error {
 	n := 0
 	for raw, err := range wal.Records(vfs.OS{}, o.dir) {
 		if err != nil {
@@ -77,7 +83,7 @@ func (o *offlineLog) scan() error {
 		}
 		n++
 		r := raw.Record
-		if raw.Damage != nil || r.Group != dataGroup {
+		if raw.Damage != nil || r.Group != datadir.LogGroup {
 			continue
 		}
 		switch r.Kind {
@@ -94,7 +100,7 @@ func (o *offlineLog) scan() error {
 
 // print is the second pass. It also decodes the entries outside the range, because they determine
 // the current epoch.
-func (o *offlineLog) print(chosen, from, to paxos.Instance, f func(api.LogEntry) error) error {
+func (o *reader) print(chosen, from, to paxos.Instance, f func(api.LogEntry) error) error {
 	var d api.Describer
 	n := 0
 	for raw, err := range wal.Records(vfs.OS{}, o.dir) {
@@ -107,7 +113,7 @@ func (o *offlineLog) print(chosen, from, to paxos.Instance, f func(api.LogEntry)
 		switch {
 		case raw.Damage != nil:
 			le = api.LogEntry{Instance: paxos.Instance(r.Index), Kind: "damaged", Detail: raw.Damage.Error()}
-		case r.Group != dataGroup || r.Kind != wal.KindEntry || o.latest[r.Index] != n || r.Index < o.trim:
+		case r.Group != datadir.LogGroup || r.Kind != wal.KindEntry || o.latest[r.Index] != n || r.Index < o.trim:
 			continue
 		default:
 			le = describeRaw(&d, r, chosen)

@@ -1,4 +1,4 @@
-package main
+package systemd
 
 import (
 	"context"
@@ -22,14 +22,14 @@ func TestNotifySocketIsHiddenFromChildren(t *testing.T) {
 	}
 	defer l.Close()
 	t.Setenv(notifySocket, path)
-	s := findSystemd()
+	s := Find()
 	if v, ok := os.LookupEnv(notifySocket); ok {
 		t.Errorf("children get %s=%s", notifySocket, v)
 	}
-	if !slices.Contains(s.environ(), notifySocket+"="+path) {
+	if !slices.Contains(s.Environ(), notifySocket+"="+path) {
 		t.Error("a re-executed node does not inherit the socket")
 	}
-	s.notify(slog.Default(), "READY=1")
+	s.Notify(slog.Default(), "READY=1")
 	b := make([]byte, 64)
 	if n, err := l.Read(b); err != nil || string(b[:n]) != "READY=1" {
 		t.Errorf("%q, %v", b[:n], err)
@@ -44,7 +44,7 @@ func TestStartIsExtendedOnlyWhileTheNodeReads(t *testing.T) {
 		defer cancel()
 		began := time.Now()
 		deadline := began.Add(90 * time.Second)
-		extendStart(ctx, func() uint64 { return uint64(min(time.Since(began), reading).Seconds()) << 20 }, func(state string) {
+		ExtendStart(ctx, func() uint64 { return uint64(min(time.Since(began), reading).Seconds()) << 20 }, func(state string) {
 			if state != "EXTEND_TIMEOUT_USEC=90000000" || time.Now().After(deadline) {
 				t.Errorf("got %s after %v", state, time.Since(began))
 			}
