@@ -17,7 +17,7 @@ func (a *Agent) buildSettings() (err error) {
 	a.settings = settings.New(settings.Options{
 		Self: a.cfg.Node.ID, File: &a.cfg, Own: a.commonOptions, Journal: a.journal.Journal, Group: a.group, Peers: a.peers, Server: a.db.Server,
 		Install: a.install, Witness: a.witness(),
-		Describe: map[string]func(string) string{upstream.Key: upstream.Describe, upstream.FormerKey: upstream.DescribeFormer},
+		Describe: upstream.Descriptions(),
 		Check: func(ctx context.Context, set map[string]string) error {
 			return errors.Join(a.frontend.checkAccounts(ctx, set), a.backups.CheckTarget(ctx, set["backup.target"]))
 		},

@@ -13,26 +13,29 @@ import (
 
 // ReadOnlyKey is present in the settings while the cluster is in read-only mode. It is not a
 // configuration key: no node's file can set it, and a restored cluster does not inherit it.
-const ReadOnlyKey = "read_only"
+const ReadOnlyKey journal.Key[bool] = "read_only"
 
 // ReadOnly reports whether the cluster is in read-only mode. It reads the journal directly, so that
 // a new leader knows the mode as soon as it knows its epoch.
 func (sh *Shared) ReadOnly() bool {
 	s, _ := sh.o.Journal.Settings()
-	_, on := s.Values[ReadOnlyKey]
-	return on
+	return ReadOnlyKey.IsSet(s)
 }
 
 // ChangeReadOnly stores the mode in the log. It works only on the leader.
 func (sh *Shared) ChangeReadOnly(ctx context.Context, on bool, by string) error {
 	_, err := sh.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
-		switch _, is := now.Values[ReadOnlyKey]; {
-		case is == on:
-			return entry.Change{}, nil
-		case is:
-			return entry.Change{By: by, Unset: []string{ReadOnlyKey}}, nil
+		c := entry.Change{By: by}
+		switch {
+		case !on:
+			ReadOnlyKey.Unset(&c, now)
+		case !ReadOnlyKey.IsSet(now):
+			if err := sh.checkReadOnly(); err != nil {
+				return c, err
+			}
+			return ReadOnlyKey.Change(by, true)
 		}
-		return entry.Change{By: by, Set: map[string]string{ReadOnlyKey: "true"}}, sh.checkReadOnly()
+		return c, nil
 	})
 	return err
 }

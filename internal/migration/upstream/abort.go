@@ -49,7 +49,7 @@ func (f *Replicator) onAbort(ctx context.Context, _ paxos.NodeID, req api.Follow
 		st.Release = st.Release || st.Finishing && !st.ReadOnly
 		st.Aborting, st.Finishing, st.Force, st.Since = true, false, false, time.Now().UTC()
 		st.Refused, st.Hint = "the import was aborted", ""
-		return changeOf(req.By, map[string]any{Key: st})
+		return stateKey.Change(req.By, st)
 	})
 }
 
@@ -73,9 +73,9 @@ func (f *Replicator) abort(ctx context.Context, st State) error {
 		if !have.ContainsSet(f.o.Journal.Executed()) {
 			return entry.Change{}, errNotApplied
 		}
-		c := entry.Change{By: systemAuthor, Unset: importKeys(now)}
-		holdEvents(now, &c)
-		return c, nil
+		c := endImport(systemAuthor, now)
+		err := holdEvents(now, &c)
+		return c, err
 	})
 	if errors.Is(err, errNotApplied) {
 		return nil // the next step checks again

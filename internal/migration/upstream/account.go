@@ -23,7 +23,7 @@ type sourceAccount struct {
 
 // login decrypts the password and returns the connection parameters.
 func (a *sourceAccount) login(st State) (login, error) {
-	password, err := a.o.Secret.Open(Key, st.Password)
+	password, err := a.o.Secret.Open(passwordLabel, st.Password)
 	if err != nil {
 		return login{}, hint.Add(fmt.Errorf("decrypt the password of the source account: %w", err),
 			"the cluster secret has changed: run 'phxsql import abort', then the same 'phxsql import' again")
@@ -36,14 +36,14 @@ func (a *sourceAccount) login(st State) (login, error) {
 // reseal re-encrypts the password after a rotation of the cluster secret, because the old secret is
 // eventually removed.
 func (a *sourceAccount) reseal(ctx context.Context, st State) {
-	if !a.o.Secret.Outdated(Key, st.Password) {
+	if !a.o.Secret.Outdated(passwordLabel, st.Password) {
 		return
 	}
-	password, err := a.o.Secret.Open(Key, st.Password)
+	password, err := a.o.Secret.Open(passwordLabel, st.Password)
 	if err != nil {
 		return // login reports the error
 	}
-	sealed, err := a.o.Secret.Seal(Key, password)
+	sealed, err := a.o.Secret.Seal(passwordLabel, password)
 	if err == nil {
 		_, err = a.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 			is, ok := Followed(now)
@@ -51,7 +51,7 @@ func (a *sourceAccount) reseal(ctx context.Context, st State) {
 				return entry.Change{}, nil
 			}
 			is.Password = sealed
-			return changeOf(systemAuthor, map[string]any{Key: is})
+			return stateKey.Change(systemAuthor, is)
 		})
 	}
 	if err != nil {

@@ -220,7 +220,7 @@ func lockedOut(findings []acl.Finding, accept []string) (reason, do string) {
 type handover struct {
 	notices []api.Problem
 	// apply extends the settings change that ends the import.
-	apply func(now *journal.Settings, c *entry.Change)
+	apply func(now *journal.Settings, c *entry.Change) error
 }
 
 // synchronize performs the final reconciliation. If stopped is true, the source no longer accepts

@@ -68,7 +68,7 @@ func newUUID() (u gtid.UUID) {
 
 // onStart validates the source server, and records it in the log as the replication source.
 func (f *Replicator) onStart(ctx context.Context, _ paxos.NodeID, req api.FollowStart) (paxos.Instance, error) {
-	sealed, err := f.o.Secret.Seal(Key, []byte(req.Password))
+	sealed, err := f.o.Secret.Seal(passwordLabel, []byte(req.Password))
 	if err != nil {
 		return 0, err
 	}
@@ -105,7 +105,9 @@ func (f *Replicator) onStart(ctx context.Context, _ paxos.NodeID, req api.Follow
 		if err := f.o.Able(!st.Filter.Empty()); err != nil {
 			return entry.Change{}, err
 		}
-		return changeOf(req.By, map[string]any{Key: st, eventsKey: events}, importKeys(now)...)
+		c := endImport(req.By, now)
+		err := errors.Join(stateKey.Set(&c, st), eventsKey.Set(&c, events))
+		return c, err
 	})
 }
 

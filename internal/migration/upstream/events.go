@@ -50,21 +50,21 @@ func (m *mirror) readScheduler(ctx context.Context, s *mirrorSessions) (eventSta
 	}
 	now, _ := m.o.Journal.Settings()
 	transient := s.cluster && (readOnly || off && m.sawScheduler)
-	if m.sawScheduler = !off || readOnly; transient || eventsOf(now).SchedulerOff == off {
-		return eventsOf(now), nil
+	if m.sawScheduler = !off || readOnly; transient || eventsKey.Get(now).SchedulerOff == off {
+		return eventsKey.Get(now), nil
 	}
 	now, err := m.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		if _, ok := Followed(now); !ok {
 			return entry.Change{}, nil
 		}
-		es := eventsOf(now)
+		es := eventsKey.Get(now)
 		es.SchedulerOff = off
-		return entry.Change{By: systemAuthor, Set: map[string]string{eventsKey: es.encode()}}, nil
+		return eventsKey.Change(systemAuthor, es)
 	})
 	if err != nil {
 		return eventState{}, err
 	}
-	return eventsOf(now), nil
+	return eventsKey.Get(now), nil
 }
 
 func sourceEvents(ctx context.Context, source *sql.Conn) (map[eventName]string, error) {

@@ -21,7 +21,7 @@ const settleTimeout = 10 * time.Second
 // the source can no longer run them.
 func (m *mirror) handOverEvents(ctx context.Context, stopped bool) handover {
 	now, _ := m.o.Journal.Settings()
-	es := eventsOf(now)
+	es := eventsKey.Get(now)
 	enabled, exist, err := m.importedEvents(ctx, es)
 	if err != nil {
 		enabled, exist = []string{"all imported events (" + err.Error() + ")"}, true
@@ -70,35 +70,27 @@ func (m *mirror) importedEvents(ctx context.Context, es eventState) (enabled []s
 	return enabled, len(events) > 0, err
 }
 
-func setKey(c *entry.Change, key, value string) {
-	if c.Set == nil {
-		c.Set = map[string]string{}
-	}
-	c.Set[key] = value
-}
-
 // releaseEvents leaves the events as they are, and changes engine.run_events unless run is empty.
 // It starts the scheduler only if an import or a restore, and not the user, has stopped it.
-func releaseEvents(run string) func(*journal.Settings, *entry.Change) {
-	return func(now *journal.Settings, c *entry.Change) {
-		if _, ok := now.Values[eventsKey]; ok {
-			c.Unset = append(c.Unset, eventsKey)
-		}
+func releaseEvents(run string) func(*journal.Settings, *entry.Change) error {
+	return func(now *journal.Settings, c *entry.Change) error {
+		eventsKey.Unset(c, now)
 		was := now.Values[config.RunEventsKey]
 		if run == "false" && was.Value != run || run == "true" && was.Value == "false" && (was.By == systemAuthor || was.By == "restore") {
-			setKey(c, config.RunEventsKey, run)
+			c.Assign(config.RunEventsKey, run)
 		}
+		return nil
 	}
 }
 
 // holdEvents keeps the imported events from running when an import ends. It stops the scheduler in
 // the same change of the settings, which works in any state; settleEvents does the rest.
-func holdEvents(now *journal.Settings, c *entry.Change) {
-	es := eventsOf(now)
+func holdEvents(now *journal.Settings, c *entry.Change) error {
+	es := eventsKey.Get(now)
 	if es.Held, es.RunEvents = true, now.Values[config.RunEventsKey].Value; es.RunEvents != "false" {
-		setKey(c, config.RunEventsKey, "false")
+		c.Assign(config.RunEventsKey, "false")
 	}
-	setKey(c, eventsKey, es.encode())
+	return eventsKey.Set(c, es)
 }
 
 // settleEvents is called while no import is replicating. On the master, it disables held events and
@@ -106,7 +98,7 @@ func holdEvents(now *journal.Settings, c *entry.Change) {
 func (m *mirror) settleEvents(ctx context.Context) (pending bool) {
 	m.setFindings(nil, nil)
 	now, _ := m.o.Journal.Settings()
-	es := eventsOf(now)
+	es := eventsKey.Get(now)
 	if !es.Held || m.o.Peers.Master() != m.o.Self {
 		return es.Held
 	}
@@ -136,17 +128,17 @@ func (m *mirror) disableImported(ctx context.Context, es eventState) error {
 }
 
 func restoreScheduler(now *journal.Settings) (entry.Change, error) {
-	es := eventsOf(now)
+	es := eventsKey.Get(now)
 	if !es.Held {
 		return entry.Change{}, nil
 	}
-	c := entry.Change{By: systemAuthor, Unset: []string{eventsKey}}
+	c := entry.Change{By: systemAuthor, Unset: []string{string(eventsKey)}}
 	switch {
-	case now.Values[config.RunEventsKey].Instance != now.Values[eventsKey].Instance: // holdEvents did not set it
+	case now.Values[config.RunEventsKey].Instance != eventsKey.ChangedAt(now): // holdEvents did not set it
 	case es.RunEvents == "":
 		c.Unset = append(c.Unset, config.RunEventsKey)
 	default:
-		setKey(&c, config.RunEventsKey, es.RunEvents)
+		c.Assign(config.RunEventsKey, es.RunEvents)
 	}
 	return c, nil
 }
@@ -156,6 +148,6 @@ func restoreScheduler(now *journal.Settings) (entry.Change, error) {
 func (m *mirror) awaitEvents(ctx context.Context) {
 	_ = await(ctx, settleTimeout, func() bool { // after a timeout, the master keeps retrying
 		now, _ := m.o.Journal.Settings()
-		return !eventsOf(now).Held
+		return !eventsKey.Get(now).Held
 	})
 }

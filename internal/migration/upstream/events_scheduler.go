@@ -5,14 +5,13 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// eventsKey is the setting that holds eventState as JSON.
-const eventsKey = "follow.events"
+// eventsKey is the setting that holds the state of the imported events.
+const eventsKey journal.Key[eventState] = "follow.events"
 
 // SchedulerOffAsOnSource reports whether a cut-over left the event scheduler off because it was off
 // on the source. A master then sets the status of events as usual, but does not start the
 // scheduler.
 func SchedulerOffAsOnSource(s *journal.Settings) bool {
-	_, unsettled := s.Values[eventsKey]
 	run := s.Values[config.RunEventsKey]
-	return !unsettled && run.Value == "false" && run.By == systemAuthor
+	return !eventsKey.IsSet(s) && run.Value == "false" && run.By == systemAuthor
 }

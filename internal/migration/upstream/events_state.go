@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
-	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 // eventState is the replicated state of scheduled events during an import.
@@ -29,15 +28,5 @@ type eventState struct {
 type eventName = [2]string
 
 func nameOf(e sqladmin.Event) eventName { return eventName{e.Schema, strings.ToLower(e.Name)} }
-
-func eventsOf(s *journal.Settings) (es eventState) {
-	decode(s, eventsKey, &es) // absent: the zero value
-	return es
-}
-
-func (es eventState) encode() string {
-	text, _ := encode(es) // only strings and booleans
-	return text
-}
 
 func (es eventState) owns(e sqladmin.Event) bool { return slices.Contains(es.Own, nameOf(e)) }

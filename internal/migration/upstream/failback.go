@@ -2,7 +2,6 @@ package upstream
 
 import (
 	"context"
-	"encoding/json"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
@@ -15,8 +14,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// FormerKey is the setting that describes the source of the last cut-over: formerSource, as JSON.
-const FormerKey = "follow.former"
+// formerKey is the setting that describes the source of the last cut-over.
+const formerKey journal.Key[formerSource] = "follow.former"
 
 // callFormer asks the leader to update it: api.FormerSource -> paxos.Instance.
 const callFormer = "follow_former"
@@ -30,29 +29,20 @@ type formerSource struct {
 // replication. It also ends read-only mode, in which a former primary cluster stays until it is
 // promoted again.
 func recordCutover(f *cutover, st State, now *journal.Settings, c *entry.Change) error {
-	if _, on := now.Values[settings.ReadOnlyKey]; on {
-		c.Unset = append(c.Unset, settings.ReadOnlyKey)
-	}
+	settings.ReadOnlyKey.Unset(c, now)
 	former := formerSource{FormerSource: api.FormerSource{GTIDs: !st.byPosition()}, User: st.User}
 	for _, s := range append(f.announcements(), f.status()) {
 		if s != nil && s.UUID != "" {
 			former.UUID, former.Version = s.UUID, s.Version
 		}
 	}
-	text, err := encode(former)
-	c.Set[FormerKey] = text
-	return err
+	return formerKey.Set(c, former)
 }
 
-func formerOf(s *journal.Settings) (former formerSource) {
-	_ = json.Unmarshal([]byte(s.Values[FormerKey].Value), &former) // absent before the first cut-over
-	return former
-}
-
-// DescribeFormer renders FormerKey for the history of the settings, without the password hash.
-func DescribeFormer(value string) string {
-	var former formerSource
-	if json.Unmarshal([]byte(value), &former) != nil {
+// describeFormer renders formerKey for the history of the settings, without the password hash.
+func describeFormer(value string) string {
+	former, err := formerKey.Decode(value)
+	if err != nil {
 		return "unreadable"
 	}
 	return "MySQL " + former.Version + " " + former.UUID
@@ -76,8 +66,8 @@ func NewFailback(j *journal.Journal, p *peers.Peers,
 
 func (b *Failback) cutover() (e Ended, former formerSource, ok bool) {
 	s, _ := b.journal.Settings()
-	ok = json.Unmarshal([]byte(s.Values[endedKey].Value), &e) == nil
-	return e, formerOf(s), ok
+	e, ok = endedKey.Lookup(s)
+	return e, formerKey.Get(s), ok
 }
 
 // FormerSource describes the source of the last cut-over for binlogserver.Options. It returns nil
@@ -105,7 +95,7 @@ func (b *Failback) NativeHash(user string) []byte {
 		return nil
 	}
 	s, _ := b.journal.Settings()
-	return formerOf(s).NativeHash
+	return formerKey.Get(s).NativeHash
 }
 
 var errNoCutover = api.Refused("no_cutover", "the cluster has not taken over from another server", "run 'phxsql import finish' first")
@@ -136,8 +126,7 @@ func (b *Failback) onFormer(ctx context.Context, _ paxos.NodeID, req api.FormerS
 		}
 		former.FormerSource = req
 		former.By = ""
-		text, err := encode(former)
-		return entry.Change{By: req.By, Set: map[string]string{FormerKey: text}}, err
+		return formerKey.Change(req.By, former)
 	})
 	if err != nil {
 		return 0, err

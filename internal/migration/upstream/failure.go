@@ -213,7 +213,7 @@ type refusal struct {
 func (a *applier) void(ctx context.Context, st State, epoch uint64, cur applyFailure, first journal.Missing) error {
 	var err error
 	if first.GTID.UUID.String() == st.Own {
-		err = a.store(ctx, refusalKey, refusal{GTID: first.GTID.String(), Errno: uint16(cur.errno), Error: causeOf(cur.message)})
+		err = store(ctx, a.o.Change, refusalKey, refusal{GTID: first.GTID.String(), Errno: uint16(cur.errno), Error: causeOf(cur.message)})
 	} else {
 		err = a.pause(ctx, pauseAfter(first, historyOf(a.o.Journal).original(first.GTID), cur))
 	}
@@ -229,7 +229,7 @@ func (a *applier) void(ctx context.Context, st State, epoch uint64, cur applyFai
 			return entry.Change{}, err
 		}
 		set.Union(journal.Voided(a.o.Journal))
-		return entry.Change{By: systemAuthor, Set: map[string]string{journal.VoidKey: set.String()}}, nil
+		return journal.VoidKey.Change(systemAuthor, set.String())
 	})
 	if err == nil {
 		a.failure.update(cur.executed, func(is *applyFailure) { *is = applyFailure{} })

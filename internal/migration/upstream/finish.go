@@ -226,11 +226,8 @@ func (c *cutover) conclude(ctx context.Context, st State, complete bool, h hando
 		if is, ok := Followed(now); !ok || !is.Finishing {
 			return entry.Change{}, errStateChanged
 		}
-		change, err := changeOf(systemAuthor, map[string]any{endedKey: e}, importKeys(now)...)
-		if err == nil {
-			h.apply(now, &change)
-			err = recordCutover(c, st, now, &change)
-		}
+		change := endImport(systemAuthor, now)
+		err := errors.Join(endedKey.Set(&change, e), h.apply(now, &change), recordCutover(c, st, now, &change))
 		return change, err
 	})
 	if err == nil {

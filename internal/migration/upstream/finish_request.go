@@ -87,7 +87,7 @@ func (c *cutover) onFinish(ctx context.Context, _ paxos.NodeID, req api.FollowFi
 		}
 		cur.Finishing, cur.Force, cur.Accept, cur.Since = true, req.Force, req.Accept, time.Now().UTC()
 		cur.Release, cur.Refused, cur.Hint, cur.Notices = false, "", "", notices
-		return changeOf(req.By, map[string]any{Key: cur})
+		return stateKey.Change(req.By, cur)
 	})
 }
 

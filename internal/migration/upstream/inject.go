@@ -92,8 +92,9 @@ func (a *applier) outcome(ctx context.Context, g gtid.GTID) error {
 	for {
 		have, err := a.o.Server.Executed(ctx)
 		if journal.Voided(a.o.Journal).Contains(g) { // checked after have, because a server's executed set also includes voided transactions
-			var r refusal
-			if s, _ := a.o.Journal.Settings(); !decode(s, refusalKey, &r) || r.GTID != g.String() {
+			s, _ := a.o.Journal.Settings()
+			r := refusalKey.Get(s)
+			if r.GTID != g.String() {
 				return errVoidedWithOther
 			}
 			return &mysql.MySQLError{Number: r.Errno, Message: r.Error}

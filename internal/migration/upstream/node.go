@@ -46,8 +46,8 @@ func (n *node) change(ctx context.Context, change func(now *journal.Settings) (e
 // ended returns the result of the latest cut-over, or nil.
 func (n *node) ended() *api.FollowResult {
 	s, _ := n.o.Journal.Settings()
-	var e Ended
-	if !decode(s, endedKey, &e) {
+	e, ok := endedKey.Lookup(s)
+	if !ok {
 		return nil
 	}
 	return &api.FollowResult{At: e.At, Source: e.Source, File: e.File, Position: e.Position, GTIDs: e.GTIDs, Lost: e.Lost, Notices: e.Notices}
@@ -103,7 +103,7 @@ func (n *node) canServe() error {
 // voidedAt returns the log position at which transactions were last voided.
 func (n *node) voidedAt() paxos.Instance {
 	s, _ := n.o.Journal.Settings()
-	return s.Values[journal.VoidKey].Instance
+	return journal.VoidKey.ChangedAt(s)
 }
 
 // awaitApplied waits until this node's server has applied the whole log. It returns errStateChanged

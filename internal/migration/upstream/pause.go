@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -40,11 +41,11 @@ type decision struct {
 
 // paused returns why the import is paused, or nil.
 func paused(s *journal.Settings) *api.FollowPause {
-	if _, ok := s.Values[pausedKey]; !ok {
+	if !pausedKey.IsSet(s) {
 		return nil
 	}
-	var p api.FollowPause
-	if !decode(s, pausedKey, &p) {
+	p, ok := pausedKey.Lookup(s)
+	if !ok {
 		p.Reason = "a newer release has paused the import"
 	}
 	return &p
@@ -103,7 +104,7 @@ func (n *node) pause(ctx context.Context, p api.FollowPause) error {
 	for p.AssignedGTID = st.byPosition(); !fitsSetting(p); {
 		p.Statement, p.Truncated = rowdata.Value(strings.ToValidUTF8(string(p.Statement[:len(p.Statement)*3/4]), "")), true
 	}
-	if err := n.store(ctx, pausedKey, p); err != nil {
+	if err := store(ctx, n.o.Change, pausedKey, p); err != nil {
 		return fmt.Errorf("pause the import: %w", err)
 	}
 	n.o.Logger.Error("import paused: a transaction of the source cannot be applied", telemetry.KeyGTIDs, p.GTID, telemetry.KeyReason, p.Reason,
@@ -158,7 +159,10 @@ func (f *Replicator) onResume(ctx context.Context, _ paxos.NodeID, req api.Follo
 		if d.Skip || req.Statement != "" {
 			st.Overridden++
 		}
-		return changeOf(req.By, map[string]any{Key: st, decisionKey: d}, pausedKey)
+		c := entry.Change{By: req.By}
+		pausedKey.Unset(&c, now)
+		err := errors.Join(stateKey.Set(&c, st), decisionKey.Set(&c, d))
+		return c, err
 	})
 	if err == nil && req.Action != api.ResumeRetry {
 		what := p.Statement

@@ -3,62 +3,47 @@ package upstream
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// The replicated settings of this package. Their values are JSON.
+// The replicated settings of this package.
 const (
-	Key         = "follow"          // State
-	MarkKey     = journal.MarkKey   // Mark
-	endedKey    = "follow.ended"    // Ended
-	pausedKey   = "follow.paused"   // api.FollowPause
-	decisionKey = "follow.decision" // decision
-	refusalKey  = "follow.refusal"  // refusal
+	stateKey    journal.Key[State]           = "follow"
+	markKey     journal.Key[Mark]            = journal.MarkKey
+	endedKey    journal.Key[Ended]           = "follow.ended"
+	pausedKey   journal.Key[api.FollowPause] = "follow.paused"
+	decisionKey journal.Key[decision]        = "follow.decision"
+	refusalKey  journal.Key[refusal]         = "follow.refusal"
 )
+
+// passwordLabel binds the encrypted password of the source account to its purpose.
+const passwordLabel = "follow"
+
+// Descriptions returns, by name, the functions that render this package's settings for the history.
+func Descriptions() map[string]func(value string) string {
+	return map[string]func(string) string{string(stateKey): describeState, string(formerKey): describeFormer}
+}
 
 // systemAuthor is the author of settings changes that no operator requested.
 const systemAuthor = "phxsql"
 
-func encode(v any) (string, error) {
-	b, err := json.Marshal(v)
-	if err != nil {
-		return "", fmt.Errorf("encode setting: %w", err)
-	}
-	return string(b), nil
-}
-
-// decode reads a setting, and reports false if it is absent or unreadable.
-func decode(s *journal.Settings, key string, into any) bool {
-	return json.Unmarshal([]byte(s.Values[key].Value), into) == nil
-}
-
-// fitsSetting reports whether one change can hold a value.
-func fitsSetting(v any) bool {
-	text, _ := encode(v)
-	quoted, _ := encode(text)
+// fitsSetting reports whether one change can hold a pause.
+func fitsSetting(p api.FollowPause) bool {
+	c, _ := pausedKey.Change("", p) // store reports the error
+	quoted, _ := json.Marshal(c.Set[string(pausedKey)])
 	return len(quoted) < entry.MaxChange-1024
 }
 
-func changeOf(by string, set map[string]any, unset ...string) (c entry.Change, err error) {
-	c = entry.Change{By: by, Set: map[string]string{}, Unset: unset}
-	for key, v := range set {
-		if c.Set[key], err = encode(v); err != nil {
-			return entry.Change{}, err
-		}
-	}
-	return c, nil
-}
-
 // store sets one setting. It fails if the import has ended.
-func (n *node) store(ctx context.Context, key string, v any) error {
-	_, err := n.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
-		if _, ok := Followed(now); !ok {
+func store[T any](ctx context.Context, change journal.ChangeFunc, key journal.Key[T], value T) error {
+	_, err := change(ctx, func(now *journal.Settings) (entry.Change, error) {
+		if !stateKey.IsSet(now) {
 			return entry.Change{}, errStateChanged
 		}
-		return changeOf(systemAuthor, map[string]any{key: v})
+		return key.Change(systemAuthor, value)
 	})
 	return err
 }
@@ -70,17 +55,18 @@ func (n *node) update(ctx context.Context, edit func(*State) bool) error {
 		if !ok || !edit(&st) {
 			return entry.Change{}, nil
 		}
-		return changeOf(systemAuthor, map[string]any{Key: st})
+		return stateKey.Change(systemAuthor, st)
 	})
 	return err
 }
 
-// importKeys returns the settings that are removed when an import ends.
-func importKeys(now *journal.Settings) (keys []string) {
-	for _, key := range []string{Key, MarkKey, pausedKey, decisionKey, refusalKey} {
-		if _, ok := now.Values[key]; ok {
-			keys = append(keys, key)
-		}
-	}
-	return keys
+// endImport returns a change that removes the settings of the current import.
+func endImport(by string, now *journal.Settings) entry.Change {
+	c := entry.Change{By: by}
+	stateKey.Unset(&c, now)
+	markKey.Unset(&c, now)
+	pausedKey.Unset(&c, now)
+	decisionKey.Unset(&c, now)
+	refusalKey.Unset(&c, now)
+	return c
 }

@@ -1,7 +1,6 @@
 package upstream
 
 import (
-	"encoding/json"
 	"fmt"
 	"net"
 	"strconv"
@@ -85,24 +84,16 @@ type Mark struct {
 // Followed returns the state of the import, and false if the cluster does not replicate from a
 // source.
 func Followed(s *journal.Settings) (State, bool) {
-	v, ok := s.Values[Key]
-	if !ok {
-		return State{}, false
-	}
-	st := State{}
-	if json.Unmarshal([]byte(v.Value), &st) != nil {
-		// An unreadable setting must not be treated as absent, or a master would start accepting
-		// writes.
-		return State{at: v.Instance}, true
-	}
-	st.at = v.Instance
-	return st, true
+	st := stateKey.Get(s)
+	st.at = stateKey.ChangedAt(s)
+	// An unreadable setting must not be treated as absent, or a master would start accepting writes.
+	return st, stateKey.IsSet(s)
 }
 
-// Describe formats a value of Key for the history of the settings, as user@host:port.
-func Describe(value string) string {
-	var st State
-	if json.Unmarshal([]byte(value), &st) != nil {
+// describeState formats a value of stateKey for the history of the settings, as user@host:port.
+func describeState(value string) string {
+	st, err := stateKey.Decode(value)
+	if err != nil {
 		return "unreadable"
 	}
 	return st.User + "@" + st.Addr()
@@ -126,8 +117,7 @@ func (st State) sameSource(o State) bool {
 
 // mark returns the latest checkpoint of this import, or its start position if there is none.
 func (st State) mark(s *journal.Settings) Mark {
-	var m Mark
-	if v, ok := s.Values[MarkKey]; ok && json.Unmarshal([]byte(v.Value), &m) == nil && m.Numbers == st.Numbers && m.File != "" {
+	if m := markKey.Get(s); m.Numbers == st.Numbers && m.File != "" {
 		return m
 	}
 	return Mark{Numbers: st.Numbers, File: st.File, Position: st.Position}

@@ -16,7 +16,7 @@ func TestMarksOfOtherImportsAreIgnored(t *testing.T) {
 		`{"numbers":"b","number":9,"file":"old.000002","position":8}`: {Numbers: "a", File: "old.000001", Position: 4},
 		`{"numbers":"a","number":9,"file":"old.000002","position":8}`: {Numbers: "a", Number: 9, File: "old.000002", Position: 8},
 	} {
-		s := &journal.Settings{Values: map[string]journal.Setting{MarkKey: {Value: text}}}
+		s := &journal.Settings{Values: map[string]journal.Setting{journal.MarkKey: {Value: text}}}
 		if got := st.mark(s); got != want {
 			t.Errorf("%q: %+v, want %+v", text, got, want)
 		}
@@ -25,7 +25,7 @@ func TestMarksOfOtherImportsAreIgnored(t *testing.T) {
 
 // A setting that cannot be read still keeps every member from becoming the master.
 func TestUnreadableStateCountsAsActiveImport(t *testing.T) {
-	s := &journal.Settings{Values: map[string]journal.Setting{Key: {Value: "from a newer release"}}}
+	s := &journal.Settings{Values: map[string]journal.Setting{string(stateKey): {Value: "from a newer release"}}}
 	if _, ok := Followed(s); !ok {
 		t.Error("an unreadable setting is treated as absent")
 	}

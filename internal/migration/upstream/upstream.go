@@ -284,8 +284,8 @@ func (f *Replicator) dump(ctx context.Context, st State, creds login, src *sourc
 		return nil, fmt.Errorf("%w: another server (%s) with other binary log files is now at %s", ErrUnusableBinlog, a.uuid, st.Addr())
 	}
 	now, _ := f.o.Journal.Settings()
-	r, at := &stream{fresh: true, history: historyOf(f.o.Journal), voidedAt: now.Values[journal.VoidKey].Instance}, dumpStart{}
-	decode(now, decisionKey, &r.decision)
+	r, at := &stream{fresh: true, history: historyOf(f.o.Journal), voidedAt: journal.VoidKey.ChangedAt(now)}, dumpStart{}
+	r.decision = decisionKey.Get(now)
 	if st.byPosition() {
 		m := st.mark(now)
 		if r.assignedUUID, err = gtid.ParseUUID(st.Numbers); err != nil {
@@ -380,11 +380,10 @@ func (f *Replicator) mark(ctx context.Context, r *stream, m *pendingMark) error 
 	}
 	m.log = nil
 	_, err := f.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
-		var before Mark
-		if decode(now, MarkKey, &before); before == m.Mark || now.Values[journal.VoidKey].Instance != r.voidedAt {
+		if markKey.Get(now) == m.Mark || journal.VoidKey.ChangedAt(now) != r.voidedAt {
 			return entry.Change{}, nil
 		}
-		return changeOf(systemAuthor, map[string]any{MarkKey: m.Mark})
+		return markKey.Change(systemAuthor, m.Mark)
 	})
 	return err
 }

@@ -115,7 +115,7 @@ func voids(v entry.Value) bool {
 		return false
 	}
 	c, err := entry.DecodeChange(v.Events)
-	return err == nil && c.Set[journal.VoidKey] != ""
+	return err == nil && c.Set[string(journal.VoidKey)] != ""
 }
 
 func auditRound(v entry.Value) (consistency.Round, bool) {

@@ -230,7 +230,7 @@ func (r *Reader) applySettings(i paxos.Instance, val *entry.Value, v Visitor) er
 	if now == r.settings {
 		return nil
 	}
-	if _, voids := c.Set[VoidKey]; voids {
+	if _, voids := c.Set[string(VoidKey)]; voids {
 		valid := r.delivered.Clone()
 		if valid.Subtract(voidedOf(now)); !valid.Equal(&r.delivered) {
 			return ErrVoided

@@ -137,7 +137,7 @@ func (p *currentSettings) setSettings(s *Settings) {
 	if s == nil {
 		s = &Settings{}
 	}
-	if p.settings == nil || p.settings.Values[VoidKey].Value != s.Values[VoidKey].Value {
+	if p.settings == nil || VoidKey.Get(p.settings) != VoidKey.Get(s) {
 		p.voided.Store(voidedOf(s))
 	}
 	p.settings = s

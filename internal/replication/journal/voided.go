@@ -15,13 +15,13 @@ import (
 // VoidKey is the setting that holds the GTID set of voided transactions: imported ones that no server
 // could apply, and those that followed them in the log. Every reader of the log gets empty
 // transactions in their place. The setting always comes after them in the log, and only grows.
-const VoidKey = "follow.void"
+const VoidKey Key[string] = "follow.void"
 
 // ErrVoided ends a Reader that has delivered transactions which were voided afterward.
 var ErrVoided = errors.New("transactions that this reader has received were voided, because the cluster could not apply them during an import; take a new snapshot")
 
 func voidedOf(s *Settings) *gtid.Set {
-	set, err := gtid.ParseSet(s.Values[VoidKey].Value)
+	set, err := gtid.ParseSet(VoidKey.Get(s))
 	if err != nil {
 		return &gtid.Set{} // the server then stops at the first of them
 	}

@@ -68,7 +68,7 @@ func TestVoidedTransactionsAreEmptiedOrReported(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	addChange(t, l, 0, VoidKey, void.String())
+	addChange(t, l, 0, string(VoidKey), void.String())
 	if _, _, err := read(early); !errors.Is(err, ErrVoided) {
 		t.Errorf("the reader that has received them: %v", err)
 	}
