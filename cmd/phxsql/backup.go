@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 	"github.com/phxsql/phxsql/internal/recovery/backup"
@@ -112,7 +113,7 @@ func renderBackups(w io.Writer, list api.BackupList, zone *time.Location) {
 		if c.Self {
 			self = " (this one)"
 		}
-		fmt.Fprintf(w, "\ncluster %s%s, copies of the data: %d (%s), log: %s\n", c.Cluster, self, c.Copies, sizeText(c.CopyBytes), sizeText(c.LogBytes))
+		fmt.Fprintf(w, "\ncluster %s%s, copies of the data: %d (%s), log: %s\n", c.Cluster, self, c.Copies, display.Size(c.CopyBytes), display.Size(c.LogBytes))
 		if t := c.Timeline; t != nil && t.Began.IsZero() {
 			fmt.Fprintf(w, "  timeline %s\n", t.ID)
 		} else if t != nil {
@@ -214,7 +215,7 @@ func checkBackups(ctx context.Context, io stdio, store archive.Store, keys archi
 func checkArchive(ctx context.Context, io stdio, a *archive.Archive, keys archive.Keys) ([]error, error) {
 	printer := progressPrinter{w: io.err, at: time.Now()}
 	v, err := a.Check(ctx, keys, func(done, total int64) {
-		printer.print("", fmt.Sprintf("cluster %s: %s of %s", a.Cluster, sizeText(done), sizeText(total)))
+		printer.print("", fmt.Sprintf("cluster %s: %s of %s", a.Cluster, display.Size(done), display.Size(total)))
 	})
 	if err != nil {
 		return nil, err
@@ -299,7 +300,7 @@ func backupLine(st api.Status, b api.Backup) string {
 		s += fmt.Sprintf("; missing or damaged objects: %d (see phxsql backup list)", b.Defects)
 	}
 	if c := b.Copying; c != nil {
-		s += fmt.Sprintf("; a full backup is in progress, %s of %s", sizeText(c.Bytes), sizeText(c.Total))
+		s += fmt.Sprintf("; a full backup is in progress, %s of %s", display.Size(c.Bytes), display.Size(c.Total))
 	}
 	switch {
 	case b.Copies == 0 && b.Copying != nil:

@@ -9,11 +9,12 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/migration/importer"
 	"github.com/phxsql/phxsql/internal/migration/migrate"
+	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
 // renderReport prints the findings of the pre-migration check in full.
 func renderReport(w io.Writer, r importer.Report) {
-	fmt.Fprintf(w, "%s: MySQL %s, %d schemas, %d tables, about %d rows, %s\n", r.Address, singleLine(r.Version), r.Schemas, r.Tables, r.Rows, sizeText(r.Bytes))
+	fmt.Fprintf(w, "%s: MySQL %s, %d schemas, %d tables, about %d rows, %s\n", r.Address, singleLine(r.Version), r.Schemas, r.Tables, r.Rows, display.Size(r.Bytes))
 	for _, f := range r.Findings {
 		fmt.Fprintf(w, "%s: %s: %s\n", f.Severity, f.Name, singleLine(f.What))
 		for _, o := range f.Objects {
@@ -52,7 +53,7 @@ func importProgressLine(p importer.Progress, elapsed time.Duration) string {
 		left = ", about " + shortTime(time.Duration(float64(elapsed)*float64(p.About-p.Rows)/float64(p.Rows))) + " left"
 	}
 	rate := int64(float64(p.Bytes) / elapsed.Seconds())
-	return fmt.Sprintf("rows: %d of about %d, %s written, %s/s%s", p.Rows, p.About, sizeText(p.Bytes), sizeText(rate), left)
+	return fmt.Sprintf("rows: %d of about %d, %s written, %s/s%s", p.Rows, p.About, display.Size(p.Bytes), display.Size(rate), left)
 }
 
 func renderReplicating(w io.Writer, st api.FollowStatus) {

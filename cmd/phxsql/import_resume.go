@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
@@ -90,7 +91,7 @@ func readReplacement(text string, in io.Reader) (string, error) {
 	}
 	switch {
 	case len(text) > maxReplacement:
-		return "", hint.Usage("the statement is longer than "+sizeText(maxReplacement), "skip it, and run it after the cut-over")
+		return "", hint.Usage("the statement is longer than "+display.Size(maxReplacement), "skip it, and run it after the cut-over")
 	case !utf8.ValidString(text):
 		return "", hint.Usage("the statement is not valid UTF-8", "save it as UTF-8")
 	}

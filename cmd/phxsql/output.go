@@ -88,19 +88,6 @@ func orDash(s string) string {
 	return s
 }
 
-// sizeText formats a number of bytes in binary units, with one decimal below 10.
-func sizeText(n int64) string {
-	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
-	f, k := float64(n), 0
-	for f >= 1024 && k < len(units)-1 {
-		f, k = f/1024, k+1
-	}
-	if f < 10 && k > 0 {
-		return strconv.FormatFloat(f, 'f', 1, 64) + " " + units[k]
-	}
-	return strconv.FormatFloat(f, 'f', 0, 64) + " " + units[k]
-}
-
 // shortTime formats a duration compactly, such as 1.5s, 2m03s or 1h30m.
 func shortTime(d time.Duration) string {
 	switch {

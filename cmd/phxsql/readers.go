@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
 func readersCommand(io stdio) *cobra.Command {
@@ -76,7 +77,7 @@ func renderReaders(w io.Writer, list api.ReaderList) error {
 	fmt.Fprintln(t, "SESSION\tACCOUNT\tNAME\tAT\tBEHIND\tSINCE")
 	for _, r := range list.Readers {
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s:%d\t%s\t%s\n", r.Session(), tableCell(r.Account), orDash(tableCell(r.Name)), r.File, r.Position,
-			sizeText(int64(r.Behind)), shortTime(time.Since(r.Since)))
+			display.Size(int64(r.Behind)), shortTime(time.Since(r.Since)))
 	}
 	if len(list.Kept) > 0 {
 		fmt.Fprintln(t, "\nLOG KEPT FOR\tAT\tBEHIND\tSTATE")
@@ -84,7 +85,7 @@ func renderReaders(w io.Writer, list api.ReaderList) error {
 	for _, r := range list.Kept {
 		at, behind, state := "-", "-", readsText(r)
 		if r.File != "" {
-			at, behind = fmt.Sprintf("%s:%d", r.File, r.Position), sizeText(int64(r.Behind))
+			at, behind = fmt.Sprintf("%s:%d", r.File, r.Position), display.Size(int64(r.Behind))
 		}
 		if r.Lost {
 			state += "; its position has been trimmed from the log"

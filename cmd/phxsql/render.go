@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
@@ -63,12 +64,12 @@ func renderStatus(w io.Writer, st api.Status, notes ...string) {
 	}
 	for _, m := range st.Members {
 		if m.Flow != nil && m.Flow.Rate > 0 && m.Alive {
-			fmt.Fprintf(w, "\n%s is throttling commits (%s/s): %s, see flow.max_lag\n", m.DisplayName(), sizeText(m.Flow.Rate), flowReason(*m.Flow))
+			fmt.Fprintf(w, "\n%s is throttling commits (%s/s): %s, see flow.max_lag\n", m.DisplayName(), display.Size(m.Flow.Rate), flowReason(*m.Flow))
 		}
 	}
 	for _, m := range st.Members {
 		if m.ID == st.Self && len(m.Log.RetainedFor)+len(m.Log.RetainedForReaders) > 0 {
-			fmt.Fprintf(w, "\n%s retains its log (%s) for %s\n", m.DisplayName(), sizeText(m.Log.Bytes), heldFor(st, m.Log))
+			fmt.Fprintf(w, "\n%s retains its log (%s) for %s\n", m.DisplayName(), display.Size(m.Log.Bytes), heldFor(st, m.Log))
 		}
 	}
 	for _, m := range st.Members {
@@ -90,7 +91,7 @@ func renderLogExtent(w io.Writer, st api.Status) {
 	for _, m := range st.Members {
 		if l := m.Log; m.ID == st.Self && !l.Since.IsZero() {
 			fmt.Fprintf(w, "\nthe log of %s covers the last %s (%s of at most %s)\n", m.DisplayName(),
-				shortTime(max(0, st.Time.Sub(l.Since))), sizeText(l.Bytes), sizeText(l.Limit))
+				shortTime(max(0, st.Time.Sub(l.Since))), display.Size(l.Bytes), display.Size(l.Limit))
 		}
 	}
 }
@@ -235,16 +236,16 @@ func copyLine(c api.RebuildProgress) string {
 		return "verifying its new data against the master: " + comparedText(c.Verification())
 	}
 	if c.Phase == "executing" {
-		s := fmt.Sprintf("loading its data by applying the log: %s of about %s", sizeText(c.Bytes), sizeText(c.Total))
+		s := fmt.Sprintf("loading its data by applying the log: %s of about %s", display.Size(c.Bytes), display.Size(c.Total))
 		if c.Rate > 0 {
-			s += ", " + sizeText(c.Rate) + "/s"
+			s += ", " + display.Size(c.Rate) + "/s"
 		}
 		return s + timeLeft(c) + whyText(c)
 	}
 	if c.Phase != "copying" {
-		return fmt.Sprintf("has cloned member %d (%s), and is applying the rest of the log", c.Donor, sizeText(c.Bytes))
+		return fmt.Sprintf("has cloned member %d (%s), and is applying the rest of the log", c.Donor, display.Size(c.Bytes))
 	}
-	return fmt.Sprintf("cloning member %d: %s of about %s, %s/s", c.Donor, sizeText(c.Bytes), sizeText(c.Total), sizeText(c.Rate)) + timeLeft(c) + whyText(c)
+	return fmt.Sprintf("cloning member %d: %s of about %s, %s/s", c.Donor, display.Size(c.Bytes), display.Size(c.Total), display.Size(c.Rate)) + timeLeft(c) + whyText(c)
 }
 
 func whyText(c api.RebuildProgress) string {

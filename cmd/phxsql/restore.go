@@ -18,6 +18,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -260,7 +261,7 @@ func showRestore(w io.Writer) func(restore.Progress) {
 func restoreLine(p restore.Progress) string {
 	switch p.Phase {
 	case "copy":
-		return fmt.Sprintf("data: %s of %s", sizeText(p.Done), sizeText(p.Total))
+		return fmt.Sprintf("data: %s of %s", display.Size(p.Done), display.Size(p.Total))
 	case "table":
 		return fmt.Sprintf("table: %d of about %d rows", p.Done, p.Total)
 	}
