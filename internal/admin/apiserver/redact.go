@@ -21,7 +21,7 @@ import (
 // built from errors, so it is redacted unless it is listed here as never quoting a mysqld error.
 var (
 	publicProblems = []string{
-		"address_taken", "address_unreachable", "blank", "certificate_expired", "client_addresses", "commit_stalled", "cut_off",
+		"address_taken", "address_unreachable", "blank", "certificate_expired", "client_addresses", "clock_skewed", "commit_stalled", "cut_off",
 		"data_disk_fails", "data_disk_full", "data_stalled", "disk_low", "diverged", "duplicate_node", "engine_stalled", "history_conflict",
 		"id_taken", "joining", "log_disk_full", "log_fills_disk", "log_large", "log_stalled", "lost_state", "member_alive",
 		"member_unreachable", "mixed_vendors", "no_leader", "no_lease", "no_master", "other_cluster", "other_secret", "paused",

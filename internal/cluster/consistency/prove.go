@@ -91,7 +91,7 @@ func (a *Auditor) onProve(ctx context.Context, from paxos.NodeID, req ProveReque
 	ctx, cancel := context.WithTimeout(ctx, proveLimit(req.From))
 	defer cancel()
 	if req.Recheck != nil {
-		return rechecker{a.newPass(0)}.answer(ctx, from, req)
+		return a.newPass(0).answer(ctx, from, req)
 	}
 	p := a.newPass(0)
 	_, p.rate = a.pacer.rates(a.o.Settings())

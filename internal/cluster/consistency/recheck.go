@@ -123,11 +123,8 @@ func (e *Eligibility) rechecked(f finding) {
 	_ = e.a.o.Enforce(e.a.running) // fails only if the node is stopping
 }
 
-// rechecker is the master's pass for one step of a recheck.
-type rechecker struct{ *pass }
-
 // answer runs the step.
-func (p rechecker) answer(ctx context.Context, from paxos.NodeID, req ProveRequest) (ProveAnswer, error) {
+func (p *pass) answer(ctx context.Context, from paxos.NodeID, req ProveRequest) (ProveAnswer, error) {
 	a, ans := p.a, ProveAnswer{Extended: true}
 	_, p.rate = a.pacer.rates(a.o.Settings())
 	p.rechecks, p.noRetry = from, true
@@ -170,7 +167,7 @@ func (s *stepResult) why() string {
 }
 
 // listToRecheck prepares a pass for one step of a recheck. It is done at once if there is no such table.
-func (p rechecker) listToRecheck(ctx context.Context, t Table, from *Cursor) error {
+func (p *pass) listToRecheck(ctx context.Context, t Table, from *Cursor) error {
 	if t == allTables {
 		err := p.listToVerify(ctx, from)
 		p.ruled = nil // they have findings of their own
@@ -194,7 +191,7 @@ func (p rechecker) listToRecheck(ctx context.Context, t Table, from *Cursor) err
 }
 
 // exists reports whether the master has a table, without listing all of them.
-func (p rechecker) exists(ctx context.Context, t Table) (bool, error) {
+func (p *pass) exists(ctx context.Context, t Table) (bool, error) {
 	session, end, err := openReader(ctx, p.a.o.Server)
 	if err != nil {
 		return false, err

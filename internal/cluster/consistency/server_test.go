@@ -11,6 +11,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/managed"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
@@ -207,7 +208,7 @@ var changes = []struct{ sql, table, who string }{
 // Every kind of change to an account, grant, routine or trigger is detected and named. Changes that
 // members make locally are ignored.
 func rulesDetectChanges(t *testing.T, conn *sql.Conn) {
-	for _, u := range []string{mysqld.AgentUser, mysqld.CopyUser} {
+	for _, u := range []string{sqladmin.AgentUser, sqladmin.CopyUser} {
 		if !(account{u, ownHost}).own() {
 			t.Errorf("%s is compared", u)
 		}

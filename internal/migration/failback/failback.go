@@ -18,7 +18,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/migration/importer"
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
@@ -298,5 +298,5 @@ func (s *Server) EnableEvents(ctx context.Context, disabled []api.EventName) err
 		}
 		enable[api.EventName{Schema: e.Schema, Name: e.Name}] = strings.HasSuffix(e.Status, "SIDE_DISABLED") && !slices.ContainsFunc(disabled, same)
 	}
-	return mysqld.EnableEvents(ctx, s.db, func(schema, name string) bool { return enable[api.EventName{Schema: schema, Name: name}] })
+	return sqladmin.EnableEvents(ctx, s.db, func(schema, name string) bool { return enable[api.EventName{Schema: schema, Name: name}] })
 }

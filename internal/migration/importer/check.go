@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/display"
@@ -89,7 +89,7 @@ func Check(ctx context.Context, source *Source, to *Cluster, facts Facts) (Repor
 		}
 	}
 	// A missing privilege is reported below.
-	agents, err := c.list(ctx, "SELECT user FROM mysql.user WHERE user = ?", mysqld.AgentUser)
+	agents, err := c.list(ctx, "SELECT user FROM mysql.user WHERE user = ?", sqladmin.AgentUser)
 	if err != nil && !wire.HasCode(err, denied...) {
 		return r, fmt.Errorf("read the accounts of the source server: %w", err)
 	}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/migration/acl"
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
@@ -20,7 +20,7 @@ func Finish(ctx context.Context, c *Cluster) error {
 	if err != nil || r == nil {
 		return err
 	}
-	err = mysqld.EnableEvents(ctx, c.db, func(schema, name string) bool { return slices.Contains(r.Events, schema+"."+name) })
+	err = sqladmin.EnableEvents(ctx, c.db, func(schema, name string) bool { return slices.Contains(r.Events, schema+"."+name) })
 	if err != nil {
 		return err
 	}
