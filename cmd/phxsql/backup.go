@@ -113,7 +113,7 @@ func renderBackups(w io.Writer, list api.BackupList, zone *time.Location) {
 		if c.Self {
 			self = " (this one)"
 		}
-		fmt.Fprintf(w, "\ncluster %s%s, copies of the data: %d (%s), log: %s\n", c.Cluster, self, c.Copies, display.Size(c.CopyBytes), display.Size(c.LogBytes))
+		fmt.Fprintf(w, "\ncluster %s%s, copies of the data: %d (%s), log: %s\n", c.Cluster, self, c.FullBackups, display.Size(c.CopyBytes), display.Size(c.LogBytes))
 		if t := c.Timeline; t != nil && t.Began.IsZero() {
 			fmt.Fprintf(w, "  timeline %s\n", t.ID)
 		} else if t != nil {
@@ -139,7 +139,7 @@ func renderBackupDefects(w io.Writer, c api.BackupCluster) {
 		fmt.Fprintf(w, "  missing or damaged: %s\n", defect)
 	}
 	switch {
-	case c.Copies == 0 && len(c.Defects) == 0:
+	case c.FullBackups == 0 && len(c.Defects) == 0:
 		fmt.Fprintln(w, "  nothing can be restored yet: the first full backup is not complete")
 	case len(c.Ranges)+len(c.LongTerm) == 0:
 		fmt.Fprintf(w, "  nothing can be restored: %s\n", c.Unrestorable)
@@ -299,20 +299,20 @@ func backupLine(st api.Status, b api.Backup) string {
 	if b.Defects > 0 {
 		s += fmt.Sprintf("; missing or damaged objects: %d (see phxsql backup list)", b.Defects)
 	}
-	if c := b.Copying; c != nil {
+	if c := b.FullBackupProgress; c != nil {
 		s += fmt.Sprintf("; a full backup is in progress, %s of %s", display.Size(c.Bytes), display.Size(c.Total))
 	}
 	switch {
-	case b.Copies == 0 && b.Copying != nil:
+	case b.FullBackups == 0 && b.FullBackupProgress != nil:
 		return s
-	case b.Copies == 0:
+	case b.FullBackups == 0:
 		return s + "; there is no full backup yet"
 	}
-	s += fmt.Sprintf("; the latest full backup is %s old", shortTime(max(0, st.Time.Sub(b.Copied))))
+	s += fmt.Sprintf("; the latest full backup is %s old", shortTime(max(0, st.Time.Sub(b.LastFullBackup))))
 	if b.TrialProgress != nil {
 		return s + "; a trial restore is running, " + restoreLine(restore.Progress(*b.TrialProgress))
 	}
-	if b.Trying {
+	if b.TrialRunning {
 		return s + "; a trial restore is running"
 	}
 	return s + "; " + trialText(b.Trial, func(t time.Time) string { return shortTime(max(0, st.Time.Sub(t))) + " ago" })
@@ -323,10 +323,10 @@ func trialText(t *api.BackupTrial, when func(time.Time) string) string {
 	switch {
 	case t == nil:
 		return "none has been restored on trial yet"
-	case t.Wrong == "":
+	case t.Defect == "":
 		return "restored on trial " + when(t.At) + ", and all rows were right"
-	case t.Good.IsZero():
-		return "restored on trial " + when(t.At) + ": " + string(t.Wrong)
+	case t.LastSuccess.IsZero():
+		return "restored on trial " + when(t.At) + ": " + string(t.Defect)
 	}
-	return "restored on trial " + when(t.At) + ": " + string(t.Wrong) + "; the last successful trial ended " + when(t.Good)
+	return "restored on trial " + when(t.At) + ": " + string(t.Defect) + "; the last successful trial ended " + when(t.LastSuccess)
 }

@@ -59,12 +59,12 @@ func verifyAndWait(ctx context.Context, c *api.Client, std stdio, output format)
 		return fmt.Errorf("complete the trial restore: %q", v.Error)
 	case output == formatJSON:
 		err = printJSON(std.out, v)
-	case v.Wrong != "":
-		_, err = fmt.Fprintf(std.out, "the latest backup cannot be restored: %q\n", v.Wrong)
+	case v.Defect != "":
+		_, err = fmt.Fprintf(std.out, "the latest backup cannot be restored: %q\n", v.Defect)
 	default:
 		_, err = fmt.Fprintf(std.out, "the latest backup was restored and served a write; all rows were right (%d compared)\n", v.Rows)
 	}
-	if err == nil && v.Wrong != "" {
+	if err == nil && v.Defect != "" {
 		return &exitError{exitUnhealthy}
 	}
 	return err

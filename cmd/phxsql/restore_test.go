@@ -160,8 +160,8 @@ func TestBackupListTextOutput(t *testing.T) {
 	at := func(h int) time.Time { return time.Date(2026, 12, 18, h, 0, 0, 1, time.UTC) }
 	var out bytes.Buffer
 	renderBackups(&out, api.BackupList{Target: "/mnt/backup", Clusters: []api.BackupCluster{
-		{Cluster: "A", Self: true, Copies: 3, CopyBytes: 5 << 30, LogBytes: 1 << 20, Trial: &api.BackupTrial{At: at(4), Good: at(2),
-			Wrong: "it is damaged"}, Ranges: []api.BackupRange{{From: at(1), To: at(2)}, {From: at(3), To: at(4)}}},
+		{Cluster: "A", Self: true, FullBackups: 3, CopyBytes: 5 << 30, LogBytes: 1 << 20, Trial: &api.BackupTrial{At: at(4), LastSuccess: at(2),
+			Defect: "it is damaged"}, Ranges: []api.BackupRange{{From: at(1), To: at(2)}, {From: at(3), To: at(4)}}},
 		{Cluster: "B"},
 	}}, time.UTC)
 	want := `backups in /mnt/backup
@@ -185,12 +185,12 @@ func TestBackupLine(t *testing.T) {
 		"backups: the log is not archived in /b yet; there is no full backup yet": {},
 		"backups: the contents of /b are not known yet":                           {Unexamined: true},
 		"backups: the log is archived up to 2.0s ago in /b; a full backup is in progress, 1.0 GiB of 4.0 GiB": {At: now.Add(-2 * time.Second),
-			Copying: &api.BackupCopy{Bytes: 1 << 30, Total: 4 << 30}},
+			FullBackupProgress: &api.FullBackupProgress{Bytes: 1 << 30, Total: 4 << 30}},
 		"backups: the log is archived up to 2.0s ago in /b; the latest full backup is 3h00m old; none has been restored on trial yet": {At: now.Add(-2 * time.Second),
-			Copies: 1, Copied: now.Add(-3 * time.Hour)},
+			FullBackups: 1, LastFullBackup: now.Add(-3 * time.Hour)},
 		"backups: the log is archived up to 2.0s ago in /b; the latest full backup is 3h00m old; restored on trial 2h00m ago, and all rows were right": {
-			At: now.Add(-2 * time.Second), Copies: 1, Copied: now.Add(-3 * time.Hour),
-			Trial: &api.BackupTrial{At: now.Add(-2 * time.Hour), Good: now.Add(-2 * time.Hour)},
+			At: now.Add(-2 * time.Second), FullBackups: 1, LastFullBackup: now.Add(-3 * time.Hour),
+			Trial: &api.BackupTrial{At: now.Add(-2 * time.Hour), LastSuccess: now.Add(-2 * time.Hour)},
 		},
 	} {
 		b.Target = "/b"

@@ -148,7 +148,7 @@ func (b *backups) awaitCopy(ctx context.Context, after time.Time) error {
 			return err
 		}
 		for _, m := range st.Members {
-			if m.Backup != nil && m.Backup.Copied.After(after) && m.Backup.Copying == nil {
+			if m.Backup != nil && m.Backup.LastFullBackup.After(after) && m.Backup.FullBackupProgress == nil {
 				return nil
 			}
 		}

@@ -148,7 +148,7 @@ func awaitReplicated(t *testing.T) {
 		}
 		behind := slices.ContainsFunc(st.Members, func(m api.MemberStatus) bool { return m.Log.Chosen < end })
 		archived := slices.ContainsFunc(st.Members, func(m api.MemberStatus) bool {
-			return m.Backup != nil && m.Backup.Copies > 0 && m.Backup.Through >= end
+			return m.Backup != nil && m.Backup.FullBackups > 0 && m.Backup.Through >= end
 		})
 		if end == 0 || behind || !archived {
 			return fmt.Errorf("log entry %d is not replicated and archived everywhere: %+v", end, st)

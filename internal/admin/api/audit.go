@@ -76,8 +76,8 @@ type AuditDivergence struct {
 	// Outvoted says that another follower agrees with this one, so nothing is repaired until an
 	// operator has decided. Undecided is set too.
 	Outvoted bool `json:"outvoted,omitempty"`
-	// Kept is the file on the member that holds its previous rows.
-	Kept string `json:"kept,omitempty"`
+	// PreviousRowsFile is the file on the member that holds its previous rows.
+	PreviousRowsFile string `json:"kept,omitempty"`
 	// Where locates the first difference, in the first of Tables.
 	Where string `json:"where"`
 }

@@ -14,8 +14,8 @@ func (d AuditDivergence) Outcome() string {
 		return "not repaired, because followers agree against the master\n  hint: " + OutvotedHint(strings.Join(d.Tables, ","))
 	case d.Undecided:
 		return "not repaired yet: the repair is retried automatically"
-	case d.Kept != "":
-		return fmt.Sprintf("repaired with %d rows from the master; its previous rows are in %s", d.Repaired, d.Kept)
+	case d.PreviousRowsFile != "":
+		return fmt.Sprintf("repaired with %d rows from the master; its previous rows are in %s", d.Repaired, d.PreviousRowsFile)
 	}
 	return fmt.Sprintf("repaired with %d rows from the master", d.Repaired)
 }

@@ -24,15 +24,15 @@ type Backup struct {
 	At time.Time `json:"at,omitzero"`
 	// Through is the end of the archived log.
 	Through paxos.Instance `json:"through"`
-	// Copies is the number of full backups, and Copied the time of the latest one.
-	Copies int       `json:"copies"`
-	Copied time.Time `json:"copied,omitzero"`
-	// Copying is present while a full backup is running.
-	Copying *BackupCopy `json:"copying,omitempty"`
-	// Trial is the result of the latest trial restore; nil if there was none. Trying reports that
+	// FullBackups is the number of full backups, and LastFullBackup the time of the latest one.
+	FullBackups    int       `json:"copies"`
+	LastFullBackup time.Time `json:"copied,omitzero"`
+	// FullBackupProgress is present while a full backup is running.
+	FullBackupProgress *FullBackupProgress `json:"copying,omitempty"`
+	// Trial is the result of the latest trial restore; nil if there was none. TrialRunning reports that
 	// one is running.
-	Trial  *BackupTrial `json:"trial,omitempty"`
-	Trying bool         `json:"trying,omitempty"`
+	Trial        *BackupTrial `json:"trial,omitempty"`
+	TrialRunning bool         `json:"trying,omitempty"`
 	// TrialProgress is present once a running trial has begun to restore.
 	TrialProgress *RestoreProgress `json:"trial_progress,omitempty"`
 	// Verification is the newest trial restore that was requested from this member.
@@ -52,12 +52,12 @@ type BackupTimeline struct {
 // ProblemBackupStopped names the problem of a member that cannot write backups.
 const ProblemBackupStopped = "backup_stopped"
 
-// BackupVerification is a requested trial restore. It succeeded if it ended without Wrong or Error.
+// BackupVerification is a requested trial restore. It succeeded if it ended without Defect or Error.
 type BackupVerification struct {
 	Requested time.Time       `json:"requested"`
 	Ended     time.Time       `json:"ended,omitzero"`
 	Rows      uint64          `json:"rows"`            // compared
-	Wrong     rowdata.Message `json:"wrong,omitempty"` // why the backup cannot be restored
+	Defect    rowdata.Message `json:"wrong,omitempty"` // why the backup cannot be restored
 	Error     rowdata.Message `json:"error,omitempty"` // why the trial was not completed
 }
 
@@ -70,7 +70,7 @@ func (s *Status) BackupRestorable() (restorable, known bool) {
 			continue
 		}
 		stopped := slices.ContainsFunc(m.Problems, func(p Problem) bool { return p.Name == ProblemBackupStopped })
-		if stopped || b.Unrestorable != "" || b.Trial != nil && b.Trial.Wrong != "" {
+		if stopped || b.Unrestorable != "" || b.Trial != nil && b.Trial.Defect != "" {
 			return false, true
 		}
 		known = known || !b.At.IsZero()
@@ -82,10 +82,10 @@ func (s *Status) BackupRestorable() (restorable, known bool) {
 // compares all rows.
 type BackupTrial struct {
 	At time.Time `json:"at"`
-	// Good is the end of the last successful trial; zero if there was none.
-	Good time.Time `json:"good,omitzero"`
-	// Wrong describes the defect; empty if there was none.
-	Wrong rowdata.Message `json:"wrong,omitempty"`
+	// LastSuccess is the end of the last successful trial; zero if there was none.
+	LastSuccess time.Time `json:"good,omitzero"`
+	// Defect is why the backup cannot be restored; empty if it can.
+	Defect rowdata.Message `json:"wrong,omitempty"`
 }
 
 // LatestRestorePoint returns the newest point in time that can be restored, or zero if no member knows one.
@@ -108,15 +108,15 @@ func (s *Status) LatestRestorePoint() time.Time {
 func (s *Status) LastTrialRestore() time.Time {
 	var at time.Time
 	for _, m := range s.Members {
-		if m.Backup != nil && m.Backup.Trial != nil && m.Backup.Trial.Good.After(at) {
-			at = m.Backup.Trial.Good
+		if m.Backup != nil && m.Backup.Trial != nil && m.Backup.Trial.LastSuccess.After(at) {
+			at = m.Backup.Trial.LastSuccess
 		}
 	}
 	return at
 }
 
-// BackupCopy is the progress of a full backup.
-type BackupCopy struct {
+// FullBackupProgress is the progress of a full backup.
+type FullBackupProgress struct {
 	Bytes int64 `json:"bytes"`
 	Total int64 `json:"total"`
 }
@@ -145,8 +145,8 @@ type BackupCluster struct {
 	// Self is set for the cluster that the responding node belongs to.
 	Self bool `json:"self,omitempty"`
 	// Ranges are the restorable periods, oldest first.
-	Ranges []BackupRange `json:"ranges"`
-	Copies int           `json:"copies"`
+	Ranges      []BackupRange `json:"ranges"`
+	FullBackups int           `json:"copies"`
 	// LongTerm are the full backups that are kept for a day, week or month before those periods.
 	LongTerm []LongTermBackup `json:"long_term,omitempty"`
 	// Unrestorable is described at Backup. Defects describe the missing and damaged objects.

@@ -47,7 +47,7 @@ func TestDescribe(t *testing.T) {
 		{Instance: 4, Ballot: "3.1", Kind: "epoch", Bytes: len(epoch(2)), Epoch: 2, Node: 2, ServerUUID: name},
 		{Instance: 5, Ballot: "3.1", Kind: "transactions", Bytes: len(txns(2)), Epoch: 2, Node: 2, Void: &no, Transactions: one},
 		{Instance: 6, Ballot: "3.1", Kind: "transactions", Bytes: len(txns(1)), Epoch: 1, Node: 2, Void: &yes, Transactions: one},
-		{Instance: 7, Ballot: "3.1", Kind: "unreadable", Bytes: 11, Detail: "decode value: 11 bytes are less than a header: malformed value"},
+		{Instance: 7, Ballot: "3.1", Kind: "unreadable", Bytes: 11, Detail: "decode value: 11 bytes is shorter than a header: malformed value"},
 	}
 	var d Describer
 	for i, e := range in {

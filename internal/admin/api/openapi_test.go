@@ -54,7 +54,7 @@ func (s schemas) of(t reflect.Type) object {
 // schemaNames are the published names of the schemas whose Go types have another name.
 var schemaNames = map[string]string{
 	"events.FailoverReport": "MasterChange", "events.Event": "ClusterEvent", "events.Rollback": "Undone", "telemetry.Event": "NodeEvent",
-	"api.Partition": "CutOff", "api.RebuildProgress": "Copy",
+	"api.Partition": "CutOff", "api.RebuildProgress": "Copy", "api.FullBackupProgress": "BackupCopy",
 	"api.EndSessionRequest": "EndRequest", "api.EndSessionResult": "EndResult", "api.ReaderRequest": "KeepRequest",
 }
 

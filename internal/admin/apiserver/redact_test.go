@@ -71,7 +71,7 @@ func TestRoleLookSeesNoRowData(t *testing.T) {
 	private := []string{
 		"Session.Statement", "LogEntry.Detail", "Audit.Range", "Event.Reason", "Problem.Reason", "Engine.Reason", "MemberStatus.Ineligible",
 		"FollowPause.Statement", "FollowPause.Reason", "FollowStatus.Skipped", "FollowCompared.Differ", "FollowCompared.Skipped",
-		"FollowCompared.Problem", "RowDifference.Keys", "BackupTrial.Wrong", "BackupVerification.Wrong", "BackupVerification.Error",
+		"FollowCompared.Problem", "RowDifference.Keys", "BackupTrial.Defect", "BackupVerification.Defect", "BackupVerification.Error",
 		"crash report", "repeated crash report", "omitted statement", "key range", "internal error", "stream error",
 		"log error", "log reason", "log statement", "log exit", "log unknown", "earlier release", "access-key", "internal state",
 	}
@@ -123,7 +123,7 @@ func TestRoleLookSeesNoRowData(t *testing.T) {
 
 func TestRedactionKeepsFailuresAndRefusals(t *testing.T) {
 	n := &fakeNode{}
-	n.status = api.Status{Members: []api.MemberStatus{{Alive: true, Backup: &api.Backup{Trial: &api.BackupTrial{Wrong: "id = 7"}}}}}
+	n.status = api.Status{Members: []api.MemberStatus{{Alive: true, Backup: &api.Backup{Trial: &api.BackupTrial{Defect: "id = 7"}}}}}
 	st, _ := visibleTo(context.WithValue(t.Context(), callerKey{}, api.Caller{Role: api.AccessLook}), n.status).(api.Status)
 	if restorable, known := st.BackupRestorable(); restorable || !known {
 		t.Errorf("a failed trial restore is hidden: %+v", st.Members[0].Backup.Trial)

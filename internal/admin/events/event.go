@@ -144,8 +144,8 @@ type Audit struct {
 	Range  rowdata.Value  `json:"range,omitempty"`
 	Differ []string       `json:"differ,omitempty"`
 	Nodes  []paxos.NodeID `json:"nodes,omitempty"` // the nodes that responded, or those that differ
-	// Kept is the file on the repaired node that holds its previous rows.
-	Kept string `json:"kept,omitempty"`
+	// PreviousRowsFile is the file on the repaired node that holds its previous rows.
+	PreviousRowsFile string `json:"kept,omitempty"`
 }
 
 // Event is one entry in the cluster's history. At is by the clock of Node.
@@ -206,7 +206,7 @@ func (e Event) Encode() []byte {
 	if e.Audit != nil {
 		a := *e.Audit
 		a.Differ, a.Nodes = a.Differ[:min(len(a.Differ), maxList)], a.Nodes[:min(len(a.Nodes), maxList)]
-		a.Table, a.Range, a.Kept = display.Clip(a.Table, maxReason), display.Clip(a.Range, maxReason), display.Clip(a.Kept, maxReason)
+		a.Table, a.Range, a.PreviousRowsFile = display.Clip(a.Table, maxReason), display.Clip(a.Range, maxReason), display.Clip(a.PreviousRowsFile, maxReason)
 		e.Audit = &a
 	}
 	b, err := json.Marshal(e)

@@ -260,7 +260,7 @@ func (p *pass) verdicts() {
 
 func (p *pass) report(v *Verdict) {
 	differ := map[string]bool{}
-	e := &events.Audit{Round: p.n, Rows: v.Repaired, Table: v.Where[0].Table.String(), Range: rowdata.Value(v.Place), Nodes: v.Right, Kept: v.Kept}
+	e := &events.Audit{Round: p.n, Rows: v.Repaired, Table: v.Where[0].Table.String(), Range: rowdata.Value(v.Place), Nodes: v.Right, PreviousRowsFile: v.Kept}
 	for _, w := range v.Where {
 		if t := w.Table.String(); !differ[t] {
 			differ[t] = true
@@ -299,5 +299,5 @@ func (p *pass) recordVerdict(v *Verdict, e *events.Audit) {
 	log("rows differ", telemetry.KeyMember, uint64(v.Node), telemetry.KeyReason, ev.Reason, telemetry.KeyHint, hint)
 	p.a.o.Record(ev)
 	p.res.Diverged = append(p.res.Diverged, api.AuditDivergence{Node: v.Node, Tables: e.Differ, Where: string(e.Range),
-		Repaired: v.Repaired, Failed: v.Failed, Kept: v.Kept})
+		Repaired: v.Repaired, Failed: v.Failed, PreviousRowsFile: v.Kept})
 }

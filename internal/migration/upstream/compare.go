@@ -55,7 +55,7 @@ type comparison struct {
 }
 
 // demand requests an immediate complete pass that starts after since and runs at the audit's
-// ProveRate. A running pass that started earlier is restarted.
+// VerifyRate. A running pass that started earlier is restarted.
 func (c *comparison) demand(since time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -61,7 +61,7 @@ func (s *session) makeCopy(ctx context.Context, v *archive.Inventory) error {
 	}
 	defer os.RemoveAll(dir)
 	s.progress(0, total)
-	defer s.b.updateStatus(func(st *api.Backup) { st.Copying = nil })
+	defer s.b.updateStatus(func(st *api.Backup) { st.FullBackupProgress = nil })
 	o.Logger.Info("full backup started", telemetry.KeyBytes, total)
 	if err := s.cloneAndUpload(ctx, base, dir, total, cloned); err != nil {
 		return err
@@ -115,7 +115,9 @@ func (s *session) locate(ctx context.Context) (base journal.Base, err error) {
 }
 
 func (s *session) progress(sent, total int64) {
-	s.b.updateStatus(func(st *api.Backup) { st.Copying = &api.BackupCopy{Bytes: min(sent, total), Total: total} })
+	s.b.updateStatus(func(st *api.Backup) {
+		st.FullBackupProgress = &api.FullBackupProgress{Bytes: min(sent, total), Total: total}
+	})
 }
 
 // send writes a directory as a tar stream, throttled by Options.Pace.

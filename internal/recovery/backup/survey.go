@@ -77,7 +77,7 @@ func (s *session) publish(v *archive.Inventory, unrestorable error) {
 	defects := len(v.Defects())
 	s.b.updateStatus(func(st *api.Backup) {
 		st.Unexamined = false
-		st.Copies, st.Copied, st.Defects, st.Unrestorable = len(v.Copies), newestCopy(v).Made, defects, errorText(unrestorable)
+		st.FullBackups, st.LastFullBackup, st.Defects, st.Unrestorable = len(v.Copies), newestCopy(v).Made, defects, errorText(unrestorable)
 		if unrestorable != nil || end.After(st.At) {
 			st.At = end
 		}

@@ -119,8 +119,8 @@ func (r trialResult) interrupted() bool {
 func (s *session) runTrial(ctx context.Context, newest archive.Copy) trialResult {
 	o, began := &s.b.o, time.Now()
 	o.Logger.Info("trial restore started", telemetry.KeyBytes, newest.Bytes)
-	s.b.updateStatus(func(st *api.Backup) { st.Trying = true })
-	defer s.b.updateStatus(func(st *api.Backup) { st.Trying, st.TrialProgress = false, nil })
+	s.b.updateStatus(func(st *api.Backup) { st.TrialRunning = true })
+	defer s.b.updateStatus(func(st *api.Backup) { st.TrialRunning, st.TrialProgress = false, nil })
 	r := s.recordAndRestore(ctx, newest)
 	if r.err == nil {
 		if err := s.saveTrial(ctx, newest, r.wrong); err != nil {
@@ -188,7 +188,7 @@ func trialStatus(t archive.Trial) *api.BackupTrial {
 	if t.At.IsZero() {
 		return nil
 	}
-	return &api.BackupTrial{At: t.At, Good: t.Good, Wrong: rowdata.Message(t.Wrong)}
+	return &api.BackupTrial{At: t.At, LastSuccess: t.Good, Defect: rowdata.Message(t.Wrong)}
 }
 
 // redactedReason describes a failure without user data, because the archive stores the text

@@ -64,7 +64,7 @@ func (s *session) completeRequest(request *api.BackupVerification, r trialResult
 	s.b.updateStatus(func(st *api.Backup) {
 		if st.Verification == request { // a newer request needs a newer trial
 			st.Verification = &api.BackupVerification{Requested: request.Requested, Ended: time.Now(), Rows: r.rows,
-				Wrong: rowdata.Message(errorText(r.wrong)), Error: rowdata.Message(errorText(r.err))}
+				Defect: rowdata.Message(errorText(r.wrong)), Error: rowdata.Message(errorText(r.err))}
 		}
 	})
 }

@@ -260,7 +260,9 @@ func (s *scaleRun) rebuild() error {
 func (s *scaleRun) backUp() error {
 	s.must(s.run("config", "set", "backup.verify", "0s"))
 	s.backup = fixture.EnableBackups(s.t, s.c, s.t.TempDir())
-	return s.await(func(m api.MemberStatus) bool { return m.Backup != nil && m.Backup.Copies > 0 && !m.Backup.At.IsZero() })
+	return s.await(func(m api.MemberStatus) bool {
+		return m.Backup != nil && m.Backup.FullBackups > 0 && !m.Backup.At.IsZero()
+	})
 }
 
 func (s *scaleRun) restore() error {

@@ -45,7 +45,7 @@ func TestBackupMemberAndStaging(t *testing.T) {
 	fixture.MustRun(t, ctx, c, "config", "set", "backup.target", target, "backup.public_key", "none")
 	testenv.EventuallyNil(t, "a full backup by the chosen member", func() error {
 		m, err := member.Self(ctx)
-		if err == nil && (m.Backup == nil || m.Backup.Copies == 0) {
+		if err == nil && (m.Backup == nil || m.Backup.FullBackups == 0) {
 			err = fmt.Errorf("backup %+v, problems %v", m.Backup, m.Problems)
 		}
 		return err

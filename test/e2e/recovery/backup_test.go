@@ -126,7 +126,7 @@ func verifyCorruptBackup(t *testing.T, s *fixture.Backup) {
 	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != 4 {
 		t.Fatalf("verify --wait with a damaged backup: %v\n%s", err, out)
 	}
-	if trial := awaitTestRestore(t, s, since); !strings.Contains(string(trial.Wrong), archive.ErrDamaged.Error()) {
+	if trial := awaitTestRestore(t, s, since); !strings.Contains(string(trial.Defect), archive.ErrDamaged.Error()) {
 		t.Errorf("the test restore did not detect the corruption: %+v", trial)
 	}
 	out, _ = s.Cluster.Run(fixture.Timeout(t, time.Minute), "backup", "list")
@@ -134,7 +134,7 @@ func verifyCorruptBackup(t *testing.T, s *fixture.Backup) {
 		t.Errorf("the list does not show the failed test restore:\n%s", out)
 	}
 	found := time.Now()
-	if trial := awaitTestRestore(t, s, found); trial.Wrong != "" {
+	if trial := awaitTestRestore(t, s, found); trial.Defect != "" {
 		t.Errorf("the test restore of the new backup failed: %+v", trial)
 	}
 	for _, n := range s.Cluster.Nodes {

@@ -92,7 +92,7 @@ func restoreRepaired(t *testing.T, s *fixture.Backup) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if b := list.Clusters[0]; b.Copies < 2 || before.Before(b.Ranges[0].From) || before.After(b.Ranges[0].To) {
+	if b := list.Clusters[0]; b.FullBackups < 2 || before.Before(b.Ranges[0].From) || before.After(b.Ranges[0].To) {
 		t.Errorf("want a range around %v and a full backup after the repair, got %+v", before, b)
 	}
 	c, _ := fixture.RestoreAlone(t, s.Target, s.Key, s.Cluster.User, s.Cluster.Password)
