@@ -190,7 +190,7 @@ func (f *Replicator) checkResume(p *api.FollowPause, req api.FollowResume) error
 	s := sqltext.Tokenize(req.Statement, sqltext.Mode{})
 	_, why := rewrite.Followed(p.Schema, req.Statement, sqltext.Mode{})
 	if semicolon := s.Find(0, ";"); !isDefinition(s) || why != "" || !s.DefinesProgram() && semicolon >= 0 && semicolon < len(s)-1 {
-		return api.BadRequest("bad_statement", "the statement must be one DDL statement about a database or an object in it", "")
+		return api.BadRequest("bad_statement", "the statement must be one DDL statement on a database or an object in it", "")
 	}
 	return nil
 }
