@@ -177,7 +177,7 @@ func (u *undoTester) refusals() {
 	changed := u.last("shop.since", "DELETE FROM since")
 	u.exec("ALTER TABLE since ADD y INT NOT NULL")
 	for gtids, why := range map[string]string{
-		ddl: "more than row changes", changed: "columns of shop.since are not what they were", "6e3b1a5e-7c1d-11f0-8a52-0242ac120002:1": "does not contain",
+		ddl: "more than row changes", changed: "columns of shop.since have changed", "6e3b1a5e-7c1d-11f0-8a52-0242ac120002:1": "does not contain",
 	} {
 		var refused *api.Error
 		if _, err := api.Undo.Call(u.Context(), u.node.client, api.UndoRequest{GTIDs: gtids}); !errors.As(err, &refused) ||
