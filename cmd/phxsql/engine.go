@@ -193,8 +193,7 @@ func execProgram(cmd *exec.Cmd, name string, io stdio) error {
 	}
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = io.in, io.out, io.err
 	err := cmd.Run()
-	var exit *exec.ExitError
-	if errors.As(err, &exit) && exit.ExitCode() > 0 {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() > 0 {
 		return &exitError{exit.ExitCode()}
 	}
 	if err != nil {

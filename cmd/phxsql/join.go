@@ -87,8 +87,7 @@ func (o *joinOptions) serve(ctx context.Context, cfg config.Config, io stdio) er
 		}
 	}()
 	err = serve(ctx, o.Config, cfg, io)
-	var refused *refusedError
-	if errors.As(context.Cause(ctx), &refused) {
+	if refused, ok := errors.AsType[*refusedError](context.Cause(ctx)); ok {
 		return refused
 	}
 	return err

@@ -45,8 +45,7 @@ func run(ctx context.Context, args []string, io stdio) int {
 	if err == nil {
 		return exitDone
 	}
-	var exit *exitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exitError](err); ok {
 		return exit.code
 	}
 	printError(io.err, err)

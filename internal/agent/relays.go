@@ -169,8 +169,7 @@ func (a *Agent) caughtUp() (paxos.Instance, bool) {
 
 // sourceRefused tells the control loop why the local server cannot replicate from the log.
 func (a *Agent) sourceRefused(err error) {
-	var trimmed *journal.TrimmedError
-	if errors.As(err, &trimmed) {
+	if _, ok := errors.AsType[*journal.TrimmedError](err); ok {
 		go a.loop.Refused(err.Error())
 	} else if errors.Is(err, relay.ErrSkipped) {
 		go a.loop.Skipped(err.Error())

@@ -203,12 +203,8 @@ func (a *Agent) memberStatus(m paxos.Member, now time.Time, isCutOff bool) api.M
 	an, age, ok := a.peers.Get(m.ID, now)
 	ms := an.Member
 	ms.ID, ms.Role = m.ID, api.RoleName(m.Role)
-	if ms.Name == "" {
-		ms.Name = m.Name
-	}
-	if ms.PeerAddr == "" {
-		ms.PeerAddr = m.Addr
-	}
+	ms.Name = cmp.Or(ms.Name, m.Name)
+	ms.PeerAddr = cmp.Or(ms.PeerAddr, m.Addr)
 	if ms.Problems == nil {
 		ms.Problems = []api.Problem{}
 	}

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -186,9 +187,7 @@ func (o Options) withDefaults() Options {
 			*d.v = d.def
 		}
 	}
-	if o.MaxSessions == 0 {
-		o.MaxSessions = DefaultMaxSessions
-	}
+	o.MaxSessions = cmp.Or(o.MaxSessions, DefaultMaxSessions)
 	if o.ProofFor == nil {
 		o.ProofFor = func(string) []byte { return nil }
 	}

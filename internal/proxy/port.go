@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -131,21 +133,13 @@ func (pt *port) setRoute(r Route) {
 func (pt *port) signal() []*session {
 	pt.version++
 	pt.changed.Send()
-	all := make([]*session, 0, len(pt.sessions))
-	for s := range pt.sessions {
-		all = append(all, s)
-	}
-	return all
+	return slices.Collect(maps.Keys(pt.sessions))
 }
 
 func (pt *port) all() []*session {
 	pt.mu.Lock()
 	defer pt.mu.Unlock()
-	all := make([]*session, 0, len(pt.sessions))
-	for s := range pt.sessions {
-		all = append(all, s)
-	}
-	return all
+	return slices.Collect(maps.Keys(pt.sessions))
 }
 
 var (

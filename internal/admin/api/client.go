@@ -199,8 +199,7 @@ func (b *responseBody) Close() error {
 
 // cause drops the URL that net/http puts in front of an error.
 func cause(err error) error {
-	var ue *url.Error
-	if errors.As(err, &ue) {
+	if ue, ok := errors.AsType[*url.Error](err); ok {
 		return ue.Err
 	}
 	return err

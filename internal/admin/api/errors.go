@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -72,9 +73,7 @@ func ToError(err error) *Error {
 	switch {
 	case errors.As(err, &e):
 		out := *e
-		if out.Status == 0 {
-			out.Status = http.StatusInternalServerError
-		}
+		out.Status = cmp.Or(out.Status, http.StatusInternalServerError)
 		return &out
 	case errors.Is(err, context.DeadlineExceeded):
 		return &Error{Status: http.StatusGatewayTimeout, Problem: Problem{

@@ -113,3 +113,6 @@ func TestActionsNameTheToken(t *testing.T) {
 		t.Errorf("the record is %s", record.String())
 	}
 }
+
+// Handler returns the routes, for tests and for mounting in another server.
+func (s *Server) Handler() http.Handler { return s.mux }

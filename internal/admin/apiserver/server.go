@@ -151,9 +151,6 @@ func (s *Server) status(ctx context.Context) (api.Status, error) {
 	return s.o.Status(ctx)
 }
 
-// Handler returns the routes, for tests and for mounting in another server.
-func (s *Server) Handler() http.Handler { return s.mux }
-
 // Serve serves requests until ctx ends, and then gives in-flight requests a short grace period. It
 // closes l. It returns nil after ctx has ended.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {

@@ -79,10 +79,7 @@ func parseS3(text string) (*Bucket, error) {
 	if p.Prefix = strings.Trim(u.Path, "/"); p.Prefix != "" {
 		p.Prefix += "/"
 	}
-	endpoint := q.Get("endpoint")
-	if endpoint == "" {
-		endpoint = defaultEndpoint
-	}
+	endpoint := cmp.Or(q.Get("endpoint"), defaultEndpoint)
 	if !strings.Contains(endpoint, "://") {
 		endpoint = "https://" + endpoint
 	}

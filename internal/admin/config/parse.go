@@ -78,8 +78,7 @@ func parse(c Config, data []byte, environ []string) (Config, error) {
 }
 
 func syntaxFault(text string, err error) Fault {
-	var pe toml.ParseError
-	if errors.As(err, &pe) {
+	if pe, ok := errors.AsType[toml.ParseError](err); ok {
 		reason := strings.TrimSuffix(pe.Message, ".")
 		return Fault{Reason: fmt.Sprintf("line %d: %s", pe.Position.Line, reason), Hint: syntaxHint(text, pe.Position.Line, reason)}
 	}

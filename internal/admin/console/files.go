@@ -8,6 +8,7 @@ package console
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"embed"
 	"fmt"
@@ -31,10 +32,7 @@ const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src
 // Files serves the console's files below api.ConsolePath.
 func Files() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		name := strings.TrimPrefix(r.URL.Path, api.ConsolePath)
-		if name == "" {
-			name = "index.html"
-		}
+		name := cmp.Or(strings.TrimPrefix(r.URL.Path, api.ConsolePath), "index.html")
 		content, err := static.ReadFile("static/" + name)
 		if err != nil {
 			http.NotFound(w, r)

@@ -77,8 +77,7 @@ func (a *Keeper) onReset(ctx context.Context, _ paxos.NodeID, req api.ResetReque
 			err = a.o.Clients.SetPassword(ctx, target.User, target.Host, req.Password)
 		}
 	}
-	var refused *mysql.MySQLError
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*mysql.MySQLError](err); ok {
 		return api.ResetResult{}, api.Refused("server_refused", "the server reports: "+refused.Message, "").Because(err)
 	}
 	if err != nil {

@@ -231,8 +231,7 @@ func awaitExecuted(ctx context.Context, s Database, set *gtid.Set) error {
 			return nil
 		}
 		if retry.Sleep(ctx, 2*time.Millisecond) != nil {
-			left := set.Clone()
-			left.Subtract(have)
+			left := set.Minus(have)
 			return fmt.Errorf("wait for %d transactions: %w", left.Count(), ctx.Err())
 		}
 	}

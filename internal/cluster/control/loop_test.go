@@ -357,7 +357,7 @@ func TestLoopClosesADrainedGateAtOnce(t *testing.T) {
 		l.hear(2, peers.Announcement{Able: true})
 		drained := func(yes bool) { w.mu.Lock(); w.drained = yes; w.mu.Unlock() }
 		drained(false)
-		go func() { _ = (&Control{l}).Switchover(t.Context(), 2, SwitchLimit, SwitchLimit) }()
+		go func() { _ = (&Control{l}).Switchover(t.Context(), 2, switchLimit, switchLimit) }()
 		settle()
 		time.Sleep(tickMoving / 2)
 		synctest.Wait()

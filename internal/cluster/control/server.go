@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/decide"
-	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -233,18 +232,12 @@ func (s *server) recordProgress(o Observation, end logSample, errant bool) {
 		s.movedAt = end.at
 	}
 	s.seen, s.seenAt = o, end.at
-	s.view.Behind, s.counted = minus(end.all, o.Executed).Count(), end.through
+	s.view.Behind, s.counted = end.all.Minus(o.Executed).Count(), end.through
 	s.applied.note(end, o.Executed)
 	s.view.Errant = ""
 	if errant && !end.all.ContainsSet(o.Executed) {
-		s.view.Errant = minus(o.Executed, end.all).String()
+		s.view.Errant = o.Executed.Minus(end.all).String()
 	}
-}
-
-func minus(a, b *gtid.Set) *gtid.Set {
-	c := a.Clone()
-	c.Subtract(b)
-	return c
 }
 
 // cannotApply reports whether the applier has stopped repeatedly, so that the server cannot reach the end of the log.

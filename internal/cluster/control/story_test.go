@@ -18,6 +18,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
+// switchLimit is the time after which a switchover in a test is aborted.
+const switchLimit = 15 * time.Second
+
 // story is the state of one data-driven test: a loop, its fake environment, and the result of the
 // pending request.
 type story struct {
@@ -137,7 +140,7 @@ func (s *story) command(what string, args []string) (said string, err error) {
 	case "switchover":
 		limit, err := time.ParseDuration(args[1])
 		if err != nil {
-			limit = SwitchLimit
+			limit = switchLimit
 		}
 		go func() { s.answer <- (&Control{l}).Switchover(context.Background(), id, limit, limit/2) }()
 	case "answer":

@@ -12,11 +12,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Default timeouts of a planned switchover, and the grace period of a shutdown.
+// Timeouts of the switchover at shutdown.
 const (
-	SwitchLimit = 15 * time.Second // after this, the switchover is aborted
-	DrainLimit  = 2 * time.Second  // after this, open transactions are aborted
-	stopGrace   = 2 * time.Second  // extra time for the loop to act on the shutdown deadline itself
+	DrainLimit = 2 * time.Second // after this, open transactions are aborted
+	stopGrace  = 2 * time.Second // extra time for the loop to act on the shutdown deadline itself
 )
 
 // ErrStopped is returned for requests to a node that is shutting down.

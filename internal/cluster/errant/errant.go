@@ -93,8 +93,8 @@ func (e *Keeper) Harmless(ctx context.Context, extra *gtid.Set) *gtid.Set {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if !e.set.ContainsSet(extra) {
-		unknown := minus(extra, e.set)
-		statements := minus(unknown, e.o.Markers())
+		unknown := extra.Minus(e.set)
+		statements := unknown.Minus(e.o.Markers())
 		found, err := e.o.Binlog.Logged(ctx, statements, queryevent.ChangesNothing)
 		if err != nil {
 			e.o.Logger.Debug("binary log not read", telemetry.KeyError, err)
@@ -102,13 +102,13 @@ func (e *Keeper) Harmless(ctx context.Context, extra *gtid.Set) *gtid.Set {
 		if !found.Empty() {
 			e.o.Logger.Info("the read-only server has logged statements that change nothing", telemetry.KeyGTIDs, found.String())
 		}
-		if found.Union(minus(unknown, statements)); !found.Empty() {
+		if found.Union(unknown.Minus(statements)); !found.Empty() {
 			set := e.set.Clone()
 			set.Union(found)
 			e.store(set)
 		}
 	}
-	return minus(extra, minus(extra, e.set))
+	return extra.Minus(extra.Minus(e.set))
 }
 
 // store replaces the set, writing it to disk first. mu is held.
@@ -125,8 +125,8 @@ func (e *Keeper) store(set *gtid.Set) {
 func (e *Keeper) Started(executed *gtid.Set) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if gone := minus(e.set, executed); !gone.Empty() {
-		e.store(minus(e.set, gone))
+	if gone := e.set.Minus(executed); !gone.Empty() {
+		e.store(e.set.Minus(gone))
 	}
 }
 
@@ -137,7 +137,7 @@ func (e *Keeper) missing() *gtid.Set {
 	if e.set.Empty() {
 		return e.set
 	}
-	if left := minus(e.set, e.o.Journal.Executed()); !left.Equal(e.set) {
+	if left := e.set.Minus(e.o.Journal.Executed()); !left.Equal(e.set) {
 		e.store(left)
 	}
 	return e.set
@@ -197,12 +197,6 @@ func (e *Keeper) onRequest(ctx context.Context, _ paxos.NodeID, req request) (pe
 // Without removes the harmless errant transactions from held, the server's GTID set.
 func (e *Keeper) Without(ctx context.Context, held *gtid.Set) {
 	if !e.o.Journal.Contains(held) {
-		held.Subtract(e.Harmless(ctx, minus(held, e.o.Journal.Executed())))
+		held.Subtract(e.Harmless(ctx, held.Minus(e.o.Journal.Executed())))
 	}
-}
-
-func minus(a, b *gtid.Set) *gtid.Set {
-	c := a.Clone()
-	c.Subtract(b)
-	return c
 }

@@ -89,8 +89,7 @@ func (s *Service) Admit(ctx context.Context, req api.AddRequest) error {
 	defer cancel()
 	for {
 		_, err := s.admit(s.o.Group.Leader().Members, req)
-		var named *api.Error
-		if !errors.As(err, &named) || named.Name != memberAlive {
+		if named, ok := errors.AsType[*api.Error](err); !ok || named.Name != memberAlive {
 			return err
 		}
 		if retry.Sleep(ctx, alivePollInterval) != nil {

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -44,10 +45,7 @@ func (b Binding) Write(dir string) error {
 // is not that member; otherwise "". Without a binding, the address in the membership is used.
 func (b Binding) Foreign(ms paxos.Members, self paxos.NodeID, peer string) string {
 	m, _ := ms.Find(self)
-	own := b.Peer
-	if own == "" {
-		own = m.Addr
-	}
+	own := cmp.Or(b.Peer, m.Addr)
 	// The port of a single member can change, because nobody connects to it.
 	same := func(addr string) bool {
 		return strings.EqualFold(addr, peer) || len(ms.List) == 1 && strings.EqualFold(hostOf(addr), hostOf(peer))

@@ -141,8 +141,7 @@ func (s *Service) invite(ctx context.Context, ms paxos.Members, req api.AddReque
 		invitation.Members = append(invitation.Members, api.InitMember{ID: m.ID, Peer: m.Addr, Name: m.Name})
 	}
 	if err := s.callNew(ctx, req.ID, invitation, &ans); err != nil {
-		var named *api.Error
-		if errors.As(err, &named) {
+		if _, ok := errors.AsType[*api.Error](err); ok {
 			return ans, err
 		}
 		return ans, api.Unavailable("member_unreachable",

@@ -156,10 +156,7 @@ func (s *Service) gather(ctx context.Context, members []api.InitMember) ([]paxos
 		if err != nil {
 			return nil, err
 		}
-		name := m.Name
-		if name == "" {
-			name = ans.Name
-		}
+		name := cmp.Or(m.Name, ans.Name)
 		list = append(list, paxos.Member{ID: m.ID, Role: paxos.Voter, Log: ans.Log, Addr: m.Peer, Name: name})
 	}
 	return list, nil
@@ -279,8 +276,7 @@ func (s *Service) firstUser(ctx context.Context, req api.InitRequest, res api.In
 		res.Password = password
 	}
 	if err := s.o.Peers.Call(ctx, s.o.Peers.Master(), callCreateUser, userRequest{req.User, password}, nil); err != nil {
-		var refused *api.Error
-		if errors.As(err, &refused) {
+		if _, ok := errors.AsType[*api.Error](err); ok {
 			return res, err
 		}
 		return res, fmt.Errorf("create account %s (the cluster was created; init can be repeated): %w", req.User, err)

@@ -35,8 +35,7 @@ func (s *Service) RunJoin(ctx context.Context) {
 		switch {
 		case err != nil && ctx.Err() == nil:
 			p := api.Problem{Name: "join_waits", Reason: err.Error(), Hint: "retried automatically"}
-			var named *api.Error
-			if errors.As(err, &named) {
+			if named, ok := errors.AsType[*api.Error](err); ok {
 				p = named.Problem
 			}
 			s.o.PendingJoin.setProblem(p)

@@ -60,8 +60,7 @@ func Handle[Req, Res any](p *Peers, method string, f func(ctx context.Context, f
 			return nil, fmt.Errorf("decode %s: %w", method, err)
 		}
 		res, err := f(ctx, from, req)
-		var named *api.Error
-		if errors.As(err, &named) {
+		if named, ok := errors.AsType[*api.Error](err); ok {
 			return json.Marshal(refusal{Refused: named, Status: named.Status})
 		}
 		if err != nil {

@@ -239,8 +239,7 @@ func (s *Rebuilder) onLocate(_ context.Context, _ paxos.NodeID, req locateReques
 		if err == nil {
 			base, err = s.o.Journal.Locate(set)
 		}
-		var trimmed *journal.TrimmedError
-		if errors.As(err, &trimmed) {
+		if _, ok := errors.AsType[*journal.TrimmedError](err); ok {
 			ans.Refusal = err.Error()
 			return ans, nil
 		}

@@ -98,13 +98,6 @@ func (p *pacer) wait(n int, now time.Time) time.Duration {
 	return max(0, p.ahead.Sub(now))
 }
 
-// current returns the current rate in bytes per second.
-func (p *pacer) current() int64 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.rate
-}
-
 // paced is a rate-limited clone connection to the local server.
 type paced struct {
 	net.Conn

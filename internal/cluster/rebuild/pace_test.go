@@ -56,3 +56,10 @@ func TestPacerLimitChange(t *testing.T) {
 		t.Errorf("rate %d in the end", p.current())
 	}
 }
+
+// current returns the current rate in bytes per second.
+func (p *pacer) current() int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.rate
+}

@@ -42,8 +42,5 @@ func (f VerificationFile) write(v verification) error {
 }
 
 func (f VerificationFile) remove() error {
-	if err := datadir.Remove(string(f)); err != nil {
-		return err
-	}
-	return nil
+	return datadir.Remove(string(f))
 }

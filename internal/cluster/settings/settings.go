@@ -290,9 +290,7 @@ func changesServer(c entry.Change) bool {
 func settingsChange(file *config.Config, now *journal.Settings, req api.SettingsRequest) (entry.Change, error) {
 	c := entry.Change{By: req.By}
 	values := sharedValues(now)
-	for key, v := range req.Set {
-		values[key] = v
-	}
+	maps.Copy(values, req.Set)
 	for _, key := range req.Unset {
 		if _, both := req.Set[key]; both {
 			return c, api.BadRequest("bad_setting", key+" is both set and unset", "")

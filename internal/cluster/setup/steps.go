@@ -49,8 +49,7 @@ func (s *setup) findSelf(context.Context) error {
 // makeUser looks up the service user, or creates it as the packages do.
 func (s *setup) makeUser(ctx context.Context) error {
 	u, err := user.Lookup(s.User)
-	var unknown user.UnknownUserError
-	if errors.As(err, &unknown) {
+	if _, ok := errors.AsType[user.UnknownUserError](err); ok {
 		out, failed := exec.CommandContext(ctx, "useradd", "--system", "--user-group", "--home-dir", config.Default().Node.DataDir,
 			"--no-create-home", "--shell", "/usr/sbin/nologin", s.User).CombinedOutput()
 		if failed != nil {

@@ -69,7 +69,6 @@ type Progress = paxos.Progress
 type Status struct {
 	View
 	Chosen   paxos.Instance
-	Proposed paxos.Instance // newest proposal of this leader
 	Heard    paxos.Instance // newest instance that a leader has announced as chosen
 	Lacking  paxos.Instance // nonzero if this member needs a snapshot: the oldest instance that the others have not trimmed
 	Promised paxos.Ballot
@@ -422,7 +421,7 @@ func (g *Group) Status(ctx context.Context) (Status, error) {
 		return Status{
 			// Do not use the published view, which predates this turn.
 			View:   View{Leadership: c.Leadership(), Members: c.Members(), Integrity: g.rep.Integrity()},
-			Chosen: c.Chosen(), Proposed: c.LastProposed(), Heard: c.Heard(), Lacking: c.Lacking(), Promised: c.Promised(),
+			Chosen: c.Chosen(), Heard: c.Heard(), Lacking: c.Lacking(), Promised: c.Promised(),
 			Lease: g.LeaseRemaining(), Length: c.LeaseLength(), First: g.First(), Progress: c.Progress(),
 		}
 	})

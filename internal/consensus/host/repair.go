@@ -34,8 +34,7 @@ func (g *Group) readLog(i paxos.Instance) (paxos.Entry, error) {
 	for {
 		repaired := g.entryRepaired.Wait()
 		e, err := replica.ReadEntry(g.host.opt.Log, wal.Group(g.id), i)
-		var bad *wal.CorruptError
-		if !errors.As(err, &bad) {
+		if _, ok := errors.AsType[*wal.CorruptError](err); !ok {
 			return e, err
 		}
 		if timeout == nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -247,10 +248,7 @@ func (t *Transport) Recheck() {
 
 func (t *Transport) recheck() {
 	t.mu.Lock()
-	list := make([]*inbound, 0, len(t.inbound))
-	for _, in := range t.inbound {
-		list = append(list, in)
-	}
+	list := slices.Collect(maps.Values(t.inbound))
 	t.mu.Unlock()
 	for _, in := range list {
 		if err := t.opt.Admit(in.hello); err != nil {

@@ -1,6 +1,7 @@
 package demo
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -229,10 +230,7 @@ func (l Layout) checkPorts() error {
 			if err != nil {
 				return fmt.Errorf("check ports of node %d: %w", i, err)
 			}
-			holder := config.PortHolder(port)
-			if holder == "" {
-				holder = "another process"
-			}
+			holder := cmp.Or(config.PortHolder(port), "another process")
 			if ports[holder] == nil {
 				holders = append(holders, holder)
 			}

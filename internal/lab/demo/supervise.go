@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/lab/launch"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
 // The timings of the supervisor.
@@ -55,10 +56,8 @@ func (s *supervisor) supervise(ctx context.Context, i int) {
 			return
 		}
 		s.logf("node%d exited (%s); restarting it in %v", i, status, s.pause)
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, s.pause) != nil {
 			return
-		case <-time.After(s.pause):
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
 // Fault is a failure that can be injected into a cluster, with the action that repairs it.
@@ -140,10 +141,7 @@ func refusal(err error) error {
 // wait sleeps for d or until ctx ends. Faults last for a fixed time, so there is no condition to
 // poll.
 func wait(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
+	_ = retry.Sleep(ctx, d) // it fails only when ctx ends
 }
 
 // faultTimeout limits one fault, including the recovery.

@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"database/sql"
@@ -53,10 +54,7 @@ func startLarge(ctx context.Context, s Site) (Load, error) {
 	if err != nil {
 		return nil, err
 	}
-	size := s.Large
-	if size == 0 {
-		size = DefaultLarge
-	}
+	size := cmp.Or(s.Large, DefaultLarge)
 	l := &large{clientGroup: newClientGroup(ctx), site: s, random: s.random("large"), rows: map[int64]int64{},
 		written: map[int64]Outcome{}, deleted: map[int64]Outcome{}, oldest: 1, maxRows: max(1, size/largeRow)}
 	ports := s.Target.Ports()

@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"cmp"
 	_ "embed"
 	"fmt"
 	"html/template"
@@ -101,10 +102,7 @@ func newPage(v *Verdict, acks []int64, end int64) *page {
 	p.throughput(acks, end)
 	y := chartHeight + 10
 	for i, b := range v.Faults {
-		to := b.RepairedAt
-		if to == 0 {
-			to = end
-		}
+		to := cmp.Or(b.RepairedAt, end)
 		row := float64(y + i%3*laneHeight) // overlapping faults are drawn in separate rows
 		title := fmt.Sprintf("%d: %s, from %s to %s, %s without commits",
 			b.N, b.Text, formatSeconds(time.Duration(b.InjectedAt)), formatSeconds(time.Duration(to)), formatSeconds(b.Pause))

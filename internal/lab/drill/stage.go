@@ -2,6 +2,7 @@ package drill
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -103,15 +104,11 @@ func (s *Stage) check() error {
 		if f.Name == "" || f.Inject == "" || f.Repair == "" {
 			refuse("fault %d needs name, break and mend", i+1)
 		}
-		if f.On == "" {
-			f.On = "any"
-		}
+		f.On = cmp.Or(f.On, "any")
 		if !slices.Contains([]string{"master", "follower", "any", "all"}, f.On) {
 			refuse("fault %s: on is %q, not master, follower, any or all", f.Name, f.On)
 		}
-		if f.Hold == 0 {
-			f.Hold = 3 * time.Second
-		}
+		f.Hold = cmp.Or(f.Hold, 3*time.Second)
 		if f.Hold < 0 {
 			refuse("fault %s: hold is negative", f.Name)
 		}

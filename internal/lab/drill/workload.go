@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -95,12 +96,10 @@ func startWorkload(ctx context.Context, w *Workload) (*Workload, error) {
 			return nil, err
 		}
 		db.SetMaxOpenConns(1)
-		w.wg.Add(1)
-		go func() {
-			defer w.wg.Done()
+		w.wg.Go(func() {
 			defer db.Close()
 			w.write(ctx, db, p.Node, int64(p.Node)*idRange+base)
-		}()
+		})
 	}
 	return w, nil
 }
@@ -121,10 +120,7 @@ func (w *Workload) write(ctx context.Context, db *sql.DB, node int, id int64) {
 		if err != nil {
 			w.noteError(err) // nothing was sent
 			w.rec.NoConnection("", w.rec.Now(), err)
-			select {
-			case <-ctx.Done():
-			case <-time.After(retryPause):
-			}
+			wait(ctx, retryPause)
 			id--
 			continue
 		}
@@ -231,9 +227,7 @@ func (w *Workload) Errors() map[string]int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	out := map[string]int{}
-	for k, v := range w.errs {
-		out[k] = v
-	}
+	maps.Copy(out, w.errs)
 	return out
 }
 

@@ -2,6 +2,8 @@ package history
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"sort"
 )
 
@@ -140,12 +142,7 @@ func (b *analysis) checkOrders() {
 }
 
 func sortedKeys(m map[Key][]Value) []Key {
-	var ks []Key
-	for k := range m {
-		ks = append(ks, k)
-	}
-	sort.Slice(ks, func(i, j int) bool { return ks[i] < ks[j] })
-	return ks
+	return slices.Sorted(maps.Keys(m))
 }
 
 // checkWriters checks each transaction's appends against the final lists.

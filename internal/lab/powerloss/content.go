@@ -3,6 +3,7 @@ package powerloss
 import (
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -149,11 +150,7 @@ func (c *content) cut(chance *rand.Rand) error {
 	if chance != nil && chance.IntN(2) == 0 {
 		size = c.size
 	}
-	blocks := make([]int64, 0, len(c.old))
-	for b := range c.old {
-		blocks = append(blocks, b)
-	}
-	slices.Sort(blocks)
+	blocks := slices.Sorted(maps.Keys(c.old))
 	for _, b := range blocks {
 		if err := c.restore(b*blockSize, c.old[b], chance); err != nil {
 			return err

@@ -50,7 +50,6 @@ type Disk struct {
 	changed chan struct{} // closed when anything above changes
 	dirs    map[uint64][]fuse.DirEntry
 	handles uint64
-	syncs   int64
 	waiting int // requests blocked on a frozen or stuck disk
 }
 
@@ -150,20 +149,6 @@ func (d *Disk) remount() error {
 	d.mu.Unlock()
 	defer d.mu.Lock()
 	return d.mount()
-}
-
-// Syncs returns the number of successful syncs of files and directories.
-func (d *Disk) Syncs() int64 {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.syncs
-}
-
-// Waiting returns the number of requests that are blocked on a frozen or stuck disk.
-func (d *Disk) Waiting() int {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.waiting
 }
 
 // Close unmounts the disk and deletes its data.

@@ -125,7 +125,6 @@ func (d *Disk) sync(n *inode) syscall.Errno {
 	if f.Fail {
 		return syscall.EIO
 	}
-	d.syncs++
 	if n.data != nil {
 		n.data.flush()
 	}

@@ -448,3 +448,10 @@ func TestChildrenDoNotInheritFuseDescriptor(t *testing.T) {
 		t.Errorf("a child holds the device:\n%s", out)
 	}
 }
+
+// Waiting returns the number of requests that are blocked on a frozen or stuck disk.
+func (d *Disk) Waiting() int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.waiting
+}

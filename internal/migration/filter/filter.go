@@ -49,19 +49,6 @@ func (f Filter) Schema(name string) bool {
 	return (len(f.Include) == 0 || f.any(f.Include, partly)) && !f.any(f.Exclude, matchesWholeSchema(name))
 }
 
-// WholeSchema reports whether every table of a database is selected, whatever its name.
-func (f Filter) WholeSchema(name string) bool {
-	name = f.fold(name)
-	partly := func(p pattern) bool { return p.schema.matches(name) }
-	return (len(f.Include) == 0 || f.any(f.Include, matchesWholeSchema(name))) && !f.any(f.Exclude, partly)
-}
-
-// Equal reports whether two filters have the same patterns, in any order.
-func (f Filter) Equal(other Filter) bool {
-	set := func(list []string) []string { return slices.Compact(slices.Sorted(slices.Values(list))) }
-	return slices.Equal(set(f.Include), set(other.Include)) && slices.Equal(set(f.Exclude), set(other.Exclude))
-}
-
 func matchesWholeSchema(schema string) func(pattern) bool {
 	return func(p pattern) bool { return p.schema.matches(schema) && p.table.matchesAll() }
 }

@@ -11,15 +11,15 @@ import (
 func TestFilterSelectsTablesAndSchemas(t *testing.T) {
 	f := Filter{Include: []string{"shop", "crm.user*", "`a.b`.`*`", "log*"}, Exclude: []string{"shop.tmp_*", "logs.*"}}
 	for _, c := range []struct {
-		schema, name         string
-		table, partly, whole bool
+		schema, name  string
+		table, partly bool
 	}{
-		{"shop", "orders", true, true, false}, {"shop", "tmp_1", false, true, false},
-		{"crm", "users", true, true, false}, {"crm", "deals", false, true, false},
-		{"a.b", "*", true, true, false}, {"a.b", "c", false, true, false},
-		{"login", "t", true, true, true}, {"logs", "t", false, false, false}, {"Shop", "orders", false, false, false},
+		{"shop", "orders", true, true}, {"shop", "tmp_1", false, true},
+		{"crm", "users", true, true}, {"crm", "deals", false, true},
+		{"a.b", "*", true, true}, {"a.b", "c", false, true},
+		{"login", "t", true, true}, {"logs", "t", false, false}, {"Shop", "orders", false, false},
 	} {
-		if f.Table(c.schema, c.name) != c.table || f.Schema(c.schema) != c.partly || f.WholeSchema(c.schema) != c.whole {
+		if f.Table(c.schema, c.name) != c.table || f.Schema(c.schema) != c.partly {
 			t.Errorf("want %+v", c)
 		}
 	}

@@ -23,8 +23,7 @@ func Restored(ctx context.Context, source *Source, to *Cluster) (Position, error
 	if err != nil {
 		return Position{}, fmt.Errorf("read the GTID set of %s: %w", source.address, err)
 	}
-	own := targetSet.Clone()
-	own.Subtract(sourceSet)
+	own := targetSet.Minus(sourceSet)
 	if own.Count() == targetSet.Count() {
 		return Position{}, hint.Add(fmt.Errorf("the cluster has no transaction of %s", source.address),
 			"restore it from the backups of that cluster, or omit --no-copy to copy the data")

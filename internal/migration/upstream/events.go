@@ -9,14 +9,14 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/migration/importer"
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 // enabled reports whether the next master would run an event.
-func (m *mirror) enabled(e mysqld.Event) bool {
+func (m *mirror) enabled(e sqladmin.Event) bool {
 	return e.Status != "DISABLED" && !m.o.Journal.Disabled().Has(e.Schema, e.Name)
 }
 
@@ -32,7 +32,7 @@ func (m *mirror) eventsAtStart(ctx context.Context) (es eventState, err error) {
 	if err != nil {
 		return es, err
 	}
-	events, err := mysqld.ListEvents(ctx, own)
+	events, err := sqladmin.ListEvents(ctx, own)
 	for _, e := range events {
 		if imported.ID != "" && m.enabled(e) && !imported.Events[nameOf(e)] {
 			es.Own = append(es.Own, nameOf(e))
@@ -74,7 +74,7 @@ func sourceEvents(ctx context.Context, source *sql.Conn) (map[eventName]string, 
 	}
 	statuses := map[eventName]string{}
 	for _, e := range events {
-		statuses[nameOf(mysqld.Event{Schema: e.Schema, Name: e.Name})] = e.Status
+		statuses[nameOf(sqladmin.Event{Schema: e.Schema, Name: e.Name})] = e.Status
 	}
 	return statuses, nil
 }
@@ -90,7 +90,7 @@ func (m *mirror) reconcileEvents(ctx context.Context, s *mirrorSessions, final b
 	if err != nil {
 		return nil, err
 	}
-	events, err := mysqld.ListEvents(ctx, s.local)
+	events, err := sqladmin.ListEvents(ctx, s.local)
 	if err != nil {
 		return nil, err
 	}
@@ -132,7 +132,7 @@ const (
 
 // alterEvent enables or disables an event. It does not repeat a statement that the server has
 // rejected, because each rejection interrupts the appliers.
-func (m *mirror) alterEvent(ctx context.Context, own *sql.Conn, e mysqld.Event, enable bool) error {
+func (m *mirror) alterEvent(ctx context.Context, own *sql.Conn, e sqladmin.Event, enable bool) error {
 	text, err := e.Statement(ctx, own, enable)
 	if err == nil {
 		err = m.refused[text]

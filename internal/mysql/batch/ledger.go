@@ -156,8 +156,7 @@ func (l *Ledger) Executed(query func() (*gtid.Set, error)) (all, missing *gtid.S
 	defer l.mu.Unlock()
 	all = known.Clone()
 	l.complete(all)
-	missing = all.Clone()
-	missing.Subtract(known)
+	missing = all.Minus(known)
 	return all, missing, nil
 }
 

@@ -112,6 +112,13 @@ func (s *Set) Union(o *Set) {
 	}
 }
 
+// Minus returns a new set of the members of s that are not in o.
+func (s *Set) Minus(o *Set) *Set {
+	c := s.Clone()
+	c.Subtract(o)
+	return c
+}
+
 // Subtract removes every member of o from s.
 func (s *Set) Subtract(o *Set) {
 	if o == nil {

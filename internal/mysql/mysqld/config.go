@@ -1,6 +1,7 @@
 package mysqld
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -71,18 +72,10 @@ const (
 )
 
 func (c Config) withDefaults() Config {
-	if c.BufferPool == 0 {
-		c.BufferPool = defaultBufferPool
-	}
-	if c.MaxConnections == 0 {
-		c.MaxConnections = defaultMaxConnections
-	}
-	if c.FullTextRebuildLimit == 0 {
-		c.FullTextRebuildLimit = DefaultFullTextRebuildLimit
-	}
-	if c.StartTimeout == 0 {
-		c.StartTimeout = defaultStartTimeout
-	}
+	c.BufferPool = cmp.Or(c.BufferPool, defaultBufferPool)
+	c.MaxConnections = cmp.Or(c.MaxConnections, defaultMaxConnections)
+	c.FullTextRebuildLimit = cmp.Or(c.FullTextRebuildLimit, DefaultFullTextRebuildLimit)
+	c.StartTimeout = cmp.Or(c.StartTimeout, defaultStartTimeout)
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}

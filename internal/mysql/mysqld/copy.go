@@ -219,9 +219,6 @@ func (c Config) copyKeys(dir string) error {
 	return nil
 }
 
-// Ready reports whether a complete copy waits to be adopted.
-func (c *Copies) Ready() bool { return c.cfg.copyComplete() }
-
 func (c Config) copyComplete() bool {
 	_, err := os.Stat(filepath.Join(c.path(dataCopyName), markerName))
 	return err == nil

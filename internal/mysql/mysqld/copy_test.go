@@ -143,3 +143,6 @@ func TestCertificatesStayReadable(t *testing.T) {
 		}
 	}
 }
+
+// Ready reports whether a complete copy waits to be adopted.
+func (c *Copies) Ready() bool { return c.cfg.copyComplete() }

@@ -93,8 +93,7 @@ func (p *process) reason() string {
 	if p.err == nil {
 		return "exit status 0"
 	}
-	var exit *exec.ExitError
-	if errors.As(p.err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](p.err); ok {
 		return exit.String() // "signal: killed", "exit status 1"
 	}
 	return p.err.Error()

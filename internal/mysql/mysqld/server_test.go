@@ -148,8 +148,8 @@ func TestStartedServerIsFenced(t *testing.T) {
 	if uuid, err := s.ServerUUID(sqltest.Context(t)); err != nil || sqltest.Executed(t, s) != uuid+":1" {
 		t.Errorf("gtid_executed = %s, uuid = %s, %v", sqltest.Executed(t, s), uuid, err)
 	}
-	if v, err := s.Version(sqltest.Context(t)); err != nil || !strings.HasPrefix(v, s.cfg.Install.Version.Release()) {
-		t.Errorf("version = %s, %v", v, err)
+	if v := sqltest.Scan[string](t, s, "SELECT @@GLOBAL.version"); !strings.HasPrefix(v, s.cfg.Install.Version.Release()) {
+		t.Errorf("version = %s", v)
 	}
 	if err := s.Start(sqltest.Context(t)); !errors.Is(err, ErrRunning) {
 		t.Errorf("started twice: %v", err)

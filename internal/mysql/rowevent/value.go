@@ -1,6 +1,7 @@
 package rowevent
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
@@ -152,10 +153,7 @@ func formatDecimal(raw []byte, precision, scale int) string {
 		group(9)
 	}
 	group(scale % 9)
-	text := whole
-	if text == "" {
-		text = "0"
-	}
+	text := cmp.Or(whole, "0")
 	if scale > 0 {
 		text += "." + digits.String()
 	}

@@ -99,11 +99,3 @@ func AppendAck(b []byte, p Position) []byte {
 	b = binary.LittleEndian.AppendUint64(b, p.Pos)
 	return append(b, p.File...)
 }
-
-// ParseAck reads the payload of an acknowledgement.
-func ParseAck(b []byte) (Position, error) {
-	if len(b) < 1+8+1 || len(b) > 1+8+MaxFileName || b[0] != Magic {
-		return Position{}, fmt.Errorf("parse semi-sync acknowledgement of %d bytes: %w", len(b), ErrMalformed)
-	}
-	return Position{File: string(b[9:]), Pos: binary.LittleEndian.Uint64(b[1:])}, nil
-}

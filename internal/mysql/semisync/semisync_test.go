@@ -1,6 +1,8 @@
 package semisync
 
 import (
+	"encoding/binary"
+	"fmt"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -143,4 +145,12 @@ func FuzzParse(f *testing.F) {
 			t.Fatalf("%v is not what was read", p)
 		}
 	})
+}
+
+// ParseAck reads the payload of an acknowledgement.
+func ParseAck(b []byte) (Position, error) {
+	if len(b) < 1+8+1 || len(b) > 1+8+MaxFileName || b[0] != Magic {
+		return Position{}, fmt.Errorf("parse semi-sync acknowledgement of %d bytes: %w", len(b), ErrMalformed)
+	}
+	return Position{File: string(b[9:]), Pos: binary.LittleEndian.Uint64(b[1:])}, nil
 }

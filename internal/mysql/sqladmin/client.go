@@ -144,13 +144,6 @@ func (c *Client) ServerUUID(ctx context.Context) (string, error) {
 	return uuid, err
 }
 
-// Version returns @@version of the running server.
-func (c *Client) Version(ctx context.Context) (string, error) {
-	var v string
-	err := c.QueryRow(ctx, "read version", "SELECT @@GLOBAL.version", &v)
-	return v, err
-}
-
 // ReadOnly reports whether super_read_only is set and in effect. While SetReadOnly is waiting, the
 // server already shows super_read_only, but not yet read_only.
 func (c *Client) ReadOnly(ctx context.Context) (bool, error) {

@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"cmp"
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/tls"
@@ -94,9 +95,7 @@ func (s *Secret) CredentialsWith(node paxos.NodeID, opts CertOptions) (*Credenti
 	if node == 0 {
 		return nil, errors.New("issue certificate: node id 0 is invalid")
 	}
-	if opts.Lifetime == 0 {
-		opts.Lifetime = CertificateLifetime
-	}
+	opts.Lifetime = cmp.Or(opts.Lifetime, CertificateLifetime)
 	if opts.Lifetime < MinCertificateLifetime || opts.Lifetime > MaxCertificateLifetime {
 		return nil, fmt.Errorf("issue certificate: the lifetime %v is not between %v and %v", opts.Lifetime, MinCertificateLifetime, MaxCertificateLifetime)
 	}

@@ -186,8 +186,7 @@ func decrypt(r io.Reader, keys Keys) (io.Reader, error) {
 		return nil, hint.Add(errors.New("the archive is encrypted, and no secret key is specified"), next)
 	}
 	c, err := age.Decrypt(r, keys.list...)
-	var none *age.NoIdentityMatchError
-	if errors.As(err, &none) {
+	if _, ok := errors.AsType[*age.NoIdentityMatchError](err); ok {
 		return nil, hint.Add(ErrWrongKey, next)
 	}
 	if err != nil {

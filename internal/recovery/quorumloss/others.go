@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -58,12 +59,8 @@ func isLocalFailure(err error) bool {
 	if dns := new(net.DNSError); errors.As(err, &dns) {
 		return !dns.IsNotFound
 	}
-	for _, own := range []error{unix.ENETUNREACH, unix.ENETDOWN, unix.EACCES, unix.EPERM, unix.EADDRNOTAVAIL, unix.EMFILE, context.Canceled} {
-		if errors.Is(err, own) {
-			return true
-		}
-	}
-	return false
+	local := []error{unix.ENETUNREACH, unix.ENETDOWN, unix.EACCES, unix.EPERM, unix.EADDRNOTAVAIL, unix.EMFILE, context.Canceled}
+	return slices.ContainsFunc(local, func(target error) bool { return errors.Is(err, target) })
 }
 
 // reason returns the text of a dial error without the address, which is reported separately.

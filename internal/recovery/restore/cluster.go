@@ -17,8 +17,7 @@ func (r *restorer) createCluster(ctx context.Context, p *replay, res *Result) er
 	if err != nil {
 		return err
 	}
-	decided := res.Executed.Clone()
-	decided.Subtract(xa.gtids())
+	decided := res.Executed.Minus(xa.gtids())
 	if err := persistGTIDs(ctx, p.server, decided, xa.gtids()); err != nil {
 		return err
 	}
@@ -69,13 +68,11 @@ func persistGTIDs(ctx context.Context, s *mysqld.Server, decided, undecided *gti
 	if err != nil {
 		return err
 	}
-	resent := undecided.Clone()
-	resent.Subtract(kept)
+	resent := undecided.Minus(kept)
 	if resent.Count()+uint64(len(stillPrepared)) < undecided.Count() {
 		return errors.New("restore prepared XA transactions: the server kept the GTID of one that it rolled back")
 	}
-	lost := decided.Clone()
-	lost.Subtract(kept)
+	lost := decided.Minus(kept)
 	if err := addGTIDs(ctx, s, lost); err != nil {
 		return fmt.Errorf("record executed GTIDs: %w", err)
 	}

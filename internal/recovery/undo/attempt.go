@@ -108,8 +108,7 @@ func (a *attempt) recordAction(t *target, action *action) error {
 
 // violation returns the server's message if it has rejected a row because of a constraint.
 func violation(err error) string {
-	var e *mysql.MySQLError
-	if errors.As(err, &e) && wire.HasCode(e, errDuplicate, errNoPartition, errCheck) {
+	if e, ok := errors.AsType[*mysql.MySQLError](err); ok && wire.HasCode(e, errDuplicate, errNoPartition, errCheck) {
 		return e.Message
 	}
 	return ""

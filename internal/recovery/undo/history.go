@@ -49,14 +49,8 @@ func inEffect(ctx context.Context, r logReader, selected *gtid.Set) (pending, re
 	if reverted, err = h.reverted(); err != nil {
 		return nil, nil, err
 	}
-	pending = without(selected, reverted)
-	return without(pending, &h.rolledBack), without(selected, pending), nil
-}
-
-func without(a, b *gtid.Set) *gtid.Set {
-	a = a.Clone()
-	a.Subtract(b)
-	return a
+	pending = selected.Minus(reverted)
+	return pending.Minus(&h.rolledBack), selected.Minus(pending), nil
 }
 
 // reverted returns the transactions that earlier undos have reverted. An undo does not count if it
@@ -68,7 +62,7 @@ func (h *history) reverted() (*gtid.Set, error) {
 		case complete.Contains(u.gtid) || h.selected.Contains(u.gtid):
 		case !u.partial && !partial.Contains(u.gtid):
 			complete.Union(u.reverted)
-		case without(h.selected, without(u.reverted, &complete)).Equal(h.selected):
+		case h.selected.Minus(u.reverted.Minus(&complete)).Equal(h.selected):
 			partial.Union(u.reverted)
 		default:
 			return nil, refuse("to revert the rest, add "+u.gtid.String()+" to the command", "%s was already partially reverted by %s", u.reverted, u.gtid)

@@ -32,7 +32,7 @@ func (c *logCursor) read(ctx context.Context, h rowevent.Handler) error {
 
 // require fails if a transaction of the set was not found in the log.
 func (c *logCursor) require(set *gtid.Set) error {
-	if missing := without(set, &c.seen); !missing.Empty() {
+	if missing := set.Minus(&c.seen); !missing.Empty() {
 		return refuse(restoreHint, "the log does not contain %s", missing)
 	}
 	return nil

@@ -2,6 +2,7 @@ package binlogserver
 
 import (
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -76,12 +77,7 @@ func (s *Server) showHandshake(x Session, st statement) error {
 
 // uses reports whether the server may log in as user@host.
 func (f *FormerSource) uses(account string) bool {
-	for _, user := range f.Users {
-		if user == account[:max(strings.LastIndexByte(account, '@'), 0)] {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(f.Users, account[:max(strings.LastIndexByte(account, '@'), 0)])
 }
 
 // admit keeps the former source from reading anything before the cut-over: the initial copy would

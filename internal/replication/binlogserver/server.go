@@ -1,6 +1,7 @@
 package binlogserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,9 +62,7 @@ type Server struct {
 
 // New returns a server.
 func New(o Options) *Server {
-	if o.CatchUpTimeout == 0 {
-		o.CatchUpTimeout = defaultCatchUpTimeout
-	}
+	o.CatchUpTimeout = cmp.Or(o.CatchUpTimeout, defaultCatchUpTimeout)
 	return &Server{o: o}
 }
 
@@ -134,8 +133,7 @@ func (s *Server) Answer(ctx context.Context, x Session, command byte, argument [
 		return err
 	}
 	seq := byte(1)
-	var begun *midResponseError
-	if errors.As(err, &begun) {
+	if begun, ok := errors.AsType[*midResponseError](err); ok {
 		seq = begun.seq
 	}
 	_, err = x.Write(wire.AppendError(nil, seq, *refused))

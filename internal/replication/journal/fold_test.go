@@ -253,3 +253,11 @@ func TestUnreadableValueStopsTheJournal(t *testing.T) {
 }
 
 func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
+
+// AppliedBefore reports whether epoch is the newest epoch and set contains all valid transactions
+// before its start. A server with that set may accept writes in that epoch.
+func (j *Journal) AppliedBefore(epoch uint64, set *gtid.Set) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.fold.epoch.Number == epoch && set.ContainsSet(j.before)
+}

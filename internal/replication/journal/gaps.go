@@ -29,8 +29,7 @@ type gaps struct {
 // newGaps returns the tracker for a replica with the set have, for a dump that starts after the
 // transactions in before.
 func newGaps(have, proof, before *gtid.Set) gaps {
-	later := proof.Clone()
-	later.Subtract(before)
+	later := proof.Minus(before)
 	return gaps{have: have, proof: proof, passed: before.Clone(), left: later.Count()}
 }
 
@@ -51,11 +50,9 @@ func (h *gaps) within() bool { return h.left > 0 }
 // proof returns the subset of a server's GTID set that proves how far it has executed the log. It
 // excludes empty and errant transactions. The caller holds mu.
 func (j *Journal) proof(set *gtid.Set) *gtid.Set {
-	p := set.Clone()
-	p.Subtract(j.empty)
+	p := set.Minus(j.empty)
 	if !j.executed.ContainsSet(p) {
-		errant := p.Clone()
-		errant.Subtract(j.executed)
+		errant := p.Minus(j.executed)
 		p.Subtract(errant)
 	}
 	return p

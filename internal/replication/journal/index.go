@@ -146,9 +146,7 @@ func tagged(set *gtid.Set) bool {
 func (x *index) missing(set *gtid.Set, first paxos.Instance) *gtid.Set {
 	for _, c := range x.list {
 		if c.next >= first {
-			m := c.executed.Clone()
-			m.Subtract(set)
-			return m
+			return c.executed.Minus(set)
 		}
 	}
 	return &gtid.Set{}

@@ -354,14 +354,6 @@ func (j *Journal) Epoch() Epoch {
 	return j.fold.epoch
 }
 
-// AppliedBefore reports whether epoch is the newest epoch and set contains all valid transactions
-// before its start. A server with that set may accept writes in that epoch.
-func (j *Journal) AppliedBefore(epoch uint64, set *gtid.Set) bool {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.fold.epoch.Number == epoch && set.ContainsSet(j.before)
-}
-
 // Counts returns the journal's counters.
 func (j *Journal) Counts() Counts {
 	j.mu.Lock()

@@ -64,8 +64,7 @@ func (j *Journal) ReadAt(p Position) (*Reader, error) {
 // the set.
 func (j *Journal) ReadAfter(set *gtid.Set) (*Reader, error) {
 	r, err := j.readFrom(func(c *checkpoint) bool { return set.ContainsSet(c.executed) })
-	var trimmed *TrimmedError
-	if errors.As(err, &trimmed) {
+	if trimmed, ok := errors.AsType[*TrimmedError](err); ok {
 		trimmed.Missing.Subtract(set)
 	}
 	return r, err
@@ -81,8 +80,7 @@ func ReadFor(j *Journal, set *gtid.Set) (*Reader, error) {
 		if first || set.Empty() {
 			return first
 		}
-		ahead := set.Clone()
-		ahead.Subtract(c.executed)
+		ahead := set.Minus(c.executed)
 		return ahead.Equal(set)
 	})
 }

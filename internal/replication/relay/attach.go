@@ -147,15 +147,13 @@ func (t *Tail) inspect(ctx context.Context, c *client.Conn) (*gtid.Set, error) {
 	if err != nil {
 		return nil, fmt.Errorf("inspect server: %w", err)
 	}
-	extra := executed.Clone()
-	extra.Subtract(t.before)
+	extra := executed.Minus(t.before)
 	extra.Subtract(t.proposed)
 	harmless := t.o.Errant.harmless(ctx, extra)
 	if extra.Subtract(harmless); !extra.Empty() {
 		return nil, fmt.Errorf("%w: %s", ErrDiverged, extra.Abbreviated())
 	}
-	lacks := t.before.Clone()
-	lacks.Subtract(executed)
+	lacks := t.before.Minus(executed)
 	if !lacks.Empty() {
 		return nil, fmt.Errorf("%w: it lacks %s of the log and would use these GTIDs again", ErrUnfit, lacks.Abbreviated())
 	}

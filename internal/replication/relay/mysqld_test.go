@@ -562,3 +562,10 @@ func (l ledgerWithExtraGTID) Executed() *gtid.Set {
 func testLogger(t testing.TB) *slog.Logger {
 	return slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
+
+// WaitDrained returns when all received transactions are chosen and acknowledged. It does not cover
+// transactions that the server has not sent yet, so first make the server read-only, which waits
+// for earlier commits.
+func (t *Tail) WaitDrained(ctx context.Context) error {
+	return t.waitFor(ctx, func() bool { return t.stats.Attached && !t.receiving && t.tracker.Drained() })
+}

@@ -313,8 +313,7 @@ func (s *Source) checkDivergence(ctx context.Context, set *gtid.Set) error {
 			return nil
 		}
 		if need, known := s.o.CaughtUp(); known && through >= need {
-			extra := set.Clone()
-			extra.Subtract(s.journal.Executed())
+			extra := set.Minus(s.journal.Executed())
 			extra.Subtract(s.o.Errant.harmless(ctx, extra))
 			if extra.Empty() {
 				return nil

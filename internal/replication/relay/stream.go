@@ -48,7 +48,6 @@ type stream struct {
 
 	frame   int  // bytes of the current frame that are not read yet
 	more    bool // the current frame has the maximum size, so another follows
-	need    bool // the current event has the need-ACK flag
 	control []byte
 
 	file string
@@ -152,7 +151,7 @@ func (s *stream) header() (binlog.Header, error) {
 	if b, err = s.br.Peek(packetHead + binlog.HeaderSize); err != nil {
 		return binlog.Header{}, fmt.Errorf("read dump: %w", err)
 	}
-	if s.need, err = semisync.ParseHeader(b[wire.HeaderSize+1:]); err != nil {
+	if _, err = semisync.ParseHeader(b[wire.HeaderSize+1:]); err != nil {
 		return binlog.Header{}, fmt.Errorf("read dump: %w: the server does not treat the agent as a semi-synchronous replica: %w", ErrUnfit, err)
 	}
 	h, err := binlog.ParseHeader(b[packetHead:])

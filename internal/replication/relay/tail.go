@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -90,7 +91,6 @@ type TailStats struct {
 	Transactions uint64
 	Skipped      uint64 // duplicate transactions that the server resent
 	Bytes        uint64 // of events, as received
-	Acks         uint64
 }
 
 // Tail is the one semi-synchronous replica of the local master, for one epoch
@@ -176,12 +176,8 @@ func (t *Tail) Run(ctx context.Context) error {
 
 // isPermanent reports whether reconnecting would fail with the same error.
 func isPermanent(err error) bool {
-	for _, e := range []error{ErrNotChosen, ErrServerGone, ErrUnfit, ErrDiverged, ErrRefused, journal.ErrSuperseded} {
-		if errors.Is(err, e) {
-			return true
-		}
-	}
-	return false
+	permanent := []error{ErrNotChosen, ErrServerGone, ErrUnfit, ErrDiverged, ErrRefused, journal.ErrSuperseded}
+	return slices.ContainsFunc(permanent, func(target error) bool { return errors.Is(err, target) })
 }
 
 // propose submits a value to the log. The position end, which follows the value's last complete
@@ -280,13 +276,6 @@ func (t *Tail) WaitAttached(ctx context.Context) error {
 	return t.waitFor(ctx, func() bool { return t.stats.Attached })
 }
 
-// WaitDrained returns when all received transactions are chosen and acknowledged. It does not cover
-// transactions that the server has not sent yet, so first make the server read-only, which waits
-// for earlier commits.
-func (t *Tail) WaitDrained(ctx context.Context) error {
-	return t.waitFor(ctx, func() bool { return t.stats.Attached && !t.receiving && t.tracker.Drained() })
-}
-
 // waitFor waits until cond, which is called with mu held, returns true.
 func (t *Tail) waitFor(ctx context.Context, cond func() bool) error {
 	for {
@@ -337,7 +326,6 @@ func (t *Tail) acknowledge(ctx context.Context, send func(semisync.Position) err
 			return err
 		}
 		t.mu.Lock()
-		t.stats.Acks++
 		t.changed.Send()
 		t.mu.Unlock()
 	}
