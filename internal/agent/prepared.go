@@ -46,7 +46,7 @@ func (d *localServer) unblockReplication(ctx context.Context, executed *gtid.Set
 	return err
 }
 
-// reconcilePrepared calls mysqld.Server.ReconcilePrepared if that is due. The server must be
+// reconcilePrepared calls sqladmin.Admin.ReconcilePrepared if that is due. The server must be
 // read-only with its applier stopped, and the caller holds d.role.
 func (d *localServer) reconcilePrepared(ctx context.Context) error {
 	if d.xa.done.Load() && !d.Evicted() || d.xa.log == nil {

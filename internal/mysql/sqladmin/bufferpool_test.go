@@ -39,8 +39,9 @@ func TestBufferPoolLoadsPagesByTablespaceName(t *testing.T) {
 	tables := map[string]string{"plain": "", "zipped": "ROW_FORMAT=COMPRESSED", "parted": "PARTITION BY HASH (id) PARTITIONS 2"}
 	for name, options := range tables {
 		sqltest.Exec(t, s, fmt.Sprintf("CREATE TABLE shop.%s (id INT PRIMARY KEY, v VARBINARY(1000)) %s", name, options))
-		sqltest.Exec(t, s, fmt.Sprintf("INSERT INTO shop.%s WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 900) SELECT i, RANDOM_BYTES(1000) FROM n",
-			name))
+		sqltest.Exec(t, s,
+			fmt.Sprintf("INSERT INTO shop.%s WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 900) SELECT i, RANDOM_BYTES(1000) FROM n",
+				name))
 	}
 	pages, err := pool.Save(ctx)
 	if err != nil || len(pages) != 4 {

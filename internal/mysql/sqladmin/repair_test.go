@@ -60,7 +60,8 @@ func TestRepairExecutesPendingStatements(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := sqltest.Scan[string](t, replica, "SELECT GROUP_CONCAT(id ORDER BY id) FROM d.t"); !strings.HasSuffix(got, "4,5") || sqltest.Executed(t, replica) != before {
+	if got := sqltest.Scan[string](t, replica, "SELECT GROUP_CONCAT(id ORDER BY id) FROM d.t"); !strings.HasSuffix(got, "4,5") ||
+		sqltest.Executed(t, replica) != before {
 		t.Errorf("after a kill the rows are %s", got)
 	}
 	if _, err := os.Stat(replica.cfg.pending()); err == nil {

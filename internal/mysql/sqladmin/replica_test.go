@@ -255,7 +255,8 @@ func TestEventsRunOnlyOnMaster(t *testing.T) {
 	sqltest.SetWritable(t, replica, true)
 	// An event that cannot be altered does not keep the others from running.
 	sqltest.Exec(t, replica, "ALTER DATABASE locked READ ONLY = 1")
-	if err := replica.Events.Enable(sqltest.Context(t), disabled); err == nil || !strings.Contains(err.Error(), "locked.e") || strings.Contains(err.Error(), "event d.") {
+	if err := replica.Events.Enable(sqltest.Context(t), disabled); err == nil || !strings.Contains(err.Error(), "locked.e") ||
+		strings.Contains(err.Error(), "event d.") {
 		t.Errorf("an event in a read-only schema: %v", err)
 	}
 	if on := sqltest.Scan[string](t, replica, "SELECT @@GLOBAL.event_scheduler"); on != "ON" {

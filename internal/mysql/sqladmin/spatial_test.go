@@ -38,7 +38,8 @@ func TestHiddenSpatialIndexesAreShownAgain(t *testing.T) {
 		if err := errors.Join(replica.Replica.Start(sqltest.Context(t), forward(t, source)), hide(), hide()); err != nil {
 			t.Fatal(err)
 		}
-		if record, err := replica.Spatial.record(sqltest.Context(t), name); err != nil || !slices.Equal(record.Indexes, []string{`a"\'`}) || !replica.Spatial.Hidden() {
+		if record, err := replica.Spatial.record(sqltest.Context(t), name); err != nil || !slices.Equal(record.Indexes, []string{`a"\'`}) ||
+			!replica.Spatial.Hidden() {
 			t.Fatalf("hidden: %+v, %v", record, err)
 		}
 		if err := c.show(); err != nil {
