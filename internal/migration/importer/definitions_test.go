@@ -163,11 +163,12 @@ func checkAdopt(t *testing.T, old *sourceServer, from *Source, to *Cluster) {
 // checkValues inserts values that cannot be migrated unchanged, and similar values that can.
 func checkValues(t *testing.T, old *sourceServer, from *Source, to *Cluster) {
 	run(t, old.db, "CREATE DATABASE v", "USE v", "CREATE TABLE zoned (id INT PRIMARY KEY, at TIMESTAMP NULL, day DATE AS (DATE(at)) STORED)",
-		"CREATE TABLE fine LIKE zoned",
+		"CREATE TABLE fine LIKE zoned", "CREATE TABLE parent (a INT, b INT, PRIMARY KEY (b, a))",
+		"CREATE TABLE child (a INT, b INT, FOREIGN KEY (b, a) REFERENCES parent (b, a), CONSTRAINT part FOREIGN KEY (a) REFERENCES parent (b))",
 		"CREATE TABLE bytes (good CHAR(2) CHARSET ascii, bad TEXT CHARSET ascii, doc JSON)", "INSERT IGNORE INTO bytes VALUES ('a?', x'41e9', '1')",
 		"INSERT INTO fine (id, at) VALUES (1, '2026-01-02 12:00')", "SET time_zone = '+13:00'", "INSERT INTO zoned (id, at) VALUES (1, '2026-01-02 00:01')", "SET time_zone = DEFAULT")
 	defer run(t, old.db, "DROP DATABASE v")
-	want := map[string]string{"generated_values": "v.zoned", "invalid_ascii": "", "failback_json": ""}
+	want := map[string]string{"generated_values": "v.zoned", "invalid_ascii": "", "failback_json": "", "loose_foreign_keys": "v.child: part"}
 	if from.Version.Before(8, 0, 0) {
 		want["invalid_ascii"], want["failback_json"] = "v.bytes.bad", "v.bytes"
 	}
