@@ -1,12 +1,11 @@
-# The linters beyond 'go vet'. What is excluded has its reason beside it.
+# Linters in addition to 'go vet'. Each exclusion states its reason.
 version: "2"
 linters:
   default: none
   enable: [bodyclose, copyloopvar, durationcheck, errcheck, errorlint, govet, ineffassign, misspell, nilerr, rowserrcheck, sloglint, staticcheck, unconvert, unparam, unused]
   settings:
     errcheck:
-      # Closing what was only read, cleaning up, and writing to a person's
-      # terminal: an error there changes nothing.
+      # Errors from closing a reader, cleaning up or writing to a terminal need no handling.
       exclude-functions:
         - fmt.Fprint
         - fmt.Fprintf
@@ -26,18 +25,18 @@ linters:
     sloglint:
       static-msg: true
     staticcheck:
-      # Not the rules of taste about names, comments and the form of conditions.
+      # The checks of names and comments are on; those that only prefer one form of a condition are off.
       # SA5011 misreads Fatal on a testing.TB. Only the older linter that .ci/run installs has it.
-      checks: ["all", "-SA5011", "-ST1000", "-ST1003", "-ST1005", "-ST1016", "-ST1020", "-ST1021", "-ST1022", "-QF1001", "-QF1002", "-QF1003", "-QF1008", "-S1005"]
+      checks: ["all", "-SA5011", "-QF1001", "-QF1002", "-QF1003", "-QF1008", "-S1005"]
   exclusions:
     rules:
-      # Tests may want the very error that they made.
+      # Tests may compare errors by identity.
       - path: _test\.go
         linters: [errcheck, errorlint, unparam, bodyclose]
-      # Functions that append take the buffer, also where all callers begin one.
+      # An append function takes a buffer even if all callers pass nil.
       - text: always receives
         linters: [unparam]
-# Say all at once, not the first of each kind.
+# Report all findings, not only the first of each kind.
 issues:
   max-issues-per-linter: 0
   max-same-issues: 0
