@@ -108,8 +108,8 @@ func checkBinding(c config.Config) config.Faults {
 	// The other checks report an unreadable directory and a missing address.
 	binding, _ := membership.ReadBinding(c.Node.DataDir)
 	at, err := c.Advertised()
-	if err != nil || binding.Peer == "" || binding.Peer == at.Peer { // spares the usual case a scan of the log
-		return nil
+	if err != nil || binding.Peer == "" || binding.Peer == at.Peer { // avoids a scan of the log in the usual case
+		return nil //nolint:nilerr // another check reports it
 	}
 	if blank, _ := datadir.Blank(c.Node.DataDir); blank {
 		return nil

@@ -40,7 +40,7 @@ func printEvents(ctx context.Context, c *api.Client, w io.Writer, output format,
 		res, err := api.GetEvents.Call(ctx, c, api.EventsQuery{After: after, Wait: wait})
 		if err != nil {
 			if follow && ctx.Err() != nil {
-				return nil
+				return nil //nolint:nilerr // an interrupt is the normal end of --follow
 			}
 			return err
 		}

@@ -119,7 +119,7 @@ func (s *session) forwarded() bool {
 
 var (
 	errInterrupted = errors.New("the route has changed")
-	errServerFull  = errors.New(tooMany + " (phxsql: see engine.max_connections)")
+	errServerFull  = errors.New(tooMany + " (phxsql: see engine.max_connections)") //nolint:staticcheck // begins with the text of MySQL's error
 	errEnded       = errors.New("the server has ended the session")
 	errGateClosed  = errors.New("this node has no valid lease")
 )

@@ -1,6 +1,5 @@
 package api
 
-
 // Access is a caller's access level. Each level includes the lower ones.
 type Access int
 

@@ -140,7 +140,7 @@ const (
 
 func (q *SessionQuery) params() []param { return []param{{"filter", &q.Filter}, {"limit", &q.Limit}} }
 
-func (q *SessionQuery) check() error {
+func (q *SessionQuery) check() error { //nolint:unparam // implements queryRequest
 	if q.Limit == 0 || q.Limit > MaxActiveSessions {
 		q.Limit = MaxActiveSessions
 	}

@@ -12,4 +12,3 @@
 //     disconnects.
 //   - Fields are only added. A client ignores unknown fields; a server rejects them in requests.
 package api
-

@@ -19,7 +19,7 @@ type EventsQuery struct {
 
 func (q *EventsQuery) params() []param { return []param{{"after", &q.After}, {"wait", &q.Wait}} }
 
-func (q *EventsQuery) check() error {
+func (q *EventsQuery) check() error { //nolint:unparam // implements queryRequest
 	q.Wait = min(q.Wait, maxEventWait)
 	return nil
 }

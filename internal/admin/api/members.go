@@ -44,7 +44,7 @@ type RemoveRequest struct {
 	Force bool `json:"force_lose_majority,omitempty"`
 }
 
-func (r *RemoveRequest) check() error    { return requireMember(r.Member) }
+func (r *RemoveRequest) check() error { return requireMember(r.Member) }
 
 func (r *RemoveRequest) logAttrs() []any { return []any{telemetry.KeyName, r.Member} }
 

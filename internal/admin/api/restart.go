@@ -12,6 +12,6 @@ type RestartResult struct {
 	Member string `json:"member"`
 }
 
-func (r *RestartRequest) check() error    { return requireMember(r.Member) }
+func (r *RestartRequest) check() error { return requireMember(r.Member) }
 
 func (r *RestartRequest) logAttrs() []any { return []any{telemetry.KeyName, r.Member} }

@@ -1,6 +1,7 @@
 package demo
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -172,7 +173,7 @@ func Detach(ctx context.Context, o Options, args []string) error {
 		}
 		return err
 	case err := <-exited:
-		return hint.Add(fmt.Errorf("the demo's runner exited: %v", err), "see "+path)
+		return hint.Add(fmt.Errorf("the demo's runner exited: %w", cmp.Or(err, errors.New("exit status 0"))), "see "+path)
 	}
 }
 

@@ -31,15 +31,15 @@ const (
 type source struct{ db *sql.DB }
 
 // config returns the driver configuration for SQL connections.
-func (creds login) config() (*mysql.Config, error) {
+func (l login) config() (*mysql.Config, error) {
 	c := mysql.NewConfig()
-	c.User, c.Passwd, c.Net, c.Addr = creds.user, creds.password, "tcp", creds.addrs[0]
-	c.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) { return creds.connect(ctx) }
+	c.User, c.Passwd, c.Net, c.Addr = l.user, l.password, "tcp", l.addrs[0]
+	c.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) { return l.connect(ctx) }
 	c.Timeout, c.ReadTimeout, c.TLSConfig = dialTimeout, 2*lockTimeout, "preferred"
 	c.Logger = nopLogger{} // the driver also returns the errors that it logs
-	if creds.ca != "" {
+	if l.ca != "" {
 		var err error
-		if c.TLS, err = creds.tls(); err != nil {
+		if c.TLS, err = l.tls(); err != nil {
 			return nil, err
 		}
 		c.TLSConfig = ""

@@ -238,25 +238,25 @@ func (a *Agents) withAccountsWritable(ctx context.Context, f func(*sql.Conn) err
 
 // addPasswords makes the server accept the new passwords as well, verifies them, and then switches
 // the agent to them.
-func (s *Agents) addPasswords(ctx context.Context, conn *sql.Conn, secret string) error {
-	old := s.Password()
-	for _, a := range []struct{ user, before, after string }{
+func (a *Agents) addPasswords(ctx context.Context, conn *sql.Conn, secret string) error {
+	old := a.Password()
+	for _, change := range []struct{ user, before, after string }{
 		{sqladmin.AgentUser, old, secret}, {sqladmin.CopyUser, copySecret(old), copySecret(secret)},
 	} {
-		if s.accepts(ctx, a.user, a.after) == nil {
+		if a.accepts(ctx, change.user, change.after) == nil {
 			continue // set by an interrupted rotation; setting it again would discard the old password
 		}
 		err := sqladmin.ExecOn(ctx, conn, "set a new password", fmt.Sprintf(
-			"ALTER USER '%s'@'%s' IDENTIFIED WITH caching_sha2_password BY ? RETAIN CURRENT PASSWORD", a.user, sqladmin.AgentHost), a.after)
+			"ALTER USER '%s'@'%s' IDENTIFIED WITH caching_sha2_password BY ? RETAIN CURRENT PASSWORD", change.user, sqladmin.AgentHost), change.after)
 		if err != nil {
 			return err
 		}
-		if err := s.accepts(ctx, a.user, a.after); err != nil {
+		if err := a.accepts(ctx, change.user, change.after); err != nil {
 			return err
 		}
 	}
-	s.twoPasswords.Store(true)
-	return s.storePassword(secret)
+	a.twoPasswords.Store(true)
+	return a.storePassword(secret)
 }
 
 // errAccountLocked is the error code for a login to a locked account with the correct password.

@@ -22,12 +22,12 @@ type Client struct {
 const isClientAccount = `u.user NOT LIKE 'mysql.%' AND u.user NOT LIKE 'phxsql\\_%'`
 
 // List returns the client accounts.
-func (s *Clients) List(ctx context.Context) ([]Client, error) {
+func (a *Clients) List(ctx context.Context) ([]Client, error) {
 	ctx, cancel := context.WithTimeout(ctx, sqladmin.QueryTimeout)
 	defer cancel()
-	accounts, err := table.Collect(ctx, s.server.DB(), `SELECT u.user, u.host, u.account_locked = 'Y', u.create_user_priv = 'Y' AND u.grant_priv = 'Y'
+	accounts, err := table.Collect(ctx, a.server.DB(), `SELECT u.user, u.host, u.account_locked = 'Y', u.create_user_priv = 'Y' AND u.grant_priv = 'Y'
 		FROM mysql.user u WHERE `+isClientAccount+` ORDER BY u.user, u.host`,
-		nil, func(a *Client) []any { return []any{&a.User, &a.Host, &a.Locked, &a.Admin} })
+		nil, func(c *Client) []any { return []any{&c.User, &c.Host, &c.Locked, &c.Admin} })
 	if err != nil {
 		return nil, fmt.Errorf("list accounts: %w", err)
 	}
@@ -55,24 +55,24 @@ func (a *Clients) MakeAdmin(ctx context.Context, user, host string) error {
 
 // RenewAdmins grants the current privileges to administrators that an earlier release created. It
 // identifies them by their partial revokes on the mysql schema. It writes to the binary log.
-func (s *Clients) RenewAdmins(ctx context.Context) error {
+func (a *Clients) RenewAdmins(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, sqladmin.QueryTimeout)
 	defer cancel()
-	old, err := table.Collect(ctx, s.server.DB(), `SELECT u.user, u.host FROM mysql.user u
+	old, err := table.Collect(ctx, a.server.DB(), `SELECT u.user, u.host FROM mysql.user u
 		WHERE u.create_user_priv = 'Y' AND u.grant_priv = 'Y' AND `+isClientAccount+`
 		AND JSON_CONTAINS(u.user_attributes->'$.Restrictions', '{"Database": "mysql", "Privileges": ["EVENT", "LOCK TABLES", "ALTER ROUTINE"]}')`,
-		nil, func(a *Client) []any { return []any{&a.User, &a.Host} })
+		nil, func(c *Client) []any { return []any{&c.User, &c.Host} })
 	if err != nil {
 		return fmt.Errorf("look for administrators: %w", err)
 	}
-	for _, a := range old {
-		if err := s.server.Exec(ctx, "grant privileges", "GRANT EVENT, LOCK TABLES, TRIGGER ON mysql.* TO ?@?", a.User, a.Host); err != nil {
+	for _, c := range old {
+		if err := a.server.Exec(ctx, "grant privileges", "GRANT EVENT, LOCK TABLES, TRIGGER ON mysql.* TO ?@?", c.User, c.Host); err != nil {
 			return err
 		}
-		if err := s.MakeAdmin(ctx, a.User, a.Host); err != nil {
+		if err := a.MakeAdmin(ctx, c.User, c.Host); err != nil {
 			return err
 		}
-		s.server.Logger().Info("administrator has the privileges of this release", "name", a.User)
+		a.server.Logger().Info("administrator has the privileges of this release", "name", c.User)
 	}
 	return nil
 }

@@ -85,8 +85,8 @@ func (r *Replica) restart(ctx context.Context, wanted func(ReplicaStatus) bool, 
 
 // startChannel configures and starts a replication channel. Every statement about replication must
 // name its channel: without one, it would also act on that of a HeldAlter.
-func (r *Client) startChannel(ctx context.Context, channel string, src Source) error {
-	err := r.Exec(ctx, "configure replication", `CHANGE REPLICATION SOURCE TO
+func (c *Client) startChannel(ctx context.Context, channel string, src Source) error {
+	err := c.Exec(ctx, "configure replication", `CHANGE REPLICATION SOURCE TO
 		SOURCE_HOST = ?, SOURCE_PORT = ?,
 		SOURCE_AUTO_POSITION = 1, REQUIRE_ROW_FORMAT = 1, GTID_ONLY = 1, GET_SOURCE_PUBLIC_KEY = 1, SOURCE_SSL = 0,
 		SOURCE_HEARTBEAT_PERIOD = ?, SOURCE_CONNECT_RETRY = 1, SOURCE_RETRY_COUNT = ? FOR CHANNEL ?`,
@@ -94,11 +94,11 @@ func (r *Client) startChannel(ctx context.Context, channel string, src Source) e
 	if err != nil {
 		return err
 	}
-	return r.startThreads(ctx, channel, src)
+	return c.startThreads(ctx, channel, src)
 }
 
-func (r *Client) startThreads(ctx context.Context, channel string, src Source) error {
-	return r.Exec(ctx, "start replication", "START REPLICA USER = ? PASSWORD = ? FOR CHANNEL ?", src.User, src.Password, channel)
+func (c *Client) startThreads(ctx context.Context, channel string, src Source) error {
+	return c.Exec(ctx, "start replication", "START REPLICA USER = ? PASSWORD = ? FOR CHANNEL ?", src.User, src.Password, channel)
 }
 
 // Login changes the user name and password that the replica uses for its source. The receiver is

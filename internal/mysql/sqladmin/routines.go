@@ -25,21 +25,21 @@ func (r Routine) same(o Routine) bool {
 // OrphanedGrants lists the nonexistent routines on which accounts still have grants. DROP DATABASE
 // legitimately leaves such grants on all members. The list is empty if automatic_sp_privileges is
 // off.
-func (s *Repairs) OrphanedGrants(ctx context.Context) ([]Routine, error) {
+func (r *Repairs) OrphanedGrants(ctx context.Context) ([]Routine, error) {
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()
 	libraries := "p.routine_type = 'LIBRARY'" // without library support, such grants are ignored
-	if known, err := s.hasLibraries(ctx); err != nil {
+	if known, err := r.hasLibraries(ctx); err != nil {
 		return nil, err
 	} else if known {
 		libraries = `EXISTS (SELECT 1 FROM information_schema.libraries l WHERE p.routine_type = 'LIBRARY'
 			AND l.library_schema = p.db AND l.library_name = p.routine_name)`
 	}
-	list, err := table.Collect(ctx, s.db, `SELECT DISTINCT p.routine_type, p.db, p.routine_name COLLATE utf8mb3_bin FROM mysql.procs_priv p
+	list, err := table.Collect(ctx, r.db, `SELECT DISTINCT p.routine_type, p.db, p.routine_name COLLATE utf8mb3_bin FROM mysql.procs_priv p
 		WHERE @@GLOBAL.automatic_sp_privileges AND NOT `+libraries+` AND NOT EXISTS (
 			SELECT 1 FROM information_schema.routines r WHERE r.routine_schema = p.db
 			AND r.routine_type = p.routine_type AND r.routine_name = p.routine_name)`,
-		nil, func(r *Routine) []any { return []any{&r.Type, &r.Schema, &r.Name} })
+		nil, func(routine *Routine) []any { return []any{&routine.Type, &routine.Schema, &routine.Name} })
 	if err != nil {
 		return nil, fmt.Errorf("list grants on routines: %w", err)
 	}
@@ -57,13 +57,13 @@ func (r *Repairs) hasLibraries(ctx context.Context) (bool, error) {
 // CompleteDrops finishes a DROP PROCEDURE, DROP FUNCTION or DROP LIBRARY that a server exit
 // interrupted: it removes the grants on those dropped routines that no longer exist. Nothing is
 // written to the binary log. The server must be running, without replication or clients.
-func (s *Repairs) CompleteDrops(ctx context.Context, dropped []Routine) error {
-	s.life.Work.Lock()
-	defer s.life.Work.Unlock()
-	if s.life.PID() == 0 {
+func (r *Repairs) CompleteDrops(ctx context.Context, dropped []Routine) error {
+	r.life.Work.Lock()
+	defer r.life.Work.Unlock()
+	if r.life.PID() == 0 {
 		return ErrNotRunning
 	}
-	left, err := s.OrphanedGrants(ctx)
+	left, err := r.OrphanedGrants(ctx)
 	if err != nil {
 		return err
 	}
@@ -71,10 +71,10 @@ func (s *Repairs) CompleteDrops(ctx context.Context, dropped []Routine) error {
 	if len(left) == 0 {
 		return nil
 	}
-	err = s.local.write(ctx, func(conn *sql.Conn) error {
-		for _, r := range left {
+	err = r.local.write(ctx, func(conn *sql.Conn) error {
+		for _, routine := range left {
 			if err := ExecOn(ctx, conn, "remove grants on a dropped routine", `DELETE FROM mysql.procs_priv
-				WHERE db = ? AND routine_type = ? AND routine_name COLLATE utf8mb3_bin = ?`, r.Schema, r.Type, r.Name); err != nil {
+				WHERE db = ? AND routine_type = ? AND routine_name COLLATE utf8mb3_bin = ?`, routine.Schema, routine.Type, routine.Name); err != nil {
 				return err
 			}
 		}
@@ -83,6 +83,6 @@ func (s *Repairs) CompleteDrops(ctx context.Context, dropped []Routine) error {
 	if err != nil {
 		return fmt.Errorf("clean up after dropped routines: %w", err)
 	}
-	s.cfg.Logger.Warn("grants on dropped routines removed", "routines", fmt.Sprint(left))
+	r.cfg.Logger.Warn("grants on dropped routines removed", "routines", fmt.Sprint(left))
 	return nil
 }
