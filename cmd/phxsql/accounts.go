@@ -90,7 +90,7 @@ source server. Without @HOST, it then applies to all accounts that have this nam
 			return api.ResetResult{}, err
 		}
 		st, err := api.GetFollowStatus.Call(ctx, c)
-		importing := err == nil && st.State != api.FollowNone // other errors are reported by the request below
+		importing := err == nil && st.State != api.FollowNone // any error is reported by the request below
 		return api.ResetAccount.Call(ctx, c, api.ResetRequest{Account: args[0], Password: text, Admin: admin, FromSource: importing, By: c.By})
 	}, renderReset)
 	password.flags(cmd)

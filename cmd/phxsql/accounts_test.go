@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestAccounts(t *testing.T) {
+func TestAccountCommands(t *testing.T) {
 	cfg := node(t, &fakeNode{})
 	file := filepath.Join(t.TempDir(), "password")
 	if err := os.WriteFile(file, []byte("secret-123\n"), 0o600); err != nil {

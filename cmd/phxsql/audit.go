@@ -77,7 +77,8 @@ func renderAudit(w io.Writer, res api.AuditResult) {
 
 const (
 	auditProgressEvery = 5 * time.Second
-	// auditResumable is the time by which a check has usually stored its position.
+	// auditResumable is how long a consistency check usually runs before it has stored a position
+	// from which it can resume.
 	auditResumable = 15 * time.Second
 )
 
@@ -86,7 +87,7 @@ func showAuditProgress(ctx context.Context, c *api.Client, io stdio) {
 	for retry.Sleep(ctx, auditProgressEvery) == nil {
 		status, err := c.Status(ctx)
 		if err != nil {
-			continue // the check itself reports a lost connection
+			continue // the request that runs the check reports a lost connection
 		}
 		for _, m := range status.Members {
 			if m.Alive && m.Audit != nil {
@@ -100,7 +101,8 @@ func auditProgressText(p api.AuditProgress) string {
 	return fmt.Sprintf("comparing %s: %s", singleLine(p.Table), comparedText(p))
 }
 
-// comparedText omits an estimate of the rows that is missing or has been exceeded.
+// comparedText describes how many rows have been compared. It includes the estimated total, unless
+// that estimate is missing or has been exceeded.
 func comparedText(p api.AuditProgress) string {
 	text := fmt.Sprintf("%d rows", p.Rows)
 	if p.RowsTotal > p.Rows {

@@ -35,7 +35,8 @@ func (b *backupTarget) flags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&b.credentials, "credentials-file", "", "file with the access keys of the object store (default: from the environment)")
 }
 
-// open opens the target. Unlike backup.target, it may be a relative path.
+// open opens the backup target that --from names. Unlike the setting backup.target, the flag
+// accepts a relative path.
 func (b *backupTarget) open(o archive.Options) (archive.Store, error) {
 	o.CredentialsFile = b.credentials
 	if strings.Contains(b.from, "://") {
@@ -48,7 +49,7 @@ func (b *backupTarget) open(o archive.Options) (archive.Store, error) {
 	return archive.Open(dir, o)
 }
 
-// transferOptions returns the options for a long transfer, which reports its retries to w.
+// transferOptions returns the options for a long transfer. Each retry is reported to w.
 func transferOptions(w io.Writer) archive.Options {
 	return archive.Options{RetryFor: archive.RetryTransfer, OnRetry: func(err error) {
 		if err != nil {

@@ -18,20 +18,22 @@ import (
 )
 
 const (
-	// targetCheckLimit is how long the backup target may take to list its clusters.
+	// targetCheckLimit is the timeout for listing the clusters that have backups in the backup
+	// target.
 	targetCheckLimit = 30 * time.Second
 	// restoreRetryFor is how long a restore retries when the object store fails.
 	restoreRetryFor = 5 * time.Minute
 )
 
-// origin implements bootstrap.Origin: a new cluster is empty, or restored from a backup.
+// origin implements bootstrap.Origin. It supplies the initial data of a new cluster, which either
+// starts empty or is restored from a backup.
 type origin struct {
 	cfg config.Config
 	log *slog.Logger
 }
 
-// Check refuses to create a cluster if the backup target holds backups of an earlier one. When all
-// disks are lost, the target is the only evidence that a cluster existed.
+// Check refuses to create a cluster if the backup target holds backups of an earlier cluster. When
+// all disks are lost, the target is the only evidence that a cluster existed.
 func (o origin) Check(ctx context.Context) error {
 	if !o.cfg.Bootstrap.Create {
 		return hint.Add(errors.New("all hosts are empty, and bootstrap.create is false"), "attach the members' disks, or set it to true to start over")
@@ -78,7 +80,7 @@ func (o origin) password() (string, error) {
 	return password, api.CheckAccount(o.cfg.Bootstrap.User, password)
 }
 
-// Fill restores bootstrap.restore_from, if that is set.
+// Fill restores a backup into the data directory, if bootstrap.restore_from names a backup target.
 func (o origin) Fill(ctx context.Context, cfg config.Config) error {
 	b := cfg.Bootstrap
 	if b.RestoreFrom == "" {

@@ -37,7 +37,7 @@ func TestOriginChecksPreconditionsOfNewCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	check("holds backups of cluster EARLIER")
-	cfg.Bootstrap.RestoreFrom = t.TempDir() // possibly older than those backups
+	cfg.Bootstrap.RestoreFrom = t.TempDir() // the backup to restore may be older than the backups in backup.target
 	check("holds backups of cluster EARLIER")
 	cfg.Bootstrap.Create = false
 	check("bootstrap.create is false")

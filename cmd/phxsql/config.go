@@ -58,7 +58,7 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 	}
 	path = cmp.Or(path, "the environment")
 	faults := append(config.CheckStart(&c), checkBinding(c)...)
-	forming := c.Node.ID == 0 && !running // with bootstrap.members, it may have no ID yet
+	forming := c.Node.ID == 0 && !running // with bootstrap.members, the node may have no ID yet
 	if forming {
 		faults = slices.Concat(faults, config.CheckListed(&c), checkCreation(c))
 	}
@@ -76,7 +76,7 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 	}
 	noEngine := false
 	errs := []error{checkMachine(), c.CheckEngine(ctx)}
-	if running { // only for a restart: a manual start is how an operator downgrades to an older series
+	if running { // checked only before a restart, because an operator downgrades MySQL by starting the node manually
 		errs = append(errs, c.CheckSeries(ctx))
 	}
 	for _, err := range errs {
@@ -84,7 +84,7 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 		switch {
 		case errors.As(err, &errFaults):
 			faults = append(faults, errFaults...)
-		case errors.Is(err, install.ErrNotFound) && forming: // it cannot become a witness
+		case errors.Is(err, install.ErrNotFound) && forming: // a node without an ID cannot become a witness, so it needs MySQL
 			faults = append(faults, config.Fault{Key: "engine.basedir", Reason: "MySQL is not installed", Hint: "run 'phxsql engine fetch'"})
 		case errors.Is(err, install.ErrNotFound):
 			noEngine = true
@@ -102,8 +102,8 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 	return nil
 }
 
-// checkBinding returns a fault if the node would refuse the data directory as that of a member at
-// another address.
+// checkBinding returns a fault if the data directory belongs to a member with a different peer
+// address, so that the node would refuse to use the directory.
 func checkBinding(c config.Config) config.Faults {
 	// The other checks report an unreadable directory and a missing address.
 	binding, _ := membership.ReadBinding(c.Node.DataDir)

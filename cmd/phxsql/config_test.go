@@ -95,7 +95,7 @@ func TestConfigCheckRejectsInvalidEnvironment(t *testing.T) {
 			t.Errorf("exit %d: %s%s", code, out, errOut)
 		}
 	})
-	t.Setenv("PHXSQL_ENGINE_BASEDIR", "missing") // so that mysqld does not run for each case
+	t.Setenv("PHXSQL_ENGINE_BASEDIR", "missing") // an invalid basedir avoids running mysqld for every test case
 	for variables, want := range map[string]string{
 		"BAKUP_TARGET=/b":                                        "did you mean PHXSQL_BACKUP_TARGET?",
 		"DATA_DIR=/d":                                            "did you mean PHXSQL_NODE_DATA_DIR?",
@@ -128,8 +128,9 @@ func TestConfigCheckRejectsInvalidEnvironment(t *testing.T) {
 	}
 }
 
-// The check must refuse the same addresses as the node does when it starts.
-func TestConfigCheckAgreesWithBind(t *testing.T) {
+// 'config check' must refuse the same peer addresses that membership.Bind refuses when the node
+// starts.
+func TestConfigCheckRefusesSameAddressesAsStartup(t *testing.T) {
 	var c config.Config
 	c.Node.ID, c.Node.DataDir = 1, t.TempDir()
 	l, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: datadir.LogDir(c.Node.DataDir)})

@@ -23,14 +23,15 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/textfile"
 )
 
-// defaultConfigs are searched, in this order, if neither --config nor config.FileVariable is set.
+// defaultConfigs are the paths that are searched for a configuration, in this order, if neither
+// --config nor the environment variable config.FileVariable is set.
 var defaultConfigs = []string{"node.toml", ".demo", config.PackagedFile}
 
 // target holds the flags that select the cluster to connect to.
 type target struct {
 	config string
 	addrs  []string
-	token  string // file with a token for the admin API, instead of the configuration
+	token  string // path of a file with an admin API token, used instead of a configuration file
 }
 
 func (t *target) flags(cmd *cobra.Command) {
@@ -66,7 +67,8 @@ func apiCommand[T any](cmd *cobra.Command, out io.Writer, request func(ctx conte
 	return apiCommandOn(new(target), cmd, out, request, text)
 }
 
-// apiCommandOn is apiCommand for a command that also needs the flags that select the cluster.
+// apiCommandOn is like apiCommand, but stores the flags that select the cluster in t, so that the
+// caller can read them too.
 func apiCommandOn[T any](t *target, cmd *cobra.Command, out io.Writer,
 	request func(ctx context.Context, c *api.Client, args []string) (T, error), text func(io.Writer, T) error) *cobra.Command {
 	var output format
@@ -100,8 +102,7 @@ func operatorName() string {
 	return display.Prefix(name, 200)
 }
 
-// ownerOf names the owner of the file that could not be read, or returns "" if the owner is
-// unknown.
+// ownerOf returns the owner of the file that caused the error err, or "" if the owner is unknown.
 func ownerOf(err error) string {
 	var pe *fs.PathError
 	if !errors.As(err, &pe) {
@@ -110,7 +111,7 @@ func ownerOf(err error) string {
 	for path := pe.Path; ; path = filepath.Dir(path) {
 		fi, err := os.Stat(path)
 		if err != nil && path != filepath.Dir(path) {
-			continue // the parent directory is not searchable by this user
+			continue // this user lacks search permission on the parent directory
 		}
 		if err != nil {
 			return ""
@@ -144,7 +145,7 @@ func (t *target) open() (*api.Client, error) {
 	}
 	own := map[string]*tls.Config{}
 	for i := 1; i < len(cs); i++ {
-		if cred, err := cs[i].CommandCredentials(); err == nil { // the first node may be a former member
+		if cred, err := cs[i].CommandCredentials(); err == nil { // try each configuration, because the first may belong to a former member
 			own[dialable(cs[i].Listen.Admin)] = api.ClientTLS(cred)
 		}
 	}
@@ -153,8 +154,8 @@ func (t *target) open() (*api.Client, error) {
 	return c, nil
 }
 
-// configs returns the configurations to use, at least one. The environment describes a single node,
-// so it does not apply to a directory of several.
+// configs returns one or more node configurations. Environment variables describe a single node, so
+// they are not applied to a directory with several configuration files.
 func (t *target) configs() ([]config.Config, error) {
 	files, err := t.files()
 	if err != nil {
@@ -197,8 +198,8 @@ func (t *target) openWithToken() (*api.Client, error) {
 	return c, nil
 }
 
-// files returns the configuration files to use, at least one. An empty name stands for the
-// environment variables.
+// files returns the paths of one or more configuration files. An empty path means that the
+// configuration comes from environment variables.
 func (t *target) files() ([]string, error) {
 	if t.config != "" {
 		return expand(t.config)
@@ -206,7 +207,7 @@ func (t *target) files() ([]string, error) {
 	if c := os.Getenv(config.FileVariable); c != "" {
 		return expand(c)
 	}
-	_, cwdErr := os.Stat(".") // runuser keeps a directory that the user may be unable to search
+	_, cwdErr := os.Stat(".") // after runuser, the new user may have no access to the working directory
 	for _, c := range defaultConfigs {
 		if cwdErr != nil && !filepath.IsAbs(c) {
 			continue

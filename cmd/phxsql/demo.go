@@ -16,7 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/lab/demo"
 )
 
-// demoStopTimeout is how long 'demo stop' waits.
+// demoStopTimeout is how long 'demo stop' waits for the demo to stop.
 const demoStopTimeout = 60 * time.Second
 
 type demoOptions struct {
@@ -189,7 +189,7 @@ func displayName(arg0 string) string {
 	return arg0
 }
 
-// relative shortens a path below the working directory.
+// relative returns path relative to the working directory, if path is inside that directory.
 func relative(path string) string {
 	wd, err := os.Getwd()
 	if err != nil {

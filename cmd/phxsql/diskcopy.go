@@ -66,7 +66,8 @@ command changes nothing.`,
 	})
 }
 
-// diskCopyCommand completes a command that changes the data directory of a stopped node.
+// diskCopyCommand adds the shared flags and the run function to cmd. The command calls change to
+// modify the data directory of a stopped node.
 func diskCopyCommand(io stdio, cmd *cobra.Command, from *string, change func(config.Config) (diskcopy.Result, error)) *cobra.Command {
 	var path string
 	var output format

@@ -19,7 +19,8 @@ const (
 	chineseDocs = "docs/zh-CN"
 )
 
-// notCommands are the beginnings of names and identifiers in the manual that resemble commands.
+// notCommands are prefixes of text in the manual that looks like a command, but is a name or an
+// identifier.
 var notCommands = []string{"phxsql alias ", "phxsql cluster secret ", "phxsql node "}
 
 func TestDocumentedCommandsParse(t *testing.T) {
@@ -141,8 +142,8 @@ var (
 	wrapper = regexp.MustCompile(`^(\w+=.*|sudo|runuser|ssh|podman|docker|watch|time)$`)
 )
 
-// snippets returns all lines of a page's shell blocks, the lines after a "$ " prompt in its other
-// blocks, and its inline code.
+// snippets extracts possible commands from a page: every line of a shell block, the lines with a "$
+// " prompt in other code blocks, and all inline code.
 func snippets(page string) []snippet {
 	var list []snippet
 	for _, block := range codeBlock.FindAllStringSubmatch(page, -1) {
@@ -195,8 +196,8 @@ func invocations(line string) [][]string {
 	return list
 }
 
-// programIndex returns the position of the phxsql program in a simple command, or -1. The system
-// user and the service have the same name.
+// programIndex returns the index of the word that runs the phxsql program in a shell command, or
+// -1. The word "phxsql" can also name the system user or the service.
 func programIndex(words []string) int {
 	for i, word := range words {
 		if program.MatchString(word) && (i == 0 || !slices.Contains([]string{"-u", "--name", "exec"}, words[i-1])) {
@@ -209,8 +210,9 @@ func programIndex(words []string) int {
 	return -1
 }
 
-// checkInvocation parses arguments against the command tree without running anything. Unless the
-// line must be complete, it may omit arguments and the value of its last flag, as prose does.
+// checkInvocation parses arguments against the command tree without running anything. If complete
+// is false, the line may omit arguments and the value of its last flag, as commands quoted in prose
+// often do.
 func checkInvocation(args []string, complete bool) error {
 	root := newRoot(stdio{})
 	root.InitDefaultHelpCmd()

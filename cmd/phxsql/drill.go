@@ -85,7 +85,8 @@ could not be run or checked.`
 	return cmd
 }
 
-// drillExit prints an error that has no exit code of its own, and converts it to exitNotRun.
+// drillExit handles an error that carries no exit code: it prints the error, and returns the exit
+// code exitNotRun in its place.
 func drillExit(io stdio, err error) error {
 	var exit *exitError
 	if err == nil || errors.As(err, &exit) {

@@ -90,7 +90,8 @@ func (o *engineOptions) localNode() *config.Config {
 	return &c
 }
 
-// seriesOptions selects a series, which may be empty, and prints the progress of downloads.
+// seriesOptions returns the options for finding or downloading a MySQL series, such as 8.4. The
+// series may be empty. The options print the download progress to standard error.
 func seriesOptions(node *config.Config, series string, io stdio) (install.Options, error) {
 	if install.Series(series) != series {
 		return install.Options{}, hint.Usage(fmt.Sprintf("--series is %q", series), "specify a series such as 8.4 or 9.7")
@@ -139,7 +140,8 @@ func (o *engineOptions) fetch(ctx context.Context, io stdio) error {
 	return err
 }
 
-// exec never runs the service user's programs as root: that user could have replaced them.
+// exec runs a program of the MySQL installation, such as mysql. Programs that the service user owns
+// are never run as root, because that user could have replaced them.
 func (o *engineOptions) exec(ctx context.Context, args []string, io stdio) error {
 	if len(args) == 0 {
 		return hint.Usage("no program is specified", "for example: phxsql engine exec -- mysql --help")

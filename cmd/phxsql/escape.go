@@ -7,9 +7,9 @@ import (
 	"unicode/utf8"
 )
 
-// escaper keeps names, statements and values from controlling the reader's terminal. It writes
-// control characters other than newline and tab, including those that change the direction of text,
-// as \uXXXX, which keeps their meaning inside JSON.
+// escaper is a writer that prevents names, statements and values from controlling the user's
+// terminal. It replaces control characters with \uXXXX, a notation that is also valid in JSON.
+// Characters that change the text direction are escaped too; newlines and tabs are not.
 type escaper struct{ w io.Writer }
 
 func (e escaper) Write(p []byte) (int, error) {
@@ -29,7 +29,8 @@ func (e escaper) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// unescaped returns the writer behind an escaper, for other programs and for screen control.
+// unescaped returns the writer that an escaper wraps. It is used for the output of other programs,
+// and for terminal control sequences.
 func unescaped(w io.Writer) io.Writer {
 	if e, ok := w.(escaper); ok {
 		return e.w

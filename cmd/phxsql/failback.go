@@ -27,7 +27,8 @@ that option.`,
 	return cmd
 }
 
-// withFormerSource makes a command call f with the cluster and the server that --to names.
+// withFormerSource sets up cmd to call f with a client for the cluster, and with the former source
+// server that --to names.
 func withFormerSource(cmd *cobra.Command, io stdio, f func(context.Context, *api.Client, *failback.Server) error) *cobra.Command {
 	var t target
 	to := sourceFlags{tls: "preferred"}

@@ -14,8 +14,8 @@ import (
 // "join" keeps running as the node. The command therefore re-executes itself immediately, and
 // passes the token through a pipe.
 
-// withoutToken returns the arguments of a join command with --token replaced by --token-file path.
-// found is true if the arguments contain exactly one token.
+// withoutToken returns the arguments of a join command, with --token replaced by "--token-file" and
+// the given path. The result found is true if the arguments contain exactly one token.
 func withoutToken(args []string, path string) (rest []string, token string, found bool) {
 	if !slices.Contains(args, "join") {
 		return nil, "", false
@@ -24,7 +24,7 @@ func withoutToken(args []string, path string) (rest []string, token string, foun
 		value, joined := strings.CutPrefix(args[i], "--token=")
 		switch {
 		case strings.HasPrefix(args[i], "--token-file"), found && (joined || args[i] == "--token"):
-			return nil, "", false // the command reports the conflicting flags
+			return nil, "", false // the join command itself reports the conflicting flags
 		case joined:
 			token, found = value, true
 			rest = append(rest, "--token-file", path)
@@ -50,7 +50,7 @@ func hideToken(args []string) error {
 		return fmt.Errorf("hide token: %w", err)
 	}
 	var pipe [2]int
-	if err := syscall.Pipe(pipe[:]); err != nil { // not closed by the exec
+	if err := syscall.Pipe(pipe[:]); err != nil { // no close-on-exec flag, so the re-executed program inherits the pipe
 		return fmt.Errorf("hide token: %w", err)
 	}
 	rest, token, _ := withoutToken(args, fmt.Sprintf("/dev/fd/%d", pipe[0]))
@@ -66,5 +66,5 @@ func hideToken(args []string) error {
 	return fmt.Errorf("hide token: %w", proc.Exec(program, rest, os.Environ()))
 }
 
-// maxPiped is the number of bytes that a pipe of any capacity accepts without blocking.
+// maxPiped is the number of bytes that can be written without blocking to even the smallest pipe.
 const maxPiped = 4096

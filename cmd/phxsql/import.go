@@ -70,7 +70,7 @@ variable ` + importer.PasswordVariable + `, or from a prompt.`,
 	return cmd
 }
 
-// maxWorkers is more than any server benefits from.
+// maxWorkers is the limit of --workers. No server benefits from that many workers.
 const maxWorkers = 64
 
 func (o *importOptions) run(ctx context.Context, io stdio) (err error) {
@@ -88,7 +88,7 @@ func (o *importOptions) run(ctx context.Context, io stdio) (err error) {
 	if err != nil {
 		return err
 	}
-	defer imp.Close() //nolint:errcheck // only read
+	defer imp.Close() //nolint:errcheck // the import only reads from the source
 	c, err := o.connect()
 	switch {
 	case err == nil:
@@ -117,8 +117,8 @@ func (o *importOptions) run(ctx context.Context, io stdio) (err error) {
 	})
 }
 
-// reportTo makes the import print its findings and its progress. The findings are the result of
-// --check, and otherwise go to standard error.
+// reportTo makes the import print its findings and its progress. With --check, the findings are the
+// command's result and go to standard output. Otherwise they go to standard error.
 func (o *importOptions) reportTo(io stdio) {
 	o.OnReport = func(r importer.Report) error {
 		if o.check {

@@ -15,10 +15,11 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// maxReplacement limits a replacement statement, which is stored in one replicated setting.
+// maxReplacement is the maximum size in bytes of a statement that replaces a failed transaction of
+// an import. The statement must fit in one replicated setting.
 const maxReplacement = 40 << 10
 
-// importResumeCommands continue an import that is paused.
+// importResumeCommands returns the commands that resume a paused import.
 func importResumeCommands(io stdio) []*cobra.Command {
 	return []*cobra.Command{
 		importResumeCommand(io, api.ResumeRetry, &cobra.Command{

@@ -59,7 +59,7 @@ func renderFollow(w io.Writer, st api.FollowStatus) error {
 	return nil
 }
 
-// renderNotices prints problems whose text can come from the source.
+// renderNotices prints the notices of an import. Their text can come from the source server.
 func renderNotices(w io.Writer, notices []api.Problem) {
 	for _, p := range notices {
 		reason, remedy := hint.Cut(p.Reason)

@@ -56,7 +56,7 @@ root runs the node as the service user.`,
 
 func (o *joinOptions) run(ctx context.Context, io stdio) error {
 	if program, err := os.Executable(); err == nil && !o.prepare {
-		_ = proc.Relax(program) // re-executes this command, so the token must still be unused; serve reports errors
+		_ = proc.Relax(program) // may re-execute this command, so it must precede the use of the token; serve reports any error
 	}
 	cfg, err := o.Prepare(ctx)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/membership"
 )
 
-func TestJoinChecksTheSeriesFirst(t *testing.T) {
+func TestJoinChecksMySQLSeriesBeforeJoining(t *testing.T) {
 	path := node(t, &fakeNode{status: Status{Members: []api.MemberStatus{
 		{ID: 1, Role: "voter", Engine: api.Engine{Version: "9.7.4"}},
 		{ID: 2, Role: "voter", Engine: api.Engine{Version: "8.4.2"}},
@@ -41,7 +41,7 @@ func TestJoinChecksTheSeriesFirst(t *testing.T) {
 		}
 		join := []string{"join", "--prepare", "--config", file, "--seed", seed.Listen.Admin}
 		phxsql(t, "", append(join, "--role", c.role)...)
-		code, _, errOut := phxsql(t, "", join...) // a repeated command keeps the role
+		code, _, errOut := phxsql(t, "", join...) // repeating the join command keeps the role that was requested before
 		joiner, _ := config.Load(file)
 		pending, err := membership.ReadPendingJoin(joiner.Node.DataDir)
 		if err != nil || pending.Role() != api.RoleOf(c.role) || joiner.Series() != c.series ||

@@ -81,7 +81,7 @@ func (o *findOptions) query() (api.LogQuery, error) {
 func changePrinter() func(io.Writer, api.LogChange) error {
 	last := ""
 	return func(w io.Writer, c api.LogChange) error {
-		if c.GTID == "" { // a note about the log as a whole
+		if c.GTID == "" { // a change without a GTID is a note about the log as a whole
 			_, err := fmt.Fprintln(w, changeLine(c))
 			return err
 		}
@@ -96,8 +96,8 @@ func changePrinter() func(io.Writer, api.LogChange) error {
 	}
 }
 
-// changeLine formats a change as one line. For an update, it shows the before image and the new
-// value of each changed column.
+// changeLine formats a change as one line. For an update, the line shows the old row, followed by
+// the new value of each changed column.
 func changeLine(c api.LogChange) string {
 	switch c.Kind {
 	case api.LogNote:

@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/apiserver"
 )
 
-// findNode has three changes in its log, and records the query that it receives.
+// findNode is a fake node with three changes in its log. It records the query that it receives.
 type findNode struct {
 	query *api.LogQuery
 }
@@ -34,7 +34,7 @@ func (n findNode) FindChanges(_ context.Context, q api.LogQuery, f func(api.LogC
 	return api.NotFound("no_such_transaction", "the log on this node does not contain u:3", "it is trimmed")
 }
 
-func TestLogFind(t *testing.T) {
+func TestLogFindCommand(t *testing.T) {
 	var query api.LogQuery
 	cfg := node(t, &fakeNode{}, apiserver.HandleStream(api.FindChanges, findNode{&query}.FindChanges))
 	code, out, errOut := phxsql(t, "", "log", "find", "--config", cfg, "--table", "shop.orders", "--key", "42", "--from", "2026-12-18 10:42:07 +01:00")

@@ -18,10 +18,10 @@ import (
 func main() {
 	clientaddr.Launch()
 	if err := hideToken(os.Args); err != nil {
-		printError(os.Stderr, err) // the token still works, but stays visible
+		printError(os.Stderr, err) // the token still works, but stays visible in the process list
 	}
 	stopSignals := []os.Signal{os.Interrupt, syscall.SIGTERM}
-	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
+	if !signal.Ignored(syscall.SIGHUP) { // under nohup, SIGHUP must stay ignored
 		stopSignals = append(stopSignals, syscall.SIGHUP)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), stopSignals...)

@@ -49,7 +49,8 @@ func TestStatusOutput(t *testing.T) {
 	}
 }
 
-// backlogged is a healthy cluster in which a failover would wait for an ALTER TABLE.
+// backlogged returns the status of a healthy cluster in which a failover would wait for an ALTER
+// TABLE.
 func backlogged() Status {
 	st := healthy()
 	alter := api.Operation{Kind: "ALTER TABLE", Statement: "ALTER TABLE orders MODIFY id BIGINT",
@@ -68,7 +69,8 @@ func TestStatusNotesDoNotAffectExitCode(t *testing.T) {
 	}
 }
 
-// hung is a cluster with a follower whose mysqld does not respond. Its lag must not be shown as 0.
+// hung returns the status of a cluster with a follower whose mysqld does not respond. That
+// follower's lag must not be shown as 0.
 func hung() Status {
 	st := healthy()
 	st.Members[2].Problems = []api.Problem{{Name: "engine_stalled", Reason: "mysqld has not responded for 28s"}}
@@ -120,7 +122,7 @@ func TestStatusAcceptsConfigDirectory(t *testing.T) {
 	}
 }
 
-func TestWatchEndsWithItsContext(t *testing.T) {
+func TestWatchStopsWhenContextIsCanceled(t *testing.T) {
 	cfg := node(t, &fakeNode{status: healthy()})
 	ctx, cancel := context.WithCancel(t.Context())
 	var out triggerBuffer
@@ -130,7 +132,7 @@ func TestWatchEndsWithItsContext(t *testing.T) {
 	}
 }
 
-// triggerBuffer calls do once its contents include the text in when.
+// triggerBuffer is a buffer that calls a function as soon as it contains a given text.
 type triggerBuffer struct {
 	bytes.Buffer
 	when string
@@ -161,14 +163,14 @@ func TestLogDumpOutput(t *testing.T) {
 	}
 }
 
-func TestEvents(t *testing.T) {
+func TestEventsCommandPrintsEvents(t *testing.T) {
 	code, out, errOut := phxsql(t, "", "events", "--config", node(t, &fakeNode{}))
 	if ok, _ := regexp.MatchString(`^[-0-9]+ [:.0-9]+  warn   lease lost  epoch=4\n$`, out); code != 0 || !ok {
 		t.Errorf("exit %d: %q %s", code, out, errOut)
 	}
 }
 
-func TestSwitchover(t *testing.T) {
+func TestSwitchoverCommand(t *testing.T) {
 	n := &fakeNode{status: healthy()}
 	code, out, errOut := phxsql(t, "", "switchover", "--to", "node2", "--config", node(t, n))
 	if ok, _ := regexp.MatchString(`^the master is node2 \(took \d+m?s\)\n$`, out); code != 0 || n.to != "node2" || !ok {
@@ -207,7 +209,7 @@ func TestStatusShowsRebuildProgress(t *testing.T) {
 }
 
 // The progress of a joining node shows each step, any problem that blocks it, and its completion.
-func TestProgressOfAJoin(t *testing.T) {
+func TestJoinProgressShowsStepsAndProblems(t *testing.T) {
 	st := healthy()
 	m := &st.Members[1]
 	for _, c := range []struct {
@@ -234,7 +236,7 @@ func TestProgressOfAJoin(t *testing.T) {
 	}
 }
 
-func TestMembers(t *testing.T) {
+func TestMemberCommandsSendExpectedRequests(t *testing.T) {
 	n := &fakeNode{status: healthy()}
 	cfg := node(t, n)
 	for _, c := range []struct {
@@ -276,7 +278,7 @@ func TestMembers(t *testing.T) {
 }
 
 // Invalid arguments are rejected before anything is written.
-func TestJoinRefusals(t *testing.T) {
+func TestJoinRejectsInvalidArguments(t *testing.T) {
 	cfg := node(t, &fakeNode{})
 	bare := filepath.Join(t.TempDir(), "node.toml")
 	if err := os.WriteFile(bare, []byte("[node]\nid = 9\ndata_dir = \"d\"\n[cluster]\nsecret_file = \"s\"\n"), 0o600); err != nil {
@@ -296,7 +298,7 @@ func TestJoinRefusals(t *testing.T) {
 	}
 }
 
-func TestInit(t *testing.T) {
+func TestInitCommand(t *testing.T) {
 	n := &fakeNode{}
 	cfg := node(t, n)
 	code, out, errOut := phxsql(t, "", "init", "--config", cfg, "--members", "1=a:7001,2=b:7002,4=[::1]:7004")
@@ -343,7 +345,7 @@ func TestUsageErrors(t *testing.T) {
 	golden.Compare(t, "usage_errors.golden", b.String())
 }
 
-func TestUnreachable(t *testing.T) {
+func TestUnreachableNodeIsReported(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -354,7 +356,8 @@ func TestUnreachable(t *testing.T) {
 	if code != exitUnreachable || !strings.Contains(errOut, addr) || !strings.Contains(errOut, "hint: is the node running?") {
 		t.Errorf("exit %d: %s", code, errOut)
 	}
-	// Two ports that are not admin ports: a web server's, and one that sends a MySQL handshake.
+	// Try two ports that are not admin ports: one belongs to a web server, and the other sends a
+	// MySQL handshake.
 	web := httptest.NewServer(http.NotFoundHandler())
 	defer web.Close()
 	mysqlPort, err := net.Listen("tcp", "127.0.0.1:0")
@@ -413,7 +416,7 @@ func TestConfigCommands(t *testing.T) {
 	}
 }
 
-func TestVersion(t *testing.T) {
+func TestVersionCommandPrintsVersion(t *testing.T) {
 	if code, out, _ := phxsql(t, "", "version"); code != 0 || !strings.HasPrefix(out, "phxsql ") {
 		t.Errorf("exit %d: %s", code, out)
 	}
@@ -432,7 +435,7 @@ func TestHelpNamesEveryCommand(t *testing.T) {
 	}
 }
 
-func TestPrintErrorFindsHints(t *testing.T) {
+func TestPrintErrorPrintsHintOnSeparateLine(t *testing.T) {
 	for want, err := range map[string]error{
 		"error: no room\n":                     errors.New("no room"),
 		"error: no room\nhint: make some\n":    errors.New("no room (hint: make some)"),
@@ -475,7 +478,8 @@ func TestClusterSettingsCommands(t *testing.T) {
 	}
 }
 
-// The check before a restart runs the executable on disk, because that is what would start.
+// The configuration check before a restart must run the executable that is now on disk, because the
+// restart will start that executable.
 func TestRestartCheckRunsExecutableOnDisk(t *testing.T) {
 	dir := t.TempDir()
 	s := self{program: filepath.Join(dir, "phxsql"), config: filepath.Join(dir, "node.toml")}
@@ -494,7 +498,7 @@ func TestRestartCheckRunsExecutableOnDisk(t *testing.T) {
 	}
 }
 
-func TestSettingPairs(t *testing.T) {
+func TestSettingPairsAreParsed(t *testing.T) {
 	for args, want := range map[string]string{
 		"a.b 1": "map[a.b:1]", "a.b 1 c.d 2": "map[a.b:1 c.d:2]", "a.b=1": "map[a.b:1]", "a.b=1 c.d=2": "map[a.b:1 c.d:2]", "a.b x=y": "map[a.b:x=y]",
 		"": "", "a.b": "", "a.b=1 c.d": "", "a.b=1 a.b=2": "", "a.b 1 a.b 2": "",

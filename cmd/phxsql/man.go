@@ -18,7 +18,7 @@ func manCommand(io stdio) *cobra.Command {
 		Args:   noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			root := cmd.Root()
-			root.Long = strings.NewReplacer("\n\n", "\n", "\n", " ").Replace(root.Long) // mango treats each line as a paragraph
+			root.Long = strings.NewReplacer("\n\n", "\n", "\n", " ").Replace(root.Long) // mango, the man page generator, treats each line as a paragraph
 			page, err := mango.NewManPage(1, root)
 			if err != nil {
 				return fmt.Errorf("write manual page: %w", err)

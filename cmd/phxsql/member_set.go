@@ -49,7 +49,8 @@ machines can then be stopped.`,
 	return cmd
 }
 
-// awaitRemovals returns the members once all of them are on the given hosts.
+// awaitRemovals waits until every member that is not on one of the given hosts has been removed,
+// and returns the remaining members.
 func awaitRemovals(ctx context.Context, c *api.Client, hosts []string) (api.MembersResult, error) {
 	var left []string
 	for {
@@ -65,7 +66,7 @@ func awaitRemovals(ctx context.Context, c *api.Client, hosts []string) (api.Memb
 				return res, nil
 			}
 		}
-		c.Close() // behind a load balancer, the connection may lead to a member that was removed
+		c.Close() // reconnect, because a load balancer may have connected us to a member that is now removed
 		if retry.Sleep(ctx, memberSetPoll) != nil {
 			return res, api.Unavailable("not_removed", "these members have not been removed yet: "+strings.Join(left, ", "),
 				"keep them running; all listed hosts must be up, see 'phxsql status'")

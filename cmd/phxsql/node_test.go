@@ -144,8 +144,8 @@ func (f *fakeNode) handlers() []apiserver.Handler {
 	}
 }
 
-// node serves a fake node and further handlers on loopback, and returns the path of a configuration
-// file for it.
+// node starts an admin API server on loopback for a fake node and any additional handlers. It
+// returns the path of a configuration file that points to the server.
 func node(t *testing.T, n *fakeNode, further ...apiserver.Handler) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -190,7 +190,7 @@ func node(t *testing.T, n *fakeNode, further ...apiserver.Handler) string {
 
 func ms(n int) api.Seconds { return api.Seconds(time.Duration(n) * time.Millisecond) }
 
-// healthy is a healthy cluster of three members.
+// healthy returns the status of a healthy cluster of three members.
 func healthy() Status {
 	st := Status{Cluster: "7f3a0c", Self: 1, Time: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), Problems: []api.Problem{}}
 	for id := paxos.NodeID(1); id <= 3; id++ {
@@ -208,7 +208,7 @@ func healthy() Status {
 	return st
 }
 
-// failing is the same cluster after its master has died.
+// failing returns the status of the test cluster after its master has died.
 func failing() Status {
 	st := healthy()
 	st.Problems = []api.Problem{{Name: "no_master", Reason: "no member currently accepts writes", Hint: "see the problems of the members"}}
@@ -223,7 +223,8 @@ func failing() Status {
 	return st
 }
 
-// partitioned is the same cluster as seen by node 1 when it can reach no other member.
+// partitioned returns the status of the test cluster as seen by node 1, which can reach no other
+// member.
 func partitioned() Status {
 	st := healthy()
 	st.Partition = &api.Partition{Since: st.Time.Add(-10 * time.Second), Reachable: []paxos.NodeID{}, OtherVoters: 2, AdminAddrs: []string{}}
@@ -238,8 +239,8 @@ func partitioned() Status {
 	return st
 }
 
-// takenOver is the cluster just after a failover to node 1. The last status of node 2 has not
-// expired yet.
+// takenOver returns the status of the test cluster just after a failover to node 1. The last status
+// of node 2 has not expired yet.
 func takenOver() Status {
 	st := healthy()
 	st.Members[1].Heard = ms(1200)

@@ -15,8 +15,8 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// writeLog writes a small log: a membership, an epoch, two values of which the
-// second was written twice, and one that is not known to be chosen.
+// writeLog writes a small log with a membership entry, an epoch entry and three values. The second
+// value is written twice, and the third is not known to be chosen.
 func writeLog(t *testing.T, dataDir string) {
 	t.Helper()
 	l, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: filepath.Join(dataDir, "log")})
@@ -44,7 +44,7 @@ func writeLog(t *testing.T, dataDir string) {
 	put(4, 1, paxos.Normal, txn(1, 99)) // superseded by the next record
 	put(4, 2, paxos.Normal, txn(9, 2))
 	put(5, 2, paxos.Normal, txn(1, 3))
-	const stateChosen = 2 // as package replica writes it
+	const stateChosen = 2 // must match the value that package replica writes
 	if _, err := l.Append(wal.Record{Group: datadir.LogGroup, Kind: wal.KindState, Key: stateChosen, Payload: []byte{4, 0, 0, 0, 0, 0, 0, 0}}); err != nil {
 		t.Fatal(err)
 	}

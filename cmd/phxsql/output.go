@@ -27,7 +27,7 @@ const (
 	formatJSON format = "json"
 )
 
-// outputFlag adds -o to a command, and validates it before the command runs.
+// outputFlag adds the flag -o to a command, and validates the flag's value before the command runs.
 func outputFlag(cmd *cobra.Command, f *format) {
 	cmd.Flags().StringVarP((*string)(f), "output", "o", string(formatText), "output format: text or json")
 	cmd.PreRunE = func(*cobra.Command, []string) error {
@@ -38,7 +38,7 @@ func outputFlag(cmd *cobra.Command, f *format) {
 	}
 }
 
-// print writes v as JSON, or calls text.
+// print writes v as JSON if the format is JSON. Otherwise it calls the function text.
 func (f format) print(w io.Writer, v any, text func()) error {
 	if f == formatJSON {
 		return printJSON(w, v)
@@ -53,8 +53,8 @@ func printJSON(w io.Writer, v any) error {
 	return e.Encode(v)
 }
 
-// printStream prints the items that produce passes to its argument, with text or as one JSON object
-// per line. The output is buffered.
+// printStream prints each item that the function produce emits. In JSON format, it prints one
+// object per line; otherwise it calls the function text. The output is buffered.
 func printStream[T any](w io.Writer, f format, text func(io.Writer, T) error, produce func(func(T) error) error) error {
 	buf := bufio.NewWriter(w)
 	enc := json.NewEncoder(buf)
@@ -115,8 +115,8 @@ func singleLine(text string) string {
 // maxCell is the maximum number of characters in a table cell.
 const maxCell = 60
 
-// tableCell fits text from a client into a table cell: it removes line breaks and control
-// characters, and truncates it.
+// tableCell formats client-supplied text for a table cell. It removes line breaks and control
+// characters, and truncates long text.
 func tableCell(text string) string {
 	text = singleLine(text)
 	if r := []rune(text); len(r) > maxCell {

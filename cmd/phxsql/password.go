@@ -30,8 +30,9 @@ func (p *passwordSource) flags(cmd *cobra.Command) {
 // maxPassword is the maximum length of a password, in bytes.
 const maxPassword = 1024
 
-// read returns the password, or "" if one is to be generated. Editors add white space, so that
-// is removed from a file. Only a pipe can supply a password that begins or ends with a space.
+// read returns the password, or "" if a password should be generated. White space around a password
+// in a file is removed, because editors often add it. A password that begins or ends with a space
+// must therefore come from a pipe.
 func (p *passwordSource) read(in io.Reader) (string, error) {
 	switch {
 	case p.file != "" && p.stdin:

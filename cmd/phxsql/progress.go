@@ -27,7 +27,7 @@ type progress struct {
 	refused    api.Problem // set if the cluster refuses the node permanently
 }
 
-// refusals are the problems of a joining node that do not resolve without an operator.
+// refusals are the names of the problems that block a joining node until an operator intervenes.
 var refusals = []string{"id_taken", "address_taken", "bad_replace", "unknown_member", "ambiguous_member", "too_many_members", "wrong_series"}
 
 // refusedError reports why a cluster does not admit a node.
@@ -36,8 +36,8 @@ type refusedError struct{ api.Problem }
 func (e *refusedError) Error() string     { return "the cluster refuses to admit this node: " + e.Reason }
 func (e *refusedError) ErrorHint() string { return e.Hint }
 
-// progressOf derives a node's progress from a status, which may come from that node or from a
-// member.
+// progressOf derives the progress of a joining node from a cluster status. The status may come from
+// the joining node itself or from an existing member.
 func progressOf(st api.Status, id paxos.NodeID, role string) progress {
 	m := api.MemberStatus{ID: id, State: api.StateJoining}
 	for _, o := range st.Members {
@@ -75,7 +75,8 @@ func lagText(m api.MemberStatus) string {
 	return ", lag " + lag(m)
 }
 
-// progressPrinter prints the first line of each step, and then a changed line every progressPace.
+// progressPrinter prints progress lines. It prints a line as soon as a new step begins. Within a
+// step, it prints only changed lines, at most once per progressPace.
 type progressPrinter struct {
 	w          io.Writer
 	step, line string

@@ -61,7 +61,7 @@ func renderForgotten(w io.Writer, r api.KeptReader) error {
 	return err
 }
 
-// readsText describes whether a reader is connected, or when it last was.
+// readsText describes whether a binary log reader is connected, or when it was last connected.
 func readsText(r api.KeptReader) string {
 	switch {
 	case r.Connected:

@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/apiserver"
 )
 
-// readNode has a replica that reads its binary log.
+// readNode is a fake node from which a replica reads the binary log.
 type readNode struct{}
 
 func (readNode) Readers(context.Context) (api.ReaderList, error) {
@@ -31,7 +31,7 @@ func (readNode) ForgetReader(_ context.Context, req api.ReaderRequest) (api.Kept
 	return api.KeptReader{Name: req.Name, Seen: time.Now().Add(-time.Hour)}, nil
 }
 
-func TestReaders(t *testing.T) {
+func TestReadersCommandsListKeepAndForget(t *testing.T) {
 	var n readNode
 	cfg := node(t, &fakeNode{}, apiserver.HandleResource(api.ListReaders, n.Readers),
 		apiserver.Handle(api.KeepReader, n.KeepReader), apiserver.Handle(api.ForgetReader, n.ForgetReader))

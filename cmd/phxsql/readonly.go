@@ -39,7 +39,7 @@ Use it before a planned switchover to a standby cluster. 'phxsql import finish' 
 	})
 }
 
-// renderReadOnly adds the mode to the status.
+// renderReadOnly prints a note in the status output if the cluster is in read-only mode.
 func renderReadOnly(w io.Writer, st api.Status) {
 	if st.ReadOnly {
 		fmt.Fprintln(w, "\nthe cluster is in read-only mode; 'phxsql read-only off' or 'phxsql import finish' ends it")

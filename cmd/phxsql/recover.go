@@ -16,8 +16,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// recoverResult describes the data of a surviving member, and names the new cluster if one was
-// created.
+// recoverResult is the output of 'phxsql recover'. It describes the data of a surviving member, and
+// names the new cluster if the command created one.
 type recoverResult struct {
 	quorumloss.Report
 	Complete bool   `json:"complete"`
@@ -70,7 +70,8 @@ members behind a network partition: to avoid split-brain, make sure that they ar
 	return cmd
 }
 
-// loadStoppedNode returns the configuration of the one node that --config selects, and its file.
+// loadStoppedNode returns the configuration of the single node that --config selects, and the path
+// of its configuration file.
 func loadStoppedNode(path string) (cfg config.Config, file string, err error) {
 	files, err := (&target{config: path}).files()
 	if err != nil {
@@ -83,8 +84,8 @@ func loadStoppedNode(path string) (cfg config.Config, file string, err error) {
 	return cfg, files[0], err
 }
 
-// recoverNode inspects the log of a stopped node. If abandon is the ID of its cluster, it creates a
-// new cluster from the node.
+// recoverNode inspects the log of a stopped node. If the parameter abandon is the ID of the node's
+// cluster, recoverNode also creates a new cluster from the node's data.
 func recoverNode(ctx context.Context, cfg config.Config, abandon string, lost []uint) (res recoverResult, err error) {
 	if err := setup.BecomeOwner(cfg.Node.DataDir); err != nil {
 		return res, err
@@ -148,7 +149,7 @@ func renderRecover(w io.Writer, res recoverResult, path string) {
 		fmt.Fprintf(w, "member %d at %s does not respond: %s\n", o.ID, o.Addr, o.Reason)
 	}
 	var flag string
-	if path != "" { // otherwise the environment has the configuration
+	if path != "" { // an empty path means that the configuration comes from environment variables
 		flag = " --config " + path
 	}
 	fmt.Fprintf(w, `

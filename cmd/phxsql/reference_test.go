@@ -37,7 +37,8 @@ func compareReference(t *testing.T, page, generated string) {
 	golden.CompareFile(t, repository+page, intro+generatedMark+generated)
 }
 
-// commandReference lists all commands, and then describes each, in the groups of --help.
+// commandReference generates the command reference: an index of all commands, followed by a
+// description of each. The commands are grouped as in --help.
 func commandReference(t *testing.T) string {
 	var index, body strings.Builder
 	index.WriteString("\n## Commands\n\n| Command | Description |\n| --- | --- |\n")
@@ -94,8 +95,8 @@ func describeCommand(t *testing.T, w *strings.Builder, cmd *cobra.Command) {
 	}
 }
 
-// configurationReference describes each key by its comment in the sample configuration, whose
-// values are the defaults (see TestSampleEqualsDefaults).
+// configurationReference generates the configuration reference. Each key's description and default
+// value come from the sample configuration; see TestSampleEqualsDefaults.
 func configurationReference(t *testing.T) string {
 	var w strings.Builder
 	var section, comment string
@@ -168,7 +169,8 @@ var (
 	codeInText = regexp.MustCompile("`[^`]*`" + `|--[a-z][a-z-]*|"[^"]*"`)
 )
 
-// markdown converts plain paragraphs, and marks commands, flags and quoted values as code.
+// markdown converts plain paragraphs to Markdown, and marks commands, flags and quoted values as
+// code.
 func markdown(text string) string {
 	var paragraphs []string
 	for p := range strings.SplitSeq(text, "\n\n") {

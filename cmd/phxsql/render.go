@@ -26,13 +26,13 @@ func isHealthy(st api.Status) bool {
 	return true
 }
 
-// serves reports whether s is a steady state. A member that is starting or changing its role does
-// not serve yet.
+// serves reports whether s is a steady state: master, follower, witness or blank. It is false for a
+// member that is starting or changing its role.
 func serves(s api.State) bool {
 	return s == api.StateMaster || s == api.StateFollower || s == api.StateWitness || s == api.StateBlank
 }
 
-// renderStatus writes the status as text. The notes follow the first line.
+// renderStatus writes the status as text. The notes are printed after the headline.
 func renderStatus(w io.Writer, st api.Status, notes ...string) {
 	fmt.Fprintln(w, headline(st))
 	for _, line := range notes {
@@ -80,7 +80,7 @@ func renderStatus(w io.Writer, st api.Status, notes ...string) {
 	for _, m := range st.Members {
 		if m.Backup != nil && m.Alive {
 			fmt.Fprintf(w, "\n%s\n", backupLine(st, *m.Backup))
-			break // two members may report backups just after a handover
+			break // print only one line, although two members may report backups just after the sender has changed
 		}
 	}
 	renderProblems(w, st)
@@ -96,7 +96,8 @@ func renderLogExtent(w io.Writer, st api.Status) {
 	}
 }
 
-// renderVersions names the members' PhxSQL releases. Older releases do not report theirs.
+// renderVersions prints the members' PhxSQL versions. Members on older releases do not report a
+// version.
 func renderVersions(w io.Writer, st api.Status) {
 	var versions []string
 	members := map[string][]string{}
@@ -126,8 +127,8 @@ func flowReason(f api.Flow) string {
 	return fmt.Sprintf("the most up-to-date follower is %s behind", shortTime(time.Duration(f.Lag)))
 }
 
-// heldFor lists the readers and members for which the log is retained, with the reason for each
-// member.
+// heldFor lists the binary log readers and the members that prevent the log from being purged. It
+// includes the reason for each member.
 func heldFor(st api.Status, l api.Log) string {
 	var list []string
 	for _, name := range l.RetainedForReaders {
@@ -281,14 +282,14 @@ func renderProblems(w io.Writer, st api.Status) {
 	}
 }
 
-// impliedByPartition reports whether a problem is only a consequence of the node's partition, which
-// is already reported.
+// impliedByPartition reports whether a problem is only a consequence of the responding node's
+// partition. The partition itself is reported separately.
 func impliedByPartition(st api.Status, p api.Problem) bool {
 	return st.Partition != nil && (p.Name == "no_master" || p.Name == "no_leader")
 }
 
 func renderProblem(w io.Writer, who string, p api.Problem) {
-	reason, remedy := hint.Cut(p.Reason) // the hint of a wrapped error
+	reason, remedy := hint.Cut(p.Reason) // the reason may include the hint of a wrapped error
 	if remedy != "" && p.Hint != "" {
 		remedy += "; "
 	}

@@ -8,15 +8,17 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// failoverObstacles explain the causes that rule out a failover. The texts avoid the names of roles
-// and states, because scripts use those to find the rows of the member table.
+// failoverObstacles maps each cause that makes a failover impossible to an explanation. The
+// explanations avoid the names of roles and states, because scripts search the output for those
+// names to find the rows of the member table.
 var failoverObstacles = map[api.Cause]string{
 	api.CauseNoQuorum:    "the remaining members would not be a majority",
 	api.CauseNoCandidate: "no other member is able to take over",
 	api.CausePaused:      "it is paused, see phxsql resume",
 }
 
-// renderFailover writes the estimated failover time and what lengthens it. These are notes, not problems.
+// renderFailover prints the estimated duration of a failover, and the factors that would prolong
+// it. These lines are informational, and do not count as problems.
 func renderFailover(w io.Writer, st api.Status) {
 	var lines []string
 	switch f := st.Failover; {

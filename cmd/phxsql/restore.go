@@ -151,8 +151,8 @@ func (o *restoreOptions) run(ctx context.Context, io stdio) (err error) {
 	return nil
 }
 
-// engine returns the installation to restore with. Root continues as the service user, if the node
-// has one.
+// engine returns the MySQL installation to use for the restore. If the process runs as root and the
+// node has a service user, engine first switches to that user.
 func (o *restoreOptions) engine(ctx context.Context, cfg *config.Config, io stdio) (install.Install, error) {
 	if service := setup.ServiceOwner(o.config, cfg.Node.DataDir); o.config != "" && service.NeedsSwitch() {
 		if err := errors.Join(os.MkdirAll(cfg.Node.DataDir, 0o750), service.ChownNodeFiles(cfg), service.Become()); err != nil {
@@ -225,7 +225,7 @@ func (o *restoreOptions) node() (string, error) {
 	}
 	path := filepath.Join(o.dir, "node.toml")
 	if _, err := os.Stat(path); err == nil {
-		return path, nil // left by an earlier attempt; its ports and the data directory are checked later
+		return path, nil // an earlier attempt created the file; its ports and the data directory are checked later
 	}
 	set := map[string]string{"node.id": "1", "node.data_dir": `"data"`, "cluster.secret_file": `"cluster.secret"`}
 	if o.basePort != 0 {
@@ -272,13 +272,13 @@ func restoreLine(p restore.Progress) string {
 	return line
 }
 
-// address returns the listen address at an offset from --base-port.
+// address returns the loopback address whose port is --base-port plus offset.
 func (o *restoreOptions) address(offset int) string {
 	return fmt.Sprintf("127.0.0.1:%d", o.basePort+offset)
 }
 
-// loadConfig loads the restored node's configuration. It refuses a --base-port that the file of an
-// earlier attempt would override.
+// loadConfig loads the restored node's configuration. It returns an error if --base-port conflicts
+// with the ports in a file that an earlier attempt created.
 func (o *restoreOptions) loadConfig(path string) (config.Config, error) {
 	cfg, err := config.Load(path)
 	if err == nil && o.basePort != 0 && cfg.Listen.RW != o.address(0) {
@@ -287,8 +287,9 @@ func (o *restoreOptions) loadConfig(path string) (config.Config, error) {
 	return cfg, err
 }
 
-// removeEmptyNode removes the files that node has created, unless the restore has left data. A server
-// started with them would not be the restored node.
+// removeEmptyNode removes the configuration and secret files that --dir has created, unless the
+// restore has left data. Otherwise a server could be started from those files without the restored
+// data.
 func (o *restoreOptions) removeEmptyNode() {
 	if err := os.Remove(filepath.Join(o.dir, "data")); err == nil || errors.Is(err, os.ErrNotExist) {
 		os.Remove(filepath.Join(o.dir, "node.toml"))

@@ -38,11 +38,11 @@ func (t *restoreTable) flags(cmd *cobra.Command) {
 	t.password.flags(cmd)
 }
 
-// tempDirName is the subdirectory of --dir that holds the temporary server. If an interrupted
-// restore has left one, it is reused.
+// tempDirName is the subdirectory of --dir that holds the temporary server. A subdirectory left by
+// an interrupted restore is reused.
 const tempDirName = "phxsql-aside"
 
-// given reports whether any of these flags is set.
+// given reports whether any flag for restoring a table or a database is set.
 func (t *restoreTable) given() bool { return *t != restoreTable{} }
 
 var tablePattern = regexp.MustCompile("^(`(?:[^`]|``)+`|[^`.]+)\\.(`(?:[^`]|``)+`|[^`.]+)$")
@@ -67,7 +67,7 @@ func unquoteName(text string) string {
 // partialRestore copies a table or a database from a restored server into a running cluster.
 type partialRestore struct {
 	restoreTarget
-	// copy returns the summary to print.
+	// copy copies the data from the restored server, and returns a summary to print.
 	copy func(context.Context, *mysqld.Server, func(restore.Progress)) (string, error)
 }
 
@@ -76,7 +76,8 @@ type restoreTarget interface {
 	Close() error
 }
 
-// loader checks the flags and the cluster. It returns nil for the restore of a whole cluster.
+// loader validates the flags and the cluster, and prepares the restore of a table or a database. It
+// returns nil if a whole cluster is to be restored.
 func (o *restoreOptions) loader(ctx context.Context, io stdio) (*partialRestore, error) {
 	t := &o.table
 	if !t.given() {
@@ -163,7 +164,8 @@ func (t *restoreTable) databaseRestore(io stdio) (*partialRestore, error) {
 	}}, err
 }
 
-// restorePartial restores a temporary server and copies from it.
+// restorePartial restores the backup into a temporary server, and copies the table or database from
+// there into the running cluster.
 func (o *restoreOptions) restorePartial(ctx context.Context, io stdio, options restore.Options, r *partialRestore) error {
 	began, summary := time.Now(), ""
 	_, err := restore.Aside(ctx, options, func(ctx context.Context, s *mysqld.Server) (err error) {

@@ -116,8 +116,8 @@ func TestFailedRestoreLeavesNoConfiguration(t *testing.T) {
 	}
 }
 
-// The check identifies a damaged backup and fails.
-func TestBackupCheck(t *testing.T) {
+// 'backup check' must identify a damaged backup, and exit with an error.
+func TestBackupCheckDetectsDamagedBackup(t *testing.T) {
 	target := t.TempDir()
 	store, err := archive.Open(target, archive.Options{})
 	if err != nil {
@@ -179,7 +179,7 @@ cluster B, copies of the data: 0 (0 B), log: 0 B
 	}
 }
 
-func TestBackupLine(t *testing.T) {
+func TestBackupSummaryLineInStatus(t *testing.T) {
 	now := time.Date(2026, 12, 18, 12, 0, 0, 0, time.UTC)
 	for want, b := range map[string]api.Backup{
 		"backups: the log is not archived in /b yet; there is no full backup yet": {},

@@ -37,7 +37,7 @@ func (e *exitError) Error() string { return fmt.Sprintf("exit %d", e.code) }
 func run(ctx context.Context, args []string, io stdio) int {
 	io.out, io.err = escaper{io.out}, escaper{io.err}
 	root := newRoot(io)
-	root.SetArgs(append([]string{}, args...)) // never nil: cobra would use os.Args
+	root.SetArgs(append([]string{}, args...)) // never pass nil, because cobra would then use os.Args
 	root.SetIn(io.in)
 	root.SetOut(io.out)
 	root.SetErr(io.err)
@@ -115,8 +115,8 @@ To try it, run 'phxsql demo'.`,
 	return root
 }
 
-// missingCommands are hints for commands that users expect, and whose nearest spelling means something
-// else.
+// missingCommands maps commands that users expect, but that do not exist, to hints. For these
+// commands, a suggestion based on spelling would be misleading.
 var missingCommands = map[string]string{
 	"phxsql config get":  "did you mean 'phxsql config show'?",
 	"phxsql config list": "did you mean 'phxsql config show'?",

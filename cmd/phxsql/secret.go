@@ -59,7 +59,7 @@ func secretsIn(st api.Status) secretStatus {
 	active, both, unknown := map[string]bool{}, false, ""
 	for _, m := range st.Members {
 		if m.Role == "" {
-			continue // a former member
+			continue // skip a former member
 		}
 		res.Members = append(res.Members, memberSecrets{m.DisplayName(), m.Secrets})
 		if len(m.Secrets) == 0 || !m.Alive {

@@ -14,14 +14,14 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/systemd"
 )
 
-// configCheckTimeout limits the configuration check by the executable on disk.
+// configCheckTimeout is how long the executable on disk may take to check the configuration.
 const configCheckTimeout = 30 * time.Second
 
 // self holds the paths of this program and its configuration file. Both are read again at a
 // restart, so that an upgraded executable or a changed file takes effect.
 type self struct {
 	program string
-	config  string // empty if the environment is the only source
+	config  string // empty if the configuration comes only from environment variables
 }
 
 func findSelf(config string) (self, error) {

@@ -78,7 +78,7 @@ func serve(ctx context.Context, path string, cfg config.Config, io stdio) error 
 	if cfg.Bootstrap.Members != "" {
 		cfg.Node.ID, err = bootstrap.Await(ctx, cfg, origin{cfg, log}, log, ready)
 		if ctx.Err() != nil {
-			return nil //nolint:nilerr // it was asked to stop
+			return nil //nolint:nilerr // the node was asked to stop
 		}
 		if err != nil {
 			return err

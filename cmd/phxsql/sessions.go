@@ -47,7 +47,7 @@ func renderEnded(w io.Writer, res api.EndSessionResult) error {
 	return err
 }
 
-// parseSession reads MEMBER:ID.
+// parseSession parses a session identifier of the form MEMBER:ID.
 func parseSession(text string) (paxos.NodeID, uint32, error) {
 	m, s, ok := strings.Cut(text, ":")
 	member, err := strconv.ParseUint(m, 10, 32)

@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 )
 
-// busyNode has a client that runs a statement of several lines.
+// busyNode is a fake node with a client that runs a multiline statement.
 type busyNode struct{}
 
 func (busyNode) Sessions(context.Context) (api.SessionList, error) {
@@ -24,7 +24,7 @@ func (busyNode) EndSession(_ context.Context, req api.EndSessionRequest) (api.En
 	return api.EndSessionResult{Session: api.Session{Server: req.Server, ID: req.ID, User: "app", Client: "10.0.0.7:51234"}}, nil
 }
 
-func TestSessions(t *testing.T) {
+func TestSessionsCommandsListAndEndSessions(t *testing.T) {
 	var n busyNode
 	cfg := node(t, &fakeNode{}, apiserver.HandleResource(api.ListSessions, n.Sessions), apiserver.HandleEndSession(n.EndSession))
 	for _, c := range []struct {

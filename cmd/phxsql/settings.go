@@ -103,8 +103,8 @@ func configHistoryCommand(io stdio) *cobra.Command {
 	}, renderHistory)
 }
 
-// renderChanged prints only the settings with the given keys. An option of mysqld that is no longer
-// set anywhere is absent from the result.
+// renderChanged returns a function that prints only the settings with the given keys. A mysqld
+// option that is no longer set anywhere is absent from the API's response.
 func renderChanged(keys *[]string) func(io.Writer, api.SettingsResult) error {
 	return func(w io.Writer, res api.SettingsResult) error {
 		all := res.Settings

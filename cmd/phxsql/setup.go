@@ -61,8 +61,8 @@ creates the cluster. To join an existing cluster, give the address of a member a
 	return cmd
 }
 
-// prompter returns a function that prints a question and reads a line. At the end of the input,
-// the answer is empty.
+// prompter returns a function that prints a question and reads one line as the answer. At end of
+// file, the answer is empty.
 func prompter(io stdio) func(question string) string {
 	in := bufio.NewReader(io.in)
 	return func(question string) string {

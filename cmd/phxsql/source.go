@@ -24,8 +24,8 @@ type sourceFlags struct {
 	tls, ca  string
 }
 
-// resolve returns the connection settings, including the password. flag is the name of the flag
-// that holds the address.
+// resolve returns the connection settings, including the password. The parameter flag names the
+// command-line flag that holds the address, such as --from.
 func (f *sourceFlags) resolve(ctx context.Context, io stdio, flag string) (s migrate.Source, err error) {
 	at := strings.LastIndex(f.address, "@")
 	if at <= 0 || at == len(f.address)-1 {

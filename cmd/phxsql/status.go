@@ -52,11 +52,13 @@ func (o *statusOptions) run(ctx context.Context, c *api.Client, w io.Writer) err
 	})
 }
 
-// unreachableQueryTimeout limits the queries to the members that a partitioned node cannot reach.
+// unreachableQueryTimeout is the timeout for directly querying the members that a partitioned node
+// cannot reach.
 const unreachableQueryTimeout = 1500 * time.Millisecond
 
-// queryUnreachable asks the members that a partitioned node cannot reach whether they are serving.
-// They may still be reachable over the clients' network.
+// queryUnreachable handles the status of a partitioned node. It asks each member that the node
+// cannot reach whether that member is serving. This command may still reach those members over the
+// clients' network.
 func queryUnreachable(ctx context.Context, st api.Status, ask func(context.Context, string) (api.Status, error)) []string {
 	if st.Partition == nil || len(st.Partition.AdminAddrs) == 0 {
 		return nil

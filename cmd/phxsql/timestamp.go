@@ -34,7 +34,7 @@ func parseTimestamp(text string, local *time.Location) (time.Time, error) {
 		return refuse("is not a valid time")
 	}
 	zone, abbreviation := parseZone(m[4]), ""
-	if zone == nil { // abbreviations are not unique, so only those of the local zone are accepted
+	if zone == nil { // zone abbreviations are ambiguous, so accept only the local zone's abbreviations
 		zone, abbreviation = local, m[4]
 	}
 	switch found := instantsAt(wall, zone, abbreviation); {
@@ -48,14 +48,15 @@ func parseTimestamp(text string, local *time.Location) (time.Time, error) {
 	return refuse("does not exist: the clocks were set forward")
 }
 
-// parseZone returns nil unless the text is UTC, an offset east of UTC, or an IANA zone name.
+// parseZone parses a time zone: UTC, a numeric offset from UTC, or an IANA zone name. It returns
+// nil for any other text.
 func parseZone(text string) *time.Location {
 	switch strings.ToUpper(text) {
 	case "Z", "UTC", "GMT":
 		return time.UTC
 	}
 	if m := offsetPattern.FindStringSubmatch(text); m != nil {
-		sign := m[1] + m[4] // only one alternative has matched
+		sign := m[1] + m[4] // only one alternative of the pattern has matched, so the other group is empty
 		hours, _ := strconv.Atoi(sign + m[2] + m[5])
 		minutes, _ := strconv.Atoi(sign + "0" + m[3] + m[6])
 		return time.FixedZone("", hours*3600+minutes*60)
@@ -66,10 +67,11 @@ func parseZone(text string) *time.Location {
 	return nil
 }
 
-// instantsAt returns the instants at which a zone's clocks show the wall time, which is given in UTC.
+// instantsAt returns the instants at which clocks in the given zone show the date and time of wall.
+// The parameter wall holds that clock reading as a UTC time.
 func instantsAt(wall time.Time, zone *time.Location, abbreviation string) []time.Time {
 	var found []time.Time
-	for _, days := range []int{-1, 1} { // the offsets before and after a transition
+	for _, days := range []int{-1, 1} { // try the UTC offsets before and after a possible daylight saving transition
 		_, offset := wall.AddDate(0, 0, days).In(zone).Zone()
 		t := wall.Add(-time.Duration(offset) * time.Second).In(zone)
 		if name, actual := t.Zone(); actual == offset && (abbreviation == "" || strings.EqualFold(name, abbreviation)) {

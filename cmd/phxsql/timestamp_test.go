@@ -11,7 +11,7 @@ func TestParseTimestampZones(t *testing.T) {
 		t.Skip("no time zones on this machine")
 	}
 	const noon = "2026-07-01 12:00:00"
-	for text, utc := range map[string]string{ // empty: refused
+	for text, utc := range map[string]string{ // an empty expected value means that the text must be refused
 		noon: "11:00", noon + " BST": "11:00", noon + " GMT": "12:00", noon + " utc": "12:00",
 		noon + " GMT+8": "04:00", noon + " UTC+08:00": "04:00", noon + " +08": "04:00", noon + " Asia/Shanghai": "04:00",
 		noon + " GMT-3": "15:00", noon + "+0545": "06:15", noon + " -00:30": "12:30",

@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
-// Bearer grants the role look to every well-formed token.
+// Bearer accepts every well-formed token, and grants it the read-only role "look".
 func (*fakeNode) Bearer(token string) (api.Caller, error) {
 	if _, err := identity.ParseAccess(token); err != nil {
 		return api.Caller{}, api.Unauthenticated("bad_token", err.Error(), "make one")
@@ -21,7 +21,7 @@ func (*fakeNode) Bearer(token string) (api.Caller, error) {
 
 // A token replaces the node's configuration and the cluster secret. It permits only what its role
 // allows, and is sent only to nodes of its own cluster.
-func TestCommandsTakeATokenInsteadOfTheSecret(t *testing.T) {
+func TestCommandsAcceptTokenInsteadOfSecret(t *testing.T) {
 	n := &fakeNode{status: healthy()}
 	cfg, err := config.Load(node(t, n))
 	if err != nil {

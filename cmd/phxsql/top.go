@@ -113,8 +113,8 @@ func renderActiveSessions(w io.Writer, list []api.ActiveSession) {
 	}
 }
 
-// sessionState describes a session's activity. It is empty if the session is idle, has no open
-// transaction and blocks no other.
+// sessionState describes a session's activity. It returns "" if the session is idle, has no open
+// transaction and blocks no other session.
 func sessionState(s api.ActiveSession) string {
 	var facts []string
 	if s.Blocks > 0 {

@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/apiserver"
 )
 
-// undoNode reports one revertible row and one conflicting row.
+// undoNode is a fake node that reports one revertible row and one conflicting row.
 type undoNode struct {
 	request *api.UndoRequest
 }
@@ -24,7 +24,7 @@ func (n undoNode) Undo(_ context.Context, req api.UndoRequest) (api.UndoResult, 
 	}}, nil
 }
 
-func TestUndo(t *testing.T) {
+func TestUndoCommand(t *testing.T) {
 	var request api.UndoRequest
 	cfg := node(t, &fakeNode{}, apiserver.Handle(api.Undo, undoNode{&request}.Undo))
 	const one = "6e3b1a5e-7c1d-11f0-8a52-0242ac120002:7"

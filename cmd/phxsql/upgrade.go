@@ -54,7 +54,9 @@ series, run this command with --new-series --local on its machine, then restart 
 	return cmd
 }
 
-// allowLocalUpgrade is for a node that cannot be reached because it refuses to start.
+// allowLocalUpgrade permits an upgrade to a later MySQL series by writing directly to the node's
+// data directory. It is for a node that refuses to start, and so cannot be reached through the
+// admin API.
 func allowLocalUpgrade(ctx context.Context, u rolling.Upgrade, t *target, io stdio) error {
 	nodes, err := t.configs()
 	if err != nil {

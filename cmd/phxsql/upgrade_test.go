@@ -10,7 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// apt treats a package as a downgrade if its version sorts lower, and commit hashes sort randomly.
+// Package versions must increase with each commit, because apt treats a version that sorts lower as
+// a downgrade. Commit hashes alone would sort randomly.
 func TestPackageVersionsIncreaseWithCommits(t *testing.T) {
 	script, err := filepath.Abs("../../packaging/version")
 	if err != nil {

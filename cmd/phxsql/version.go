@@ -13,7 +13,8 @@ import (
 // -ldflags "-X main.version=1.2.3".
 var version = ""
 
-// buildVersion returns the release version, or else the one that the Go toolchain recorded.
+// buildVersion returns the release version if it is set, and otherwise the version that the Go
+// toolchain recorded.
 func buildVersion() string {
 	if version != "" {
 		return version
@@ -25,8 +26,9 @@ func buildVersion() string {
 	return recordedVersion(bi)
 }
 
-// recordedVersion returns the module version, which is all that 'go install MODULE@VERSION'
-// records, or else the commit. Like a release version, it has no leading "v".
+// recordedVersion returns the module version from the build information, or else the commit. 'go
+// install MODULE@VERSION' records only the module version. Like a release version, the result has
+// no leading "v".
 func recordedVersion(bi *debug.BuildInfo) string {
 	if v, ok := strings.CutPrefix(bi.Main.Version, "v"); ok {
 		return v

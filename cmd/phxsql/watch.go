@@ -28,8 +28,8 @@ func (o *watchOptions) flags(cmd *cobra.Command, interval time.Duration) {
 // clearScreen moves the cursor home and erases what follows.
 const clearScreen = "\x1b[H\x1b[J"
 
-// show calls render once or, with --watch, until ctx ends. In that case an error is shown in place
-// of the output.
+// show calls render once. With --watch, it calls render repeatedly until ctx ends, and displays any
+// error in place of the output.
 func (o *watchOptions) show(ctx context.Context, w io.Writer, render func(io.Writer) error) error {
 	if !o.watch {
 		return render(w)
