@@ -3,15 +3,15 @@ package api
 // Access is a caller's access level. Each level includes the lower ones.
 type Access int
 
-// The access levels. A certificate of the cluster grants all of them.
+// The access levels. A client certificate issued by the cluster grants the highest level.
 const (
 	AccessOpen    Access = iota // needs no authentication
 	AccessLook                  // read-only requests
 	AccessOperate               // also operational changes, but no membership changes
-	AccessMembers               // everything
+	AccessMembers               // all requests, including membership changes
 )
 
-// accessRoles are the roles of tokens for the admin API.
+// accessRoles maps the role of an admin API token to its access level.
 var accessRoles = map[string]Access{"look": AccessLook, "operate": AccessOperate, "members": AccessMembers}
 
 // AccessOf returns the access level of a token role, or AccessOpen if role is not an admin API
@@ -30,6 +30,6 @@ func (a Access) String() string {
 
 // Caller is the authenticated sender of a request, with its access level.
 type Caller struct {
-	Name string // for the action log
+	Name string // identifies the caller in the action log
 	Role Access
 }

@@ -16,9 +16,10 @@ type RotateRequest struct {
 
 // RotateResult is the progress of a rotation.
 type RotateResult struct {
-	At   paxos.Instance `json:"at"` // its log position
+	At   paxos.Instance `json:"at"` // log position of the rotation
 	Done []paxos.NodeID `json:"done"`
-	// Waiting are the members that have not applied it yet. They do when they are running.
+	// Waiting lists the members that have not applied the rotation yet. A member that is down
+	// applies it when it runs again.
 	Waiting []paxos.NodeID `json:"waiting"`
 }
 
@@ -30,7 +31,7 @@ func (r *RotateRequest) logAttrs() []any { return []any{telemetry.KeyUser, r.By}
 type Account struct {
 	User string `json:"user"`
 	Host string `json:"host"`
-	// Locked accounts cannot log in; roles are accounts of this kind.
+	// Locked is set if the account cannot log in. MySQL roles are locked accounts.
 	Locked bool `json:"locked"`
 	// Admin is set if the account may create accounts and grant its privileges.
 	Admin bool `json:"admin"`
@@ -43,15 +44,15 @@ type AccountList struct {
 
 // ResetRequest resets the password of a client account.
 type ResetRequest struct {
-	// Account is its name, or name@host if there are several.
+	// Account is the user name, or user@host if several accounts have that user name.
 	Account string `json:"account"`
 	// Password is generated randomly if it is empty.
 	Password string `json:"password,omitempty"`
-	// Admin grants the same privileges as the account that init creates, and creates the account if
-	// it does not exist.
+	// Admin grants the account the same privileges as the first account, which 'phxsql init'
+	// creates. It also creates the account if it does not exist.
 	Admin bool `json:"admin,omitempty"`
-	// FromSource indicates that an import is replicating, and that Password is the account's password
-	// on the source server. It is verified there, and no minimum length applies.
+	// FromSource indicates that Password is the account's password on the source server of a
+	// running import. The password is verified on the source server, and no minimum length applies.
 	FromSource bool `json:"of_source,omitempty"`
 	// By is the caller's self-reported identity.
 	By string `json:"by,omitempty"`
@@ -60,13 +61,15 @@ type ResetRequest struct {
 // ResetResult names the account that was reset.
 type ResetResult struct {
 	Account
-	// Password is present if it was generated. It is returned only once.
+	// Password is the new password, if the node generated it. It is returned only once.
 	Password string `json:"password,omitempty"`
-	// Others are further accounts of the user that have this password on an import's source server.
+	// Others lists the accounts with the same user name that also have this password on the source
+	// server of an import.
 	Others []Account `json:"others,omitempty"`
 }
 
-// maxSourcePassword is MySQL's limit for caching_sha2_password, in bytes.
+// maxSourcePassword is the maximum length in bytes of a password from a source server. It equals
+// MySQL's limit for caching_sha2_password.
 const maxSourcePassword = 256
 
 // Name returns the user and the host that the request names; the host may be empty.

@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// TimeRange includes From and excludes To.
+// TimeRange is a period of time that includes From and excludes To.
 type TimeRange struct {
 	From time.Time `json:"from"`
 	To   time.Time `json:"to"`
@@ -27,17 +27,19 @@ type Load struct {
 type History struct {
 	TimeRange
 	Step Seconds `json:"step_seconds"`
-	// Points are in order of time. Steps without a measurement are absent.
+	// Points holds one point per time step, oldest first. Steps without a measurement are omitted.
 	Points []HistoryPoint `json:"points"`
 }
 
-// HistoryPoint describes the members that were reachable in the step that starts at Time.
+// HistoryPoint holds the load of each member that was reachable during the time step that starts at
+// Time.
 type HistoryPoint struct {
 	Time    time.Time    `json:"time"`
 	Members []MemberLoad `json:"members"`
 }
 
-// MemberLoad has the mean of Queries in a step, the minimum of DiskFree and the maxima of the rest.
+// MemberLoad is one member's load during a time step. Queries is the mean over the step, DiskFree
+// is the minimum, and the other measurements are maxima.
 type MemberLoad struct {
 	ID paxos.NodeID `json:"id"`
 	Load
@@ -47,22 +49,25 @@ type MemberLoad struct {
 
 // TopSQL ranks statements by their total execution time.
 type TopSQL struct {
-	// TimeRange is the requested one, extended to whole steps.
+	// TimeRange is the requested range, extended to whole time steps.
 	TimeRange
 	Step       Seconds          `json:"step_seconds"`
 	Statements []StatementStats `json:"statements"`
-	// Incomplete describes the members whose statements are missing, in all or part of the range.
+	// Incomplete describes the members whose statements are missing for all or part of the time
+	// range.
 	Incomplete []string `json:"incomplete,omitempty"`
 }
 
-// Statement identifies statements that differ only in their literals.
+// Statement identifies a group of SQL statements that differ only in their literals.
 type Statement struct {
 	Schema string `json:"schema"`
-	// Digest is empty for the sum of all statements that are not listed.
+	// Digest is MySQL's statement digest. It is empty in the entry that sums up all unlisted
+	// statements.
 	Digest string `json:"digest"`
-	// Text has no literals. It is truncated at 1,000 bytes.
+	// Text is the statement with its literals removed, truncated to 1,000 bytes.
 	Text string `json:"text"`
-	// System marks statements that only monitor or configure the server, such as the node's own.
+	// System marks statements that only monitor or configure the server, such as the agent's own
+	// queries.
 	System bool `json:"system,omitempty"`
 }
 
@@ -84,7 +89,7 @@ type StatementStats struct {
 	Statement
 	StatementTotals
 	Members []paxos.NodeID `json:"members"`
-	// Series has the execution time in seconds for each step.
+	// Series holds the total execution time, in seconds, for each time step.
 	Series []float64 `json:"series"`
 }
 
@@ -95,11 +100,11 @@ type SessionQuery struct {
 	Limit  int    `json:"limit"`
 }
 
-// ActiveSessions lists sessions in this order: those that block others, those that wait for a lock,
-// running statements, idle transactions, and idle sessions.
+// ActiveSessions lists sessions in this order: blocking sessions, sessions that wait for a lock,
+// sessions that run a statement, idle sessions in a transaction, and other idle sessions.
 type ActiveSessions struct {
 	Sessions []ActiveSession `json:"sessions"`
-	// The counts cover all sessions, whatever the filter and the limit.
+	// The following counts cover all sessions, regardless of the query's filter and limit.
 	Total   int `json:"total"`
 	Running int `json:"running"`
 	Waiting int `json:"waiting"`
@@ -107,34 +112,37 @@ type ActiveSessions struct {
 	Incomplete []string `json:"incomplete,omitempty"`
 }
 
-// ActiveSession is a session with its transaction and its locks. The Statement of an idle session in
-// a transaction is its last one.
+// ActiveSession describes a session with its transaction and its locks. If the session is idle
+// within a transaction, Statement is the last statement that it ran.
 type ActiveSession struct {
 	Session
-	// Internal marks threads of the server or the node. They are listed if they block or wait.
+	// Internal marks a thread of mysqld or of the agent. Such threads are listed only if they block
+	// a session or wait for a lock.
 	Internal bool `json:"internal,omitempty"`
 	// Normalized is Statement without literals.
 	Normalized string `json:"normalized,omitempty"`
 	// Transaction is the age of the open InnoDB transaction in seconds, if there is one.
 	Transaction *int64 `json:"transaction_seconds,omitempty"`
-	// Lock is what the session waits for: row, metadata, global or user. Object names a metadata lock's object.
+	// Lock is the type of lock that the session waits for: row, metadata, global or user. For a
+	// metadata lock, Object names the locked object.
 	Lock   string `json:"lock,omitempty"`
 	Object string `json:"object,omitempty"`
-	// BlockedBy names up to five sessions on the same server. 0 is a prepared XA transaction without a session.
+	// BlockedBy lists the IDs of up to five sessions that block this session. The ID 0 stands for a
+	// prepared XA transaction that has no session.
 	BlockedBy []uint32 `json:"blocked_by,omitempty"`
 	// Blocks counts the sessions that wait for this one.
 	Blocks int `json:"blocks,omitempty"`
-	// Suspect marks a transaction that may block others. It is used when there are too many waiting
-	// sessions to look up the blocker of each.
+	// Suspect marks a transaction that may be blocking other sessions. It is set when so many
+	// sessions wait that their exact blockers are not looked up.
 	Suspect bool `json:"suspect,omitempty"`
-	// Progress is that of an ALTER TABLE, from 0 to 1.
+	// Progress is the completed fraction of a running ALTER TABLE, from 0 to 1.
 	Progress *float64 `json:"progress,omitempty"`
 }
 
 const (
-	// HistoryLength is how far back History and TopSQL reach.
+	// HistoryLength is how long the data for History and TopSQL is kept.
 	HistoryLength = 24 * time.Hour
-	// MaxActiveSessions is the limit of SessionQuery.Limit, and its default.
+	// MaxActiveSessions is both the maximum and the default of SessionQuery.Limit.
 	MaxActiveSessions = 200
 )
 
@@ -147,8 +155,9 @@ func (q *SessionQuery) check() error { //nolint:unparam // implements queryReque
 	return nil
 }
 
-// RangeQuery selects a time range by From and To, or by Last. The default is the last five minutes. A
-// handler receives it with From and To set, and limited to HistoryLength before now.
+// RangeQuery selects a time range, either by From and To or by Last. The default is the last five
+// minutes. Before a handler receives the query, From and To are filled in and limited to the most
+// recent HistoryLength.
 type RangeQuery struct {
 	TimeRange
 	// Last is the length of the range that ends at To.

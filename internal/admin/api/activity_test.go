@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-func TestTimeRanges(t *testing.T) {
+func TestTimeRangeQueriesAreParsed(t *testing.T) {
 	now := time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
-	for query, want := range map[string][2]time.Duration{ // before now; zero is an error
+	for query, want := range map[string][2]time.Duration{ // the expected bounds, as durations before now; zero means an error is expected
 		"":         {5 * time.Minute, 0},
 		"last=90h": {HistoryLength, 0},
 		"from=2026-01-02T18:00:00%2B08:00&to=2027-01-01T00:00:00Z": {2 * time.Hour, 0},

@@ -9,8 +9,9 @@ import (
 
 // AuditRequest holds the options of a consistency check.
 type AuditRequest struct {
-	// AcceptMaster lists tables, as schema.table or "*" for all, in which followers are repaired even
-	// if they agree with each other against the master.
+	// AcceptMaster lists the tables for which the master's rows are accepted as correct, even if
+	// the followers agree with each other and differ from the master. The followers are then
+	// repaired. Each element is schema.table, or "*" for all tables.
 	AcceptMaster []string `json:"accept_master,omitempty"`
 }
 
@@ -22,42 +23,45 @@ func (r *AuditRequest) logAttrs() []any {
 // AllTables stands for every table in AuditRequest.AcceptMaster.
 const AllTables = "*"
 
-// OutvotedHint says how to decide about a table in which followers agree against the master.
+// OutvotedHint returns the operator's options for a table in which the followers agree with each
+// other, but differ from the master.
 func OutvotedHint(table string) string {
 	return "compare the rows on the read-only ports. To keep the followers' rows, run 'phxsql switchover --to FOLLOWER'; the old master is then repaired. " +
 		"To keep the master's rows, run 'phxsql audit now --accept-master " + table + "'"
 }
 
-// AuditResult is the result of one pass over all tables.
+// AuditResult is the result of one consistency check of all tables.
 type AuditResult struct {
 	Tables int    `json:"tables"`
-	Rows   uint64 `json:"rows"` // read on the master
+	Rows   uint64 `json:"rows"` // number of rows read on the master
 	// Nodes are the members that were compared.
 	Nodes []paxos.NodeID `json:"nodes"`
 	// Skipped lists the tables, accounts and other objects that could not be compared, with
 	// reasons.
 	Skipped []string `json:"skipped,omitempty"`
-	// Incomplete reports that something was not compared on all members with data; Skipped names it.
+	// Incomplete reports that some object was not compared on every member that holds data. Skipped
+	// lists those objects.
 	Incomplete bool `json:"incomplete,omitempty"`
-	// Advice names the routine grants, column grants and partial revokes that differ. No member is
-	// taken out of service because of them.
+	// Advice lists the routine grants, column grants and partial revokes that differ between
+	// members. These differences do not take a member out of service.
 	Advice   []string          `json:"advice,omitempty"`
 	Diverged []AuditDivergence `json:"diverged,omitempty"`
 	Took     Seconds           `json:"took_seconds"`
 }
 
-// AuditProgress describes a running pass over all tables.
+// AuditProgress describes the progress of a running consistency check.
 type AuditProgress struct {
-	Rows      uint64  `json:"rows"`                        // compared so far
-	RowsTotal uint64  `json:"rows_total"`                  // an estimate
-	Table     string  `json:"table,omitempty"`             // being compared
-	Remaining Seconds `json:"remaining_seconds,omitempty"` // an estimate; 0 if unknown
+	Rows      uint64  `json:"rows"`                        // rows compared so far
+	RowsTotal uint64  `json:"rows_total"`                  // estimated number of rows in all tables
+	Table     string  `json:"table,omitempty"`             // the table being compared
+	Remaining Seconds `json:"remaining_seconds,omitempty"` // estimated time left; 0 if unknown
 	// Tables is the number of finished tables, out of TablesTotal.
 	Tables      int `json:"tables,omitempty"`
 	TablesTotal int `json:"tables_total,omitempty"`
 }
 
-// AuditResumesHint is for a pass that has failed after its first checkpoint.
+// AuditResumesHint is the hint for a consistency check that has failed after storing its first
+// checkpoint.
 const AuditResumesHint = "the master resumes the check automatically if audit.enabled is set; 'phxsql status' shows its progress, and 'phxsql why' its result"
 
 // AdviceHint explains how to resolve the differences in AuditResult.Advice.
@@ -70,15 +74,18 @@ type AuditDivergence struct {
 	Repaired uint64 `json:"repaired,omitempty"`
 	// Failed is the reason why the differences cannot all be repaired. The member must be rebuilt.
 	Failed string `json:"failed,omitempty"`
-	// Undecided is set if no action has been taken yet. The next consistency check takes it.
+	// Undecided is set if the difference has not been acted on yet. The next consistency check
+	// handles it.
 	Undecided bool     `json:"undecided,omitempty"`
 	Tables    []string `json:"tables"`
-	// Outvoted says that another follower agrees with this one, so nothing is repaired until an
-	// operator has decided. Undecided is set too.
+	// Outvoted reports that this follower and another follower have the same rows, which differ
+	// from the master's. Nothing is repaired until an operator decides which rows are correct.
+	// Undecided is also set.
 	Outvoted bool `json:"outvoted,omitempty"`
-	// PreviousRowsFile is the file on the member that holds its previous rows.
+	// PreviousRowsFile is the file on the member that holds the rows as they were before the
+	// repair.
 	PreviousRowsFile string `json:"kept,omitempty"`
-	// Where locates the first difference, in the first of Tables.
+	// Where is the location of the first difference, within the table Tables[0].
 	Where string `json:"where"`
 }
 

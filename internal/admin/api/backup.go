@@ -16,21 +16,23 @@ type Backup struct {
 	Unexamined bool `json:"unexamined,omitempty"`
 	// Timeline is present if backups are written to a timeline other than the first.
 	Timeline *BackupTimeline `json:"timeline,omitempty"`
-	// Unrestorable is why the end of the archived log cannot be restored; empty if it can.
+	// Unrestorable is the reason why a restore up to the end of the archived log is impossible. It
+	// is empty if such a restore is possible.
 	Unrestorable string `json:"unrestorable,omitempty"`
-	// Defects counts the missing and damaged objects, including those that only older points need.
+	// Defects counts the missing and damaged objects in the target, including objects that are
+	// needed only to restore older points in time.
 	Defects int `json:"defects,omitempty"`
 	// At is the newest point in time that can be restored; zero if none is known.
 	At time.Time `json:"at,omitzero"`
-	// Through is the end of the archived log.
+	// Through is the position of the last archived log entry.
 	Through paxos.Instance `json:"through"`
 	// FullBackups is the number of full backups, and LastFullBackup the time of the latest one.
 	FullBackups    int       `json:"copies"`
 	LastFullBackup time.Time `json:"copied,omitzero"`
 	// FullBackupProgress is present while a full backup is running.
 	FullBackupProgress *FullBackupProgress `json:"copying,omitempty"`
-	// Trial is the result of the latest trial restore; nil if there was none. TrialRunning reports that
-	// one is running.
+	// Trial is the result of the latest trial restore, or nil if none has run. TrialRunning reports
+	// that a trial restore is in progress.
 	Trial        *BackupTrial `json:"trial,omitempty"`
 	TrialRunning bool         `json:"trying,omitempty"`
 	// TrialProgress is present once a running trial has begun to restore.
@@ -39,8 +41,8 @@ type Backup struct {
 	Verification *BackupVerification `json:"verification,omitempty"`
 }
 
-// BackupTimeline is one history of a cluster in a target. A new one begins when the cluster's log no
-// longer continues the archive.
+// BackupTimeline identifies one continuous series of a cluster's backups in a target. A new
+// timeline begins when the cluster's log is no longer a continuation of the archived log.
 type BackupTimeline struct {
 	// ID is CLUSTER.NUMBER, which selects the timeline for a restore.
 	ID string `json:"id"`
@@ -56,13 +58,14 @@ const ProblemBackupStopped = "backup_stopped"
 type BackupVerification struct {
 	Requested time.Time       `json:"requested"`
 	Ended     time.Time       `json:"ended,omitzero"`
-	Rows      uint64          `json:"rows"`            // compared
+	Rows      uint64          `json:"rows"`            // number of rows compared
 	Defect    rowdata.Message `json:"wrong,omitempty"` // why the backup cannot be restored
 	Error     rowdata.Message `json:"error,omitempty"` // why the trial was not completed
 }
 
-// BackupRestorable reports whether backups are running, their end can be restored and the last trial
-// restore has not failed. Known is false if no live member has examined the target.
+// BackupRestorable reports whether the latest backup can be restored: backups are running, the end
+// of the archived log is restorable, and the last trial restore has not failed. The result known is
+// false if no live member has examined the target.
 func (s *Status) BackupRestorable() (restorable, known bool) {
 	for _, m := range s.Members {
 		b := m.Backup
@@ -82,7 +85,7 @@ func (s *Status) BackupRestorable() (restorable, known bool) {
 // compares all rows.
 type BackupTrial struct {
 	At time.Time `json:"at"`
-	// LastSuccess is the end of the last successful trial; zero if there was none.
+	// LastSuccess is when the last successful trial restore ended; zero if none has succeeded.
 	LastSuccess time.Time `json:"good,omitzero"`
 	// Defect is why the backup cannot be restored; empty if it can.
 	Defect rowdata.Message `json:"wrong,omitempty"`
@@ -94,7 +97,7 @@ func (s *Status) LatestRestorePoint() time.Time {
 	for _, m := range s.Members {
 		switch b := m.Backup; {
 		case b == nil:
-		case b.Unrestorable != "" && m.Alive: // overrides what an earlier sender reported
+		case b.Unrestorable != "" && m.Alive: // overrides the report of a member that wrote backups earlier
 			return b.At
 		case b.At.After(at):
 			at = b.At
@@ -123,11 +126,12 @@ type FullBackupProgress struct {
 
 // RestoreProgress is the progress of a restore.
 type RestoreProgress struct {
-	// Phase is "copy", "log" or "table", in which Done and Total count bytes, log entries and rows.
+	// Phase is "copy", "log" or "table". Done and Total count bytes in the copy phase, log entries
+	// in the log phase, and rows in the table phase.
 	Phase string `json:"phase"`
 	Done  int64  `json:"done"`
 	Total int64  `json:"total"`
-	// At is the commit time that the log has reached; zero if it is unknown.
+	// At is the commit time up to which the log has been replayed; zero if unknown.
 	At time.Time `json:"at,omitzero"`
 }
 
@@ -140,16 +144,18 @@ type BackupList struct {
 // BackupCluster describes one cluster's backups in a target.
 type BackupCluster struct {
 	Cluster string `json:"cluster"`
-	// Timeline is present if the cluster has several. Each has an element of its own.
+	// Timeline is present if the cluster has several timelines. Each timeline is then listed as a
+	// separate BackupCluster.
 	Timeline *BackupTimeline `json:"timeline,omitempty"`
 	// Self is set for the cluster that the responding node belongs to.
 	Self bool `json:"self,omitempty"`
 	// Ranges are the restorable periods, oldest first.
 	Ranges      []BackupRange `json:"ranges"`
 	FullBackups int           `json:"copies"`
-	// LongTerm are the full backups that are kept for a day, week or month before those periods.
+	// LongTerm lists the daily, weekly and monthly full backups that are older than Ranges.
 	LongTerm []LongTermBackup `json:"long_term,omitempty"`
-	// Unrestorable is described at Backup. Defects describe the missing and damaged objects.
+	// Unrestorable has the same meaning as Backup.Unrestorable. Defects describes the missing and
+	// damaged objects.
 	Unrestorable string   `json:"unrestorable,omitempty"`
 	Defects      []string `json:"defects,omitempty"`
 	// CopyBytes and LogBytes are the sizes of the full backups and of the archived log.
@@ -159,7 +165,8 @@ type BackupCluster struct {
 	Trial *BackupTrial `json:"trial,omitempty"`
 }
 
-// LongTermBackup is a full backup that restores one point in time.
+// LongTermBackup is a full backup that is retained long-term. It can restore only a single point in
+// time.
 type LongTermBackup struct {
 	ID string    `json:"id"`
 	At time.Time `json:"at"`
@@ -176,10 +183,10 @@ type BackupRequest struct {
 	By string `json:"by,omitempty"`
 }
 
-// BackupResult names the member that runs it.
+// BackupResult names the member that runs the requested backup or trial restore.
 type BackupResult struct {
 	Member paxos.NodeID `json:"member"`
-	// Requested identifies a trial restore in Backup.Verification.
+	// Requested is the time of the request. It identifies the trial restore in Backup.Verification.
 	Requested time.Time `json:"requested,omitzero"`
 }
 

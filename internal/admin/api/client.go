@@ -21,7 +21,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
-// The limits of the server that concern its clients.
+// The server's limits, which clients must observe.
 const (
 	// MaxBody is the size limit of a request's body, in bytes.
 	MaxBody = 1 << 20
@@ -37,7 +37,7 @@ const (
 	dialTimeout = 3 * time.Second
 	// responseTimeout exceeds statusTimeout, so that a node can report its own timeout first.
 	responseTimeout = statusTimeout + time.Second
-	maxResponse     = 64 << 20 // bytes of a response, except for streams
+	maxResponse     = 64 << 20 // maximum size of a response in bytes; streams are exempt
 )
 
 // Client is a client of the admin API of a cluster's members.
@@ -56,7 +56,8 @@ type Client struct {
 // the first one that is reachable. No connection is opened before the first request.
 func NewClient(addrs []string, t *tls.Config) *Client { return NewClientWithOverrides(addrs, t, nil) }
 
-// NewClientWithOverrides returns a client that uses other TLS credentials for some of its addresses.
+// NewClientWithOverrides is like NewClient, but takes a map from addresses to TLS configurations.
+// For those addresses, the map overrides t.
 func NewClientWithOverrides(addrs []string, t *tls.Config, own map[string]*tls.Config) *Client {
 	c := &Client{addrs: addrs, timeout: responseTimeout, http: newHTTP(t), byAddr: map[string]*http.Client{}}
 	for addr, t := range own {
@@ -82,7 +83,8 @@ func (c *Client) AddFallbacks(addrs ...string) {
 	}
 }
 
-// At returns the same client for another address. Closing either closes both.
+// At returns a copy of the client that connects to addr. The two clients share their connections,
+// so closing one also closes the other.
 func (c *Client) At(addr string) *Client {
 	other := *c
 	other.addrs = []string{addr}
@@ -97,13 +99,14 @@ func (c *Client) Close() {
 	}
 }
 
-// Status calls GetStatus. It lets a Client stand in for a node wherever only the status is read.
+// Status returns the cluster status. With this method, a Client can replace a node in code that
+// only reads the status.
 func (c *Client) Status(ctx context.Context) (Status, error) {
 	return GetStatus.Call(ctx, c)
 }
 
-// send tries the addresses in turn until one is reachable. A request that was sent is not retried,
-// unless it is read-only and the node does not respond.
+// send tries the addresses in turn until a node is reachable. Once a request has been sent, it is
+// retried only if it is read-only and the node does not respond.
 func (c *Client) send(ctx context.Context, method, path string, q url.Values, in any) (*http.Response, error) {
 	var body []byte
 	if in != nil {
@@ -138,8 +141,8 @@ func withPort(addr string) string {
 // errNoResponse means that a node has received a request and has not responded in time.
 var errNoResponse = errors.New("it does not respond")
 
-// headerTimeout returns how long a node may take to begin its response; 0 is no limit. Requests
-// that change state have no limit.
+// headerTimeout returns how long a node may take to begin its response. It returns 0, meaning no
+// limit, for requests that change state.
 func (c *Client) headerTimeout(method string, q url.Values) time.Duration {
 	if method != http.MethodGet {
 		return 0
@@ -197,7 +200,7 @@ func (b *responseBody) Close() error {
 	return b.ReadCloser.Close()
 }
 
-// cause drops the URL that net/http puts in front of an error.
+// cause returns err without the URL that net/http adds to the front of the message.
 func cause(err error) error {
 	if ue, ok := errors.AsType[*url.Error](err); ok {
 		return ue.Err
@@ -205,7 +208,7 @@ func cause(err error) error {
 	return err
 }
 
-// neverSent reports whether the request cannot have reached a node.
+// neverSent reports whether err proves that no node has received the request.
 func neverSent(err error) bool {
 	var op *net.OpError
 	var ve *tls.CertificateVerificationError
@@ -285,5 +288,6 @@ func readError(resp *http.Response) error {
 	return body.Error
 }
 
-// maxQuoted limits, in bytes, the text from a peer or from the log that a record or message repeats.
+// maxQuoted is the maximum number of bytes that a record or message quotes from a peer or from the
+// log.
 const maxQuoted = 200

@@ -20,8 +20,8 @@ func TestTruncatedLogStreamIsAnError(t *testing.T) {
 	}
 }
 
-// lateResponse returns an empty response after the request is canceled, as a server may when it
-// sees the cancellation.
+// lateResponse is an HTTP transport that returns an empty response only after the request is
+// canceled. A real server may do the same when it notices the cancellation.
 type lateResponse struct{}
 
 func (lateResponse) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -60,7 +60,7 @@ func TestClientRetriesOnlyReadsOnAnotherNode(t *testing.T) {
 		if !errors.Is(err, errNoResponse) {
 			t.Fatalf("%+v, %v", st, err)
 		}
-		c.timeout *= 2 // the machine is busy
+		c.timeout *= 2 // allow more time, because the machine is busy
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()

@@ -61,8 +61,8 @@ func DialClone(ctx context.Context, addr string, t *tls.Config) (net.Conn, error
 	return BufferedConn(c, r), nil
 }
 
-// Pipe copies bytes in both directions until one side closes or a write times out. It adds the
-// number of bytes from b to a to count, if that is not nil.
+// Pipe copies bytes in both directions until one side closes or a write times out. If count is not
+// nil, it is incremented by the number of bytes copied from connection b to connection a.
 func Pipe(a, b net.Conn, count *atomic.Int64) error {
 	done := make(chan error, 2)
 	go func() { done <- copyBytes(a, b, count) }()
@@ -70,7 +70,7 @@ func Pipe(a, b net.Conn, count *atomic.Int64) error {
 	err := <-done
 	_ = a.Close()
 	_ = b.Close()
-	_ = <-done // the other direction ends because this one did
+	_ = <-done // wait for the second copy, which stops once the first has ended
 	return err
 }
 

@@ -17,8 +17,9 @@ type CallerInfo struct {
 	Role string `json:"role"`
 }
 
-// ForBrowsers extends ServerTLS to clients that cannot verify the node's Ed25519 certificate. They get
-// the certificate of the client ports, and authenticate with tokens only.
+// ForBrowsers extends a ServerTLS configuration to support browsers, which cannot verify the node's
+// Ed25519 certificate. Browsers are shown the certificate of the client ports instead, and can
+// authenticate only with tokens.
 func ForBrowsers(cfg, ports *tls.Config) *tls.Config {
 	members := cfg.GetConfigForClient
 	cfg.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {

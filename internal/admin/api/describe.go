@@ -10,12 +10,13 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Describer converts log entries to readable form. It must receive them in order and without gaps.
-// It also determines whether each value is void: a value takes effect only if it belongs to the
-// latest epoch before it. The zero Describer has seen no epoch yet.
+// Describer converts log entries to readable form. It must receive the entries in order and without
+// gaps. It also determines whether each value is void, that is, has no effect. A value is void
+// unless it belongs to the most recent epoch that precedes it in the log. The zero Describer has
+// seen no epoch yet.
 type Describer struct {
 	epoch uint64
-	begun bool // an epoch was seen
+	begun bool // the start of an epoch has been seen
 }
 
 // Describe returns the readable form of an entry. Data that cannot be decoded is reported as such
@@ -54,7 +55,7 @@ func (d *Describer) value(le *LogEntry, data []byte) {
 	rest := v.Events
 	for _, t := range v.Txns {
 		lt := LogTxn{GTID: t.GTID.String(), Bytes: int(t.Size)}
-		if v.Offset == 0 { // not a later chunk of a transaction
+		if v.Offset == 0 { // the value holds the start of the transaction, not a later chunk
 			lt.Committed, _ = binlog.CommitTime(rest) // zero if the events do not record it
 			rest = rest[min(t.Size, uint64(len(rest))):]
 		}

@@ -7,32 +7,35 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// DiscoveryQuery asks a node for its Discovery.
+// DiscoveryQuery asks a node to describe itself for automatic membership; see Discovery.
 type DiscoveryQuery struct {
-	// Known are the hosts of the caller's cluster, so that a node with an empty disk learns of them.
+	// Known lists the hosts of the caller's cluster, so that a node with an empty disk learns about
+	// them.
 	Known []string
 }
 
 func (q *DiscoveryQuery) params() []param { return []param{{"known", &q.Known}} }
 func (q *DiscoveryQuery) check() error    { return nil }
 
-// Discovery is what a node with bootstrap.members tells the other nodes.
+// Discovery is the report about itself that a node gives to other nodes, when bootstrap.members
+// enables automatic membership.
 type Discovery struct {
-	// Host is the node's own name among the members.
+	// Host is the node's own host name, as it appears in the member list.
 	Host string `json:"host"`
-	// Boot is generated at each start.
+	// Boot identifies the node's current process. It changes at each start.
 	Boot string `json:"boot"`
 	// Hosts are the intended members.
 	Hosts []string `json:"hosts"`
 	// Known are the hosts of the members that the node knows of, whether or not they are in Hosts.
 	Known []string `json:"known,omitempty"`
-	// Former is a cluster that this empty host was a member of. FormerFile is the file that
-	// records this.
+	// Former is the ID of a cluster that this host was a member of before its disk became empty.
+	// FormerFile is the file that records that membership.
 	Former     string `json:"former,omitempty"`
 	FormerFile string `json:"trace,omitempty"`
 	// Empty is set while the node has no ID, and no trace of any cluster.
 	Empty bool `json:"empty,omitempty"`
-	// ID is 0 until the node has chosen one. Log is the identity of its log.
+	// ID is the node's ID, or 0 if the node has not chosen an ID yet. Log is the identity of the
+	// node's log.
 	ID  paxos.NodeID `json:"id,omitempty"`
 	Log string       `json:"log,omitempty"`
 	// Cluster is the cluster that the node belongs to or is joining.
@@ -41,7 +44,8 @@ type Discovery struct {
 	Joining bool `json:"joining,omitempty"`
 	// Moved is set if the node's data directory was moved to this host.
 	Moved bool `json:"moved,omitempty"`
-	// Leader is present only on a leader that holds the lease.
+	// Leader holds the cluster's membership. It is present only if the node is the leader and holds
+	// the lease.
 	Leader *Membership `json:"leader,omitempty"`
 }
 
@@ -49,7 +53,7 @@ type Discovery struct {
 type Membership struct {
 	Members []HostMember   `json:"members"`
 	Retired []paxos.NodeID `json:"retired,omitempty"`
-	// Registered are the IDs of all nodes whose key was ever recorded.
+	// Registered lists the IDs of all nodes whose public key the cluster has ever recorded.
 	Registered []paxos.NodeID `json:"registered,omitempty"`
 }
 

@@ -24,8 +24,8 @@ type Route struct {
 	Summary string
 	// LogMessage, if set, is written to the node's log for each valid request.
 	LogMessage string
-	// Console allows the console gateway to forward the route. Browsers cannot reach the others, such
-	// as those that issue tokens.
+	// Console allows the console gateway to forward requests for this route. Routes without it,
+	// such as those that issue tokens, are not available to browsers.
 	Console bool
 	// OptionalBody accepts a POST request without a body.
 	OptionalBody bool
@@ -37,7 +37,7 @@ type Route struct {
 	// The remaining fields are for the OpenAPI document.
 	params         []string
 	body, response reflect.Type
-	mediaType      string // of a response that is not JSON
+	mediaType      string // set if the response is not JSON
 }
 
 // Pattern returns the route as a pattern of http.ServeMux, such as "GET /v1/status".
@@ -55,11 +55,12 @@ type Endpoint[Request, Response any] struct{ typedRoute[Request] }
 // Resource is a GET route without parameters that returns a Response as JSON.
 type Resource[Response any] struct{ Endpoint[None, Response] }
 
-// Stream is a GET route that returns one JSON object per line. Each line has one field: an Item in
-// Route.ItemField, the "error" that ended the stream, or "end" after the last item.
+// Stream is a GET route that returns one JSON object per line. Each object has exactly one field.
+// An item is in the field that Route.ItemField names. The last object instead has the field "end",
+// or "error" if the stream failed.
 type Stream[Request, Item any] struct{ typedRoute[Request] }
 
-// None is the request of a Resource.
+// None is the empty request type, for routes without parameters.
 type None struct{}
 
 func (*None) params() []param { return nil }
@@ -74,8 +75,8 @@ type queryRequest[Request any] interface {
 	check() error
 }
 
-// bodyRequest is a pointer to a request that is sent as a JSON body. It may also have the method
-// params of a queryRequest, and a method role; see typedRoute.RoleFor.
+// bodyRequest is a pointer to a request that is sent as a JSON body. The request may have two
+// optional methods: params, as in queryRequest, and role, which typedRoute.RoleFor calls.
 type bodyRequest[Request any] interface {
 	*Request
 	check() error
@@ -84,8 +85,8 @@ type bodyRequest[Request any] interface {
 	logAttrs() []any
 }
 
-// declare adds a route to the API. The role is a separate argument so that it cannot be omitted,
-// which would leave the route open.
+// declare adds a route to the API. The role is a separate argument so that it cannot be forgotten:
+// a route without a role would need no authentication.
 func declare(method, path string, role Access, timeout time.Duration, r Route) *Route {
 	r.Method, r.Path, r.Role, r.Timeout = method, path, role, timeout
 	routes = append(routes, &r)
@@ -127,7 +128,8 @@ type typedRoute[Request any] struct {
 	logAttrs func(*Request) []any // nil for GET routes
 }
 
-// Parse reads the query parameters into req, which already holds the body, and validates it.
+// Parse reads the query parameters into req, and validates the request. The caller has already
+// decoded the body into req.
 func (t typedRoute[Request]) Parse(req *Request, query url.Values) error {
 	if err := decodeParams(req, query); err != nil {
 		return err
@@ -143,8 +145,8 @@ func (t typedRoute[Request]) LogAttrs(req *Request) []any {
 	return t.logAttrs(req)
 }
 
-// RoleFor returns the access level that a request needs. It exceeds the route's if the request has a
-// method role that says so.
+// RoleFor returns the access level that a request needs. That is the route's level, unless the
+// request type has a role method that demands a higher level.
 func (t typedRoute[Request]) RoleFor(req *Request) Access {
 	if r, ok := any(req).(interface{ role() Access }); ok {
 		return max(t.Role, r.role())

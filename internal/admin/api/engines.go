@@ -6,19 +6,21 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// MemberEngine tells which release of MySQL a member runs, and which it would run after a restart.
-// Both are empty for a witness.
+// MemberEngine holds the MySQL release that a member runs now, and the release that it would run
+// after a restart. Both are empty for a witness.
 type MemberEngine struct {
 	Member  paxos.NodeID `json:"member"`
 	Running string       `json:"runs"`
 	Next    string       `json:"next"`
-	// Latest is the release that an upgrade to a later series would select. Older releases omit it.
+	// Latest is the MySQL release that an upgrade to a later series would select. Older PhxSQL
+	// releases omit this field.
 	Latest string `json:"latest,omitempty"`
 	// Problem is the reason why the releases are unknown.
 	Problem string `json:"problem,omitempty"`
 }
 
-// SeriesRequest names a member and a MySQL series, such as "9.7". It is also the response.
+// SeriesRequest names a member and a MySQL release series, such as "9.7". AllowSeries uses this
+// type for both its request and its response.
 type SeriesRequest struct {
 	Member paxos.NodeID `json:"member"`
 	Series string       `json:"series"`
@@ -35,7 +37,7 @@ func (r *SeriesRequest) logAttrs() []any {
 	return []any{telemetry.KeyMember, uint64(r.Member), telemetry.KeyVersion, r.Series}
 }
 
-// WrongSeries refuses a new member that has another MySQL series than the cluster.
+// WrongSeries returns the error for a new member whose MySQL series differs from the cluster's.
 func WrongSeries(has, cluster string) *Error {
 	return Refused("wrong_series", "the new node has MySQL "+has+", but the cluster runs "+cluster,
 		"on its machine, run 'phxsql setup' with --series "+cluster+", or set engine.basedir to an installation of that series")

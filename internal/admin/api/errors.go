@@ -10,8 +10,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// Error is the wire form of a refusal or a failure. A handler returns one, wrapped or not, to choose
-// the name, the hint and the HTTP status; any other error becomes "internal".
+// Error is a refusal or a failure as it is sent to the client. A handler returns an Error, possibly
+// wrapped, to set the name, the hint and the HTTP status. Any other error is sent with the name
+// "internal".
 type Error struct {
 	// Status is the HTTP status.
 	Status int `json:"-"`
@@ -60,14 +61,14 @@ func Unavailable(name, reason, hint string) *Error {
 	return &Error{Status: http.StatusServiceUnavailable, Problem: Problem{name, reason, hint}}
 }
 
-// Because returns e with the error that caused it.
+// Because returns a copy of e that wraps the given cause.
 func (e *Error) Because(cause error) *Error {
 	c := *e
 	c.cause = cause
 	return &c
 }
 
-// ToError turns any error into one that can be sent.
+// ToError converts any error to an Error that can be sent to a client.
 func ToError(err error) *Error {
 	var e *Error
 	switch {
@@ -83,6 +84,6 @@ func ToError(err error) *Error {
 		"internal", OneLine(err.Error()), hint.Of(err)}}
 }
 
-// OneLine joins the lines of a reason. Joined errors have one line each, which would look like
-// several messages when printed.
+// OneLine replaces the line breaks in an error text with semicolons. errors.Join puts each error on
+// its own line, which would look like several messages when printed.
 func OneLine(text string) string { return strings.ReplaceAll(text, "\n", "; ") }

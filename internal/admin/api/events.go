@@ -27,6 +27,6 @@ func (q *EventsQuery) check() error { //nolint:unparam // implements queryReques
 // EventsResult is a page of the node's events.
 type EventsResult struct {
 	Events []telemetry.Event `json:"events"`
-	// Last is the value of the parameter after for the next request.
+	// Last is the sequence number to pass as EventsQuery.After in the next request.
 	Last uint64 `json:"last"`
 }

@@ -5,14 +5,14 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// FormerSource describes the server that the cluster was migrated from. The cluster serves it the
-// binary log in a form that it can apply.
+// FormerSource describes the server that the cluster was migrated from. For a failback, the cluster
+// sends that server the binary log in a form that the server can apply.
 type FormerSource struct {
 	UUID    string `json:"uuid"`    // its server_uuid
 	Version string `json:"version"` // as VERSION() returns it
 	GTIDs   bool   `json:"gtids"`   // its gtid_mode is ON
-	// NativeHash is the mysql_native_password hash with which it logs in to the failback account.
-	// Without one, it uses that account's own plugin.
+	// NativeHash is the mysql_native_password hash with which the former source logs in to the
+	// failback account. If it is empty, the account's own authentication plugin is used.
 	NativeHash []byte `json:"native_hash,omitempty"`
 	// By is the caller's self-reported identity, for the settings history.
 	By string `json:"by,omitempty"`

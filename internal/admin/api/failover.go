@@ -11,7 +11,7 @@ import (
 // Cause names what a failover would wait for.
 type Cause string
 
-// The causes. Programs compare them; new ones may be added.
+// The values of Cause. Programs depend on these strings, and new values may be added.
 const (
 	CauseNone             Cause = "none"              // there is no backlog worth mentioning
 	CauseTransactions     Cause = "transactions"      // many small transactions
@@ -50,23 +50,27 @@ func RoundedTime(d time.Duration) string {
 	return d.Round(time.Second).String()
 }
 
-// Operation is one long statement or transaction. All of its text is bounded, printable UTF-8.
+// Operation describes one long statement or transaction. Its text fields have a limited length, and
+// contain only printable UTF-8.
 type Operation struct {
 	// Kind is the type of statement, such as ALTER TABLE or UPDATE.
 	Kind string `json:"kind"`
-	// Statement is the text of table DDL other than CREATE TABLE, without string literals and comments.
+	// Statement is the SQL text, without string literals and comments. It is set only for DDL on
+	// tables, and not for CREATE TABLE.
 	Statement string `json:"statement,omitempty"`
-	// Table is schema.name; of a transaction, the table with the most changed rows.
+	// Table is the affected table, as schema.name. For a transaction, it is the table with the most
+	// changed rows.
 	Table string `json:"table,omitempty"`
 	// Rows is the number of changed rows. It is extrapolated for very large transactions.
 	Rows uint64 `json:"rows,omitempty"`
-	// OnMaster is how long it took on the master, to within a second.
+	// OnMaster is how long the operation took on the master, to within a second.
 	OnMaster Seconds `json:"master_seconds,omitempty"`
-	// Elapsed is for how long this member has been seen to execute it.
+	// Elapsed is how long the operation has been observed running on this member.
 	Elapsed Seconds `json:"elapsed_seconds,omitempty"`
-	// Progress is from 0 to 1. It is absent if the server reports none.
+	// Progress is the completed fraction, from 0 to 1. It is absent if the server reports no
+	// progress.
 	Progress *float64 `json:"progress,omitempty"`
-	// Waiting reports that it waits for a lock.
+	// Waiting reports that the operation is waiting for a lock.
 	Waiting bool `json:"waiting,omitempty"`
 }
 
@@ -116,7 +120,7 @@ type Backlog struct {
 	Lock string `json:"lock,omitempty"`
 }
 
-// String describes the backlog as the continuation of a sentence that begins with a member's name.
+// String describes the backlog in a phrase that is meant to follow the member's name.
 func (b *Backlog) String() string {
 	count := fmt.Sprintf("%d transactions", b.Transactions)
 	if b.Transactions == 1 {
@@ -141,7 +145,8 @@ func (b *Backlog) String() string {
 
 // Failover estimates how long writes would be unavailable if the master were lost now.
 type Failover struct {
-	// Estimate is the lease plus the backlog of Member. It is absent if no failover is possible.
+	// Estimate is the lease duration plus the time that Member needs to apply its backlog. It is
+	// absent if no failover is possible.
 	Estimate *Estimate `json:"estimate,omitempty"`
 	Cause    Cause     `json:"cause"`
 	// Member is the candidate that would be ready first. Its Backlog has the details.
@@ -150,7 +155,8 @@ type Failover struct {
 
 // Outage describes the time during which no member accepts writes.
 type Outage struct {
-	// Seconds is how long it has lasted. It is absent if it began before the members started.
+	// Seconds is how long the outage has lasted. It is absent if the outage began before the
+	// members started.
 	Seconds *Seconds `json:"seconds,omitempty"`
 	// Leader is the member that was elected to be the next master; 0 if there is none yet.
 	Leader paxos.NodeID `json:"leader,omitempty"`
@@ -159,7 +165,7 @@ type Outage struct {
 // KeylessTables are large tables with neither a primary key nor a unique key on NOT NULL columns.
 type KeylessTables struct {
 	Count int `json:"count"`
-	// Largest are at most ten of them, the largest first.
+	// Largest lists up to ten of these tables, the largest first.
 	Largest []TableRows `json:"largest"`
 }
 

@@ -16,15 +16,15 @@ import (
 type FollowStart struct {
 	Host string `json:"host"`
 	Port int    `json:"port"`
-	// Others are the addresses, host:port, of further members if the source is another cluster. The
-	// first one that responds is used.
+	// Others lists further addresses (host:port) of the source, if the source is another cluster.
+	// The first address that responds is used.
 	Others []string `json:"others,omitempty"`
 	// User is an account that may read the source's binary log (REPLICATION SLAVE, REPLICATION
 	// CLIENT). For the cut-over, it must also be allowed to make the server read-only.
 	User     string `json:"user"`
 	Password string `json:"password"`
-	// CA, in PEM, has signed the server's certificate. If it is set, the server must use TLS with a
-	// certificate from that CA.
+	// CA is the PEM certificate of the authority that signed the source server's certificate. If CA
+	// is set, the server must use TLS with a certificate from that authority.
 	CA string `json:"ca,omitempty"`
 	// GTIDs is the set of transactions that the cluster already has, if the source uses GTIDs.
 	// Otherwise File and Position are the start of the first missing transaction.
@@ -34,8 +34,9 @@ type FollowStart struct {
 	// Include and Exclude select databases and tables, by patterns such as db or db.table*.
 	Include []string `json:"include,omitempty"`
 	Exclude []string `json:"exclude,omitempty"`
-	// Back means that the source is another cluster that has taken over from this one. GTIDs is
-	// then that cluster's set at the cut-over, and this one must have no other transactions.
+	// Back means that the source is another cluster that took over from this cluster in an earlier
+	// cut-over. GTIDs is then the source's GTID set at that cut-over, and this cluster must have no
+	// transactions outside the set.
 	Back bool `json:"back,omitempty"`
 	// By is the caller's self-reported identity.
 	By string `json:"by,omitempty"`
@@ -52,10 +53,10 @@ const (
 type FollowStatus struct {
 	State  string `json:"state"`
 	Source string `json:"source,omitempty"` // host:port
-	// Version and UUID are those of the source server.
+	// Version and UUID identify the source server.
 	Version string `json:"version,omitempty"`
 	UUID    string `json:"uuid,omitempty"`
-	// Leading means that the status is the leader's.
+	// Leading reports that this status comes from the leader.
 	Leading bool `json:"leading,omitempty"`
 	// Connected is set while the leader is reading the source's binary log.
 	Connected bool `json:"connected"`
@@ -72,8 +73,8 @@ type FollowStatus struct {
 	Paused *FollowPause `json:"paused,omitempty"`
 	// Notices name the accounts and events that need attention before the cut-over.
 	Notices []Problem `json:"notices,omitempty"`
-	// Skipped are statements that no member can execute, newest last. They are omitted, and must be
-	// run manually if they matter.
+	// Skipped lists the source's statements that no member can execute, newest last. The import
+	// skips them, so the operator must run them manually if they matter.
 	Skipped []rowdata.Value `json:"skipped,omitempty"`
 	// SourceGTIDs is the source server's GTID set when it was last queried.
 	SourceGTIDs string `json:"source_gtids,omitempty"`
@@ -86,20 +87,24 @@ type FollowStatus struct {
 
 // FollowPause describes a transaction of the source that the cluster cannot apply.
 type FollowPause struct {
-	// GTID is the source's, or the one that the cluster gave the transaction if the source has none.
+	// GTID identifies the transaction. If the source does not use GTIDs, it is the GTID that the
+	// cluster assigned.
 	GTID         string          `json:"gtid"`
 	AssignedGTID bool            `json:"numbered,omitempty"` // the source has no GTIDs
-	Committed    time.Time       `json:"committed"`          // on the source
+	Committed    time.Time       `json:"committed"`          // commit time on the source
 	Since        time.Time       `json:"since"`
 	Reason       rowdata.Message `json:"reason"`
-	// Statement is empty for changes of rows. Schema is its default database.
+	// Statement is the SQL text, or empty if the transaction consists of row changes. Schema is the
+	// statement's default database.
 	Statement rowdata.Value `json:"statement,omitempty"`
 	Schema    string        `json:"schema,omitempty"`
-	// Truncated means that Statement is only its beginning.
+	// Truncated reports that Statement holds only the beginning of the SQL text.
 	Truncated bool `json:"truncated,omitempty"`
-	// Replaceable means that ResumeReplace is possible.
+	// Replaceable reports that the operator can replace the transaction, with the action
+	// ResumeReplace.
 	Replaceable bool `json:"replaceable,omitempty"`
-	// RowsDiffer means that the cluster's table did not have the source's rows before the transaction.
+	// RowsDiffer reports that the table's rows already differed from the source's before this
+	// transaction.
 	RowsDiffer bool `json:"rows_differ,omitempty"`
 }
 
@@ -110,12 +115,14 @@ const (
 	ResumeReplace = "replace"
 )
 
-// FollowResume decides about the transaction at which an import is paused.
+// FollowResume is the operator's decision to retry, skip or replace the transaction at which an
+// import is paused.
 type FollowResume struct {
 	Action string `json:"action"`
-	// Statement is the replacement, or for ResumeRetry an optional DDL statement to execute first.
+	// Statement is the SQL that replaces the transaction. With ResumeRetry, it is instead an
+	// optional DDL statement to execute before the retry.
 	Statement string `json:"statement,omitempty"`
-	// GTID, if set, must be that of the transaction.
+	// GTID, if set, must match the GTID of the paused transaction.
 	GTID string `json:"gtid,omitempty"`
 	By   string `json:"by,omitempty"`
 }
@@ -136,27 +143,29 @@ func (r *FollowResume) logAttrs() []any {
 
 // FollowCompared is the result of comparing the leader's rows with the source server's.
 type FollowCompared struct {
-	// The current pass has compared Rows of approximately RowsTotal rows, and Tables complete tables.
+	// Rows is the number of rows compared in the current pass, and RowsTotal is the estimated
+	// total. Tables is the number of tables that are finished.
 	Rows      int64 `json:"rows"`
 	RowsTotal int64 `json:"about"`
 	Tables    int64 `json:"tables"`
-	// Done is when all rows were compared last.
+	// Done is when the last complete comparison ended.
 	Done time.Time `json:"done,omitzero"`
-	// Differ names tables with rows that differ, each in a sentence.
+	// Differ has one sentence for each table whose rows differ from the source's.
 	Differ []string `json:"differ,omitempty"`
-	// Differences describe the same tables, with the keys in a separate field. Earlier releases
-	// send only Differ.
+	// Differences describes the same tables as Differ, but keeps the row keys in a separate field.
+	// Earlier releases send only Differ.
 	Differences []RowDifference `json:"differences,omitempty"`
 	// Skipped are tables that cannot be compared, with reasons.
 	Skipped []rowdata.Message `json:"skipped,omitempty"`
-	// Problem is why the comparison is not running; it is retried.
+	// Problem is the reason why the comparison is not running. The comparison is retried
+	// automatically.
 	Problem rowdata.Message `json:"problem,omitempty"`
 }
 
 // RowDifference describes rows of one table that differ.
 type RowDifference struct {
 	Summary string        `json:"summary"`        // contains no row values
-	Keys    rowdata.Value `json:"keys,omitempty"` // of some of the rows
+	Keys    rowdata.Value `json:"keys,omitempty"` // keys of some of the differing rows
 }
 
 // String returns the summary, followed by the keys if there are any.
@@ -175,7 +184,8 @@ func (c *FollowCompared) SetDifferences(list []RowDifference) {
 	}
 }
 
-// AllDifferences returns a copy of Differences. Any part of an earlier release's text may be a key.
+// AllDifferences returns a copy of Differences. Earlier releases send only Differ, where row keys
+// can appear anywhere in the text, so each such text is treated as row data.
 func (c *FollowCompared) AllDifferences() []RowDifference {
 	list := append([]RowDifference(nil), c.Differences...)
 	for _, text := range c.Differ[min(len(list), len(c.Differ)):] {
@@ -184,14 +194,15 @@ func (c *FollowCompared) AllDifferences() []RowDifference {
 	return list
 }
 
-// NotCompared is the name of the error with which a cut-over is refused until the rows have been
-// compared. The caller should retry. In FollowFinish.Accept, it waives the comparison.
+// NotCompared is the name of the error that refuses a cut-over while the rows have not been
+// compared yet. The caller should retry later, or list this name in FollowFinish.Accept to skip the
+// comparison.
 const NotCompared = "not_compared"
 
 // FollowFinish requests the cut-over from the source server.
 type FollowFinish struct {
-	// Force cuts over although rows differ, and also without the source server, if that is lost or
-	// was made read-only by other means.
+	// Force performs the cut-over even if rows differ. It also allows a cut-over without contacting
+	// the source server, in case that server is lost or was made read-only by other means.
 	Force bool `json:"force,omitempty"`
 	// Accept names the checks to waive.
 	Accept []string `json:"accept,omitempty"`
@@ -200,16 +211,17 @@ type FollowFinish struct {
 
 // FollowResult describes a cut-over.
 type FollowResult struct {
-	// At is when writes stopped, and Pause for how long.
+	// At is when writes stopped, and Pause is how long they were stopped.
 	At    time.Time `json:"at"`
 	Pause Seconds   `json:"pause_seconds,omitempty"`
-	// Source is the source server. File and Position are the end of its transactions in the
-	// cluster's binary log: it can replicate from the cluster from there.
+	// Source is the source server. File and Position mark the end of the imported transactions in
+	// the cluster's binary log. The source server can replicate from the cluster, starting at that
+	// position.
 	Source   string `json:"source"`
 	File     string `json:"file"`
 	Position uint64 `json:"position"`
-	// GTIDs are all transactions that the cluster had at the cut-over, including those from before
-	// replication began.
+	// GTIDs is the set of all transactions that the cluster had at the cut-over, including
+	// transactions from before replication began.
 	GTIDs string `json:"gtids"`
 	// Lost describes what may be missing after a cut-over without the source server.
 	Lost string `json:"lost,omitempty"`
@@ -222,10 +234,11 @@ type FollowAbort struct {
 	By string `json:"by,omitempty"`
 }
 
-// maxOthers limits FollowStart.Others. It exceeds the size of a cluster.
+// maxOthers is the maximum number of addresses in FollowStart.Others. It is larger than any
+// cluster.
 const maxOthers = 16
 
-// Address is host:port.
+// Address returns the source server's address as host:port.
 func (r *FollowStart) Address() string { return net.JoinHostPort(r.Host, strconv.Itoa(r.Port)) }
 
 func (r *FollowStart) check() error {

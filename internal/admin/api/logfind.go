@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-// LogQuery selects changes. An empty field matches everything.
+// LogQuery selects the changes that a search of the log returns. An empty field matches everything.
 type LogQuery struct {
 	// From and To bound the commit time, by the masters' clocks.
 	From, To time.Time
@@ -24,7 +24,8 @@ type LogQuery struct {
 type LogChange struct {
 	GTID      string    `json:"gtid,omitempty"`
 	Committed time.Time `json:"committed,omitzero"`
-	// Kind is insert, update, delete, statement, or note: something that could not be searched.
+	// Kind is insert, update, delete, statement or note. A note describes a part of the log that
+	// could not be searched.
 	Kind string `json:"kind"`
 	// Table is the schema-qualified table of a row change. Before and After are the row images.
 	// Before is absent for an insert, and After for a delete.

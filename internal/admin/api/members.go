@@ -15,10 +15,11 @@ type AddRequest struct {
 	Name string       `json:"name,omitempty"`
 	// Role is the node's role once it has caught up: voter, witness or learner.
 	Role string `json:"role"`
-	// Replace is the name or ID of the member that is removed when the new one takes its role.
+	// Replace is the name or ID of the member to replace. That member is removed when the new node
+	// takes over its role.
 	Replace string `json:"replace,omitempty"`
-	// Key is the node's public key. It is sent only with a join token, as a query parameter; see
-	// RedeemRequest.
+	// Key is the node's public key. It is not part of the JSON body: it is sent only as a query
+	// parameter, when a join token is redeemed; see RedeemRequest.
 	Key identity.PublicKey `json:"-"`
 }
 
@@ -40,7 +41,7 @@ func (r *AddRequest) logAttrs() []any {
 // RemoveRequest removes a member.
 type RemoveRequest struct {
 	Member string `json:"member"` // name or id
-	// Force allows a removal that leaves no running quorum.
+	// Force allows the removal even if too few running members would remain for a quorum.
 	Force bool `json:"force_lose_majority,omitempty"`
 }
 
@@ -65,7 +66,7 @@ var roles = map[paxos.Role]string{paxos.Voter: "voter", paxos.Witness: "witness"
 // RoleName returns the name of a role; empty if it is invalid.
 func RoleName(r paxos.Role) string { return roles[r] }
 
-// RoleOf returns the role with a name; 0 if there is none.
+// RoleOf returns the role that has the given name, or 0 if no role has it.
 func RoleOf(word string) paxos.Role {
 	for r, w := range roles {
 		if w == word {

@@ -17,7 +17,8 @@ type object = map[string]any
 type schemas struct {
 	named object
 	types map[string]reflect.Type
-	// request means that every field is optional and unknown ones are refused.
+	// request is set while the schema of a request is derived. In a request, every field is
+	// optional and unknown fields are refused.
 	request bool
 }
 
@@ -51,7 +52,7 @@ func (s schemas) of(t reflect.Type) object {
 	panic("no schema for " + t.String())
 }
 
-// schemaNames are the published names of the schemas whose Go types have another name.
+// schemaNames maps Go type names to published schema names, where the two differ.
 var schemaNames = map[string]string{
 	"events.FailoverReport": "MasterChange", "events.Event": "ClusterEvent", "events.Rollback": "Undone", "telemetry.Event": "NodeEvent",
 	"api.Partition": "CutOff", "api.RebuildProgress": "Copy", "api.FullBackupProgress": "BackupCopy",
@@ -97,7 +98,7 @@ func (s schemas) content(t reflect.Type) object {
 	return object{"application/json": object{"schema": s.of(t)}}
 }
 
-// lineNames are the schema names of the lines of each stream.
+// lineNames maps each streaming route to the schema name of one line of its response.
 var lineNames = map[*Route]string{DumpLog.Route: "LogLine", FindChanges.Route: "FindLine"}
 
 func (s schemas) response(r *Route) object {
@@ -129,7 +130,7 @@ func (s schemas) describe(r *Route) object {
 	for _, name := range r.params {
 		parameters = append(parameters, object{"name": name, "in": "query", "schema": object{"type": "string"}})
 	}
-	if parameters != nil && r != Discover.Route { // its parameter is a matter between nodes
+	if parameters != nil && r != Discover.Route { // Discover's parameter is internal to the nodes, so it is not documented
 		out["parameters"] = parameters
 	}
 	if s.request = true; r.body != nil {
@@ -140,7 +141,7 @@ func (s schemas) describe(r *Route) object {
 
 func TestOpenAPIDescribesEveryRoute(t *testing.T) {
 	s, paths := schemas{named: object{}, types: map[string]reflect.Type{}}, map[string]object{}
-	sorted := Routes() // a type that is both a request and a response gets the schema of its first use
+	sorted := Routes() // the order matters: a type used in both requests and responses gets the schema of its first use
 	slices.SortFunc(sorted, func(a, b *Route) int { return strings.Compare(a.Pattern(), b.Pattern()) })
 	for _, r := range sorted {
 		if paths[r.Path] == nil {

@@ -64,7 +64,8 @@ func decodeParams(req any, query url.Values) error {
 	return nil
 }
 
-// parse sets the field. It returns a description of valid values, and whether text is one.
+// parse parses text and stores the value in the parameter's field. It returns a description of the
+// valid values, and whether text was valid.
 func (p param) parse(text string) (expected string, ok bool) {
 	var err error
 	switch field := p.field.(type) {

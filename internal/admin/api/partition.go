@@ -9,19 +9,21 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Partition reports that a node cannot reach a majority of the voters, or the leader that others
-// follow: it is partitioned, or they are down. It then knows neither the master nor the state of
-// the unreachable members.
+// Partition reports that a node cannot reach a majority of the voters, or cannot reach the leader
+// that the other members follow. Either the node is partitioned, or those members are down. The
+// node then knows neither the master nor the state of the unreachable members.
 type Partition struct {
-	// Since is when the node last heard from a majority or the leader, by its clock. It is absent
-	// if the node has not since it started.
+	// Since is when the node last heard from a majority or from the leader, by the node's own
+	// clock. It is absent if the node has had no such contact since it started.
 	Since time.Time `json:"since,omitzero"`
 	// Leader is the unreachable leader that others follow; 0 if this node reaches no majority.
 	Leader paxos.NodeID `json:"leader,omitempty"`
-	// Reachable are the other voters that it reaches, out of OtherVoters.
+	// Reachable lists the other voters that this node can reach. OtherVoters is the total number of
+	// other voters.
 	Reachable   []paxos.NodeID `json:"hears"`
 	OtherVoters int            `json:"other_voters"`
-	// AdminAddrs are the admin addresses of members that may know more, as far as the node knows them.
+	// AdminAddrs lists the known admin addresses of other members, which may have a more current
+	// view of the cluster.
 	AdminAddrs []string `json:"ask"`
 }
 

@@ -9,7 +9,7 @@ import (
 
 // PauseRequest suspends automatic failover.
 type PauseRequest struct {
-	// For is the duration; 0 ends a pause.
+	// For is the duration of the pause. The value 0 ends the current pause.
 	For Seconds `json:"for_seconds"`
 	// By is the caller's self-reported identity.
 	By string `json:"by,omitempty"`
@@ -21,8 +21,8 @@ func (r *PauseRequest) logAttrs() []any {
 	return []any{telemetry.KeyDuration, time.Duration(r.For), telemetry.KeyUser, r.By}
 }
 
-// PauseResult names the member that stays the master, and until when. Both are zero after a pause
-// has ended.
+// PauseResult names the member that remains the master during the pause, and the time at which the
+// pause ends. Both fields are zero if the pause has ended.
 type PauseResult struct {
 	Master paxos.NodeID `json:"master,omitempty"`
 	Until  time.Time    `json:"until,omitzero"`

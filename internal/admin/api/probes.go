@@ -14,7 +14,7 @@ type Health struct {
 	State State `json:"state"`
 }
 
-// ReplicaQuery holds the condition of /replica.
+// ReplicaQuery holds the query parameter of the /replica health check.
 type ReplicaQuery struct {
 	// MaxLag is the highest replication lag that the caller accepts; nil is no limit.
 	MaxLag *time.Duration

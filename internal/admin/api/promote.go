@@ -8,7 +8,8 @@ import (
 // PromoteRequest asks to promote an ineligible member when no other member can be the master.
 type PromoteRequest struct {
 	Member string `json:"member"` // name, ID or host
-	// AcceptDataLoss confirms the request. Without it, the refusal says what is at stake.
+	// AcceptDataLoss confirms the request. Without it, the request is refused with an error that
+	// describes the possible data loss.
 	AcceptDataLoss bool `json:"accept_data_loss,omitempty"`
 }
 
@@ -23,7 +24,7 @@ func (r *PromoteRequest) logAttrs() []any {
 	return []any{telemetry.KeyMember, r.Member, "accept_data_loss", r.AcceptDataLoss}
 }
 
-// PromoteResult names the new master, and why it was ineligible.
+// PromoteResult names the new master, and gives the reason why that member was ineligible.
 type PromoteResult struct {
 	Master paxos.NodeID `json:"master"`
 	Reason string       `json:"reason"`

@@ -13,31 +13,34 @@ import (
 
 // Reader is a client that is currently reading the binary log.
 type Reader struct {
-	// Server is the member that it reads from, and ID its session there; see Session.
+	// Server is the member that the reader is connected to, and ID is the reader's session ID on
+	// that member; see Session.
 	Server  paxos.NodeID `json:"server"`
 	ID      uint32       `json:"id"`
 	Account string       `json:"account"`
-	// Name is the name that the reader has set. A replica has its server's UUID.
+	// Name is the name that the reader has set for itself. For a MySQL replica, it is the replica's
+	// server UUID.
 	Name     string `json:"name,omitempty"`
 	ServerID uint32 `json:"server_id,omitempty"`
-	// File and Position are its position, and Behind the number of bytes after it.
+	// File and Position are the reader's position in the binary log. Behind is the number of bytes
+	// that it has yet to read.
 	File     string    `json:"file"`
 	Position uint64    `json:"position"`
 	Behind   uint64    `json:"behind"`
 	Since    time.Time `json:"since"`
 }
 
-// Session is the name of its session on the command line.
+// Session returns the identifier of the reader's session, MEMBER:ID, as used on the command line.
 func (r Reader) Session() string { return fmt.Sprintf("%d:%d", r.Server, r.ID) }
 
-// KeptReader is a reader for which the log is retained while it is disconnected. Members announce
-// its state to each other.
+// KeptReader is a binary log reader for which the log is retained even while the reader is
+// disconnected. Members exchange this state in their announcements.
 type KeptReader struct {
-	// Name is the name, or the account, that the reader has in a ReaderList.
+	// Name identifies the reader by its name or its account, as shown in a ReaderList.
 	Name string `json:"name"`
-	// Kept is the log instance since which the log is retained for this reader.
+	// Kept is the log position at which retention for this reader began.
 	Kept paxos.Instance `json:"kept"`
-	// Connection orders the reader's connections: a newer one has a higher number. It is 0 if the
+	// Connection is a number that increases with each new connection of the reader. It is 0 if the
 	// reader has never connected.
 	Connection int64 `json:"connection,omitempty"`
 	// Through is the last log instance that was completely sent to the reader. File and Position
@@ -45,14 +48,15 @@ type KeptReader struct {
 	Through  paxos.Instance `json:"through,omitempty"`
 	File     string         `json:"file,omitempty"`
 	Position uint64         `json:"position,omitempty"`
-	// Server is the member to which the reader was last connected, and Seen the time of that.
+	// Server is the member to which the reader was last connected, and Seen is when it was last
+	// connected.
 	Server paxos.NodeID `json:"server,omitempty"`
 	Seen   time.Time    `json:"seen,omitzero"`
-	// Connected reports that it is connected. Behind is the number of binary log bytes after its
-	// position.
+	// Connected reports that the reader is connected now. Behind is the number of binary log bytes
+	// that it has yet to read.
 	Connected bool   `json:"reads,omitempty"`
 	Behind    uint64 `json:"behind,omitempty"`
-	// Lost reports that all members have purged log that it needs.
+	// Lost reports that log entries that the reader still needs have been purged on all members.
 	Lost bool `json:"lost,omitempty"`
 }
 

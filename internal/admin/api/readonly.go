@@ -21,14 +21,15 @@ func (r *ReadOnlyRequest) logAttrs() []any {
 	return []any{telemetry.KeyTo, *r.Enabled, telemetry.KeyUser, r.By}
 }
 
-// ReadOnlyResult is the mode that the master is in. The other fields are set in read-only mode.
+// ReadOnlyResult reports whether the master is in read-only mode. The fields other than Enabled are
+// set only in read-only mode.
 type ReadOnlyResult struct {
 	Enabled bool `json:"enabled"`
 	// File and Position are the end of the last transaction in the cluster's binary log.
 	File     string `json:"file,omitempty"`
 	Position uint64 `json:"position,omitempty"`
-	// DisabledEvents are the scheduled events that are disabled. A replica cannot tell them from
-	// the enabled ones.
+	// DisabledEvents lists the scheduled events that are disabled on the master. They are listed
+	// because a replica cannot distinguish them from enabled events.
 	DisabledEvents []EventName `json:"disabled_events,omitempty"`
 }
 

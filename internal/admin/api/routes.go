@@ -8,9 +8,9 @@ import (
 // The timeouts that several routes share.
 const (
 	noTimeout     = 0
-	statusTimeout = 5 * time.Second  // the node reads its own state, or that of running members
-	commitTimeout = 20 * time.Second // one change is committed to the log
-	changeTimeout = 2 * time.Minute  // the change can include a switchover, or wait for other members
+	statusTimeout = 5 * time.Second  // for requests that read the state of this node or of other running members
+	commitTimeout = 20 * time.Second // for requests that commit one change to the log
+	changeTimeout = 2 * time.Minute  // for changes that can include a switchover, or wait for other members
 )
 
 // The routes for load balancers, schedulers, monitoring and browsers.
@@ -18,10 +18,11 @@ var (
 	// GetHealth responds with 200 while the node is in a steady state.
 	GetHealth = resource[Health]("/healthz", AccessOpen, statusTimeout,
 		Route{Summary: "Whether the node is blank, a witness, a follower or the master"})
-	// GetLiveness does not depend on mysqld or on other members: a restart of the node would repair neither.
+	// GetLiveness responds with 200 while the process runs. It ignores failures of mysqld and of
+	// other members, because restarting the node would not repair them.
 	GetLiveness = resource[Probe]("/livez", AccessOpen, noTimeout,
 		Route{Summary: "200 while the process responds"})
-	// GetReadiness is for schedulers, such as Kubernetes.
+	// GetReadiness is the readiness probe for schedulers, such as Kubernetes.
 	GetReadiness = resource[Probe]("/readyz", AccessOpen, noTimeout,
 		Route{Summary: "200 if the node serves clients and the next member may be restarted"})
 	// GetPrimary is the health check for a load balancer of the read-write port.
@@ -30,7 +31,8 @@ var (
 	// GetReplica is the health check for a load balancer of the read-only port.
 	GetReplica = get[ReplicaQuery, Health]("/replica", AccessOpen, statusTimeout,
 		Route{Summary: "200 if the node is a follower within a replication lag"})
-	// GetMetrics requires AccessLook unless admin.open_metrics is set.
+	// GetMetrics returns the Prometheus metrics. It requires AccessLook unless admin.open_metrics
+	// is set.
 	GetMetrics = declare(http.MethodGet, "/metrics", AccessOpen, noTimeout,
 		Route{Summary: "Metrics for Prometheus", mediaType: "text/plain"})
 	// GetConsole serves static files.
@@ -43,7 +45,8 @@ var (
 	// GetCaller shows how the node has authenticated the request.
 	GetCaller = resource[CallerInfo]("/v1/caller", AccessLook, noTimeout,
 		Route{Summary: "The name and role of the caller", Console: true})
-	// GetStatus does not wait for other nodes, and also works on a blank node.
+	// GetStatus returns the node's view of the cluster. It does not wait for other nodes, and also
+	// works on a node that belongs to no cluster yet.
 	GetStatus = resource[Status]("/v1/status", AccessLook, statusTimeout,
 		Route{Summary: "The node's view of the cluster", Console: true})
 	// GetEvents returns the node's events after a sequence number, and can wait for one if there are none.
@@ -52,20 +55,23 @@ var (
 	// GetWhy returns the cluster's history as far as the node knows it.
 	GetWhy = get[WhyQuery, WhyResult]("/v1/why", AccessLook, noTimeout,
 		Route{Summary: "The cluster's events and failover history", Console: true})
-	// GetLoadHistory covers all members.
+	// GetLoadHistory returns the load of all members over time.
 	GetLoadHistory = get[RangeQuery, History]("/v1/history", AccessLook, noTimeout,
 		Route{Summary: "The load of the members over time", Console: true})
-	// GetTopSQL covers all members that respond.
+	// GetTopSQL returns the most time-consuming statements, collected from all members that
+	// respond.
 	GetTopSQL = get[RangeQuery, TopSQL]("/v1/top", AccessLook, noTimeout,
 		Route{Summary: "The statements that took the most time", Console: true})
 )
 
 // The routes for client sessions.
 var (
-	// ListSessions covers all running members. The role look sees no statements.
+	// ListSessions lists the client sessions on all running members. Statements are hidden from
+	// callers with the role "look".
 	ListSessions = resource[SessionList]("/v1/sessions", AccessLook, statusTimeout,
 		Route{Summary: "All client sessions"})
-	// ListActiveSessions covers all members that respond. The role look sees no literals.
+	// ListActiveSessions lists sessions and their lock waits on all members that respond. Literals
+	// in statements are hidden from callers with the role "look".
 	ListActiveSessions = get[SessionQuery, ActiveSessions]("/v1/sessions/active", AccessLook, noTimeout,
 		Route{Summary: "Sessions with their transactions and lock waits", Console: true})
 	// EndSession terminates a session on any member.
@@ -82,10 +88,11 @@ var (
 	// to find its first result.
 	FindChanges = stream[LogQuery, LogChange]("/v1/log/find", AccessMembers,
 		Route{Summary: "Row changes in the replicated log", ItemField: "change", EarlyHeader: true, Console: true})
-	// Undo requires a master.
+	// Undo reverts transactions, or previews the effect of reverting them. The cluster must have a
+	// master.
 	Undo = post[UndoRequest, UndoResult]("/v1/undo", AccessMembers, time.Hour,
 		Route{Summary: "Revert transactions, or preview that", LogMessage: "undo requested", Console: true})
-	// ListReaders covers all running members.
+	// ListReaders lists the binary log readers on all running members.
 	ListReaders = resource[ReaderList]("/v1/readers", AccessLook, statusTimeout,
 		Route{Summary: "The binary log readers", Console: true})
 	// KeepReader retains the log for a reader while it is disconnected.
@@ -98,7 +105,8 @@ var (
 
 // The routes that control the master.
 var (
-	// Switchover returns when the new master serves. It succeeds if that member is already the master.
+	// Switchover makes another member the master, and returns when the new master serves clients.
+	// It also succeeds if the target is already the master.
 	Switchover = post[SwitchoverRequest, SwitchoverResult]("/v1/switchover", AccessOperate, changeTimeout,
 		Route{Summary: "Switch over to another master", LogMessage: "switchover requested", Console: true})
 	// Promote forces a promotion when no other member can be the master.
@@ -107,45 +115,50 @@ var (
 	// Pause suspends or resumes automatic failover.
 	Pause = post[PauseRequest, PauseResult]("/v1/pause", AccessOperate, changeTimeout,
 		Route{Summary: "Pause or resume failover", LogMessage: "pause requested"})
-	// SetReadOnly returns when the master is in the requested mode. It can be repeated.
+	// SetReadOnly turns read-only mode on or off, and returns when the master is in the requested
+	// mode. The call is idempotent.
 	SetReadOnly = post[ReadOnlyRequest, ReadOnlyResult]("/v1/read-only", AccessOperate, changeTimeout,
 		Route{Summary: "Turn read-only mode on or off", LogMessage: "read-only mode requested"})
-	// RunAudit compares the rows and accounts of all members once. Its duration depends on the data;
-	// each round has a limit of its own.
+	// RunAudit compares the rows and accounts of all members once. The request has no timeout,
+	// because its duration depends on the amount of data. Each round of the comparison has its own
+	// timeout.
 	RunAudit = post[AuditRequest, AuditResult]("/v1/audit", AccessOperate, noTimeout,
 		Route{Summary: "Run a consistency check", LogMessage: "audit requested", OptionalBody: true})
 )
 
 // The routes for membership.
 var (
-	// InitCluster creates a cluster from blank nodes, including the one that is called. It returns when
-	// the cluster serves and the account exists. A node that belongs to a cluster refuses.
+	// InitCluster creates a cluster from blank nodes, including the node that receives the request.
+	// It returns when the cluster serves clients and the first account exists. A node that already
+	// belongs to a cluster refuses the request.
 	InitCluster = post[InitRequest, InitResult]("/v1/init", AccessMembers, 5*time.Minute,
 		Route{Summary: "Create a cluster", LogMessage: "init requested"})
 	// AddMember admits a new, running node, and returns when it is a learner. The node then obtains the
 	// data and its role automatically. The call can be repeated.
 	AddMember = post[AddRequest, MembersResult]("/v1/members/add", AccessMembers, changeTimeout,
 		Route{Summary: "Add a member", LogMessage: "member add requested"})
-	// RemoveMember performs a switchover first if the member is the master.
+	// RemoveMember removes a member. If that member is the master, a switchover is performed first.
 	RemoveMember = post[RemoveRequest, MembersResult]("/v1/members/remove", AccessMembers, changeTimeout,
 		Route{Summary: "Remove a member", LogMessage: "member remove requested"})
 	// ChangeRole makes a learner a voter, or a voter a learner.
 	ChangeRole = post[RoleRequest, MembersResult]("/v1/members/role", AccessMembers, changeTimeout,
 		Route{Summary: "Change the role of a member", LogMessage: "member role change requested"})
-	// SetHosts returns when the list is committed. The membership follows in the background.
+	// SetHosts sets the list of intended members, and returns when the list is committed. Members
+	// are then added and removed in the background to match the list.
 	SetHosts = post[HostsRequest, HostsRequest]("/v1/members/set", AccessMembers, commitTimeout,
 		Route{Summary: "Set the hosts of a cluster with automatic membership", LogMessage: "member list change requested"})
-	// RestartMember gracefully restarts a member other than the master, if a quorum remains without it.
-	// It returns when the member has agreed.
+	// RestartMember gracefully restarts a member other than the master, provided that the remaining
+	// members form a quorum. It returns as soon as the member has accepted the request.
 	RestartMember = post[RestartRequest, RestartResult]("/v1/members/restart", AccessOperate, changeTimeout,
 		Route{Summary: "Restart a member", LogMessage: "member restart requested"})
 	// ListEngines returns the release that each member runs, and would run after a restart.
 	ListEngines = resource[[]MemberEngine]("/v1/members/engines", AccessLook, statusTimeout,
 		Route{Summary: "The MySQL versions of the members"})
-	// AllowSeries lets a member's next start upgrade its data to a later series.
+	// AllowSeries permits a member to upgrade its data to a later MySQL series at its next start.
 	AllowSeries = post[SeriesRequest, SeriesRequest]("/v1/members/series", AccessOperate, changeTimeout,
 		Route{Summary: "Allow a member's upgrade to a later MySQL series", LogMessage: "upgrade to a later series requested"})
-	// Discover accepts any certificate that is derived from the cluster secret, and no token.
+	// Discover returns a node's report for automatic membership. It accepts any certificate that is
+	// derived from the cluster secret, but does not accept tokens.
 	Discover = get[DiscoveryQuery, Discovery]("/v1/discovery", AccessOpen, noTimeout,
 		Route{Summary: "Internal: what a node with automatic membership holds; requires a cluster certificate"})
 	// OpenClone connects another member to the node's mysqld; see DialClone.
@@ -161,19 +174,19 @@ var (
 	// GetSettingsHistory returns the latest changes, oldest first.
 	GetSettingsHistory = resource[SettingsHistory]("/v1/config/history", AccessLook, noTimeout,
 		Route{Summary: "The changes of the settings", Console: true})
-	// ChangeSettings returns when the change is chosen. Some settings require AccessMembers; see
-	// SettingsRequest.role.
+	// ChangeSettings changes cluster-wide settings, and returns when the change is committed to the
+	// log. Some settings require AccessMembers; see SettingsRequest.role.
 	ChangeSettings = post[SettingsRequest, SettingsResult]("/v1/config/change", AccessOperate, changeTimeout,
 		Route{Summary: "Change cluster-wide settings", LogMessage: "settings change requested", Console: true})
 )
 
-// The routes for accounts and tokens. A password gives access to the data, and a join token to the
-// cluster secret, so changes require the highest access level.
+// The routes for accounts and tokens. Changes require the highest access level, because a password
+// gives access to the data, and a join token gives access to the cluster secret.
 var (
-	// ListAccounts reads the node's own mysqld.
+	// ListAccounts lists the client accounts in the node's own mysqld.
 	ListAccounts = resource[AccountList]("/v1/accounts", AccessLook, statusTimeout,
 		Route{Summary: "The client accounts"})
-	// ResetAccount requires a master.
+	// ResetAccount resets the password of a client account. The cluster must have a master.
 	ResetAccount = post[ResetRequest, ResetResult]("/v1/accounts/reset", AccessMembers, commitTimeout,
 		Route{Summary: "Reset the password of an account", LogMessage: "account reset requested"})
 	// RotateAccounts changes the passwords of the agents' accounts, and returns when the running members
@@ -186,7 +199,7 @@ var (
 	// CreateToken creates a single-use join token, or a token for this API.
 	CreateToken = post[TokenRequest, TokenResult]("/v1/tokens", AccessMembers, commitTimeout,
 		Route{Summary: "Create a token", LogMessage: "token requested"})
-	// RevokeToken revokes a token of either kind.
+	// RevokeToken revokes a join token or an admin API token.
 	RevokeToken = post[RevokeRequest, TokenInfo]("/v1/tokens/revoke", AccessMembers, commitTimeout,
 		Route{Summary: "Revoke a token", LogMessage: "token revocation requested"})
 	// Join is authenticated by the join token in its request. A refused request does not use up the token.
@@ -196,26 +209,28 @@ var (
 
 // The routes for backups.
 var (
-	// ListBackups lists the backup target.
+	// ListBackups lists the backups in the backup target.
 	ListBackups = resource[BackupList]("/v1/backups", AccessLook, 2*time.Minute,
 		Route{Summary: "The points in time that can be restored", Console: true})
 	// StartBackup starts a full backup on the member that writes backups.
 	StartBackup = post[BackupRequest, BackupResult]("/v1/backups/now", AccessOperate, commitTimeout,
 		Route{Summary: "Start a full backup", LogMessage: "backup requested", Console: true})
-	// VerifyBackup starts a trial restore of the latest backup on that member.
+	// VerifyBackup starts a trial restore of the latest backup, on the member that writes backups.
 	VerifyBackup = post[BackupRequest, BackupResult]("/v1/backups/verify", AccessOperate, commitTimeout,
 		Route{Summary: "Start a trial restore", LogMessage: "trial restore requested", Console: true})
 )
 
 // The routes for replication from an external MySQL server.
 var (
-	// GetFollowStatus does not wait for other nodes.
+	// GetFollowStatus returns the state of an import, without waiting for other nodes.
 	GetFollowStatus = resource[FollowStatus]("/v1/follow", AccessLook, statusTimeout,
 		Route{Summary: "The state of an import"})
-	// StartFollow returns when the leader is reading the source's binary log at the given position.
+	// StartFollow starts replication from a source server. It returns once the leader is reading
+	// the source's binary log from the given position.
 	StartFollow = post[FollowStart, FollowStatus]("/v1/follow/start", AccessMembers, changeTimeout,
 		Route{Summary: "Start replicating from a source server", LogMessage: "import requested"})
-	// FinishFollow returns when a master serves.
+	// FinishFollow performs the cut-over, and returns when the cluster has a master that serves
+	// clients.
 	FinishFollow = post[FollowFinish, FollowResult]("/v1/follow/finish", AccessMembers, 10*time.Minute,
 		Route{Summary: "Perform the cut-over", LogMessage: "cut-over requested"})
 	// ResumeFollow retries, skips or replaces the transaction at which an import is paused.
@@ -224,8 +239,8 @@ var (
 	// AbortFollow stops replication and leaves the source server unchanged.
 	AbortFollow = post[FollowAbort, FollowStatus]("/v1/follow/abort", AccessMembers, 10*time.Minute,
 		Route{Summary: "End an import", LogMessage: "import abort requested"})
-	// SetFormerSource updates the description of the source that was recorded at the cut-over, and
-	// returns the result of the cut-over.
+	// SetFormerSource updates the stored description of the server that the cluster was migrated
+	// from. It returns the result of the earlier cut-over.
 	SetFormerSource = post[FormerSource, FollowResult]("/v1/failback", AccessMembers, changeTimeout,
 		Route{Summary: "Describe the former source server for a failback", LogMessage: "failback requested"})
 )

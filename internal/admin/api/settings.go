@@ -20,7 +20,8 @@ type Setting struct {
 	// configuration file), or default.
 	From    string `json:"from"`
 	Default string `json:"default"`
-	// File is the value in the responding node's file, if it is overridden.
+	// File is the value in the responding node's configuration file. It is set only if a
+	// cluster-wide value overrides the file.
 	File string `json:"file,omitempty"`
 	// Instance, Changed and By describe the change that set the cluster-wide value.
 	Instance paxos.Instance `json:"instance,omitempty"`
@@ -28,20 +29,20 @@ type Setting struct {
 	By       string         `json:"by,omitempty"`
 }
 
-// SettingsResult are the settings as a node knows them.
+// SettingsResult holds the settings as known to the responding node.
 type SettingsResult struct {
 	// At is the log position of the latest change; 0 if there was none.
 	At       paxos.Instance `json:"at"`
 	Settings []Setting      `json:"settings"`
-	// Waiting are the members that are not known to have applied it.
+	// Waiting lists the members that are not known to have applied the latest change.
 	Waiting []paxos.NodeID `json:"waiting"`
 }
 
 // SettingsRequest changes settings of the whole cluster.
 type SettingsRequest struct {
 	Set map[string]string `json:"set,omitempty"`
-	// Unset are the keys whose cluster-wide value is removed, so that each member's file applies
-	// again.
+	// Unset lists the keys whose cluster-wide value is removed, so that the value in each member's
+	// configuration file applies again.
 	Unset []string `json:"unset,omitempty"`
 	// By is the caller's self-reported identity.
 	By string `json:"by,omitempty"`
@@ -54,12 +55,12 @@ type SettingsChange struct {
 	By       string            `json:"by,omitempty"`
 	Set      map[string]string `json:"set,omitempty"`
 	Unset    []string          `json:"unset,omitempty"`
-	// Public are the keys of Set that are settings rather than internal state. The role look sees only
-	// their values.
+	// Public lists the keys in Set that are user settings rather than internal state. Callers with
+	// the role "look" see the values of these keys only.
 	Public []string `json:"-"`
 }
 
-// SettingsHistory are the newest changes, oldest first.
+// SettingsHistory lists the most recent changes of the settings, oldest first.
 type SettingsHistory struct {
 	Changes []SettingsChange `json:"changes"`
 }
@@ -67,7 +68,8 @@ type SettingsHistory struct {
 // MaxBy limits a caller's self-reported identity, in bytes.
 const MaxBy = 200
 
-// accountSettings run SQL in clients' sessions, or change their privileges.
+// accountSettings are the mysqld options that run SQL in clients' sessions, or change clients'
+// privileges.
 var accountSettings = []string{"init_connect", "mandatory_roles", "activate_all_roles_on_login", "activate_mandatory_roles"}
 
 // role returns AccessMembers if the request changes one of accountSettings.
@@ -77,7 +79,7 @@ func (r *SettingsRequest) role() Access {
 		if !isOption {
 			name, isOption = strings.CutPrefix(name, "engine.options.")
 		}
-		abbreviates := func(setting string) bool { return strings.HasPrefix(setting, sqltext.CanonicalOption(name)) } // mysqld accepts that
+		abbreviates := func(setting string) bool { return strings.HasPrefix(setting, sqltext.CanonicalOption(name)) } // mysqld accepts abbreviated option names
 		if isOption && slices.ContainsFunc(accountSettings, abbreviates) {
 			return AccessMembers
 		}

@@ -15,7 +15,8 @@ func (m *MemberStatus) DisplayName() string {
 	return fmt.Sprintf("node %d", m.ID)
 }
 
-// NameOf returns the display name of the member with the given ID, which need not be listed.
+// NameOf returns the display name of the member with the given ID. It also works for an ID that is
+// not in the status.
 func (s *Status) NameOf(id paxos.NodeID) string {
 	member := MemberStatus{ID: id}
 	for _, m := range s.Members {
@@ -26,14 +27,13 @@ func (s *Status) NameOf(id paxos.NodeID) string {
 	return member.DisplayName()
 }
 
-// IsMaster reports whether a member accepts writes, as far as is known. The last status of a failed
-// master remains visible for a moment after its successor has taken over, so the epochs are
-// compared.
+// IsMaster reports whether a member is known to accept writes. It compares epochs, because a failed
+// master's last status remains visible for a moment after its successor has taken over.
 func (s *Status) IsMaster(m MemberStatus) bool {
 	return m.Master && m.Alive && !slices.ContainsFunc(s.Members, func(o MemberStatus) bool { return o.Epoch > m.Epoch && o.Alive })
 }
 
-// CurrentMaster returns the member for which IsMaster holds, if there is one.
+// CurrentMaster returns the member that accepts writes according to IsMaster, if there is one.
 func (s *Status) CurrentMaster() (MemberStatus, bool) {
 	i := slices.IndexFunc(s.Members, s.IsMaster)
 	if i < 0 {

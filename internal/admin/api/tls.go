@@ -9,8 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
-// protocols are the ALPN protocols of both sides. HTTP/1.1 lets generic clients read /healthz and
-// /metrics.
+// protocols are the ALPN protocols that the client and the server offer. HTTP/1.1 lets generic
+// clients read /healthz and /metrics.
 var protocols = []string{"http/1.1"}
 
 // ServerTLS returns the TLS configuration of the admin API server. A client may connect without a

@@ -13,8 +13,9 @@ type TokenRequest struct {
 	// Lifetime is the validity period. 0 means one hour for a join token, and no limit for an admin
 	// API token.
 	Lifetime Seconds `json:"lifetime_seconds"`
-	// Role is the role of the joining node: voter, witness or learner; empty allows any. With look,
-	// operate or members, the token is for the admin API; see Access.
+	// Role determines the kind of token. For a join token, it is the role of the joining node:
+	// voter, witness, learner, or empty for any of these. For an admin API token, it is look,
+	// operate or members; see Access.
 	Role string `json:"role,omitempty"`
 	// Name identifies an admin API token in the action log; the default is its ID.
 	Name string `json:"name,omitempty"`
@@ -38,13 +39,13 @@ func (r *TokenRequest) logAttrs() []any {
 	return []any{telemetry.KeyState, r.Role, telemetry.KeyName, r.Name, telemetry.KeyUser, r.By}
 }
 
-// TokenResult contains a new token, which is not stored in this form.
+// TokenResult contains a newly created token. The cluster does not store the token in plain text.
 type TokenResult struct {
 	ID      string    `json:"id"`
 	Token   string    `json:"token"`
-	Role    string    `json:"role,omitempty"`   // empty: any
+	Role    string    `json:"role,omitempty"`   // empty if any role is allowed
 	Name    string    `json:"name,omitempty"`   // see TokenRequest
-	Expires time.Time `json:"expires,omitzero"` // zero: never
+	Expires time.Time `json:"expires,omitzero"` // zero if the token never expires
 }
 
 // The states of a token.
@@ -58,17 +59,18 @@ const (
 // TokenInfo describes a token, without its secret.
 type TokenInfo struct {
 	ID      string    `json:"id"`
-	Role    string    `json:"role,omitempty"` // empty: any
+	Role    string    `json:"role,omitempty"` // empty if any role is allowed
 	Name    string    `json:"name,omitempty"` // see TokenRequest
 	State   string    `json:"state"`          // see TokenValid
 	Created time.Time `json:"made"`
 	By      string    `json:"by,omitempty"`
-	Expires time.Time `json:"expires,omitzero"` // zero: never
-	// Ended is when it was used or revoked.
+	Expires time.Time `json:"expires,omitzero"` // zero if the token never expires
+	// Ended is when the token was used or revoked.
 	Ended *time.Time `json:"ended,omitempty"`
 }
 
-// TokenList lists the valid tokens and those that became invalid within a week, oldest first.
+// TokenList lists the valid tokens and the tokens that became invalid during the last week, oldest
+// first.
 type TokenList struct {
 	Tokens []TokenInfo `json:"tokens"`
 }
@@ -91,15 +93,16 @@ func (r *RevokeRequest) logAttrs() []any {
 	return []any{telemetry.KeyName, r.ID, telemetry.KeyUser, r.By}
 }
 
-// RedeemRequest exchanges a token.
+// RedeemRequest exchanges a join token for the cluster secret.
 type RedeemRequest struct {
 	Token string `json:"token"`
-	// For is the node that wants to join. If it would be refused, the token is not used up. It is
-	// sent in the query, which older releases ignore.
+	// For describes the node that wants to join. If the cluster would refuse that node, the token
+	// is not used up. For is sent as query parameters, which older releases ignore.
 	For *AddRequest `json:"-"`
 }
 
-// params allocates For, which check resets if the parameters name no node.
+// params returns the query parameters, and allocates r.For to receive them. The check method later
+// resets r.For if the parameters name no node.
 func (r *RedeemRequest) params() []param {
 	if r.For == nil {
 		r.For = &AddRequest{}
@@ -123,5 +126,6 @@ type RedeemResult struct {
 	Secret string `json:"secret"` // content of the cluster's secret file
 }
 
-// TokenRepeated names the refusal of a used token to a node that has been admitted already.
+// TokenRepeated is the name of the error returned when a node that is already admitted presents its
+// used token again.
 const TokenRepeated = "token_repeated"

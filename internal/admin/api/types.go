@@ -50,7 +50,7 @@ const (
 	StateFollower  State = "follower"  // replicates
 	StatePromoting State = "promoting" // is the leader, and applies its backlog before it serves
 	StateMaster    State = "master"    // accepts writes
-	StateDemoting  State = "demoting"  // was master; its gate is closed, not yet a follower
+	StateDemoting  State = "demoting"  // is stepping down as master: accepts no clients, but is not a follower yet
 	StateFaulty    State = "faulty"    // cannot serve; see its problems
 	StateUnknown   State = "unknown"   // the member is not reachable
 )
@@ -61,7 +61,7 @@ type Status struct {
 	Cluster string `json:"cluster"`
 	// Self is the responding node.
 	Self paxos.NodeID `json:"self"`
-	// Time is the time of the response, by that node's clock.
+	// Time is the time of the response, by the responding node's clock.
 	Time time.Time `json:"time"`
 	// Members are sorted by ID. Other members are described by their latest announcements. A blank
 	// node knows only itself.
@@ -74,9 +74,10 @@ type Status struct {
 	Outage   *Outage   `json:"outage,omitempty"`
 	// ReadOnly is set while the cluster is in read-only mode.
 	ReadOnly bool `json:"read_only,omitempty"`
-	// KeylessTables are those on the responding node's mysqld.
+	// KeylessTables lists the large tables without a usable key on the responding node's mysqld.
 	KeylessTables *KeylessTables `json:"keyless_tables,omitempty"`
-	// Problems are those of the cluster, such as "no master". Each member lists its own.
+	// Problems lists the cluster-wide problems, such as "no master". Problems of a single member
+	// are in its MemberStatus.
 	Problems []Problem `json:"problems"`
 }
 
@@ -94,7 +95,7 @@ type MemberStatus struct {
 	// Alive reports that the member was heard from recently. The responding node is always alive.
 	Alive bool `json:"alive"`
 	// Heard is the time since the last message from the member. It is 0 for the responding node,
-	// and negative if there was none.
+	// and negative if no message has ever arrived.
 	Heard Seconds `json:"heard_seconds"`
 	State State   `json:"state"`
 	// Master reports that the member's gate is open: it accepts writes.
@@ -106,7 +107,8 @@ type MemberStatus struct {
 	// LagTransactions is the number of transactions that are chosen but not yet applied by the
 	// member's mysqld.
 	LagTransactions uint64 `json:"lag_transactions"`
-	// LagSeconds is the age of the oldest of them; 0 if there is none.
+	// LagSeconds is the age of the oldest transaction that is not yet applied; 0 if all are
+	// applied.
 	LagSeconds Seconds `json:"lag_seconds"`
 	Engine     Engine  `json:"engine"`
 	// Backlog is present while the member lags noticeably. Older releases omit it.
@@ -116,13 +118,14 @@ type MemberStatus struct {
 	// Commit is the 95th percentile of the master's wait for a quorum during the last second. It is
 	// 0 on other members, and if there were no commits.
 	Commit Seconds `json:"commit_seconds,omitempty"`
-	// Load is absent on older releases.
+	// Load is the member's current load. Older releases omit it.
 	Load *Load `json:"load,omitempty"`
-	// Flow is present on a master that throttles commits, or has done so.
+	// Flow describes flow control. It is present on a master that is throttling commits or has
+	// throttled them before.
 	Flow *Flow `json:"flow,omitempty"`
 	// DiskFree is the free space on the member's data disk; 0 if unknown.
 	DiskFree int64 `json:"disk_free_bytes,omitempty"`
-	// Rebuild is present while the member obtains new data.
+	// Rebuild is present while the member's data is being rebuilt, for example by cloning.
 	Rebuild *RebuildProgress `json:"copy,omitempty"`
 	// Backup is present on the member that writes backups.
 	Backup *Backup `json:"backup,omitempty"`
@@ -130,18 +133,19 @@ type MemberStatus struct {
 	Follow *FollowStatus `json:"follow,omitempty"`
 	// Ineligible is why the member is not promoted automatically: its data differs or is unverified.
 	Ineligible rowdata.Message `json:"ineligible,omitempty"`
-	// Repaired is present if rows of the member differed from the master's.
+	// Repaired is present if the member has repaired rows that differed from the master's.
 	Repaired *Repaired `json:"repaired,omitempty"`
 	// Audit is present on the master while it runs a consistency check.
 	Audit *AuditProgress `json:"audit,omitempty"`
-	// The addresses are those that others should use.
+	// These are the member's advertised addresses, which clients and other members should use.
 	RWAddr    string    `json:"rw_addr"`
 	ROAddr    string    `json:"ro_addr"`
 	PeerAddr  string    `json:"peer_addr"`
 	AdminAddr string    `json:"admin_addr"`
 	Problems  []Problem `json:"problems"`
-	// CertificateExpires is when the member's current certificate expires. The member renews it
-	// long before. It is zero for a release whose certificates do not expire.
+	// CertificateExpires is when the member's current certificate expires. The member renews the
+	// certificate well before then. The time is zero for a release whose certificates do not
+	// expire.
 	CertificateExpires time.Time `json:"certificate_expires,omitzero"`
 	// SettingsAt is the log position of the latest settings change that the member has applied; 0
 	// if there is none. A release without cluster settings omits it.
@@ -149,8 +153,8 @@ type MemberStatus struct {
 	// AccountsAt is the log position of the latest rotation of internal passwords that the member
 	// has applied; 0 if there was none.
 	AccountsAt paxos.Instance `json:"accounts_at,omitempty"`
-	// Secrets are the fingerprints of the member's cluster secrets. It authenticates itself with
-	// the first, and also accepts the second from others.
+	// Secrets are the fingerprints of the member's cluster secrets. The member authenticates itself
+	// with the first secret, and accepts both secrets from other members.
 	Secrets []string `json:"secrets,omitempty"`
 }
 
@@ -163,8 +167,8 @@ func (m *MemberStatus) EngineStalled() bool {
 type Lease struct {
 	// Holder is the leader according to the member; 0 if there is none.
 	Holder paxos.NodeID `json:"holder"`
-	// Remaining is the time until the lease expires unless it is renewed. It is 0 except on the
-	// holder.
+	// Remaining is the time until the lease expires unless it is renewed. It is 0 on every member
+	// except the lease holder.
 	Remaining Seconds `json:"remaining_seconds"`
 }
 
@@ -178,12 +182,13 @@ type Log struct {
 	// transaction. Both are absent while they are unknown.
 	Limit int64     `json:"limit,omitempty"`
 	Since time.Time `json:"since,omitzero"`
-	// Durable is the instance through which the log's transactions are durable in the member's mysqld.
-	// The member no longer needs the log up to that position.
+	// Durable is the log position through which the member's mysqld has made all transactions
+	// durable. The member no longer needs the log up to that position.
 	Durable paxos.Instance `json:"held"`
-	// RetainedFor are the members for which this one retains the log.
+	// RetainedFor lists the other members for which this member retains the log.
 	RetainedFor []paxos.NodeID `json:"held_by,omitempty"`
-	// RetainedForReaders are the binary log readers for which it does so; see KeptReader.
+	// RetainedForReaders lists the binary log readers for which this member retains the log; see
+	// KeptReader.
 	RetainedForReaders []string `json:"held_by_readers,omitempty"`
 }
 
@@ -195,21 +200,23 @@ type Engine struct {
 	GTIDExecuted string `json:"gtid_executed"`
 	// Vendor is "MySQL" or "Percona Server". Witnesses and older releases omit it.
 	Vendor string `json:"vendor,omitempty"`
-	// Reason says why it is not running; empty while it is.
+	// Reason explains why mysqld is not running. It is empty while mysqld runs.
 	Reason rowdata.Message `json:"reason,omitempty"`
 	PID    int             `json:"pid,omitempty"`
 }
 
-// Flow describes how a master throttles commits so that the best follower, or a member with new
-// data, can keep up; see the setting flow.max_lag.
+// Flow describes how a master throttles commits so that another member can keep up. That member is
+// either the follower with the least lag, or a member that is catching up after receiving new data.
+// See the setting flow.max_lag.
 type Flow struct {
 	// Lag is the lowest replication lag among the followers that could become the master.
 	Lag Seconds `json:"lag_seconds"`
 	// Rate is the master's write limit in bytes per second; 0 is no limit.
 	Rate int64 `json:"rate"`
-	// For is the member with new data that the rate is for; 0 is the best follower.
+	// For is the member with new data for which commits are throttled. It is 0 if they are
+	// throttled for the follower with the least lag.
 	For paxos.NodeID `json:"for,omitempty"`
-	// Waited is the total delay of log values since the node started.
+	// Waited is the total time for which throttling has delayed commits since the node started.
 	Waited Seconds `json:"waited_seconds"`
 }
 
@@ -219,14 +226,15 @@ type RebuildProgress struct {
 	// (catching up after the clone) or proving (verifying the rows against the master).
 	Phase string       `json:"phase"`
 	Donor paxos.NodeID `json:"donor"`
-	Bytes int64        `json:"bytes"` // received, or executed
+	Bytes int64        `json:"bytes"` // bytes cloned or replayed so far
 	Total int64        `json:"total"` // size of the donor's data, or of the log to replay
 	Rate  int64        `json:"rate"`  // bytes per second
 	// Remaining is how long the phase will still take at its present rate.
 	Remaining Seconds `json:"remaining_seconds"`
-	// Reason explains the choice between replaying and cloning; empty if there was no choice.
+	// Reason explains why the member chose to replay the log or to clone. It is empty if only one
+	// method was possible.
 	Reason string `json:"why,omitempty"`
-	// Rows were compared so far, of about RowsTotal.
+	// Rows is the number of rows compared so far, and RowsTotal is the estimated total.
 	Rows      uint64 `json:"rows,omitempty"`
 	RowsTotal int64  `json:"rows_total,omitempty"`
 	// Tables is the number of finished tables, out of TablesTotal.
@@ -234,7 +242,8 @@ type RebuildProgress struct {
 	TablesTotal int `json:"tables_total,omitempty"`
 }
 
-// Verification returns the progress of the phase proving.
+// Verification returns the progress of the "proving" phase, in which the rows are compared with the
+// master's.
 func (c RebuildProgress) Verification() AuditProgress {
 	return AuditProgress{Rows: c.Rows, RowsTotal: uint64(max(c.RowsTotal, 0)), Tables: c.Tables, TablesTotal: c.TablesTotal, Remaining: c.Remaining}
 }
@@ -245,7 +254,8 @@ type InitRequest struct {
 	Members []InitMember `json:"members"`
 	// User is the name of the first client account. If it is empty, none is created.
 	User string `json:"user,omitempty"`
-	// Password is that account's. If it is empty, one is generated and returned in InitResult.
+	// Password is the password of the first account. If it is empty, a password is generated and
+	// returned in InitResult.
 	Password string `json:"password,omitempty"`
 }
 
@@ -285,8 +295,9 @@ type SwitchoverResult struct {
 
 // LogRange is an inclusive range of entries of the replicated log.
 type LogRange struct {
-	// A From of 0 is the oldest retained entry, and a To of 0 the latest one that is chosen when the
-	// request arrives.
+	// From and To are the first and last positions. If From is 0, the range starts at the oldest
+	// retained entry. If To is 0, it ends at the latest entry that is chosen when the request
+	// arrives.
 	From, To paxos.Instance
 }
 
@@ -310,18 +321,19 @@ type LogEntry struct {
 	Kind string `json:"kind"`
 	// Bytes is the length of the entry's data.
 	Bytes int `json:"bytes"`
-	// Epoch and Node are those of the master that wrote the value.
+	// Epoch and Node identify the master that wrote the value.
 	Epoch uint64       `json:"epoch,omitempty"`
 	Node  paxos.NodeID `json:"node,omitempty"`
 	// ServerUUID identifies the master, in an entry that begins an epoch.
 	ServerUUID string `json:"server_uuid,omitempty"`
-	// Void reports that the value has no effect, because a deposed master wrote it. It is omitted
-	// if that cannot be determined, as when the requested entries do not include the start of the epoch.
+	// Void reports that the value has no effect, because a deposed master wrote it. Void is omitted
+	// if this cannot be determined, for example if the requested entries do not include the start
+	// of the epoch.
 	Void         *bool    `json:"void,omitempty"`
 	Transactions []LogTxn `json:"transactions,omitempty"`
 	// Last reports that a chunk is the last one of its transaction.
 	Last bool `json:"last,omitempty"`
-	// Detail is additional information, such as the members of a membership.
+	// Detail is additional information, such as the member list of a membership entry.
 	Detail string `json:"detail,omitempty"`
 }
 

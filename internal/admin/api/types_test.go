@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestSeconds(t *testing.T) {
+func TestSecondsJSONEncoding(t *testing.T) {
 	for in, want := range map[string]Seconds{"0.900": Seconds(900 * time.Millisecond), "-1": Seconds(-time.Second), "2": Seconds(2 * time.Second)} {
 		var s Seconds
 		if err := s.UnmarshalJSON([]byte(in)); err != nil || s != want {
@@ -22,7 +22,7 @@ func TestSeconds(t *testing.T) {
 }
 
 // An error with several causes must not look like several messages.
-func TestAReasonIsOneLine(t *testing.T) {
+func TestErrorReasonIsOneLine(t *testing.T) {
 	e := ToError(errors.Join(errors.New("not connected"), errors.New("no route to host")))
 	if e.Reason != "not connected; no route to host" {
 		t.Errorf("%q", e.Reason)

@@ -9,10 +9,10 @@ import (
 type UndoRequest struct {
 	// GTIDs is a GTID set in MySQL's notation.
 	GTIDs string `json:"gtids"`
-	// Commit commits the undo; otherwise the result is a preview. If rows conflict and Partial is
-	// not set, it fails with the error undo_conflict.
+	// Commit applies the undo. Without it, the result is only a preview. If rows conflict and
+	// Partial is not set, applying the undo fails with the error undo_conflict.
 	Commit bool `json:"commit,omitempty"`
-	// Overwrite restores the old values even where they have been changed again.
+	// Overwrite restores the old values even in rows that later transactions have changed.
 	Overwrite bool `json:"overwrite,omitempty"`
 	// Partial skips conflicting rows and reverts the others.
 	Partial bool `json:"partial,omitempty"`
@@ -23,18 +23,21 @@ type UndoRequest struct {
 // UndoResult describes an undo or its preview.
 type UndoResult struct {
 	Committed bool `json:"committed"`
-	// Rows counts the reverted row changes, and Changed those that conflict.
+	// Rows counts the reverted row changes. Changed counts the row changes that conflict with later
+	// changes.
 	Rows    int `json:"rows"`
 	Changed int `json:"changed"`
 	// AlreadyReverted is the set of selected transactions that an earlier undo has reverted.
 	AlreadyReverted string `json:"already_reverted,omitempty"`
-	// Steps lists the first conflicting changes, followed by the first reverted ones.
+	// Steps is a sample of the row changes: the first few that conflict, followed by the first few
+	// that are reverted.
 	Steps []UndoStep `json:"steps"`
 }
 
 // UndoStep is the inverse of one row change.
 type UndoStep struct {
-	// Change has the row that the transaction left in Before, and the original row in After.
+	// Change is the reverting change. Its Before field is the row as the transaction left it, and
+	// its After field is the original row.
 	Change LogChange `json:"change"`
 	// Key names the columns that identify the row, if the table has a key.
 	Key  []string `json:"key,omitempty"`

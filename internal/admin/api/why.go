@@ -4,7 +4,7 @@ import "github.com/phxsql/phxsql/internal/admin/events"
 
 // WhyQuery selects events of the cluster's history.
 type WhyQuery struct {
-	// Last is the number of newest events; 0 is all.
+	// Last is how many of the newest events to return; 0 returns all events.
 	Last int
 }
 
@@ -15,10 +15,10 @@ func (q *WhyQuery) check() error    { return nil }
 type WhyResult struct {
 	// Failovers are the failover reports, one for each change of master, oldest first.
 	Failovers []events.FailoverReport `json:"accounts"`
-	// Events are all events that the node knows, oldest first. Those that are not in the log yet
-	// have no instance and come last.
+	// Events lists all events that the node knows, oldest first. Events that are not in the
+	// replicated log yet have no log position, and come last.
 	Events []events.Event `json:"events"`
-	// OtherEvents are the remaining events, which belong to no change of master.
+	// OtherEvents lists the events that are not part of any failover report.
 	OtherEvents []events.Event `json:"beside"`
 	// Partition is present while the node is partitioned, and therefore lacks the latest events.
 	Partition *Partition `json:"cut_off,omitempty"`
