@@ -19,7 +19,8 @@ func forbidden(c api.Caller, need api.Access) error {
 
 type callerKey struct{}
 
-// callerOf returns the caller that requireAccess has authenticated. It is zero on an open route.
+// callerOf returns the caller that requireAccess has authenticated. It returns the zero Caller on a
+// route that needs no authentication.
 func callerOf(ctx context.Context) api.Caller {
 	c, _ := ctx.Value(callerKey{}).(api.Caller)
 	return c
@@ -41,7 +42,7 @@ func (s *Server) requireAccess(need api.Access, h http.HandlerFunc) http.Handler
 		switch {
 		case err != nil:
 			w.Header().Set("WWW-Authenticate", "Bearer")
-			w.Header().Set("Connection", "close") // a new connection may present a valid certificate
+			w.Header().Set("Connection", "close") // force the client to reconnect, so that it can present a valid certificate
 		case c.Role < need:
 			err = forbidden(c, need)
 		}

@@ -28,12 +28,12 @@ func requestWithToken(s *Server, route, token string, secure bool) *httptest.Res
 }
 
 // Each role can use exactly the routes that its level allows.
-func TestEachRouteHasItsRole(t *testing.T) {
+func TestEachRouteRequiresItsAccessLevel(t *testing.T) {
 	s := newServer(&fakeNode{}, Options{Console: http.RedirectHandler("/", http.StatusFound)})
 	for _, r := range api.Routes() {
 		route, need := r.Pattern(), r.Role
 		if r == api.Discover.Route {
-			continue // it takes no tokens
+			continue // this route does not accept tokens
 		}
 		for token, has := range map[string]api.Access{"": api.AccessOpen, "nobody's": api.AccessOpen,
 			"look": api.AccessLook, "operate": api.AccessOperate, "members": api.AccessMembers} {
@@ -74,8 +74,9 @@ func TestMetricsCanRequireAuthentication(t *testing.T) {
 	}
 }
 
-// Settings that run SQL in clients' sessions require the role members, in every spelling of their keys.
-func TestOperatorsCannotRunSQLAsClients(t *testing.T) {
+// Changing a setting that runs SQL in clients' sessions requires the role "members", however the
+// setting's key is spelled.
+func TestOperateRoleCannotChangeSettingsThatRunSQL(t *testing.T) {
 	s := newServer(&fakeNode{}, Options{})
 	for key, privileged := range map[string]bool{
 		"mysqld.init_connect": true, "mysqld.maximum_init_conn": true, "mysqld.mandatory_roles": true, "mysqld.sql_mode": false,
@@ -97,8 +98,9 @@ func TestOperatorsCannotRunSQLAsClients(t *testing.T) {
 	}
 }
 
-// The action log names the token, even if its role is insufficient.
-func TestActionsNameTheToken(t *testing.T) {
+// The action log records the token's name, even if the token's role is insufficient for the
+// request.
+func TestActionLogRecordsTokenName(t *testing.T) {
 	var record bytes.Buffer
 	s := newServer(&fakeNode{}, Options{Actions: &record})
 	requestWithToken(s, "POST /v1/switchover", "look", true)
@@ -114,5 +116,5 @@ func TestActionsNameTheToken(t *testing.T) {
 	}
 }
 
-// Handler returns the routes, for tests and for mounting in another server.
+// Handler returns the server's HTTP handler, for tests and for mounting in another server.
 func (s *Server) Handler() http.Handler { return s.mux }

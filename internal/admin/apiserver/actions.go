@@ -13,15 +13,16 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// maxActions is the capacity of the queue of actions to write. Any excess appears only in the
-// node's log.
+// maxActions is the capacity of the queue for the action log. If the queue is full, further actions
+// appear only in the node's regular log.
 const maxActions = 1000
 
 // Action is one line of the action log, which records who changed the cluster.
 type Action struct {
-	Time time.Time `json:"time"` // when it was requested
-	// Client is the remote address. Certificate is the owner of the client's certificate, "join
-	// token", or "token" and its name. By is the caller's self-reported identity.
+	Time time.Time `json:"time"` // when the request arrived
+	// Client is the remote address. Certificate identifies the credential: it is the owner of the
+	// client's certificate, the text "join token", or "token" followed by the token's name. By is
+	// the caller's self-reported identity.
 	Client      string `json:"client"`
 	Certificate string `json:"certificate"`
 	By          string `json:"by,omitempty"`
@@ -54,8 +55,8 @@ func addDetail(ctx context.Context, pairs ...any) {
 }
 
 // withActionLog wraps next so that each request is added to the action log when it ends. Read-only
-// requests are omitted. So are unauthenticated ones, which could fill the disk; they appear in the
-// node's log.
+// requests are omitted. Unauthenticated requests are also omitted, because they could fill the
+// disk; they appear in the node's regular log.
 func (s *Server) withActionLog(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if s.o.Actions == nil || r.Method == http.MethodGet || r.URL.Path == api.OpenClone.Path {
@@ -128,5 +129,5 @@ func (w *statusWriter) WriteHeader(code int) {
 	w.ResponseWriter.WriteHeader(code)
 }
 
-// Unwrap is for http.ResponseController.
+// Unwrap lets http.ResponseController reach the underlying writer.
 func (w *statusWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }

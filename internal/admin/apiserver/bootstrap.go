@@ -9,8 +9,9 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// HandleDiscovery serves api.Discover. It requires the cluster secret, but no member's key: a node
-// with a new disk has none. report receives the hosts that the caller knows.
+// HandleDiscovery serves api.Discover. The caller must have the cluster secret, but needs no member
+// key, because a node with a new disk has no such key. The function report is passed the hosts that
+// the caller knows.
 func HandleDiscovery(report func(known []string) (api.Discovery, error)) Handler {
 	return Handler{api.Discover.Route, func(s *Server, w http.ResponseWriter, r *http.Request) {
 		if !hasCertificate(r) {
@@ -21,8 +22,9 @@ func HandleDiscovery(report func(known []string) (api.Discovery, error)) Handler
 	}}
 }
 
-// NewBootstrap returns the server of a node that has no ID yet. It answers probes and discovery, and
-// refuses all other requests with the problem that waiting returns.
+// NewBootstrap returns the admin server for a node that has no ID yet. The server answers probes
+// and discovery requests. It refuses all other requests, and calls the function waiting to get the
+// reason.
 func NewBootstrap(t func() *tls.Config, log *slog.Logger, report func(known []string) api.Discovery, waiting func() api.Problem) *Server {
 	s := &Server{o: Options{TLS: t}, log: log, mux: http.NewServeMux(), bodyTimeout: bodyLimit}
 	s.register([]Handler{

@@ -11,7 +11,7 @@ import (
 )
 
 // A clone stream passes through the admin port, and only cluster members can open one.
-func TestCopyGoesThroughTheAdminPort(t *testing.T) {
+func TestCloneStreamPassesThroughAdminPort(t *testing.T) {
 	addr := serve(t, &fakeNode{}, Options{})
 	c, err := api.DialClone(t.Context(), addr, api.ClientTLS(credentials(t, "a", 7)))
 	if err != nil {

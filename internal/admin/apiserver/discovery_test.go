@@ -20,7 +20,7 @@ func askWithCertificate(s *Server, path string) *httptest.ResponseRecorder {
 	return w
 }
 
-func TestDiscoveryRequiresTheSecretButNoKey(t *testing.T) {
+func TestDiscoveryRequiresClusterSecretButNoMemberKey(t *testing.T) {
 	s := newServer(&fakeNode{}, Options{VerifyCertificate: func(*tls.ConnectionState) error { return errors.New("no member's key") }})
 	if w := askWithCertificate(s, api.Discover.Path); w.Code != http.StatusOK {
 		t.Errorf("with a certificate: %d %s", w.Code, w.Body)
@@ -30,7 +30,7 @@ func TestDiscoveryRequiresTheSecretButNoKey(t *testing.T) {
 	}
 }
 
-func TestBootstrapServer(t *testing.T) {
+func TestBootstrapServerAnswersOnlyProbesAndDiscovery(t *testing.T) {
 	s := NewBootstrap(nil, slog.New(slog.DiscardHandler), func([]string) api.Discovery { return api.Discovery{} }, func() api.Problem {
 		return api.Problem{Name: "members_silent", Reason: "db2 does not respond"}
 	})

@@ -7,7 +7,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// events returns the events after a sequence number. If there are none, it waits for one.
+// events returns the events after a sequence number. If there are no such events yet, it waits for
+// the next event.
 func (s *Server) events(ctx context.Context, q api.EventsQuery) (api.EventsResult, error) {
 	none := api.EventsResult{Events: []telemetry.Event{}, Last: q.After}
 	if s.o.Events == nil {

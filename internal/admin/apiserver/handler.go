@@ -19,8 +19,9 @@ type Handler struct {
 	serve func(*Server, http.ResponseWriter, *http.Request)
 }
 
-// Handle serves an endpoint with f. f is called concurrently, with valid requests and the endpoint's
-// timeout. The error that it returns determines the response; see api.Error.
+// Handle returns a Handler that serves an endpoint by calling f. Calls of f can be concurrent. Each
+// call gets a validated request, and a context with the endpoint's timeout. An error from f
+// determines the error response; see api.Error.
 func Handle[Request, Response any](e api.Endpoint[Request, Response], f func(context.Context, Request) (Response, error)) Handler {
 	return Handler{e.Route, func(s *Server, w http.ResponseWriter, r *http.Request) { call(s, w, r, e, f) }}
 }
@@ -81,7 +82,7 @@ func HandleStream[Request, Item any](e api.Stream[Request, Item], f func(ctx con
 		out := &lineWriter{w: w, r: r}
 		if e.EarlyHeader {
 			out.begin()
-			_ = http.NewResponseController(w).Flush() // like deadlines, unsupported in tests without a connection
+			_ = http.NewResponseController(w).Flush() // flushing is unsupported only in tests, which have no connection
 		}
 		switch err := f(r.Context(), req, func(item Item) error { return out.write(e.ItemField, item) }); {
 		case err == nil:
@@ -98,7 +99,7 @@ func HandleStream[Request, Item any](e api.Stream[Request, Item], f func(ctx con
 type lineWriter struct {
 	w     http.ResponseWriter
 	r     *http.Request
-	begun bool // the HTTP status can no longer report an error
+	begun bool // the header has been sent, so the HTTP status can no longer report an error
 }
 
 func (l *lineWriter) begin() {

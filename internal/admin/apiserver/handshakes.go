@@ -16,9 +16,9 @@ const (
 	handshakeClients      = 64          // clients that are tracked; the table is reset when it is full
 )
 
-// handshakeLog receives the error log of net/http. A refused certificate, the client's or this
-// node's, is logged as a warning: the client is foreign, or has mistaken this node for another.
-// Everything else, such as a client that disconnects, is logged at debug level.
+// handshakeLog receives the error log of net/http. It logs a warning if either side refuses the
+// other's certificate. That means that the client belongs to another cluster, or has connected to
+// the wrong node. Everything else, such as a client that disconnects, is logged at debug level.
 type handshakeLog struct {
 	log *slog.Logger
 
@@ -45,8 +45,8 @@ func (h *handshakeLog) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// shouldWarn reports whether no warning about the client was logged recently, and if so records
-// this one.
+// shouldWarn reports whether a warning about the client is due, because none was logged recently.
+// If so, it records the time of the new warning.
 func (h *handshakeLog) shouldWarn(client string, now time.Time) bool {
 	host, _, err := net.SplitHostPort(client)
 	if err != nil {

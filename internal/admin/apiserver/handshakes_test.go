@@ -15,7 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
-// lockedBuffer is a buffer for several goroutines.
+// lockedBuffer is a buffer that is safe for concurrent use.
 type lockedBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer

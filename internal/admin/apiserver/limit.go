@@ -20,14 +20,15 @@ const bodyLimit = 10 * time.Second
 func withBodyTimeout(next http.Handler, limit time.Duration) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ContentLength != 0 {
-			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(limit)) // tests have no connection
+			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(limit)) // fails only in tests, which have no connection
 		}
 		next.ServeHTTP(w, r)
 	})
 }
 
-// sharedListener lets no address hold more than api.MaxConnections connections. At the limit, a new one replaces
-// the oldest one without a request in progress; if there is none, it is closed.
+// sharedListener limits each client address to api.MaxConnections connections. At the limit, a new
+// connection replaces the oldest idle connection. If no connection is idle, the new connection is
+// closed.
 type sharedListener struct {
 	net.Listener
 	mu   sync.Mutex
@@ -55,7 +56,8 @@ func (l *sharedListener) Accept() (net.Conn, error) {
 	}
 }
 
-// add returns the connection to close if the address is now above its limit. That may be the new one.
+// add registers a new connection. If its address is now above the limit, add returns a connection
+// to close, which may be the new connection itself.
 func (l *sharedListener) add(c *sharedConn) *sharedConn {
 	l.mu.Lock()
 	defer l.mu.Unlock()

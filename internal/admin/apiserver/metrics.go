@@ -12,8 +12,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// statusMetrics turns the status into metrics at each scrape, so that both always
-// agree.
+// statusMetrics converts the node's status to metrics at each scrape, so that the metrics always
+// agree with the status.
 type statusMetrics struct {
 	status func(context.Context) (api.Status, error)
 	telemetry.Descriptions

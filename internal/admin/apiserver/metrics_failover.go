@@ -6,8 +6,8 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// failoverMetrics reports the estimate and its cause. Labels never hold the text of a statement,
-// because metrics may be readable without a token.
+// failoverMetrics reports the estimated failover time and its main cause. Labels never hold the
+// text of a statement, because metrics may be readable without a token.
 func failoverMetrics(st api.Status, gauge func(name string, v float64, labels ...string)) {
 	keyless := 0
 	if st.KeylessTables != nil {

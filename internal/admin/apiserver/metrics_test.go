@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-func TestStatusAsMetrics(t *testing.T) {
+func TestStatusIsExportedAsMetrics(t *testing.T) {
 	n := &fakeNode{status: api.Status{Self: 2, Problems: []api.Problem{{Name: "x"}}, Members: []api.MemberStatus{
 		{ID: 1, Name: "a"},
 		{ID: 2, Name: "b", Alive: true, State: api.StateMaster, Master: true, Epoch: 4, Lease: api.Lease{Holder: 2, Remaining: api.Seconds(800 * time.Millisecond)},

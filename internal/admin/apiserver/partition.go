@@ -20,12 +20,11 @@ func (s *Server) partition(ctx context.Context) *api.Partition {
 	return st.Partition
 }
 
-// leaderless are the errors with which a node refuses a request because it knows no leader or
-// master.
+// leaderless lists the names of the errors that mean that a node knows of no leader or master.
 var leaderless = []string{"no_leader", "no_master", "not_master"}
 
-// explainPartition rewrites a leaderless error on a partitioned node, to say that a master may
-// exist that this node cannot reach.
+// explainPartition rewords a "no leader" or "no master" error if this node is partitioned. The new
+// text says that the cluster may have a master that this node cannot reach.
 func (s *Server) explainPartition(r *http.Request, e *api.Error) {
 	if !slices.Contains(leaderless, e.Name) {
 		return
@@ -36,8 +35,8 @@ func (s *Server) explainPartition(r *http.Request, e *api.Error) {
 	}
 }
 
-// HandleWhy serves api.GetWhy. newest returns the newest n events that the node knows, oldest first;
-// 0 is all.
+// HandleWhy serves api.GetWhy. The function newest must return the node's n most recent events,
+// oldest first, or all events if n is 0.
 func HandleWhy(newest func(n int) []events.Event) Handler {
 	return Handler{api.GetWhy.Route, func(s *Server, w http.ResponseWriter, r *http.Request) {
 		call(s, w, r, api.GetWhy, func(ctx context.Context, q api.WhyQuery) (api.WhyResult, error) {
@@ -60,7 +59,8 @@ func HandleEndSession(end func(context.Context, api.EndSessionRequest) (api.EndS
 	}}
 }
 
-// requireAlive rejects a request for a member that is not alive, which would otherwise block.
+// requireAlive returns an error if the given member is not alive. A request to such a member would
+// block.
 func (s *Server) requireAlive(ctx context.Context, id paxos.NodeID) error {
 	st, err := s.o.Status(ctx)
 	if err != nil {

@@ -15,14 +15,16 @@ func (s *Server) health(w http.ResponseWriter, r *http.Request) {
 	writeHealth(w, r, m, m.State == api.StateBlank || m.State == api.StateWitness || m.State == api.StateFollower || m.State == api.StateMaster)
 }
 
-// primary responds with 200 on the master. The node that replicates from a source server also
-// qualifies: its read-write port forwards to the source.
+// primary responds with 200 on the master. During an import, it also responds with 200 on the node
+// that replicates from the source server, because that node's read-write port forwards to the
+// source.
 func (s *Server) primary(w http.ResponseWriter, r *http.Request) {
 	m := s.self(r)
 	writeHealth(w, r, m, m.Master || m.Follow != nil && m.Follow.Connected && m.Follow.State == api.FollowRunning)
 }
 
-// replica responds with 200 on a follower that responds and is within the requested lag.
+// replica responds with 200 if this node is a follower, its mysqld is responsive, and its lag is
+// within the requested limit.
 func (s *Server) replica(w http.ResponseWriter, r *http.Request) {
 	var q api.ReplicaQuery
 	if err := api.GetReplica.Parse(&q, r.URL.Query()); err != nil {
@@ -62,8 +64,9 @@ func withinLag(m api.MemberStatus, limit time.Duration) bool {
 
 func (*Server) live(w http.ResponseWriter, r *http.Request) { writeProbe(w, r, "") }
 
-// HandleReadiness serves api.GetReadiness. notReady returns "" if the node serves clients and another
-// member may be restarted, and otherwise the reason. Anyone may read it.
+// HandleReadiness serves api.GetReadiness. The function notReady returns "" if the node serves
+// clients and another member may be restarted. Otherwise it returns the reason, which is shown even
+// to unauthenticated callers.
 func HandleReadiness(notReady func(context.Context) string) Handler {
 	return Handler{api.GetReadiness.Route, func(_ *Server, w http.ResponseWriter, r *http.Request) { writeProbe(w, r, notReady(r.Context())) }}
 }

@@ -7,13 +7,13 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-func TestLoadBalancersFindNodes(t *testing.T) {
+func TestLoadBalancerHealthChecksReflectRoleAndLag(t *testing.T) {
 	master := api.MemberStatus{ID: 1, State: api.StateMaster, Master: true, Lease: api.Lease{Holder: 1}}
 	follower := api.MemberStatus{ID: 1, State: api.StateFollower, Lease: api.Lease{Holder: 2}}
 	late, alone := follower, follower
 	late.LagSeconds = api.Seconds(6 * time.Second)
 	alone.Lease = api.Lease{}
-	hung := follower // its last known lag is stale, and clients would block on it
+	hung := follower // a follower with a hung mysqld: its reported lag is stale, and its clients would block
 	hung.Problems = []api.Problem{{Name: "engine_stalled"}}
 	for _, c := range []struct {
 		name                     string

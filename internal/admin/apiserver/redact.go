@@ -16,9 +16,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The role look must not see row data. Every response passes through visibleTo, which finds the
-// fields to redact by their types, at any depth. The text of problems, events and log records is
-// built from errors, so it is redacted unless it is listed here as never quoting a mysqld error.
+// Callers with the role "look" must not see row data. Every response passes through visibleTo,
+// which finds the fields to redact by their types, at any depth. The text of problems, events and
+// log records can quote mysqld errors, which may contain row data. Such text is redacted unless the
+// lists below mark it as safe.
 var (
 	publicProblems = []string{
 		"address_taken", "address_unreachable", "blank", "certificate_expired", "client_addresses", "clock_skewed", "commit_stalled", "cut_off",
@@ -43,12 +44,12 @@ var (
 	}
 )
 
-// endpointCredentials matches access keys in the endpoint of a backup target, which earlier releases
-// accepted.
+// endpointCredentials matches access keys that are embedded in the endpoint URL of a backup target.
+// Earlier releases accepted such URLs.
 var endpointCredentials = regexp.MustCompile(`(?i)(endpoint=(?:https?(?:://|%3A%2F%2F))?)[^&\s]*(?:@|%40)`)
 
-// visibleTo returns a response as the caller of a request may see it. It does not modify the response,
-// which can share memory with the node's state.
+// visibleTo returns the response without the data that the caller may not see. It does not modify
+// the original, which can share memory with the node's state.
 func visibleTo(ctx context.Context, response any) any {
 	if callerOf(ctx).Role != api.AccessLook {
 		return response
@@ -58,7 +59,8 @@ func visibleTo(ctx context.Context, response any) any {
 	return response
 }
 
-// redact changes an addressable value in place. It first copies whatever the value refers to.
+// redact removes row data from an addressable value, in place. It copies any data that the value
+// points to before changing that data.
 func redact(v reflect.Value) {
 	if redactByType(v.Addr().Interface()) || v.IsZero() {
 		return
@@ -98,8 +100,8 @@ func redactedCopy(v reflect.Value) reflect.Value {
 	return c
 }
 
-// redactByType has the rule for each type that can hold row data. It reports whether the fields of the
-// value need no further redaction.
+// redactByType applies the redaction rule for the type of a value, if that type can hold row data.
+// It returns true if the fields of the value need no further redaction.
 func redactByType(pointer any) (done bool) {
 	switch v := pointer.(type) {
 	case *string:
@@ -112,7 +114,7 @@ func redactByType(pointer any) (done bool) {
 		redactUnless(false, v)
 	case *api.Problem:
 		redactUnless(slices.Contains(publicProblems, v.Name), &v.Reason)
-	case *api.Error: // a refusal describes the request
+	case *api.Error: // an error with a 4xx status describes only the request, so its reason is kept
 		redactUnless(v.Status < http.StatusInternalServerError || slices.Contains(publicProblems, v.Name), &v.Reason)
 		return true
 	case *events.Event:
@@ -120,10 +122,10 @@ func redactByType(pointer any) (done bool) {
 	case *events.FailoverReport:
 		public := slices.Contains(publicCauses, v.Cause)
 		redactUnless(public, &v.Reason)
-		redactUnless(public || v.Old != v.New, &v.Observed) // a master that succeeds itself repeats why it ended
+		redactUnless(public || v.Old != v.New, &v.Observed) // if the same node became master again, Observed repeats Reason
 	case *telemetry.EventAttr:
 		redactUnless(slices.Contains(publicLogKeys, v.Key), &v.Value)
-	case *api.LogEntry: // Describer writes the details of these kinds; the others quote the entry
+	case *api.LogEntry: // Detail can quote the entry's data, except for the two kinds below
 		if v.Kind != paxos.Membership.String() && v.Kind != entry.Chunk.String() {
 			v.Detail = ""
 		}

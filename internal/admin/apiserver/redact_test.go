@@ -14,7 +14,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// planted returns a value in which every optional part is present and every string names its field.
+// planted returns a value of type T with all optional parts filled in. Each string holds the name
+// of its own field.
 func planted[T any]() (v T) {
 	plant(reflect.ValueOf(&v).Elem(), "")
 	return v
@@ -40,7 +41,8 @@ func plant(v reflect.Value, name string) {
 	}
 }
 
-// plantedHandlers return the same memory to every caller, as a real node may.
+// plantedHandlers returns handlers whose responses are built by planted. Every caller gets the same
+// response object, as can happen on a real node.
 func plantedHandlers() []Handler {
 	follow := planted[api.FollowStatus]()
 	follow.Compared.Differ = append(follow.Compared.Differ, "[earlier release]")
@@ -67,7 +69,7 @@ func plantedHandlers() []Handler {
 	}
 }
 
-func TestRoleLookSeesNoRowData(t *testing.T) {
+func TestReadOnlyRoleSeesNoRowData(t *testing.T) {
 	private := []string{
 		"Session.Statement", "LogEntry.Detail", "Audit.Range", "Event.Reason", "Problem.Reason", "Engine.Reason", "MemberStatus.Ineligible",
 		"FollowPause.Statement", "FollowPause.Reason", "FollowStatus.Skipped", "FollowCompared.Differ", "FollowCompared.Skipped",
@@ -94,7 +96,7 @@ func TestRoleLookSeesNoRowData(t *testing.T) {
 	log.LogAttrs(t.Context(), slog.LevelInfo, "planted", attrs...)
 	s := newServer(n, Options{Handlers: plantedHandlers(), Events: ring, Console: http.NotFoundHandler()})
 
-	for _, role := range []string{"look", "operate"} { // in this order: redaction must not change the node's state
+	for _, role := range []string{"look", "operate"} { // "look" goes first, to check that redaction leaves the node's state unchanged
 		var all strings.Builder
 		for _, r := range api.Routes() {
 			route := r.Pattern()
@@ -121,7 +123,7 @@ func TestRoleLookSeesNoRowData(t *testing.T) {
 	}
 }
 
-func TestRedactionKeepsFailuresAndRefusals(t *testing.T) {
+func TestRedactionDoesNotHideFailuresOrRequestErrors(t *testing.T) {
 	n := &fakeNode{}
 	n.status = api.Status{Members: []api.MemberStatus{{Alive: true, Backup: &api.Backup{Trial: &api.BackupTrial{Defect: "id = 7"}}}}}
 	st, _ := visibleTo(context.WithValue(t.Context(), callerKey{}, api.Caller{Role: api.AccessLook}), n.status).(api.Status)

@@ -36,7 +36,8 @@ type Options struct {
 	Handlers []Handler
 	Events   *telemetry.Events   // may be nil: no events
 	Metrics  prometheus.Gatherer // further metrics; may be nil
-	// OpenMetrics reports whether metrics can be read without authentication; nil allows it.
+	// OpenMetrics reports whether metrics can be read without authentication. If it is nil, they
+	// can.
 	OpenMetrics func() bool
 	Logger      *slog.Logger
 	// Actions receives the action log, one Action per line; may be nil.
@@ -46,10 +47,12 @@ type Options struct {
 	// TLS is called once for each Serve; see api.ServerTLS. If it is nil, the server uses no TLS and
 	// refuses all routes that require authentication.
 	TLS func() *tls.Config
-	// VerifyCertificate is called for each request with a certificate. It rejects a certificate that is
-	// derived from the cluster secret but whose owner is no longer a member. Nil accepts all.
+	// VerifyCertificate is called for each request with a certificate. It rejects a certificate
+	// that is derived from the cluster secret but whose owner is no longer a member. If it is nil,
+	// this check is skipped.
 	VerifyCertificate func(*tls.ConnectionState) error
-	// VerifyToken returns the owner of a token, or the reason for which it is refused. Nil refuses all.
+	// VerifyToken returns the owner of a token, or an error that explains why the token is refused.
+	// If it is nil, all tokens are refused.
 	VerifyToken func(token string) (api.Caller, error)
 }
 
@@ -117,7 +120,8 @@ func (s *Server) metricsHandler() Handler {
 	}}
 }
 
-// register puts each handler behind the role of its route and the action log.
+// register adds each handler to the router, wrapped with the access check for its route and with
+// action logging.
 func (s *Server) register(handlers []Handler) {
 	for _, h := range handlers {
 		serve := func(w http.ResponseWriter, r *http.Request) { h.serve(s, w, r) }
@@ -176,7 +180,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 		close(stop)
 		select {
 		case <-recorded:
-		case <-time.After(shutdownTimeout): // the disk hangs
+		case <-time.After(shutdownTimeout): // do not wait longer for a stalled disk
 		}
 	}()
 	done := make(chan error, 1)
@@ -191,7 +195,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	if hs.Shutdown(grace) != nil {
 		_ = hs.Close()
 	}
-	_ = <-done // http.ErrServerClosed
+	_ = <-done // the result is always http.ErrServerClosed
 	return nil
 }
 
@@ -217,7 +221,7 @@ func WriteError(w http.ResponseWriter, r *http.Request, err error) {
 func writeJSON(w http.ResponseWriter, r *http.Request, code int, v any) {
 	b, err := json.Marshal(visibleTo(r.Context(), v))
 	if err != nil {
-		panic(fmt.Sprintf("api: encode response: %v", err)) // our own types: cannot fail
+		panic(fmt.Sprintf("api: encode response: %v", err)) // encoding our own types cannot fail
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)

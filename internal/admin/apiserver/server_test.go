@@ -77,8 +77,9 @@ func respondWith[Request, Response any](e api.Endpoint[Request, Response], res R
 	return Handle(e, func(context.Context, Request) (Response, error) { return res, nil })
 }
 
-// newServer returns a server that serves every route: with o.Handlers, with the node, or else with
-// an empty response. Each of its tokens is the name of its role.
+// newServer returns a server that serves every route. A route is handled by o.Handlers if possible,
+// then by the fake node, and otherwise gets an empty response. The server accepts the name of a
+// role as a token for that role.
 func newServer(n *fakeNode, o Options) *Server {
 	if o.Status == nil {
 		o.Status = n.Status
@@ -197,7 +198,7 @@ func TestErrorsKeepNameHintAndCode(t *testing.T) {
 	}
 }
 
-func TestInit(t *testing.T) {
+func TestInitRequestRoundTrip(t *testing.T) {
 	n := &fakeNode{}
 	addr := serve(t, n, Options{})
 	req := api.InitRequest{Members: []api.InitMember{{ID: 1, Peer: "a:1"}, {ID: 2, Peer: "b:1"}}, User: "app"}
@@ -280,7 +281,7 @@ func TestLogStreamErrors(t *testing.T) {
 	}
 }
 
-func TestEvents(t *testing.T) {
+func TestEventsRouteReturnsNodeEvents(t *testing.T) {
 	es := telemetry.NewEvents(0)
 	log, err := telemetry.NewLogger(io.Discard, telemetry.LogOptions{Events: es})
 	if err != nil {
@@ -310,7 +311,7 @@ func TestEvents(t *testing.T) {
 	}
 }
 
-func TestAnotherClustersSecretIsRefused(t *testing.T) {
+func TestSecretOfAnotherClusterIsRefused(t *testing.T) {
 	addr := serve(t, &fakeNode{}, Options{})
 	c := api.NewClient([]string{addr}, api.ClientTLS(credentials(t, "b", 1)))
 	defer c.Close()
@@ -358,7 +359,7 @@ func TestUnauthenticatedClientsGetOnlyHealthAndMetrics(t *testing.T) {
 	}
 }
 
-func TestHealthFollowsTheState(t *testing.T) {
+func TestHealthCheckReflectsNodeState(t *testing.T) {
 	n := &fakeNode{}
 	s := newServer(n, Options{Logger: slog.New(slog.DiscardHandler)})
 	for state, want := range map[api.State]int{
@@ -373,7 +374,7 @@ func TestHealthFollowsTheState(t *testing.T) {
 }
 
 // A handler has a deadline only if its route has a timeout.
-func TestHandlerGetsTheRoutesTimeout(t *testing.T) {
+func TestHandlerDeadlineComesFromRouteTimeout(t *testing.T) {
 	limited := func(ctx context.Context) error {
 		if deadline, ok := ctx.Deadline(); ok {
 			return api.Refused("limited", time.Until(deadline).Round(time.Hour).String(), "")
@@ -405,7 +406,7 @@ func TestOnlyAuditAcceptsAnEmptyBody(t *testing.T) {
 	}
 }
 
-func TestBadRequests(t *testing.T) {
+func TestMalformedRequestsAreRejected(t *testing.T) {
 	n := &fakeNode{}
 	addr := serve(t, n, Options{})
 	hc := &http.Client{Transport: &http.Transport{TLSClientConfig: api.ClientTLS(credentials(t, "a", 2))}}
@@ -469,6 +470,6 @@ func TestClientSkipsNodeAfterHandshakeTimeout(t *testing.T) {
 		t.Errorf("%+v, %v", st, err)
 	}
 	if _, err := c.At(hung.Addr().String()).Status(t.Context()); !strings.Contains(hint.Of(err), "does not respond") {
-		t.Errorf("%v, hint: %s", err, hint.Of(err)) // the hint must not suggest starting a running node
+		t.Errorf("%v, hint: %s", err, hint.Of(err)) // the node is running, so the hint must not suggest starting it
 	}
 }
