@@ -28,8 +28,8 @@ func (c *Config) checkBackup(k *checker) {
 	}
 }
 
-// StagingDirOf returns a node's subdirectory of backup.staging_dir, or "" if that is not set. Nodes
-// of one machine may share the setting.
+// StagingDirOf returns the node's own subdirectory of backup.staging_dir, or "" if that setting is
+// empty. Each node has a subdirectory so that nodes on one machine can share the setting.
 func StagingDirOf(c *Config) string {
 	if c.Backup.StagingDir == "" {
 		return ""

@@ -21,7 +21,7 @@ func parseTimeOfDay(text string) (timeOfDay, error) {
 	name = strings.TrimSpace(name)
 	t, err := time.Parse("15:04", clock)
 	zone, zoneErr := time.LoadLocation(name)
-	if err != nil || zoneErr != nil || name == "Local" { // members may have different local zones
+	if err != nil || zoneErr != nil || name == "Local" { // "Local" is refused, because members may be in different time zones
 		return timeOfDay{zone: time.UTC}, hint.Add(fmt.Errorf("%q is not a time of day", text), `use "02:30" for UTC, or "02:30 Asia/Shanghai"`)
 	}
 	return timeOfDay{t.Hour(), t.Minute(), zone}, nil
@@ -33,9 +33,10 @@ func (d timeOfDay) on(t time.Time, days int) time.Time {
 	return time.Date(year, month, date+days, d.hour, d.minute, 0, 0, d.zone)
 }
 
-// Zone returns the time zone of backup.time, in which days, weeks and months begin.
+// Zone returns the time zone of backup.time. The zone determines when the days, weeks and months of
+// backup retention begin.
 func (b Backup) Zone() *time.Location {
-	d, _ := parseTimeOfDay(b.Time) // UTC without a time
+	d, _ := parseTimeOfDay(b.Time) // the zone is UTC if backup.time is empty
 	return d.zone
 }
 
@@ -46,7 +47,7 @@ func (b Backup) NextFull(last time.Time) time.Time {
 	if err != nil {
 		return last.Add(interval)
 	}
-	start := d.on(last, 0) // the latest occurrence that is not after last
+	start := d.on(last, 0) // find the latest scheduled time at or before the last backup
 	if start.After(last) {
 		start = d.on(last, -1)
 	}

@@ -26,7 +26,8 @@ type Bucket struct {
 	Name     string
 	Prefix   string // empty, or ends with a slash
 	Region   string
-	// Addressing is AddressingVirtual, AddressingPath, or empty to choose by the endpoint.
+	// Addressing is AddressingVirtual or AddressingPath. If it is empty, the endpoint determines
+	// the addressing style.
 	Addressing string
 }
 

@@ -17,9 +17,10 @@ import (
 type Bootstrap struct {
 	// Members are the hosts of all members, separated by commas. All use the same ports.
 	Members string `toml:"members"`
-	// Create allows a new cluster when all hosts are empty.
+	// Create allows the nodes to create a new cluster if none of the hosts has data.
 	Create bool `toml:"create"`
-	// CreateUntil is a time in RFC 3339 format after which Create allows only a restore; empty is never.
+	// CreateUntil is a deadline in RFC 3339 format. After it, a new cluster can be created only by
+	// restoring a backup. Empty means no deadline.
 	CreateUntil string `toml:"create_until"`
 	// ReportOutdated reports a problem if Members differs from the cluster's hosts.
 	ReportOutdated bool `toml:"report_outdated"`
@@ -29,7 +30,8 @@ type Bootstrap struct {
 	// RestoreFrom is a backup target from which a new cluster gets its data.
 	RestoreFrom    string `toml:"restore_from"`
 	RestoreKeyFile string `toml:"restore_key_file"`
-	// RestoreAt is a time in RFC 3339 format; empty is the latest.
+	// RestoreAt is the point in time to restore, in RFC 3339 format. Empty means the latest
+	// possible time.
 	RestoreAt      string `toml:"restore_at"`
 	RestoreCluster string `toml:"restore_cluster"`
 }
@@ -96,10 +98,11 @@ func (c *Config) checkBootstrap(k *checker) {
 	k.add(err == nil, "bootstrap.restore_at", fmt.Sprintf("%q is not a time", b.RestoreAt), "use RFC 3339, such as 2026-12-18T10:42:07Z")
 }
 
-// adoptListedName gives a node without advertise.host the entry of bootstrap.members that begins
-// with the machine's name, and names a node without node.name after its host.
+// adoptListedName fills in two defaults from bootstrap.members. If advertise.host is empty, it is
+// set to the listed host that begins with this machine's name. If node.name is empty, the node is
+// named after its host.
 func (c *Config) adoptListedName() {
-	machine, _ := os.Hostname() // Advertised reports a failure
+	machine, _ := os.Hostname() // an error is reported later, by Config.Advertised
 	hosts := c.Bootstrap.Hosts()
 	i := slices.Index(hosts, machine)
 	if i < 0 {

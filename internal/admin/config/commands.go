@@ -15,8 +15,8 @@ const PackagedFile = "/etc/phxsql/node.toml"
 // FileVariable is the environment variable that names the configuration if --config is omitted.
 const FileVariable = "PHXSQL_CONFIG"
 
-// commandCertLifetime is the lifetime of a command's client certificate. A command that runs longer
-// renews it.
+// commandCertLifetime is the lifetime of the client certificate that a phxsql command uses. A
+// command that runs longer renews its certificate.
 const commandCertLifetime = time.Hour
 
 // CommandCredentials returns the node's credentials, for a command that authenticates as that node.

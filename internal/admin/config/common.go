@@ -9,16 +9,16 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
 )
 
-// Some mysqld options determine what a statement stores or returns. If they differed between
-// members, a failover would silently change results, so the cluster keeps one value for each. That
-// is the value in the members' files once all of them agree, and until then the value in the first
-// master's file; see WithCommon.
+// Some mysqld options determine what a statement stores or returns. If these common options
+// differed between members, a failover would silently change results, so the cluster keeps one
+// value for each. Initially, the value comes from the first master's configuration file. It changes
+// when the files of all members agree on a new value; see WithCommon.
 
 // Common holds the mysqld options that must be the same on all members, by name. Options at their
 // default are omitted. ZoneOption is always present.
 type Common map[string]string
 
-// ZoneOption is the machine's time zone in Common.
+// ZoneOption is the key under which Common holds the machine's time zone.
 const ZoneOption = "system_time_zone"
 
 const (
@@ -34,7 +34,8 @@ var fixedAtInit = map[string]bool{"lower_case_table_names": true, "innodb_page_s
 // initialized.
 func OptionsFixedAtInit() []string { return slices.Sorted(maps.Keys(fixedAtInit)) }
 
-// Common returns the common options according to this node's own file and machine.
+// Common returns this node's own values of the options that must be the same on all members. The
+// values come from its configuration file and its machine.
 func (c *Config) Common() Common {
 	own := Common{ZoneOption: c.Engine.TimeZone}
 	if own[ZoneOption] == "" {
@@ -48,8 +49,9 @@ func (c *Config) Common() Common {
 	return own
 }
 
-// WithCommon returns the configuration with the cluster's common options in place of the file's.
-// Options that are fixed at initialization keep their local values.
+// WithCommon returns a copy of the configuration in which the cluster's values of the common
+// options replace the values from the file. Options that are fixed at initialization keep their
+// local values.
 func (c Config) WithCommon(common Common) Config {
 	if common == nil {
 		return c
@@ -69,8 +71,8 @@ func (c Config) WithCommon(common Common) Config {
 	return c
 }
 
-// optionKey returns the mysqld option that a key such as engine.options.sql_mode sets cluster-wide.
-// ok is false for other keys.
+// optionKey extracts the name of the mysqld option from a cluster-wide key such as
+// engine.options.sql_mode. The result ok is false for other keys.
 func optionKey(key string) (option string, ok bool) {
 	name, found := strings.CutPrefix(key, optionPrefix)
 	if !found {
@@ -98,16 +100,16 @@ func IsOption(key string) bool {
 	return option || key == zoneKey
 }
 
-// IsCommon reports whether a key sets a common option, whose value in the members' files takes
-// effect only when all files agree.
+// IsCommon reports whether a key sets an option that must be the same on all members. A new value
+// in the members' configuration files takes effect only when all files agree.
 func IsCommon(key string) bool {
 	name, option := optionKey(key)
 	_, common := mysqld.CommonOption(name)
 	return option && common || key == zoneKey
 }
 
-// SharedOptions extracts the mysqld options from cluster-wide settings. It omits the option that
-// the node enforces itself; see mysqld.SplitSecureTransport.
+// SharedOptions extracts the mysqld options from cluster-wide settings. It omits
+// require_secure_transport, which the node enforces itself; see mysqld.SplitSecureTransport.
 func SharedOptions(values map[string]string) map[string]string {
 	options := map[string]string{}
 	for key, v := range values {
@@ -138,7 +140,8 @@ func (c *Config) option(want string) string {
 	return ""
 }
 
-// setOption sets an option in a copy of the map, which other Config values may share.
+// setOption sets a mysqld option. It copies the options map first, because other Config values may
+// share the map.
 func (c *Config) setOption(name, value string) {
 	options := maps.Clone(c.Engine.Options)
 	if options == nil {
@@ -149,8 +152,8 @@ func (c *Config) setOption(name, value string) {
 	c.Engine.Options = options
 }
 
-// CommonKeys are the keys of the common options that are set, such as
-// engine.options.sql_mode.
+// CommonKeys returns the keys, such as engine.options.sql_mode, of the configured options that must
+// be the same on all members.
 func (c *Config) CommonKeys() []string {
 	var keys []string
 	for name := range c.Engine.Options {

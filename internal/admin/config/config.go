@@ -47,15 +47,19 @@ type Backup struct {
 	PublicKey string `toml:"public_key" scope:"cluster"`
 	// Keep is the period for which point-in-time recovery is possible.
 	Keep Duration `toml:"keep" scope:"cluster"`
-	// KeepDaily, KeepWeekly and KeepMonthly are the numbers of periods whose first full backup is kept.
+	// KeepDaily, KeepWeekly and KeepMonthly configure long-term retention. For that many days,
+	// weeks and months, the first full backup of each day, week or month is kept.
 	KeepDaily   int `toml:"keep_daily" scope:"cluster"`
 	KeepWeekly  int `toml:"keep_weekly" scope:"cluster"`
 	KeepMonthly int `toml:"keep_monthly" scope:"cluster"`
-	// Time is the time of day of full backups, "HH:MM" or "HH:MM ZONE"; empty is any.
+	// Time is the time of day at which full backups run, as "HH:MM" or "HH:MM ZONE". Empty means
+	// any time.
 	Time string `toml:"time" scope:"cluster"`
-	// Member is the ID or name of the member that sends the backups while it is a follower.
+	// Member is the ID or name of the member that should write the backups. The choice applies only
+	// while that member is a follower.
 	Member string `toml:"member" scope:"cluster"`
-	// StagingDir holds full backups and trial restores temporarily; empty is the data directory.
+	// StagingDir is the directory for the temporary files of full backups and trial restores. Empty
+	// means the data directory.
 	StagingDir string `toml:"staging_dir"`
 	// Interval is the time between two full backups. The log is archived continuously.
 	Interval Duration `toml:"interval" scope:"cluster"`
@@ -73,10 +77,11 @@ type Audit struct {
 	Interval Duration `toml:"interval" scope:"cluster"`
 	// Rate is the number of rows that each member reads per second; see MaxRate.
 	Rate int `toml:"rate" scope:"cluster"`
-	// VerifyRate is the rate at which a member's new data is verified against the master before it
-	// serves reads. The master's value applies.
+	// VerifyRate is the number of rows per second at which a member's new data is compared with the
+	// master's, before the member serves reads. The value configured on the master applies.
 	VerifyRate int `toml:"prove_rate" scope:"cluster"`
-	// MaxRate is the limit to which both rates rise while commits are not affected.
+	// MaxRate is the upper limit for Rate and VerifyRate. Both rates rise toward it as long as
+	// commits are not slowed down.
 	MaxRate int `toml:"max_rate" scope:"cluster"`
 }
 
@@ -100,10 +105,11 @@ type Addresses struct {
 
 // Advertise holds the addresses at which others reach the node, where they differ from Listen.
 type Advertise struct {
-	// Host replaces the host of a listen address that has none or a wildcard.
-	// Empty is the machine's host name.
+	// Host is the host name to advertise for listen addresses whose host is missing or a wildcard.
+	// Empty means the machine's host name.
 	Host string `toml:"host"`
-	// The addresses replace a whole address, for port forwarding.
+	// Each of these addresses replaces both the host and the port of a listen address, for use with
+	// port forwarding.
 	RW    string `toml:"rw"`
 	RO    string `toml:"ro"`
 	Peer  string `toml:"peer"`
@@ -117,8 +123,8 @@ type Cluster struct {
 	// CertificateLifetime is the validity period of the certificates that the node issues to
 	// itself. Each is renewed after two thirds of that period.
 	CertificateLifetime Duration `toml:"certificate_lifetime"`
-	// TrustSecret lets the cluster secret alone authenticate to the admin API, even after a member
-	// was removed.
+	// TrustSecret makes the cluster secret alone sufficient to authenticate to the admin API, even
+	// after a member has been removed from the cluster.
 	TrustSecret bool `toml:"trust_secret"`
 }
 
@@ -127,16 +133,18 @@ type Engine struct {
 	// Basedir is the directory of a MySQL installation. If it is empty, the node searches PATH, and
 	// then the downloaded installations.
 	Basedir string `toml:"basedir"`
-	// BufferPoolSize is InnoDB's buffer pool.
+	// BufferPoolSize is the size of InnoDB's buffer pool.
 	BufferPoolSize Size `toml:"buffer_pool_size"`
-	// PerformanceSchema is written as "lean", true (MySQL's defaults) or false.
+	// PerformanceSchema configures MySQL's Performance Schema. The valid values are "lean", true
+	// (MySQL's defaults) and false.
 	PerformanceSchema mysqld.PerformanceSchema `toml:"performance_schema"`
 	// MaxConnections limits the sessions of the mysqld.
 	MaxConnections int `toml:"max_connections"`
 	// StrictFlush makes mysqld also sync its own files at every commit. Commits are durable through
 	// the replicated log, with or without it.
 	StrictFlush bool `toml:"strict_flush"`
-	// FullTextRebuildLimit bounds the tables with FULLTEXT indexes that are rebuilt after a crash.
+	// FullTextRebuildLimit is the maximum total size of the tables whose FULLTEXT indexes are
+	// rebuilt after a crash.
 	FullTextRebuildLimit Size `toml:"fulltext_rebuild_limit"`
 	// TimeZone is the system time zone of mysqld. The default is the machine's.
 	TimeZone string `toml:"time_zone" scope:"cluster"`
@@ -157,26 +165,27 @@ type Consensus struct {
 	Lease Duration `toml:"lease" scope:"cluster"`
 	// Heartbeat is how often the leader renews the lease.
 	Heartbeat Duration `toml:"heartbeat"`
-	// ClockError bounds by how much the rate of two members' clocks may differ,
-	// as a fraction.
+	// ClockError is the maximum difference between the clock rates of two members, as a fraction.
 	ClockError float64 `toml:"clock_error"`
 }
 
 // Copy limits the cost of cloning this node's data to other members.
 type Copy struct {
-	// Rate is the maximum number of bytes per second that this node sends as a donor. It is
-	// throttled, down to a sixteenth, while the clone increases the master's commit latency.
+	// Rate is the maximum number of bytes per second that this node sends as a clone donor. If
+	// cloning increases the master's commit latency, the rate is reduced, to as little as a
+	// sixteenth of this value.
 	Rate Size `toml:"rate" scope:"cluster"`
 	// ReplayRate is the assumed number of log bytes per second that a new member applies, until the
 	// rate has been measured. It determines whether cloning is faster than replaying the log.
 	ReplayRate Size `toml:"replay_rate"`
 }
 
-// Health holds the thresholds for disks and mysqld beyond which a node gives up the master role.
+// Health holds the thresholds of the disk and mysqld health checks. A node that fails a check gives
+// up the master role.
 type Health struct {
 	// StallLimit is how long the log disk, the data disk or an idle mysqld may be unresponsive.
 	StallLimit Duration `toml:"stall_limit"`
-	// MinFree is the minimum free space on these disks.
+	// MinFree is the minimum free space on the log disk and the data disk.
 	MinFree Size `toml:"min_free"`
 }
 
@@ -184,10 +193,12 @@ type Health struct {
 type Log struct {
 	// Keep is how much of the log is kept even if no member needs it any more.
 	Keep Size `toml:"keep" scope:"cluster"`
-	// KeepFor is a duration, or empty; see Period.
+	// KeepFor is how long the log is retained if space allows. Empty selects the default; see
+	// Period.
 	KeepFor string `toml:"keep_for" scope:"cluster"`
-	// Limit is the most that is retained for lagging members; 0 derives it from the volume. The excess
-	// is purged once a majority has applied it, and a member that still needs it is cloned.
+	// Limit is the maximum size of the log that is retained for lagging members. If it is 0, the
+	// limit is derived from the size of the volume. Entries beyond the limit are purged once a
+	// majority has applied them. A member that still needs them is rebuilt by cloning.
 	Limit Size `toml:"limit" scope:"cluster"`
 }
 
@@ -201,8 +212,8 @@ type Proxy struct {
 	ConnectTimeout Duration `toml:"connect_timeout" scope:"cluster"`
 	// ClientAddresses shows mysqld the addresses of clients, instead of localhost for all.
 	ClientAddresses bool `toml:"client_addresses" scope:"cluster"`
-	// TrustedProxies are networks whose connections begin with a PROXY protocol header,
-	// separated by commas.
+	// TrustedProxies is a comma-separated list of networks. Connections from these networks begin
+	// with a PROXY protocol header.
 	TrustedProxies string `toml:"trusted_proxies"`
 	// RequireTLS refuses clients without TLS.
 	RequireTLS bool `toml:"require_tls" scope:"cluster"`
@@ -234,18 +245,19 @@ type Switchover struct {
 
 // Flow configures flow control, which limits the followers' replication lag.
 type Flow struct {
-	// MaxLag is the replication lag of the best failover candidate above which the master throttles
-	// commits; 0 is no limit.
+	// MaxLag is the maximum replication lag of the best failover candidate. Above it, the master
+	// throttles commits. 0 means no limit.
 	MaxLag Duration `toml:"max_lag" scope:"cluster"`
 }
 
 // Replication configures how transactions reach the followers and are applied.
 type Replication struct {
-	// BatchedApply has a follower apply consecutive transactions as one.
+	// BatchedApply makes a follower combine consecutive transactions into one transaction when it
+	// applies them.
 	BatchedApply bool `toml:"batched_apply" scope:"cluster"`
-	// ConcurrentAlter has followers execute a long ALTER TABLE at the same time as the master.
+	// ConcurrentAlter makes followers execute a long ALTER TABLE at the same time as the master.
 	ConcurrentAlter bool `toml:"concurrent_alter" scope:"cluster"`
-	// GroupCommit has commits wait briefly for each other while the master's CPUs are saturated.
+	// GroupCommit makes commits wait briefly for each other while the master's CPUs are saturated.
 	GroupCommit bool `toml:"group_commit" scope:"cluster"`
 }
 
@@ -305,8 +317,8 @@ func Load(path string) (Config, error) {
 	return load(path, nil, 0)
 }
 
-// load reads a file and applies environment variables to it. Without a file, the default buffer
-// pool size is derived from the memory limit.
+// load reads a configuration file and applies environment variables to it. If there is no file, the
+// default buffer pool size is derived from the memory limit.
 func load(path string, environ []string, memory Size) (Config, error) {
 	var text string
 	var err error
@@ -353,7 +365,8 @@ func (c *Config) SocketPath() string {
 func (c *Config) Advertised() (Addresses, error) {
 	var err error
 	host := c.Advertise.Host
-	// With bootstrap.members, a node that listens on an unlisted address has its listed name.
+	// With bootstrap.members, a node may listen on an address that is not in the list. It then
+	// advertises the name under which it is listed.
 	hosts, bound := c.Bootstrap.Hosts(), hostOf(c.Listen.Peer)
 	named := slices.Contains(hosts, host) && !slices.Contains(hosts, bound)
 	pick := func(listen, whole string) string {

@@ -36,7 +36,7 @@ func TestSampleHasEveryKey(t *testing.T) {
 	}
 }
 
-func TestGoodFiles(t *testing.T) {
+func TestValidFilesLoadWithoutErrors(t *testing.T) {
 	files, err := filepath.Glob("testdata/good/*.toml")
 	if err != nil || len(files) == 0 {
 		t.Fatal("no good files", err)
@@ -49,7 +49,7 @@ func TestGoodFiles(t *testing.T) {
 }
 
 // Each invalid file has a golden file with its complete error message.
-func TestBadFiles(t *testing.T) {
+func TestInvalidFilesGiveExpectedErrors(t *testing.T) {
 	files, err := filepath.Glob("testdata/bad/*.toml")
 	if err != nil || len(files) == 0 {
 		t.Fatal("no bad files", err)
@@ -77,7 +77,7 @@ func TestBadFiles(t *testing.T) {
 	}
 }
 
-func TestLoadFull(t *testing.T) {
+func TestLoadReadsFullConfiguration(t *testing.T) {
 	c, err := Load("testdata/good/full.toml")
 	if err != nil {
 		t.Fatal(err)
@@ -134,7 +134,7 @@ func TestLoadRefusesHugeFile(t *testing.T) {
 	}
 }
 
-func TestAdvertised(t *testing.T) {
+func TestAdvertisedAddresses(t *testing.T) {
 	c := Default()
 	c.Advertise.Host = "db1"
 	c.Listen.RO = "10.0.0.1:3307"
@@ -154,7 +154,7 @@ func TestAdvertised(t *testing.T) {
 	}
 }
 
-func TestSize(t *testing.T) {
+func TestSizeParsingAndFormatting(t *testing.T) {
 	for text, want := range map[string]Size{"0B": 0, "17B": 17, "64MiB": 64 << 20, "2 GiB": 2 << 30, "5MB": 5e6, "1TiB": 1 << 40} {
 		var s Size
 		if err := s.UnmarshalText([]byte(text)); err != nil || s != want {

@@ -13,16 +13,17 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
-// envPrefix precedes the section and the key in the name of a variable: PHXSQL_NODE_DATA_DIR.
+// envPrefix begins the name of every configuration variable. The section and the key follow, as in
+// PHXSQL_NODE_DATA_DIR.
 const envPrefix = "PHXSQL_"
 
 // serviceLink matches the variables that Kubernetes and Docker set for each service. A service named
 // phxsql-admin yields PHXSQL_ADMIN_PORT, for example.
 var serviceLink = regexp.MustCompile(`^\w+_(PORT=(tcp|udp|sctp)://|PORT_\d+_(TCP|UDP|SCTP)(_[A-Z]+)?=|SERVICE_(HOST|PORT(_\w+)?)=)`)
 
-// LoadNode returns the configuration of this machine's node: the file, unless path is empty,
-// overridden by the environment. With bootstrap.members, the ID is that of the data directory, and 0
-// if it has none.
+// LoadNode returns the configuration of this machine's node. It reads the file, unless path is
+// empty, and then applies environment variables. With bootstrap.members, the node ID is read from
+// the data directory, and is 0 if the directory has no ID yet.
 func LoadNode(path string) (Config, error) {
 	c, err := load(path, os.Environ(), Size(proc.MemoryLimit()))
 	if err != nil || c.Bootstrap.Members == "" {
@@ -33,13 +34,14 @@ func LoadNode(path string) (Config, error) {
 	return c, err
 }
 
-// InEnvironment reports whether the environment defines a node without a file.
+// InEnvironment reports whether environment variables configure a node, so that no configuration
+// file is needed.
 func InEnvironment() bool {
 	return os.Getenv(envPrefix+"NODE_ID") != "" || os.Getenv(envPrefix+"BOOTSTRAP_MEMBERS") != ""
 }
 
-// bufferPoolWithin returns the buffer pool for a memory limit. The rest is for sessions, the node
-// and the server of a trial restore.
+// bufferPoolWithin returns the buffer pool size that fits a memory limit. The remaining memory is
+// left for sessions, the agent and the temporary mysqld of a trial restore.
 func bufferPoolWithin(limit Size) Size {
 	const step, reserved = 128 << 20, 1 << 30
 	return max((limit-reserved)/3*2/step, 1) * step
@@ -73,8 +75,8 @@ func (b *binder) environment(environ []string, c *Config) {
 	}
 }
 
-// typed converts the text of a variable to the TOML type of a field. Text that does not have that
-// type is returned as it is, for the binder to refuse.
+// typed converts the text of an environment variable to the TOML type of a field. If the conversion
+// fails, it returns the text unchanged, and the binder then reports the type error.
 func typed(text string, field reflect.Value) any {
 	if !field.IsValid() {
 		return text

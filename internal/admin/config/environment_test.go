@@ -10,8 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// The sample has every key. As variables, applied to an empty configuration, it must yield what it
-// yields as a file.
+// The test converts the sample file, which has every key, to environment variables. The variables
+// must produce the same configuration as the file.
 func TestEveryKeyCanComeFromTheEnvironment(t *testing.T) {
 	text := strings.Replace(Sample, "[engine.options]\n", "[engine.options]\nlong_query_time = \"0.5\"\n", 1)
 	var tree map[string]map[string]any
@@ -33,7 +33,7 @@ func TestEveryKeyCanComeFromTheEnvironment(t *testing.T) {
 	}
 }
 
-func TestVariablesOverrideTheFileAndOthersAreIgnored(t *testing.T) {
+func TestEnvironmentOverridesFileAndUnrelatedVariablesAreIgnored(t *testing.T) {
 	c, err := parse(Default(), []byte("node.id = 1\nnode.name = \"db\""), []string{
 		"PHXSQL_NODE_ID=2", "PHXSQL_NODE_NAME=", "NODE_ID=3", "PHXSQL_CONFIG=x", "PHXSQL_ENGINE=/opt/mysql", "PHXSQL_IMPORT_PASSWORD=x",
 		"PHXSQL_PORT=tcp://10.0.0.1:3306", "PHXSQL_SERVICE_HOST=10.0.0.1", "PHXSQL_ADMIN_PORT=tcp://10.0.0.1:3309", "PHXSQL_ADMIN_SERVICE_HOST=10.0.0.1",
@@ -45,7 +45,7 @@ func TestVariablesOverrideTheFileAndOthersAreIgnored(t *testing.T) {
 	}
 }
 
-func TestBadVariables(t *testing.T) {
+func TestInvalidEnvironmentVariablesAreRejected(t *testing.T) {
 	const auto = "PHXSQL_BOOTSTRAP_PASSWORD_FILE=p PHXSQL_BOOTSTRAP_MEMBERS="
 	for variables, want := range map[string]string{
 		"PHXSQL_NODE_ID=one":                                 `not the string "one", in PHXSQL_NODE_ID`,
@@ -66,7 +66,7 @@ func TestBadVariables(t *testing.T) {
 	}
 }
 
-func TestMemoryLimitSizesTheBufferPool(t *testing.T) {
+func TestBufferPoolSizeIsDerivedFromMemoryLimit(t *testing.T) {
 	for limit, want := range map[Size]Size{0: 128 << 20, 1 << 30: 128 << 20, 2 << 30: 640 << 20, 16 << 30: 10 << 30} {
 		if c, err := load("", []string{"PHXSQL_NODE_ID=1"}, limit); err != nil || c.Engine.BufferPoolSize != want {
 			t.Errorf("limit %v: %v, %v", limit, c.Engine.BufferPoolSize, err)
@@ -74,7 +74,7 @@ func TestMemoryLimitSizesTheBufferPool(t *testing.T) {
 	}
 }
 
-func TestNodeFindsItselfInTheList(t *testing.T) {
+func TestNodeFindsItsHostInBootstrapMembers(t *testing.T) {
 	machine, err := os.Hostname()
 	if err != nil {
 		t.Fatal(err)
@@ -86,7 +86,7 @@ func TestNodeFindsItselfInTheList(t *testing.T) {
 	}
 }
 
-func TestListedNameIsAdvertisedForAnUnlistedAddress(t *testing.T) {
+func TestNodeAdvertisesListedNameInsteadOfListenAddress(t *testing.T) {
 	for members, want := range map[string]string{"db1,db2": "db1", "10.0.0.1,10.0.0.2": "10.0.0.1", "": "10.0.0.1"} {
 		c := Config{Listen: Addresses{RO: "127.0.0.1:2", Peer: "10.0.0.1:3", Admin: "10.0.0.1:4"},
 			Advertise: Advertise{Host: "db1"}, Bootstrap: Bootstrap{Members: members}}

@@ -13,8 +13,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
 )
 
-// Ineffective returns the settings and variables that the node ignores or cannot honor, and those
-// that Discouraged returns. They do not prevent the node from starting.
+// Ineffective returns a fault for each setting or environment variable that the node ignores or
+// cannot honor. It includes the results of Discouraged. These faults do not prevent the node from
+// starting.
 func Ineffective(c *Config, environ []string) Faults {
 	k := &checker{faults: ignoredVariables(environ)}
 	b, defaults := c.Bootstrap, Default().Bootstrap
@@ -57,8 +58,8 @@ func Ineffective(c *Config, environ []string) Faults {
 	return append(k.faults, Discouraged(values)...)
 }
 
-// Discouraged returns the values that are refused in a change of settings, but tolerated where they
-// are already set.
+// Discouraged returns a fault for each discouraged value. Such a value is refused in a new change
+// of settings, but is tolerated if it is already set.
 func Discouraged(values map[string]string) (faults Faults) {
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		if name, isOption := strings.CutPrefix(key, optionPrefix); isOption {
@@ -74,11 +75,13 @@ func Discouraged(values map[string]string) (faults Faults) {
 	return faults
 }
 
-// otherVariables are not configuration keys, but have a meaning for the program or its tests.
+// otherVariables lists the PHXSQL_ environment variables that are not configuration keys, but that
+// the program or its tests use.
 var otherVariables = []string{"CONFIG", "ENGINE", "IMPORT_PASSWORD", "DEMO_DIR", "DRILL_CLOCK", "OLD_MYSQLD"}
 
-// ignoredVariables returns the variables that are meant for PhxSQL, but name no section. An unknown
-// key in a known section is already refused by the binder.
+// ignoredVariables returns a fault for each environment variable that is meant for PhxSQL, but
+// names no configuration section. An unknown key in a known section is already refused during
+// parsing.
 func ignoredVariables(environ []string) (faults Faults) {
 	tables, _ := fieldsOf(reflect.ValueOf(new(Config)).Elem())
 	for _, variable := range environ {
@@ -97,8 +100,8 @@ func ignoredVariables(environ []string) (faults Faults) {
 	return faults
 }
 
-// suggestVariable suggests the known variable that is closest to given, which has no prefix. It
-// also matches a name that lacks only the section.
+// suggestVariable returns a hint with the known variable whose name is closest to the given name.
+// The given name excludes the PHXSQL_ prefix. A name that lacks only its section also matches.
 func suggestVariable(given string) string {
 	best, least := "", len(given)/4+2
 	consider := func(name string, d int) {

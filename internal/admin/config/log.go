@@ -8,8 +8,9 @@ import (
 // DefaultLogKeep is the default of Log.Keep.
 const DefaultLogKeep Size = 256 << 20
 
-// Period returns the time for which the log is retained where space allows. A Keep below the default
-// asks for a short log, so it disables the default period.
+// Period returns how long the log is retained if space allows. If KeepFor is empty, a default
+// period applies, unless Keep is below its default: that setting shows that the operator wants a
+// short log.
 func (l Log) Period() time.Duration {
 	if l.KeepFor == "" && l.Keep >= DefaultLogKeep {
 		return 24 * time.Hour

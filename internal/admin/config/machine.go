@@ -30,7 +30,8 @@ func (c *Config) CheckMachine() error {
 	return slices.Concat(c.checkFiles(), c.checkPorts()).orNil()
 }
 
-// CheckFiles is CheckMachine without the ports, for a node that is running.
+// CheckFiles is like CheckMachine, but does not check that the ports are free. It is for a node
+// that is already running.
 func (c *Config) CheckFiles() error { return c.checkFiles().orNil() }
 
 func (c *Config) checkFiles() Faults {
@@ -59,8 +60,8 @@ func (c *Config) checkFiles() Faults {
 	return faults
 }
 
-// CheckStart returns the faults that would stop the node at a later stage of its startup than
-// CheckMachine.
+// CheckStart checks the TLS files and which node the data directory belongs to. It returns faults
+// that CheckMachine does not find, but that would stop the node later in its startup.
 func CheckStart(c *Config) Faults {
 	k := &checker{}
 	t := ClientTLSOf(c)

@@ -62,7 +62,7 @@ func (fs Faults) orNil() error {
 // have their default. The error is of type Faults.
 func Parse(data []byte) (Config, error) { return parse(Default(), data, nil) }
 
-// parse applies a file and then variables to c.
+// parse applies the contents of a file to c, and then the environment variables.
 func parse(c Config, data []byte, environ []string) (Config, error) {
 	var tree map[string]any
 	text := textfile.Decode(data)

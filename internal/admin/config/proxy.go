@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// Trusted parses TrustedProxies. A single address counts as a network.
+// Trusted parses TrustedProxies. An address without a prefix length is treated as a network with
+// one host.
 func (p *Proxy) Trusted() ([]netip.Prefix, error) {
 	var all []netip.Prefix
 	for text := range strings.SplitSeq(p.TrustedProxies, ",") {

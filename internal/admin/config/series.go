@@ -12,14 +12,15 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// mysqld irreversibly upgrades the data of an earlier series when it starts. Each node therefore
-// records the series that it may run, and only an explicit upgrade advances it.
+// When mysqld starts on data from an earlier MySQL series, it upgrades the data irreversibly. Each
+// node therefore records the latest series that it may run, and only an explicit upgrade changes
+// that record.
 
-// seriesFile is that record, in the data directory.
+// seriesFile is the file in the data directory that records which MySQL series the node may run.
 const seriesFile = "mysql-series"
 
-// Series is the latest MySQL series that the node may run: the recorded one, or that of its data if
-// that is later or there is no record. It is empty for a node that has never run.
+// Series returns the latest MySQL series that the node may run. That is the recorded series or the
+// series of the node's data, whichever is later. The result is empty for a node that has never run.
 func (c *Config) Series() string {
 	recorded, data := c.recordedSeries(), install.Series(c.dataRelease())
 	if recorded == "" || install.NewerSeries(data, recorded) {
@@ -33,7 +34,8 @@ func (c *Config) recordedSeries() string {
 	return install.Series(string(b))
 }
 
-// dataRelease is empty if the node has no data, or damaged data that it will replace.
+// dataRelease returns the MySQL release that last opened the node's data. It returns "" if the node
+// has no data, or has damaged data that it will replace.
 func (c *Config) dataRelease() string {
 	release, _ := mysqld.OpenedBy(filepath.Dir(c.SocketPath()))
 	return release
@@ -50,8 +52,8 @@ func (c *Config) RecordSeries(series string) error {
 	return nil
 }
 
-// ChooseSeries is RecordSeries for a node that belongs to no cluster. It refuses if an earlier start
-// has initialized the node's server with a later series.
+// ChooseSeries is like RecordSeries, for a node that belongs to no cluster yet. It returns an error
+// if the node's data was already initialized with a later series.
 func (c *Config) ChooseSeries(series string) error {
 	if release := c.dataRelease(); install.NewerSeries(release, series) {
 		return hint.Add(fmt.Errorf("use MySQL %s: the node was already started with %s", series, release),
@@ -60,8 +62,8 @@ func (c *Config) ChooseSeries(series string) error {
 	return c.RecordSeries(series)
 }
 
-// FindEngine returns the installation that the node would start with: one of its series if there is
-// any, and otherwise the machine's default.
+// FindEngine returns the MySQL installation that the node would start with. It prefers an
+// installation of the node's series, and falls back to the machine's default installation.
 func (c *Config) FindEngine(ctx context.Context) (install.Install, error) {
 	return install.FindPreferred(ctx, install.Options{Basedir: c.Engine.Basedir}, c.Series(), install.Series(c.dataRelease()))
 }
@@ -78,7 +80,7 @@ func (c *Config) upgradeFrom() string {
 	return c.Series()
 }
 
-// AllowUpgrade lets the node's next start upgrade its data to a series.
+// AllowUpgrade permits the node to upgrade its data to the given MySQL series at its next start.
 func (c *Config) AllowUpgrade(series string) error {
 	from := c.upgradeFrom()
 	if install.NewerSeries(from, series) {
@@ -90,7 +92,8 @@ func (c *Config) AllowUpgrade(series string) error {
 	return c.RecordSeries(series)
 }
 
-// RefuseUpgrade returns Faults if in has a later series than the node may run.
+// RefuseUpgrade returns an error of type Faults if the given installation belongs to a later MySQL
+// series than the node may run.
 func (c *Config) RefuseUpgrade(in install.Install) error {
 	series := c.Series()
 	if !install.NewerSeries(in.Version.Release(), series) {

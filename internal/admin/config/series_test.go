@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
-func TestNodeKeepsItsSeries(t *testing.T) {
+func TestNodeChangesMySQLSeriesOnlyWhenAllowed(t *testing.T) {
 	write := func(path, text string) {
 		t.Helper()
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
@@ -21,7 +21,8 @@ func TestNodeKeepsItsSeries(t *testing.T) {
 		}
 	}
 	t.Setenv(install.EnvBasedir, "")
-	// The releases are later than any that this machine may have installed.
+	// The release numbers are made up, and higher than any MySQL release that could be installed on
+	// this machine.
 	for _, r := range []struct{ what, data, record, allow, installed, starts, refusal string }{
 		{"a new node", "", "", "", "91.1.0", "91.1.0", ""},
 		{"a patch release", "91.1.3", "91.1", "", "91.1.0", "91.1.0", ""},

@@ -11,7 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 )
 
-// A running node is detected by its lock, so that a check does not require its ports to be free.
+// A running node is detected by its lock file. The configuration check uses this to skip the test
+// for free ports.
 func TestRunningDetectsLock(t *testing.T) {
 	c := Default()
 	c.Node.DataDir = t.TempDir()

@@ -33,7 +33,7 @@ func sharedFields() map[string][]int {
 	return paths
 }
 
-// sharedField returns the field of a key in shared.
+// sharedField returns the Config field that holds a cluster-wide key.
 func (c *Config) sharedField(key string) reflect.Value {
 	return reflect.ValueOf(c).Elem().FieldByIndex(shared[key])
 }
@@ -56,9 +56,9 @@ func (c *Config) SharedValue(key string) string {
 	return fmt.Sprint(c.sharedField(key).Interface())
 }
 
-// Overlay returns the configuration with cluster-wide values in place of its own. The error is of
-// type Faults, and lists all invalid keys, values and combinations. Even then, the returned
-// configuration has all values that could be parsed.
+// Overlay returns a copy of the configuration in which the cluster-wide values replace the node's
+// own values. The error is of type Faults, and lists all invalid keys, values and combinations.
+// Even with an error, the returned configuration has all values that could be parsed.
 func (c Config) Overlay(values map[string]string) (Config, error) {
 	k := &checker{bad: map[string]bool{}}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
@@ -113,7 +113,7 @@ func whyNotShared(key string) (why, hint string) {
 	return "unknown key", "'phxsql config show' lists the keys"
 }
 
-// qualify suggests the keys that a name without a section can mean.
+// qualify returns a hint that lists the full keys that a name without a section could refer to.
 func qualify(name string) string {
 	var keys []string
 	tables, sections := fieldsOf(reflect.ValueOf(new(Config)).Elem())

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestOverlay(t *testing.T) {
+func TestOverlayAppliesClusterWideValues(t *testing.T) {
 	file := Default()
 	file.Log.Keep = 64 << 20
 	got, err := file.Overlay(map[string]string{"log.limit": "1GiB", "proxy.max_connections": "7", "switchover.drain": "1s", "audit.enabled": "false"})
@@ -67,8 +67,8 @@ func TestOverlayReportsAllFaults(t *testing.T) {
 	}
 }
 
-// Common options override the file's, however they are spelled there. Options that are fixed at
-// initialization, and all other options, keep their local values.
+// The cluster's common options override the same options in the file, however the file spells their
+// names. Options that are fixed at initialization, and all other options, keep their local values.
 func TestCommonOptionsOverrideTheFile(t *testing.T) {
 	file := Default()
 	file.Engine.Options = map[string]string{"SQL-mode": "ANSI", "long_query_time": "1", "lower_case_table_names": "1"}

@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// lookalikes are characters that documents and web pages substitute for ASCII, each with a hint.
+// lookalikes are the characters that word processors and web pages substitute for ASCII characters.
+// Each group has a hint for the error message.
 var lookalikes = []struct{ chars, hint string }{
 	{"“”„‟«»″", `typographic quotes: use "..."`},
 	{"‘’‚‛′", "typographic quotes: use '...'"},

@@ -7,8 +7,8 @@ import (
 	"unicode/utf16"
 )
 
-// Files come from various editors, documents and operating systems. Each variant is either
-// accepted, or rejected with a hint.
+// Configuration files come from various editors, documents and operating systems. Each encoding or
+// notation must be either accepted, or rejected with a hint.
 func TestFileEncodingsAndSyntaxHints(t *testing.T) {
 	const file = "[node]\nid = 3\nname = \"db3\"\n"
 	wide := func(mark string, order binary.AppendByteOrder) string {

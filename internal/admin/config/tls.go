@@ -11,8 +11,9 @@ import (
 
 // ClientTLS describes how the TLS connections of clients are terminated.
 type ClientTLS struct {
-	// ServerOption names an option that the proxy cannot implement, such as a revocation list. If it is
-	// set, mysqld terminates TLS, and only Options applies.
+	// ServerOption names a TLS option that the proxy cannot implement, such as a revocation list.
+	// If ServerOption is set, mysqld terminates TLS, and all fields below except Options are
+	// unused.
 	ServerOption string
 	// Cert, Key and ClientCA are the proxy's files. Each may be empty.
 	Cert, Key, ClientCA string
@@ -22,7 +23,8 @@ type ClientTLS struct {
 	Options map[string]string
 }
 
-// ClientTLSOf moves mysqld's options for the TLS of clients to the proxy, if it can implement all of them.
+// ClientTLSOf splits the client TLS configuration between the proxy and mysqld. The proxy takes
+// over mysqld's TLS options only if it can implement all of them.
 func ClientTLSOf(c *Config) ClientTLS {
 	options, _ := mysqld.SplitSecureTransport(c.Engine.Options)
 	t := ClientTLS{Cert: c.Proxy.TLSCert, Key: c.Proxy.TLSKey, ClientCA: c.Proxy.TLSClientCA, Options: maps.Clone(options)}

@@ -85,8 +85,8 @@ func parseSize(text string) (Size, error) {
 	return 0, errors.New("no unit")
 }
 
-// durationHint suggests the correct form of a duration in another program's notation, such as "1
-// s", "7d" or "900".
+// durationHint suggests the correct spelling for a duration that is written in another program's
+// notation, such as "7d", "900" or "1 s".
 func durationHint(text string) string {
 	text = strings.ToLower(strings.ReplaceAll(text, " ", ""))
 	if n, err := strconv.ParseUint(text, 10, 31); err == nil {

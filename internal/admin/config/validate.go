@@ -34,8 +34,8 @@ const maxSocketPath = 107
 
 var namePattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9._-]{0,62}$`)
 
-// checker collects faults. It skips the keys in bad, which could not be parsed and already have a
-// fault.
+// checker collects faults. It skips keys that could not be parsed, because those keys already have
+// a fault.
 type checker struct {
 	faults Faults
 	bad    map[string]bool
@@ -48,7 +48,8 @@ func (k *checker) add(ok bool, key, reason, hint string) {
 	k.faults = append(k.faults, Fault{key, reason, hint})
 }
 
-// check validates the values. It skips the keys in bad, which already have a fault.
+// check validates the configuration's values. The parameter bad lists keys to skip, because they
+// already have a fault.
 func (c *Config) check(bad map[string]bool) Faults {
 	k := &checker{bad: bad}
 	c.checkNode(k)
@@ -158,7 +159,7 @@ func (a Addresses) named(prefix string) []namedAddress {
 	return []namedAddress{{prefix + "rw", a.RW}, {prefix + "ro", a.RO}, {prefix + "peer", a.Peer}, {prefix + "admin", a.Admin}}
 }
 
-// collide reports whether one machine cannot listen on both addresses.
+// collide reports whether two listen addresses conflict, so that one machine cannot listen on both.
 func collide(a, b string) bool {
 	ha, pa, _ := splitAddr(a)
 	hb, pb, _ := splitAddr(b)
@@ -205,8 +206,8 @@ func (c *Config) checkEngine(k *checker) {
 	}
 }
 
-// optionFault returns the reason why an option may not be set, if any. Package mysqld defines the
-// options that safety depends on.
+// optionFault returns the reason why a mysqld option must not be set, or "" if it is allowed.
+// Package mysqld lists the options that are reserved because safety depends on them.
 func optionFault(name, value string) (why, remedy string) {
 	if key, ok := dedicatedKeys[name]; ok {
 		return "has a dedicated configuration key", "set " + key
