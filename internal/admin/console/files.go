@@ -24,8 +24,8 @@ import (
 //go:embed static
 var static embed.FS
 
-// policy is the Content-Security-Policy. It allows the console's own files and requests, and no
-// markup that is built from strings.
+// policy is the Content-Security-Policy. It allows only the console's own files and requests, and
+// forbids markup that is built from strings.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 

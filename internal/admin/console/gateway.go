@@ -25,8 +25,9 @@ const (
 	signInPath   = api.ConsolePath + "session"
 )
 
-// Gateway serves the console over plain HTTP on a loopback address, which needs no certificate. One
-// browser exchanges the code in its link for a key that is valid until the Gateway stops.
+// Gateway serves the console over plain HTTP on a loopback address, so no certificate is needed.
+// Its sign-in link contains a single-use code. The browser exchanges that code for a key that is
+// valid until the Gateway stops.
 type Gateway struct {
 	listener net.Listener
 	members  *members
@@ -36,10 +37,11 @@ type Gateway struct {
 	expires time.Time
 
 	mu   sync.Mutex
-	code string // empty once it has been used
+	code string // the sign-in code; empty once it has been used
 }
 
-// Listen returns a Gateway for the cluster of a client. Port 0 selects a free one.
+// Listen returns a Gateway that forwards requests to the cluster through client. If port is 0, a
+// free port is selected.
 func Listen(port int, client *api.Client) (*Gateway, error) {
 	l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
 	if err != nil {
@@ -51,7 +53,8 @@ func Listen(port int, client *api.Client) (*Gateway, error) {
 	return g, nil
 }
 
-// Link returns the link that signs in once. The code is in the fragment, which browsers do not send.
+// Link returns the single-use sign-in link. The sign-in code is in the URL fragment, which browsers
+// do not send to servers.
 func (g *Gateway) Link() string { return g.link }
 
 // Serve answers requests until ctx ends.
@@ -73,8 +76,8 @@ func (g *Gateway) Serve(ctx context.Context) error {
 	return nil
 }
 
-// sameSite rejects cross-origin writes, and non-loopback host names, which another site could use
-// for DNS rebinding.
+// sameSite rejects cross-origin writes. It also rejects requests for a non-loopback host name,
+// which another site could use for DNS rebinding.
 func sameSite(next http.Handler) http.Handler {
 	return http.NewCrossOriginProtection().Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		host, _, err := net.SplitHostPort(r.Host)

@@ -13,7 +13,8 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// startGateway serves a gateway whose first member is down. The second answers with the request's path.
+// startGateway starts a gateway for two members. The first member is down, and the second responds
+// with the request's path.
 func startGateway(t *testing.T, lifetime time.Duration) (request func(method, path, secret string, header ...string) (int, string), code string) {
 	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		json.NewEncoder(w).Encode(map[string]string{"path": r.URL.RequestURI()})
@@ -53,7 +54,7 @@ func startGateway(t *testing.T, lifetime time.Duration) (request func(method, pa
 	}, code
 }
 
-func TestGatewayAdmitsOneBrowserToTheConsolesRoutes(t *testing.T) {
+func TestGatewayAdmitsOneBrowserAndOnlyConsoleRoutes(t *testing.T) {
 	request, code := startGateway(t, time.Hour)
 	var session struct{ Key string }
 	if _, body := request("POST", signInPath, code); json.Unmarshal([]byte(body), &session) != nil || session.Key == "" {
@@ -83,7 +84,7 @@ func TestGatewayAdmitsOneBrowserToTheConsolesRoutes(t *testing.T) {
 	}
 }
 
-func TestLinkExpires(t *testing.T) {
+func TestSignInLinkExpires(t *testing.T) {
 	request, code := startGateway(t, 0)
 	if status, _ := request("POST", signInPath, code); status != http.StatusUnauthorized {
 		t.Errorf("an expired link is answered with %d", status)

@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// members selects the member that receives requests: the one that responded last, unless it is
-// partitioned.
+// members selects the member to which the gateway forwards requests. It prefers the member that
+// responded last, unless that member is partitioned.
 type members struct {
 	client *api.Client
 
@@ -37,7 +37,8 @@ func (m *members) send(r *http.Request, body any) (*http.Response, error) {
 	return api.Forward(r.Context(), m.client, addrs, r.Method, r.URL, body)
 }
 
-// choose moves the first member that has a quorum to the front, or else the first that answers.
+// choose moves the preferred member to the front of the address list. It prefers the first member
+// that reaches a quorum, and otherwise the first member that responds.
 func (m *members) choose(ctx context.Context, addrs []string) {
 	var best string
 	for i := 0; i < len(addrs); i++ {
