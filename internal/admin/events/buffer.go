@@ -17,8 +17,8 @@ type Buffer struct {
 	ids     map[string]paxos.Instance
 }
 
-// Add records an event and reports whether the Buffer changed. An event with an instance comes from
-// the log, and replaces its pending copy.
+// Add records an event and reports whether the Buffer changed. An event that has a log position
+// comes from the replicated log, and replaces the pending copy of the same event.
 func (b *Buffer) Add(e Event) bool {
 	if b.ids == nil {
 		b.ids = map[string]paxos.Instance{}
@@ -61,7 +61,8 @@ func (b *Buffer) trim(list *[]Event) {
 // Pending returns the events that are not in the log yet, oldest first.
 func (b *Buffer) Pending() []Event { return slices.Clone(b.pending) }
 
-// Newest returns the newest n events, oldest first, with pending ones last; 0 returns all.
+// Newest returns the n most recent events, or all events if n is 0. The oldest event comes first,
+// and pending events come last.
 func (b *Buffer) Newest(n int) []Event {
 	all := slices.Concat(b.list, b.pending)
 	if n > 0 && len(all) > n {

@@ -22,15 +22,17 @@ import (
 // Kind is the type of an event.
 type Kind string
 
-// The kinds of events. Programs compare them; they never change.
+// The kinds of events. Programs depend on these strings, so they never change.
 const (
 	// MasterStarted: a node became the master of an epoch and began to serve clients.
 	MasterStarted Kind = "began"
 	// FirstCommit: the first transaction of a client in an epoch was chosen.
 	FirstCommit Kind = "first_commit"
-	// MasterEnded: a master reports that it closed its gate. Took is how long its server had hung.
+	// MasterEnded: a master reports that it stopped serving clients. If its server hung, Event.Took
+	// is the duration of the hang.
 	MasterEnded Kind = "ended"
-	// MasterResumed: a master reopened its gate in the same epoch, after Took without writes.
+	// MasterResumed: a master resumed serving clients in the same epoch. Event.Took is how long it
+	// accepted no writes.
 	MasterResumed Kind = "resumed"
 	// MasterRestarted: a node that was the master when its process exited has restarted.
 	MasterRestarted Kind = "returned"
@@ -38,7 +40,8 @@ const (
 	Discarded Kind = "discarded"
 	// Crashed: the server of a node other than the master exited unexpectedly.
 	Crashed Kind = "crashed"
-	// SwitchoverRequested and SwitchoverFailed: an operator requested a switchover, and why it failed.
+	// SwitchoverRequested: an operator requested a switchover. SwitchoverFailed: the switchover
+	// failed, and the event says why.
 	SwitchoverRequested Kind = "switchover_asked"
 	SwitchoverFailed    Kind = "switchover_failed"
 	// UnfitForMaster: a persistent problem prevents a node from being the master.
@@ -48,9 +51,11 @@ const (
 	// Audited: a consistency check ran. Diverged: a member's rows differ.
 	Audited  Kind = "audited"
 	Diverged Kind = "diverged"
-	// AuditInterrupted: a consistency check stopped for Reason, at a position from which it can resume.
+	// AuditInterrupted: a consistency check stopped at a position from which it can resume.
+	// Event.Reason says why.
 	AuditInterrupted Kind = "audit_interrupted"
-	// Repaired: Peer's rows differed from the master's, and were replaced with them.
+	// Repaired: rows on the member Event.Peer differed from the master's, and were replaced with
+	// the master's rows.
 	Repaired Kind = "repaired"
 	// Ineligible: a node's data differs, so it serves no reads and is not promoted. Eligible: it has been
 	// repaired and compared again.
@@ -58,19 +63,22 @@ const (
 	Eligible   Kind = "eligible"
 	// Promoted: an operator has made an ineligible node the master.
 	Promoted Kind = "promoted"
-	// Outvoted: followers agree against the master, and nothing was repaired. MasterAccepted: an
-	// operator has decided for the master's rows.
+	// Outvoted: the followers' rows agree with each other but differ from the master's, so nothing
+	// was repaired. MasterAccepted: an operator has accepted the master's rows as correct.
 	Outvoted       Kind = "outvoted"
 	MasterAccepted Kind = "master_accepted"
-	// ReaderLost: the log was purged beyond the position of a reader for which it was retained.
+	// ReaderLost: log entries that were retained for a binary log reader were purged before it had
+	// read them.
 	ReaderLost Kind = "reader_lost"
 	// StatementSkipped: a statement from the source server of an import was not applied.
 	StatementSkipped Kind = "left_out"
 	// TrialRestoreRan: a trial restore of the latest backup ran. Reason describes the defect, if any.
 	TrialRestoreRan Kind = "backup_tried"
-	// BackupTimeline: the log did not continue the archive, so backups began a new timeline.
+	// BackupTimeline: backups began a new timeline, because the cluster's log was no longer a
+	// continuation of the archived log.
 	BackupTimeline Kind = "backup_timeline"
-	// SessionsMoved: sessions of a node's clients migrated to the master of Epoch, or were closed.
+	// SessionsMoved: a node's client sessions migrated to the new master of Event.Epoch, or were
+	// closed.
 	SessionsMoved Kind = "sessions_moved"
 )
 
@@ -86,20 +94,20 @@ const (
 	CauseLease          Cause = "lease_expired"   // the quorum did not respond in time
 	CauseDeposed        Cause = "deposed"         // another member became the leader
 	CauseHealth         Cause = "unhealthy"       // a health check failed: disk, stalled server
-	CauseDiverged       Cause = "diverged"        // its data differs from the log
-	CauseRemoved        Cause = "removed"         // it is no longer a voter
-	CauseHandedOver     Cause = "handed_over"     // it transferred leadership for another reason
+	CauseDiverged       Cause = "diverged"        // the master's data differs from the log
+	CauseRemoved        Cause = "removed"         // the master is no longer a voter
+	CauseHandedOver     Cause = "handed_over"     // the master transferred leadership for another reason
 	CauseAgentDied      Cause = "agent_died"      // the agent's process exited unexpectedly
 	CauseMachineDown    Cause = "machine_down"    // the machine rebooted
 	CauseSilent         Cause = "silent"          // observed by others: connected, but sending nothing
 	CauseNotRunning     Cause = "not_running"     // observed by others: connection refused
 	CauseUnreachable    Cause = "unreachable"     // observed by others: unreachable
 	CauseFirst          Cause = "first"           // there was no master before
-	CauseUnknown        Cause = "not_known"       // there was no leader since the new master's agent started
-	CauseNamedSuccessor Cause = "gave_leadership" // observed by others: it named its successor
+	CauseUnknown        Cause = "not_known"       // the new master has seen no earlier leader since its agent started
+	CauseNamedSuccessor Cause = "gave_leadership" // observed by others: the old master named its successor
 )
 
-// CauseJoined marks a Rebuilt event as the first data of a new member.
+// CauseJoined marks a Rebuilt event in which a new member received its initial data.
 const CauseJoined Cause = "joined"
 
 // Phase is one step of a failover or switchover.
@@ -111,21 +119,23 @@ type Phase struct {
 // Discard describes the transactions that a node rolled back.
 type Discard struct {
 	Count uint64 `json:"count"`
-	// GTIDs is their set, truncated if it is very long. Chosen is the number of other transactions
-	// in the same binary log that are committed in the log.
+	// GTIDs is the set of rolled-back transactions, truncated if it is very long. Chosen counts the
+	// other transactions in the same binary log, which are committed in the replicated log.
 	GTIDs  string `json:"gtids"`
 	Chosen uint64 `json:"chosen"`
-	// Through is the instance through which the log was known when it was compared.
+	// Through is the last log position that the node knew when it compared its binary log with the
+	// replicated log.
 	Through paxos.Instance `json:"through"`
-	// InEngine counts those of the set that the server contains, if EngineKnown. If AckKnown, the
-	// last acknowledged binary log position was known, and BeforeAck counts those of the set that
-	// precede it. Both are 0 if no acknowledged transaction was rolled back.
+	// InEngine counts the rolled-back transactions that the server nevertheless contains; it is
+	// valid if EngineKnown is set. BeforeAck counts the rolled-back transactions that precede the
+	// last acknowledged binary log position; it is valid if AckKnown is set. Both counts are 0 if
+	// no acknowledged transaction was rolled back.
 	InEngine    uint64 `json:"in_engine"`
 	EngineKnown bool   `json:"engine_known"`
 	AckKnown    bool   `json:"ack_known"`
 	BeforeAck   uint64 `json:"before_ack"`
-	// Evidence is the directory on the node that holds them. Truncated reports that the file there is
-	// truncated.
+	// Evidence is the directory on the node in which the rolled-back transactions are saved.
+	// Truncated reports that the saved file is incomplete.
 	Evidence  string `json:"evidence,omitempty"`
 	Truncated bool   `json:"cut,omitempty"`
 }
@@ -144,11 +154,13 @@ type Audit struct {
 	Range  rowdata.Value  `json:"range,omitempty"`
 	Differ []string       `json:"differ,omitempty"`
 	Nodes  []paxos.NodeID `json:"nodes,omitempty"` // the nodes that responded, or those that differ
-	// PreviousRowsFile is the file on the repaired node that holds its previous rows.
+	// PreviousRowsFile is the file on the repaired node that holds the rows as they were before the
+	// repair.
 	PreviousRowsFile string `json:"kept,omitempty"`
 }
 
-// Event is one entry in the cluster's history. At is by the clock of Node.
+// Event is one entry in the cluster's history. Its time, At, comes from the clock of the node that
+// reported it.
 type Event struct {
 	ID     string       `json:"id"`
 	At     time.Time    `json:"at"`
@@ -157,8 +169,8 @@ type Event struct {
 	Epoch  uint64       `json:"epoch,omitempty"`
 	Cause  Cause        `json:"cause,omitempty"`
 	Reason string       `json:"reason,omitempty"` // human-readable
-	// Peer is the other node involved: the previous master in MasterStarted, and the successor, if one was
-	// named, in MasterEnded.
+	// Peer is the other node involved. In a MasterStarted event, it is the previous master. In a
+	// MasterEnded event, it is the successor, if the master named one.
 	Peer    paxos.NodeID  `json:"peer,omitempty"`
 	Took    time.Duration `json:"took_ns,omitempty"`
 	Phases  []Phase       `json:"phases,omitempty"`
@@ -167,11 +179,12 @@ type Event struct {
 	Audit   *Audit        `json:"audit,omitempty"`
 	// Sessions is set in SessionsMoved.
 	Sessions *SessionOutcomes `json:"sessions,omitempty"`
-	// LastEpoch is, in MasterStarted, the last epoch in which Peer was seen to accept writes. If it is set,
-	// Took is the whole outage since then; otherwise it covers only this node's election and
-	// promotion.
+	// LastEpoch is used in MasterStarted events. It is the last epoch in which the previous master
+	// was seen to accept writes. If LastEpoch is set, Took covers the whole outage since then.
+	// Otherwise Took covers only this node's election and promotion.
 	LastEpoch uint64 `json:"last_epoch,omitempty"`
-	// LastAlive is, in MasterRestarted, the last time at which the node's previous process was known to run.
+	// LastAlive is used in MasterRestarted events. It is the last time at which the node's previous
+	// process was known to be running.
 	LastAlive time.Time `json:"alive,omitzero"`
 
 	// Instance is the event's log position; 0 while it is only on its node's disk. It is not part
@@ -211,7 +224,7 @@ func (e Event) Encode() []byte {
 	}
 	b, err := json.Marshal(e)
 	if err != nil {
-		panic(fmt.Sprintf("events: encode: %v", err)) // our own type: cannot fail
+		panic(fmt.Sprintf("events: encode: %v", err)) // encoding our own type cannot fail
 	}
 	return b
 }

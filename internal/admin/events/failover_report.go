@@ -18,16 +18,18 @@ type FailoverReport struct {
 	New   paxos.NodeID `json:"new"`
 	// At is when the new master began to serve clients, by its clock.
 	At time.Time `json:"at"`
-	// Cause and Reason are reported by the old master, at the time or after its restart, or else by
-	// the new one. Reporter is the reporting node, and OutageStart the start of the outage by its clock.
+	// Cause and Reason say why the master changed. They come from the old master, either at the
+	// time or after its restart. Without such a report, they come from the new master. Reporter is
+	// the node that supplied them, and OutageStart is the start of the outage by that node's clock.
 	Cause       Cause        `json:"cause"`
 	Reason      string       `json:"why"`
 	Reporter    paxos.NodeID `json:"by"`
 	OutageStart time.Time    `json:"lost,omitzero"`
-	// Observed is what the new master observed of the old one.
+	// Observed describes how the old master's failure appeared to the new master.
 	Observed string `json:"seen,omitempty"`
-	// Took is how long clients had no master, however many elections that spanned. Phases are
-	// shorter in total only if no member observed the whole outage.
+	// Took is how long clients had no master, even if that spanned several elections. Phases breaks
+	// this time down into steps. The phases add up to less than Took only if no member observed the
+	// whole outage.
 	Took   time.Duration `json:"took_ns"`
 	Phases []Phase       `json:"phases,omitempty"`
 	// FirstCommit is the time from At until the first client transaction was chosen; 0 if there has
@@ -35,7 +37,8 @@ type FailoverReport struct {
 	FirstCommit time.Duration `json:"first_commit_ns,omitempty"`
 	// Rollbacks lists the previous master's transactions that nodes rolled back.
 	Rollbacks []Rollback `json:"undone,omitempty"`
-	// Sessions is absent if no node has reported any.
+	// Sessions counts the migrated and closed client sessions. It is absent if no node has reported
+	// such counts.
 	Sessions *SessionOutcomes `json:"sessions,omitempty"`
 	// Related are earlier events that led to this change.
 	Related []Event `json:"related,omitempty"`
@@ -50,8 +53,8 @@ type Rollback struct {
 	Description string       `json:"sentence"`
 }
 
-// FailoverReports returns a failover report for each change of master in a list of events, oldest first,
-// and the events that belong to none of them.
+// FailoverReports builds a report for each change of master in a list of events, oldest first. It
+// also returns the events that belong to no report.
 func FailoverReports(list []Event) (reports []FailoverReport, rest []Event) {
 	list = slices.Clone(list)
 	var promotions []Event
@@ -77,8 +80,8 @@ func FailoverReports(list []Event) (reports []FailoverReport, rest []Event) {
 	return reports, rest
 }
 
-// buildReport builds the report on one promotion. It includes the events of all epochs since that
-// of the previous master.
+// buildReport builds the report on one promotion. The report includes the events of all epochs
+// since the previous master's epoch.
 func buildReport(began, previous Event, list []Event, used map[string]bool) FailoverReport {
 	began = afterPreviousMaster(began, previous)
 	a := FailoverReport{
@@ -86,7 +89,7 @@ func buildReport(began, previous Event, list []Event, used map[string]bool) Fail
 		Cause: began.Cause, Reason: began.Reason, Reporter: began.Node, Observed: began.Reason, OutageStart: began.At.Add(-began.Took),
 	}
 	used[began.ID] = true
-	var oldReport Event // the old master's report; one made at the time takes precedence over one after a restart
+	var oldReport Event // the old master's own event; an event from the time of the change is preferred to an event from after a restart
 	for _, e := range list {
 		own := e.Epoch == began.Epoch && e.Node == began.Node
 		past := e.Epoch >= previous.Epoch && e.Epoch < began.Epoch && e.Epoch > 0
@@ -117,14 +120,14 @@ func buildReport(began, previous Event, list []Event, used map[string]bool) Fail
 	return a
 }
 
-// afterPreviousMaster corrects a MasterStarted event with the preceding MasterStarted event. A node that did not
-// observe the previous master names the leader of the preceding epoch, which may never have
-// accepted writes.
+// afterPreviousMaster corrects which previous master a MasterStarted event names, using the
+// preceding MasterStarted event. A node that did not observe the previous master names the leader
+// of the preceding epoch instead, although that leader may never have accepted writes.
 func afterPreviousMaster(began, previous Event) Event {
 	if began.LastEpoch >= previous.Epoch || began.Peer == 0 {
 		return began
 	}
-	if began.LastEpoch != 0 { // the measured outage includes the term of the master that it did not observe
+	if began.LastEpoch != 0 { // the measured outage wrongly includes the term of a master that the node did not observe
 		began.LastEpoch, began.Took = 0, total(began.Phases)
 	} else if previous.Epoch+1 == began.Epoch {
 		return began
@@ -140,9 +143,9 @@ func resumed(ended Event, list []Event) bool {
 	})
 }
 
-// useMeasuredOutage completes a report whose new master has timed the whole outage. The time of the
-// old master's MasterEnded event is not used: a frozen or partitioned master detects the loss of its role
-// late.
+// useMeasuredOutage completes a report for which the new master has measured the whole outage. It
+// ignores the time of the old master's MasterEnded event, because a frozen or partitioned master is
+// late to notice that it has lost its role.
 func (a *FailoverReport) useMeasuredOutage(oldReport Event) {
 	if oldReport.Kind == MasterRestarted && oldReport.LastAlive.After(a.OutageStart.Add(aliveInterval)) && oldReport.LastAlive.Before(a.At) {
 		a.Took = a.At.Sub(oldReport.LastAlive) // the new master was partitioned while the old one still served
@@ -155,7 +158,7 @@ func (a *FailoverReport) useMeasuredOutage(oldReport Event) {
 			a.Phases = a.Phases[1:] // see inferOutage
 		}
 	}
-	if total(a.Phases) > a.Took+aliveInterval { // a re-elected master counts from when another node last led
+	if total(a.Phases) > a.Took+aliveInterval { // a re-elected master measures its phases from when another node last led, which can be too early
 		a.Phases = lastPhases(a.Phases, a.Took)
 	}
 	if oldReport.Kind == MasterEnded && oldReport.Took > 0 {
@@ -164,8 +167,9 @@ func (a *FailoverReport) useMeasuredOutage(oldReport Event) {
 	a.OutageStart = a.At.Add(-a.Took)
 }
 
-// inferOutage completes a report whose new master knows only its own promotion, because it has
-// restarted or runs an older release. It compares the clocks of two machines.
+// inferOutage estimates the outage when the new master has measured only its own promotion, because
+// it has restarted or runs an older release. The estimate compares timestamps from the clocks of
+// two machines.
 func (a *FailoverReport) inferOutage(oldReport Event) {
 	switch {
 	case oldReport.Kind == MasterEnded && oldReport.At.Before(a.At):
@@ -178,13 +182,15 @@ func (a *FailoverReport) inferOutage(oldReport Event) {
 		a.Took = gap
 	}
 	// A leader that transferred leadership can appear unresponsive to its successor. The first
-	// phase then counts a lease expiry that no node waited for.
+	// phase then includes the time for the lease to expire, although no node waited for that. Drop
+	// that phase.
 	if oldReport.Kind == MasterEnded && len(a.Phases) > 0 && a.Phases[0].Name == phaseDetected && gap < a.Took-a.Phases[0].Took/2 {
 		a.Took, a.Phases = a.Took-a.Phases[0].Took, a.Phases[1:]
 	}
 }
 
-// lastPhases returns the last d of the phases, which must be longer than d in total.
+// lastPhases trims phases from the front, so that their total duration is d. The phases must add up
+// to more than d.
 func lastPhases(phases []Phase, d time.Duration) []Phase {
 	for len(phases) > 1 && total(phases[1:]) >= d {
 		phases = phases[1:]
@@ -203,16 +209,19 @@ func total(phases []Phase) (sum time.Duration) {
 const (
 	phaseStalled  = "stalled"  // the old master's server hung while its gate was open
 	phaseEarlier  = "earlier"  // previous elections and promotions, or the drain of a switchover
-	phaseDetected = "detected" // until the previous leader's lease was over
+	phaseDetected = "detected" // the wait until the previous leader's lease expired
 )
 
-// phaseTolerance is how far the phases may fall short of the outage without a phaseEarlier.
+// phaseTolerance is the largest part of an outage that the phases may leave unexplained. A larger
+// remainder is reported as phaseEarlier.
 const phaseTolerance = 10 * time.Millisecond
 
-// aliveInterval is the precision of Event.Alive, and the tolerated skew between two machines' clocks.
+// aliveInterval is the precision of Event.LastAlive. It is also the tolerated skew between two
+// machines' clocks.
 const aliveInterval = 2 * time.Second
 
-// Description states whether an acknowledged transaction was rolled back, and the evidence.
+// Description returns a text that says whether an acknowledged transaction was rolled back, and
+// gives the evidence.
 func (d *Discard) Description() string {
 	proof := fmt.Sprintf("the log through instance %d contains none of them", d.Through)
 	if d.EngineKnown {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestPhasesOfAReelectedMasterFitTheOutage(t *testing.T) {
+func TestPhasesOfReelectedMasterDoNotExceedOutage(t *testing.T) {
 	began := Event{
 		Kind: MasterStarted, Node: 2, Peer: 2, Epoch: 3, LastEpoch: 2, At: time.Unix(1000, 0), Took: 18 * time.Second,
 		Phases: []Phase{{"detected", time.Second}, {"elected", 110 * time.Second}, {"gate_open", time.Second}},
@@ -21,7 +21,7 @@ func TestPhasesOfAReelectedMasterFitTheOutage(t *testing.T) {
 	}
 }
 
-func TestFirstJoinIsNotCalledARebuild(t *testing.T) {
+func TestFirstJoinIsNotReportedAsRebuild(t *testing.T) {
 	e := Event{Node: 4, Kind: Rebuilt, Cause: CauseJoined, Reason: "verified", Instance: 1}
 	if got := e.Line(); got != "node 4 joined: verified" {
 		t.Error(got)

@@ -12,7 +12,7 @@ import (
 type SessionOutcomes struct {
 	// Migrated sessions continued on the new master.
 	Migrated uint64 `json:"migrated"`
-	// Closed counts the others by the reason why they could not migrate.
+	// Closed counts the sessions that were closed, by the reason why they could not migrate.
 	Closed map[string]uint64 `json:"closed,omitempty"`
 }
 
