@@ -121,8 +121,8 @@ func (a *Agent) newAdminServer() *apiserver.Server {
 	return apiserver.New(so)
 }
 
-// adminTLS returns the TLS configuration of the admin port. It also serves browsers, unless client
-// TLS is terminated by mysqld.
+// adminTLS returns the TLS configuration of the admin port. The configuration also supports
+// browsers, unless mysqld rather than the proxy terminates the TLS connections of clients.
 func adminTLS(a *Agent) *tls.Config {
 	cfg := api.ServerTLS(a.creds)
 	if a.frontend.ports == nil {

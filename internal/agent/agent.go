@@ -62,7 +62,8 @@ type Options struct {
 	// Password reads bootstrap.password_file. It is required with bootstrap.members.
 	Password func() (string, error)
 
-	// started, if set, receives the running node. Trial restores use it.
+	// started, if not nil, is sent the Agent once the node is running. Trial restores use this
+	// channel.
 	started chan<- *Agent
 }
 
@@ -73,7 +74,7 @@ type Agent struct {
 	opt           Options
 	log           *slog.Logger
 	boot          string               // identifies this run of the node
-	commonOptions func() config.Common // this node's values of the options that affect query results
+	commonOptions func() config.Common // returns this node's values of the mysqld options that affect query results
 	tasks         *tasks
 	stopping      atomic.Bool // a graceful shutdown has begun
 
@@ -82,7 +83,7 @@ type Agent struct {
 	noEngine    error // why no MySQL installation was found; a witness runs without one
 	advertised  config.Addresses
 	listeners   listeners
-	skewedClock bool // a drill can skew the clock that measures leases
+	skewedClock bool // set if a fault drill can skew the clock that measures leases
 	secret      *identity.Secret
 	creds       *identity.Credentials
 	key         *identity.Key // nil until this node has claimed the data directory
@@ -97,7 +98,7 @@ type Agent struct {
 	peers     *peers.Peers
 	addresses *peers.AddressCheck
 
-	// The server, and the path of transactions between it and the log.
+	// The local mysqld, and the components that carry transactions between it and the log.
 	db *localServer
 	relays
 
@@ -177,7 +178,7 @@ func (a *Agent) check(ctx context.Context) error {
 	if errors.Is(err, install.ErrNotFound) {
 		a.install, a.noEngine = install.Install{Server: "none"}, hint.Add(err, "install MySQL, or run 'phxsql engine fetch'")
 		if a.witness() || datadir.HasLog(a.cfg.Node.DataDir) {
-			return nil // a witness needs no MySQL, and the log may say that this node is a witness
+			return nil // a witness needs no MySQL, and only the log can tell whether this node is a witness
 		}
 		return a.noEngine
 	}

@@ -7,16 +7,17 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-// Replication can deadlock with clients of the read-only port. LOCK TABLES keeps the locks that it
-// has acquired while it waits for a table locked by a prepared XA transaction. The XA COMMIT or XA
-// ROLLBACK is queued behind a transaction that needs one of the acquired locks. MySQL does not
-// detect this deadlock, and keeps waiting even after the client has disconnected.
+// Replication can deadlock with a client of the read-only port, as follows. The client's LOCK
+// TABLES has locked one table, and waits for a second table that a prepared XA transaction has
+// locked. The applier waits for the first table, so it never reaches the XA COMMIT or XA ROLLBACK
+// that would release the second. MySQL does not detect this deadlock, and keeps waiting even after
+// the client has disconnected.
 const (
 	stallTimeout       = 20 * time.Second // how long a client may wait for locks while replication is also waiting
 	stallCheckInterval = 5 * time.Second  // the interval between two checks
 )
 
-// applierStall tracks how long a replica has applied nothing.
+// applierStall tracks how long the replication applier has made no progress.
 type applierStall struct {
 	executed  *gtid.Set
 	since     time.Time

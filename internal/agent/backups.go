@@ -21,7 +21,8 @@ const callBackupNow = "backup_now"
 // callBackupNow.
 const callVerifyBackup = "verify_backup"
 
-// backups connects package backup to this node, and elects the member that sends the backups.
+// backups connects package backup to this node. It also elects the backup sender, which is the
+// member that writes backups to the target.
 type backups struct {
 	*backup.Backup
 	a *Agent
@@ -67,8 +68,8 @@ func (b *backups) elected() bool {
 	return backup.Elect(all) == b.a.cfg.Node.ID
 }
 
-// named reports whether backup.member names this node. Each member announces its own answer, so
-// members whose files differ still elect one sender.
+// named reports whether the setting backup.member names this node. Each member announces this
+// result for itself, so the members elect a single sender even if their configuration files differ.
 func (b *backups) named() bool {
 	member := b.a.settings.Now().Backup.Member
 	return member != "" && (member == b.a.cfg.DisplayName() || member == strconv.FormatUint(uint64(b.a.cfg.Node.ID), 10))
@@ -93,7 +94,8 @@ func (b *backups) chosen() (paxos.Instance, time.Time, bool) {
 	return an.Member.Log.Chosen, now.Add(-age), ok && age < peers.AliveFor && an.Member.Master
 }
 
-// usedByOthers reports whether a live member has written to a target.
+// usedByOthers reports whether a live member has announced that it has written backups to the given
+// target.
 func (b *backups) usedByOthers(target string) bool {
 	return slices.ContainsFunc(b.a.group.Leader().Members.List, func(m paxos.Member) bool {
 		an, ok := b.a.peers.Alive(m.ID)
@@ -101,8 +103,9 @@ func (b *backups) usedByOthers(target string) bool {
 	})
 }
 
-// repaired is described at backup.Options. A follower repairs rows while its source waits at the
-// notice. The master's rows are authoritative.
+// repaired returns the log position through which the local server has performed all row repairs.
+// On a follower, that is the position of its replication source, which pauses at a repair notice
+// until the repair is done. The master never needs repairs, because its rows are authoritative.
 func (b *backups) repaired() paxos.Instance {
 	if b.a.serves() {
 		return b.a.group.Chosen()
@@ -167,8 +170,8 @@ func (b *backups) onVerify(_ context.Context, _ paxos.NodeID, _ api.BackupReques
 	return res, err
 }
 
-// result builds the response to a backup request. It is an error if this node is no longer the
-// sender.
+// result builds the response to a backup request. It returns an error if this node is no longer the
+// backup sender.
 func (b *backups) result(accepted bool, err error) (api.BackupResult, error) {
 	if err == nil && !accepted {
 		err = api.Unavailable("no_backup_sender", "another member is now responsible for backups", "try again")

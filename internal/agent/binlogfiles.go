@@ -19,20 +19,22 @@ const callBeginFile = "binlog_begin_file"
 
 // beginFileRequest is sent by a member that does not know the binary log's file boundaries.
 type beginFileRequest struct {
-	// Through is the member's journal position. Any file that starts after it satisfies the
-	// request.
+	// Through is the log position that the member's journal has reached. Any binary log file that
+	// starts after this position satisfies the request.
 	Through paxos.Instance `json:"through"`
 }
 
 const (
 	fileCheckInterval = 10 * time.Second
-	// fileStep is the increment between the numbers of requested files. It exceeds what master
-	// changes and rotation at 128 MiB produce, so no member has reached such a number on its own.
+	// fileStep is the interval between the numbers of binary log files that are started on request.
+	// Changes of master and rotation at 128 MiB create far fewer files, so no member can have used
+	// such a number already.
 	fileStep = 1_000_000
 )
 
-// ensureFilesKnown requests a new binary log file for as long as this node knows of none. That
-// happens after an upgrade from a release that did not track files, if the log was already trimmed.
+// ensureFilesKnown asks the leader to start a new binary log file, and repeats the request until
+// this node knows where a file begins. A node lacks that knowledge if its log was trimmed by an
+// older release that did not track files.
 func (b *binlogReaders) ensureFilesKnown(ctx context.Context) {
 	for range retry.Every(ctx, fileCheckInterval) {
 		through := b.journal.Through()

@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// Requests from several members that do not know the files start only one new file.
+// If several members ask for a new binary log file, only one file must be started.
 func TestBeginFileDeduplicatesRequests(t *testing.T) {
 	now := &journal.Settings{Values: map[string]journal.Setting{}}
 	change := changeSettings(func(_ context.Context, f func(*journal.Settings) (entry.Change, error)) (*journal.Settings, error) {

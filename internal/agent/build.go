@@ -40,8 +40,8 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// build creates all components, each after those that its constructor needs. None of them runs until
-// start is called, so a callback may refer to a component that is built later.
+// build creates all components in dependency order. No component runs until start is called, so a
+// callback may refer to a component that is built later.
 func (a *Agent) build(ctx context.Context) error {
 	if err := a.listeners.open(&a.cfg); err != nil {
 		return err
@@ -128,7 +128,8 @@ func (a *Agent) buildDatabase() error {
 
 func (a *Agent) component(name string) *slog.Logger { return a.log.With(telemetry.KeyComponent, name) }
 
-// buildLog opens the replicated log and the peer transport. It returns the journal's starting state.
+// buildLog opens the replicated log and the peer transport. It returns the state from which the
+// journal, the index of the log, starts.
 func (a *Agent) buildLog() (base journal.Base, err error) {
 	a.wal, err = wal.Open(wal.Options{FS: a.canaries.FS(vfs.OS{}),
 		Dir: datadir.LogDir(a.cfg.Node.DataDir), Salvage: true, Index: true, Logger: a.component("wal")})
@@ -194,7 +195,7 @@ func (a *Agent) buildPeers() error {
 func randBelow(n int64) int64 {
 	v, err := rand.Int(rand.Reader, big.NewInt(n))
 	if err != nil {
-		panic(fmt.Sprintf("agent: read random numbers: %v", err)) // never fails
+		panic(fmt.Sprintf("agent: read random numbers: %v", err)) // the system's random source never fails
 	}
 	return v.Int64()
 }
@@ -213,7 +214,8 @@ func (a *Agent) checkMembership() error {
 	return a.roster.Fenced()
 }
 
-// buildProxy builds the proxy, and returns the gate through which the control loop admits its clients.
+// buildProxy builds the proxy, and returns the gate with which the control loop admits or blocks
+// the proxy's clients.
 func (a *Agent) buildProxy() (*gates, error) {
 	a.frontend.attach(a.db.Server, a.peers, a.transport, a.keys)
 	g := &gates{busy: busySessions(a.db.Server), addr: a.peers.RWAddr, outside: a.journal.upstreamAddr,

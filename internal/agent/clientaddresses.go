@@ -18,8 +18,9 @@ import (
 // an administrator sets it.
 const addressesKey = "proxy.client_addresses"
 
-// dial connects to mysqld on behalf of a client. If the operating system prevents passing the
-// address, the client appears as localhost; see problems.
+// dial connects to mysqld on behalf of a client, and passes on the client's address. If the
+// operating system does not allow that, the client appears as localhost, and the problems method
+// reports it.
 func (d *frontend) dial(ctx context.Context, client netip.AddrPort) (net.Conn, error) {
 	if d.addresses.Fault() == nil {
 		return d.addresses.Dial(ctx, client)
@@ -36,8 +37,8 @@ func (d *frontend) applySettings(p *proxy.Proxy, c *config.Config) {
 	p.SetClientAddresses(c.Proxy.ClientAddresses)
 }
 
-// requiresTLS reports whether clients without TLS are refused: by the node's own key, or by the
-// server's option that means the same.
+// requiresTLS reports whether clients without TLS are refused, because either proxy.require_tls or
+// mysqld's require_secure_transport is set.
 func requiresTLS(c *config.Config) bool {
 	_, required := mysqld.SplitSecureTransport(c.Engine.Options)
 	return c.Proxy.RequireTLS || required
@@ -69,7 +70,8 @@ func (d *frontend) mayBeMember(a netip.Addr) bool {
 	return false
 }
 
-// checkAccounts rejects enabling client addresses if that would lock out existing accounts.
+// checkAccounts refuses a settings change that enables proxy.client_addresses, if existing accounts
+// could then no longer log in.
 func (d *frontend) checkAccounts(ctx context.Context, set map[string]string) error {
 	if set[addressesKey] != "true" || d.passAddresses.Load() || d.db == nil {
 		return nil

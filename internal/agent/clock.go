@@ -50,7 +50,8 @@ func leaseClock(log *slog.Logger) (clock func() paxos.Time, skewed bool, err err
 	return clock, true, err
 }
 
-// skewedClockProblem is reported even while the skew is zero, because it can change at any time.
+// skewedClockProblem is reported whenever a fault drill can skew the clock. It is reported even
+// while the skew is zero, because the skew can change at any time.
 var skewedClockProblem = api.Problem{
 	Name: "clock_skewed",
 	Reason: host.EnvSkew + " is set, so a file can skew the clock that measures this node's leases: " +

@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/consensus/host"
 )
 
-func TestClock(t *testing.T) {
+func TestSystemClockIsUsableForLeases(t *testing.T) {
 	if err := checkClock(); err != nil {
 		t.Error(err)
 	}

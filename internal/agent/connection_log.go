@@ -26,10 +26,10 @@ type connectionLog struct {
 	path    string
 	node    paxos.NodeID
 	log     *slog.Logger
-	on      atomic.Bool // the cluster's setting
+	on      atomic.Bool // whether the cluster setting enables the connection log
 	queue   chan proxy.ConnectionEvent
 	dropped atomic.Uint64 // lines dropped since the last write
-	// member returns the ID of the member with a read-write address.
+	// member returns the ID of the member whose read-write port has the given address.
 	member func(addr string) paxos.NodeID
 }
 
@@ -89,7 +89,7 @@ func (l *connectionLog) line(v proxy.ConnectionEvent) connectionLogLine {
 	return line
 }
 
-// Run writes lines until ctx is canceled. The file is created for the first line.
+// Run writes queued lines until ctx is canceled. It creates the file when the first line arrives.
 func (l *connectionLog) Run(ctx context.Context) {
 	var file *telemetry.File
 	defer func() {

@@ -62,7 +62,7 @@ func linesOf(t *testing.T, path string) (lines []map[string]any) {
 	for s := bufio.NewScanner(f); s.Scan(); {
 		var line map[string]any
 		if json.Unmarshal(s.Bytes(), &line) != nil {
-			return lines // being written
+			return lines // the last line is still being written
 		}
 		lines = append(lines, line)
 	}

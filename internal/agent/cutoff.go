@@ -10,12 +10,13 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// leaderlessTimeout is the maximum age of a live member's last announcement while there is no
-// leader. Members announce once a second.
+// leaderlessTimeout is how long a member counts as alive after its last announcement, while there
+// is no leader. Members send an announcement once a second.
 const leaderlessTimeout = 1500 * time.Millisecond
 
-// aliveTimeout returns how long a silent member counts as alive. It is shorter without a leader,
-// because the node would otherwise report a former master from stale announcements.
+// aliveTimeout returns how long a member counts as alive after its last announcement. The timeout
+// is shorter while there is no leader. Otherwise stale announcements would make the node report a
+// former master as the current master.
 func aliveTimeout(leaderless bool) time.Duration {
 	if leaderless {
 		return leaderlessTimeout
@@ -30,7 +31,8 @@ type peerReport struct {
 	leader paxos.NodeID // the leader that it follows
 }
 
-// cutOff returns a non-nil result if this node reaches too few members to know the cluster's state.
+// cutOff returns a description of the partition if this node reaches too few members to know the
+// cluster's state. Otherwise it returns nil.
 func cutOff(a *Agent, ms paxos.Members, now time.Time) *api.Partition {
 	lead := a.group.Leader()
 	hasLeader := lead.Leader != 0 && (lead.Leader != a.cfg.Node.ID || a.group.LeaseRemaining() > 0)
@@ -43,11 +45,12 @@ func cutOff(a *Agent, ms paxos.Members, now time.Time) *api.Partition {
 	return detectCutOff(ms, a.cfg.Node.ID, !hasLeader, now, reports)
 }
 
-// detectCutOff returns nil if this node has recent announcements from a majority of the voters and
-// from their leader. leaderless means that this node knows of no leader.
+// detectCutOff describes the partition that isolates this node. It returns nil if the node has
+// recent announcements from a majority of the voters and from their leader. The parameter
+// leaderless means that this node knows of no leader.
 func detectCutOff(ms paxos.Members, self paxos.NodeID, leaderless bool, now time.Time, reports map[paxos.NodeID]peerReport) *api.Partition {
 	c := &api.Partition{Reachable: []paxos.NodeID{}, AdminAddrs: []string{}}
-	var ages []time.Duration // of the voters' last announcements
+	var ages []time.Duration // age of each voter's last announcement
 	reachable := 0
 	for _, m := range ms.List {
 		w, ok := reports[m.ID]
@@ -72,7 +75,7 @@ func detectCutOff(ms paxos.Members, self paxos.NodeID, leaderless bool, now time
 	}
 	quorum := ms.Quorum()
 	if reachable < quorum {
-		if len(ages) >= quorum { // the last time that a quorum was reachable
+		if len(ages) >= quorum { // determine when a quorum was last reachable
 			slices.Sort(ages)
 			c.Since = now.Add(-ages[quorum-1]).UTC()
 		}
@@ -89,8 +92,8 @@ func detectCutOff(ms paxos.Members, self paxos.NodeID, leaderless bool, now time
 	return c
 }
 
-// unreachableLeader returns the leader that the reachable members follow, if this node has no
-// leader and cannot reach that one. Otherwise it returns 0.
+// unreachableLeader returns the ID of a leader that the reachable members follow, but that this
+// node cannot reach. It returns 0 if there is no such leader, or if this node has a leader itself.
 func unreachableLeader(heard []paxos.NodeID, self paxos.NodeID, leaderless bool, reports map[paxos.NodeID]peerReport) paxos.NodeID {
 	if !leaderless {
 		return 0
@@ -127,8 +130,9 @@ func noMaster(st api.Status) api.Problem {
 	return p
 }
 
-// clarifyNoLeader rewrites the no_leader problem of members if this node knows of a master. The
-// cluster then has a leader, and the fault is in the network between that member and the master.
+// clarifyNoLeader rewords the no_leader problem that a member reports, if this node knows of a
+// master. In that case the cluster does have a leader, and the fault is in the network between the
+// reporting member and the master.
 func clarifyNoLeader(members []api.MemberStatus) {
 	i := slices.IndexFunc(members, func(m api.MemberStatus) bool { return m.Master })
 	if i < 0 {
@@ -140,7 +144,7 @@ func clarifyNoLeader(members []api.MemberStatus) {
 		if j < 0 || k == i {
 			continue
 		}
-		m.Problems = slices.Clone(m.Problems) // the announced slice is shared
+		m.Problems = slices.Clone(m.Problems) // copy before modifying, because the announcement shares this slice
 		m.Problems[j].Reason = fmt.Sprintf(
 			"it cannot reach the master, member %d: clients of its read-write port are refused, and its data is becoming stale", members[i].ID)
 		m.Problems[j].Hint = "if this persists, repair the network between the two"

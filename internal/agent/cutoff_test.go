@@ -12,13 +12,13 @@ import (
 )
 
 // A partitioned node must not report the other members, or a master, from stale announcements.
-func TestCutOffWhenMajorityUnreachable(t *testing.T) {
+func TestPartitionIsDetectedWhenMajorityIsUnreachable(t *testing.T) {
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	const never = -time.Second
 	ago := func(d time.Duration) time.Time { return now.Add(-d) }
 	for _, c := range []struct {
 		name       string
-		roles      []paxos.Role // of nodes 1, 2, ...; node 1 asks
+		roles      []paxos.Role // roles of nodes 1, 2, ...; the test takes the view of node 1
 		ages       []time.Duration
 		leaderless bool // node 1 knows of no leader
 		want       *api.Partition
@@ -69,7 +69,7 @@ func TestCutOffWhenMajorityUnreachable(t *testing.T) {
 }
 
 // A node that is partitioned only from the master must not report that no member accepts writes.
-func TestCutOffWhenOnlyLeaderUnreachable(t *testing.T) {
+func TestPartitionIsDetectedWhenOnlyLeaderIsUnreachable(t *testing.T) {
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	ms := paxos.Members{List: []paxos.Member{{ID: 1, Role: paxos.Voter}, {ID: 2, Role: paxos.Voter}, {ID: 3, Role: paxos.Voter}}}
 	reports := func(leader paxos.NodeID, age time.Duration) map[paxos.NodeID]peerReport {
@@ -91,7 +91,8 @@ func TestCutOffWhenOnlyLeaderUnreachable(t *testing.T) {
 	}
 }
 
-// A member that cannot reach the master must not be listed with "no leader" next to that master.
+// If the status shows a master, a member that cannot reach that master must not be listed with the
+// problem "there is no leader".
 func TestNoLeaderProblemNamesKnownMaster(t *testing.T) {
 	announced := []api.Problem{{Name: "disk_low"}, {Name: "no_leader", Reason: "there is no leader"}}
 	members := []api.MemberStatus{{ID: 1, Problems: announced}, {ID: 2}}

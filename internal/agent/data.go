@@ -27,7 +27,8 @@ func (d localData) State() (rebuild.State, bool) {
 
 func (d localData) Altering(ctx context.Context) bool { return d.db.alters.Unsettled(ctx) }
 
-// Replaced discards cached state that describes the previous data.
+// Replaced is called after the node's data has been replaced. It discards cached state that
+// describes the previous data.
 func (d localData) Replaced() {
 	d.db.uuid.Store(nil)
 	d.retention.Forget()
@@ -56,7 +57,7 @@ func (k roleGuard) Keep() (release func(), ok bool) {
 	if s == nil || s.View.Stopping || !s.Whole() || !k.db.role.TryLock() {
 		return nil, false
 	}
-	if k.db.fenced.Load() { // a local change clears super_read_only, and a client's write would commit
+	if k.db.fenced.Load() { // changing an account would clear super_read_only, and so let a client write to the fenced server
 		k.db.role.Unlock()
 		return nil, false
 	}

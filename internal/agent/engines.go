@@ -11,8 +11,8 @@ import (
 )
 
 // rank returns a member's priority for leadership; 0 is the highest. During an upgrade to a later
-// MySQL series, upgraded members rank last, because replication from them to the others is not
-// guaranteed to work.
+// MySQL series, upgraded members rank last, because replication from a later series to an earlier
+// series is not guaranteed to work.
 func (a *Agent) rank(id paxos.NodeID) int {
 	members := a.group.Leader().Members.List
 	rank, own := a.settings.Now().Switchover.Rank(id), a.engineOf(id)
@@ -41,8 +41,9 @@ func (a *Agent) engineRelease() string {
 	return a.install.Version.Release()
 }
 
-// checkAndRecordSeries refuses to start a member on a later MySQL series than it may run, and
-// otherwise records the series. A node that belongs to no cluster has no data to protect.
+// checkAndRecordSeries refuses to start a member if the installed MySQL series is later than the
+// member is allowed to run. Otherwise it records the series. A node that belongs to no cluster may
+// run any series, because it has no data to protect.
 func checkAndRecordSeries(a *Agent) error {
 	switch {
 	case a.witness():
@@ -57,7 +58,8 @@ func checkAndRecordSeries(a *Agent) error {
 	return a.cfg.RecordSeries(a.install.Version.Series())
 }
 
-// admitEngine returns the check of a new member's MySQL release against those of the members.
+// admitEngine returns a function that checks the MySQL release of a new member. The release must
+// belong to a series that an existing member runs.
 func admitEngine(a *Agent) func(release string) error {
 	return func(release string) error {
 		runs := []string{a.install.Version.Release()}
@@ -73,7 +75,8 @@ func admitEngine(a *Agent) func(release string) error {
 	}
 }
 
-// nextConfig returns a loader of the configuration that the node would restart with.
+// nextConfig returns a function that loads the configuration that the node would use after a
+// restart.
 func nextConfig(a *Agent) func() (config.Config, error) {
 	if a.opt.Reload != nil {
 		return a.opt.Reload
@@ -81,7 +84,8 @@ func nextConfig(a *Agent) func() (config.Config, error) {
 	return func() (config.Config, error) { return a.cfg, nil }
 }
 
-// mixedVendors reports members with data whose servers come from different vendors.
+// mixedVendors returns a problem if the members run servers from different vendors, such as MySQL
+// and Percona Server. Members without data are ignored.
 func mixedVendors(members []api.MemberStatus) []api.Problem {
 	var first *api.MemberStatus
 	for _, m := range members {

@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/health"
 )
 
-// buildEvents builds the event log and the salvage of discarded transactions. It must run before
-// the control loop is built.
+// buildEvents builds the event log, and the component that saves a copy of rolled-back
+// transactions. It must run before the control loop is built.
 func (a *Agent) buildEvents() error {
 	var err error
 	var alive time.Time

@@ -33,8 +33,8 @@ func tlsHandshake(client, server *tls.Config) error {
 	return errors.Join(err, <-failed)
 }
 
-// Every kind of TLS connection still works after each quarter of ten years without a restart. The
-// configurations that a node, its mysqld and its clients load once are created once.
+// The test simulates ten years without a restart, and checks every kind of TLS connection once per
+// quarter. It creates each TLS configuration only once, as a node, its mysqld and its clients do.
 func TestCertificatesLastForTenYears(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		check := func(err error) {
@@ -72,7 +72,7 @@ func TestCertificatesLastForTenYears(t *testing.T) {
 			"forwarded session":    {member, ports.Config(true)},
 		}
 		for range 41 {
-			forClient, err := ports.ToServer(pair.Leaf) // any certificate stands for a client's
+			forClient, err := ports.ToServer(pair.Leaf) // any certificate can serve as the client's certificate here
 			check(err)
 			connections["proxy to mysqld"] = [2]*tls.Config{forClient, mysqld}
 			for name, c := range connections {

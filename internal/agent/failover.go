@@ -36,7 +36,7 @@ func outageOf(a *Agent, now time.Time) *api.Outage {
 	return o
 }
 
-// outageHint says what the cluster is waiting for, given that a majority is up.
+// outageHint explains why a cluster has no master yet, although a majority of its members is up.
 func outageHint(o *api.Outage, members []api.MemberStatus) string {
 	i := slices.IndexFunc(members, func(m api.MemberStatus) bool { return m.ID == o.Leader })
 	if i < 0 {

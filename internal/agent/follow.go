@@ -19,7 +19,7 @@ import (
 func newReplicator(a *Agent) *upstream.Replicator {
 	o := upstreamNode{self: a.cfg.Node.ID, advertised: a.advertised, loop: a.loop, group: a.group, peers: a.peers}
 	started := time.Now()
-	lag := func() time.Duration { return min(o.last().Lag, time.Since(started)) } // it is unbounded while unknown
+	lag := func() time.Duration { return min(o.last().Lag, time.Since(started)) } // an unknown lag is reported as infinite, so cap it
 	f := upstream.New(upstream.Options{
 		Self: a.cfg.Node.ID, Dir: a.cfg.Node.DataDir, UUID: deriveUUID(a.secret, "follower"), Log: a.intake, Journal: a.journal.Journal,
 		Peers: a.peers, Secret: a.secret, Server: a.db,
@@ -54,7 +54,7 @@ func (n upstreamNode) replicates() bool {
 	return e.State == decide.EngineRunning && e.Replica != decide.ReplicaOff && (e.Replica != decide.ReplicaBroken || e.Retrying)
 }
 
-// unfit returns why this node could not become the master, or "".
+// unfit returns the reason why this node cannot become the master, or "" if it can.
 func (n upstreamNode) unfit() string {
 	s := n.last()
 	if s.View.Candidacy.Able {
@@ -66,8 +66,9 @@ func (n upstreamNode) unfit() string {
 	return "it is starting or stopping"
 }
 
-// checkMembersSupportImport rejects an import unless every member is known to support it, and thus
-// not to become the master during it. A member that is down may run an older release.
+// checkMembersSupportImport rejects an import unless every member is known to support imports. A
+// member without that support could become the master during the import. A member that is down
+// counts as unsupported, because it may run an older release.
 func (n upstreamNode) checkMembersSupportImport(filtered bool) error {
 	for _, m := range n.group.Leader().Members.List {
 		if an, up := n.peers.Alive(m.ID); m.ID != n.self && (!up || !an.Follows || filtered && !an.Filters) {
@@ -80,8 +81,9 @@ func (n upstreamNode) checkMembersSupportImport(filtered bool) error {
 
 func (n upstreamNode) leads() (uint64, bool) { return upstreamEpoch(n.loop.Last()) }
 
-// upstreamEpoch returns the epoch in which this node appends the source server's transactions to the
-// log. That requires that the node is the leader and that its own server accepts no writes.
+// upstreamEpoch returns the epoch in which this node appends the source server's transactions to
+// the log. The second result is true only if the node is the leader and its own server accepts no
+// writes.
 func upstreamEpoch(s *control.Snapshot) (uint64, bool) {
 	if s == nil {
 		return 0, false

@@ -16,7 +16,8 @@ func newForkKeeper(a *Agent) (*diskcopy.ForkGuard, error) {
 	})
 }
 
-// config returns the backup configuration, with the target cleared if a fork must not use it.
+// config returns the backup configuration. It clears the target if this cluster is a fork (a copy
+// of another cluster) that must not write to that target.
 func (b *backups) config() config.Backup {
 	c := b.a.settings.Now().Backup
 	if !b.a.fork.Allows(c.Target) {
@@ -25,8 +26,9 @@ func (b *backups) config() config.Backup {
 	return c
 }
 
-// sends reports whether this node is the elected sender and is not joining. A node that joins a
-// fork first replays the settings of the original cluster.
+// sends reports whether this node writes the backups: it must be the elected sender, and must have
+// finished joining. While a node joins a forked cluster, it temporarily has the settings of the
+// original cluster.
 func (b *backups) sends() bool {
 	_, joining := b.a.pendingJoin.Get()
 	return !joining && b.elected()

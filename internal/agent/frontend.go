@@ -58,7 +58,7 @@ func (d *frontend) open(advertised config.Addresses, witness bool) error {
 	return err
 }
 
-// attach supplies the components that are built after open.
+// attach gives the frontend the components that do not exist yet when open is called.
 func (d *frontend) attach(db *mysqld.Server, p *peers.Peers, t *transport.Transport, k *membership.Keys) {
 	d.db, d.peers, d.transport, d.keys = db, p, t, k
 	d.connLog = newConnectionLog(filepath.Join(d.cfg.Node.DataDir, "clients.log"), d.cfg.Node.ID, d.log, func(addr string) paxos.NodeID {
@@ -92,9 +92,9 @@ func (d *frontend) configureServer(c *mysqld.Config) {
 // presents to the proxy.
 const tlsDir = "tls"
 
-// openTLS decides where client TLS is terminated. The proxy takes over mysqld's options for client
-// TLS. If one of them is unsupported, such as a certificate revocation list, TLS is passed through
-// to mysqld.
+// openTLS decides whether the proxy or mysqld terminates the TLS connections of clients. Normally
+// the proxy terminates them, using mysqld's TLS options. If the proxy does not support one of those
+// options, such as a certificate revocation list, it passes TLS through to mysqld.
 func (d *frontend) openTLS(advertised config.Addresses, witness bool) error {
 	dir := filepath.Dir(d.cfg.SocketPath())
 	t := config.ClientTLSOf(d.cfg)
@@ -140,7 +140,8 @@ func (d *frontend) openTLS(advertised config.Addresses, witness bool) error {
 	return nil
 }
 
-// secondSecret returns the cluster's second secret as a source of client port certificates, or nil.
+// secondSecret returns a source of client port certificates that is derived from the cluster's
+// second secret. It returns nil if there is no second secret.
 func secondSecret(s *identity.Secret) *pki.Source {
 	if s.Second() == nil {
 		return nil
@@ -154,14 +155,15 @@ func (d *frontend) renew() {
 		if err := d.ports.Renew(pki.Source{Derive: d.secret.Derive, Cluster: d.secret.Fingerprint()}, secondSecret(d.secret)); err != nil {
 			d.log.Error("client port certificates not renewed", telemetry.KeyError, err, telemetry.KeyHint, "restart this node")
 		}
-		if _, err := os.Stat(d.authorityPath()); err == nil { // otherwise mysqld has not served clients yet
+		if _, err := os.Stat(d.authorityPath()); err == nil { // if the file is missing, mysqld has not served clients yet
 			d.publishAuthority()
 		}
 	}
 	d.passwords.reseal.Send()
 }
 
-// parseTLSVersions parses mysqld's list of TLS versions. Zero means no limit.
+// parseTLSVersions returns the lowest and highest version in mysqld's list of TLS versions. A
+// result of zero means no limit.
 func parseTLSVersions(list string) (lowest, highest uint16) {
 	for name := range strings.SplitSeq(list, ",") {
 		v := map[string]uint16{"tlsv1.2": tls.VersionTLS12, "tlsv1.3": tls.VersionTLS13}[strings.ToLower(strings.TrimSpace(name))]
@@ -176,8 +178,8 @@ func parseTLSVersions(list string) (lowest, highest uint16) {
 	return lowest, highest
 }
 
-// withdrawAuthority undoes publishAuthority, because mysqld does not generate its own certificates
-// if ca.pem exists.
+// withdrawAuthority removes the ca.pem that publishAuthority wrote, because mysqld does not
+// generate its own certificates while that file exists.
 func withdrawAuthority(dir string) error {
 	path := filepath.Join(dir, "data", "ca.pem")
 	if b, err := os.ReadFile(path); err == nil && pki.IsAuthority(b) {
@@ -231,7 +233,8 @@ func (d *frontend) memberAt(addr string) (paxos.NodeID, *peers.Announcement) {
 	return 0, nil
 }
 
-// hopLabel is the purpose label of the keys with which members forward clients to each other.
+// hopLabel is the key derivation label for the keys that members use when they forward client
+// connections to each other.
 const hopLabel = "proxy hop"
 
 func (d *frontend) proofFor(addr string) []byte {
@@ -257,9 +260,9 @@ func (d *frontend) authorityPath() string {
 	return filepath.Join(filepath.Dir(d.cfg.SocketPath()), "data", "ca.pem")
 }
 
-// publishAuthority writes the cluster's CA certificate to where users expect it: the path at which
-// mysqld puts a CA certificate that it generates. An existing file is kept, unless a crash has
-// truncated it or it belongs to a previous cluster secret.
+// publishAuthority writes the cluster's CA certificate to ca.pem in mysqld's data directory, where
+// MySQL users expect it. An existing file is kept, unless a crash has truncated it or it belongs to
+// a previous cluster secret.
 func (d *frontend) publishAuthority() {
 	if d.ports == nil {
 		return

@@ -30,7 +30,7 @@ func testFrontend(t *testing.T, options map[string]string) *frontend {
 }
 
 // Client TLS options apply to the proxy and are removed from mysqld's options. If the proxy does
-// not support one of them, they all apply to mysqld only.
+// not support one of the options, all of them apply only to mysqld.
 func TestTLSTerminationDependsOnOptions(t *testing.T) {
 	d := testFrontend(t, map[string]string{"require-secure-transport": "ON", "tls_version": "TLSv1.3", "max_allowed_packet": "1G"})
 	if err := d.openTLS(config.Addresses{RW: "db1:3306"}, false); err != nil {
@@ -67,7 +67,7 @@ func TestTLSTerminationDependsOnOptions(t *testing.T) {
 func TestRequireSecureTransportOption(t *testing.T) {
 	const key = "engine.options.require_secure_transport"
 	for _, c := range []struct {
-		own    bool // proxy.require_tls
+		own    bool // the value of proxy.require_tls
 		name   string
 		value  string
 		forAll map[string]string
@@ -128,7 +128,7 @@ func TestTruncatedCACertificateIsRewritten(t *testing.T) {
 }
 
 // Stored passwords can be loaded again, and the file is unreadable without the secret.
-func TestPasswordsFile(t *testing.T) {
+func TestPasswordFileIsEncryptedAndReloadable(t *testing.T) {
 	d := &sharedPasswords{path: filepath.Join(t.TempDir(), passwordsFile), secret: testFrontend(t, nil).secret}
 	want := []authcache.Record{{User: "app", Verifier: bytes.Repeat([]byte{1}, 32), Sealed: []byte("sealed")}}
 	if err := d.store(want); err != nil {

@@ -17,8 +17,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// gates implements control.Gate with the proxy. Only the control loop calls its methods, except for
-// allows.
+// gates implements control.Gate, which admits or blocks clients, on top of the proxy. Only the
+// control loop calls its methods, except for the method named allows.
 type gates struct {
 	proxy *proxy.Proxy
 	busy  proxy.Busy
@@ -44,8 +44,8 @@ func (g *gates) allows() bool {
 	return term != nil && g.term() == *term && g.lease()
 }
 
-// Open opens the gate for a term. It first waits for a pending disconnection, which must not affect
-// new sessions.
+// Open opens the gate for a leadership term. If the sessions of an earlier term are still being
+// disconnected, Open waits for that to finish, so that new sessions are not disconnected too.
 func (g *gates) Open(term paxos.Ballot) {
 	if g.cut != nil {
 		<-g.cut
@@ -54,7 +54,7 @@ func (g *gates) Open(term paxos.Ballot) {
 	g.open.Store(&term)
 }
 
-// Close takes effect immediately: no further data from the local server reaches a client. The
+// Close closes the gate. From that moment, no data from the local server reaches a client. The
 // connections are closed in the background.
 func (g *gates) Close(reason string) {
 	g.Pause(reason)
@@ -133,7 +133,7 @@ func (g *gates) RouteTo(r decide.Route) {
 		g.proxy.SetRoute(proxy.None("the master has not announced its address"))
 	default:
 		g.proxy.SetRoute(proxy.None("no master is known"))
-		if wasOutside { // existing sessions would only get read-only errors from the source server
+		if wasOutside { // close the existing sessions, which would get only read-only errors from the source server
 			go g.proxy.Cut("the cluster is taking over from its source server")
 		}
 	}
@@ -142,7 +142,8 @@ func (g *gates) RouteTo(r decide.Route) {
 // keyLimit bounds the size of the server's key file.
 const keyLimit = 64 << 10
 
-// serverKey returns a loader of the private key that mysqld generated at its first start.
+// serverKey returns a function that loads the RSA private key that mysqld generated at its first
+// start.
 func serverKey(path string) protocol.KeySource {
 	var known atomic.Pointer[rsa.PrivateKey]
 	return func() (*rsa.PrivateKey, error) {

@@ -68,8 +68,8 @@ type inbound struct {
 	*peers.Peers
 }
 
-// start starts all components. Their goroutines run concurrently, so a component can rely only on the
-// synchronous steps above it.
+// start starts all components. Their goroutines run concurrently, so the order below guarantees
+// only that earlier synchronous calls have finished.
 func (a *Agent) start() {
 	t := a.tasks
 
@@ -84,8 +84,9 @@ func (a *Agent) start() {
 	t.start(a.followSettings, newOrderWatcher(a).Run, newScanExpediter(a).Run)
 	t.startCritical(func(ctx context.Context) error { return a.source.Serve(ctx, a.sourceLn) })
 
-	// Restore the state of the previous run. The control loop must know that the data differs before
-	// its first decision, which could otherwise serve that data.
+	// Restore the state of the previous run. If the local data is known to differ from the
+	// cluster's, the control loop must learn that before its first decision. Otherwise it could
+	// serve the wrong data.
 	t.start(a.events.Run, a.backlog.Run, func(ctx context.Context) { a.keyless.Run(ctx, a.db.Tables, a.log) })
 	if e, open := a.events.Verdict(); open {
 		a.loop.RowsDiffer(e.Reason)
@@ -109,7 +110,7 @@ func (a *Agent) start() {
 	t.start(a.retention.Run, func(ctx context.Context) { a.host.Scrub(ctx, a.group) })
 	t.start(a.backups.Run, a.fork.Run, a.replicator.Run, a.accounts.Run, a.db.errant.Run, a.auditor.Serve)
 
-	// Monitor and assist the server. A witness has none.
+	// Monitor and assist mysqld. A witness has no mysqld.
 	if !a.witness() {
 		t.startDetached(
 			func(ctx context.Context) {
@@ -131,7 +132,8 @@ func (a *Agent) start() {
 	t.startCritical(a.bootstrap.Run)
 	t.start(a.addresses.Run, a.rebuild.Run)
 
-	// Serve clients, and last the admin API. The client ports stay open until close closes the proxy.
+	// Start serving clients, and then the admin API. The client ports stay open until Agent.close
+	// stops the proxy.
 	t.start(a.frontend.passwords.Run, a.frontend.connLog.Run, a.readers.ensureFilesKnown, a.readers.kept.Run)
 	t.startCritical(
 		func(context.Context) error { return a.proxy.ServeRW(a.listeners.rw) },
@@ -141,9 +143,10 @@ func (a *Agent) start() {
 	t.startCritical(func(ctx context.Context) error { return admin.Serve(ctx, a.listeners.admin) })
 }
 
-// shutdown is the graceful part of a stop, during which all components still run. The control loop
-// transfers leadership and shuts mysqld down. On a node that is not the master, each session is first
-// closed at a point where the client loses nothing. A master's sessions are handled by the switchover.
+// shutdown is the graceful part of stopping a node, during which all components still run. The
+// control loop transfers leadership and shuts mysqld down. On the master, the switchover takes care
+// of the client sessions. On any other node, each session is first closed at a point where the
+// client loses nothing.
 func (a *Agent) shutdown() {
 	a.stopping.Store(true)
 	if s := a.loop.Last(); s != nil && s.View.Gate != decide.GateOpen {
@@ -155,8 +158,9 @@ func (a *Agent) shutdown() {
 	a.tasks.cancel(control.ErrStopped)
 }
 
-// close ends every run of a node: after shutdown, after a failure, and if build has created only some
-// components. It stops each component before the components that it depends on.
+// close stops all components, each before the components that it depends on. It is always called:
+// after a graceful shutdown, after a failure, and even if build has created only some of the
+// components.
 func (a *Agent) close() {
 	a.tasks.cancel(control.ErrStopped)
 
@@ -174,7 +178,7 @@ func (a *Agent) close() {
 		}
 	}
 
-	// Close the paths between the server and the log.
+	// Close the components that carry transactions between mysqld and the log.
 	if a.sourceLn != nil {
 		_ = a.sourceLn.Close()
 	}

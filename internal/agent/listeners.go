@@ -12,7 +12,7 @@ import (
 // listeners are the ports of a node.
 type listeners struct{ rw, ro, peer, admin net.Listener }
 
-// open opens all ports. The caller must call close even if it fails.
+// open opens all ports. The caller must call close even if open fails.
 func (l *listeners) open(c *config.Config) (err error) {
 	for _, port := range []struct {
 		listener *net.Listener

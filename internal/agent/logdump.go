@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// LogDump calls f for chosen entries of the local log.
+// LogDump calls f for each chosen entry of the local log in the given range.
 func (a *Agent) LogDump(ctx context.Context, from, to paxos.Instance, f func(api.LogEntry) error) error {
 	first, chosen := a.group.First(), a.group.Chosen()
 	if from == 0 {

@@ -17,8 +17,8 @@ type logRotator struct {
 	limit int64 // in bytes
 }
 
-// Run rotates the files until ctx is canceled. It reports only repeated failures, because the server
-// may stop at any time.
+// Run rotates the files until ctx is canceled. It reports only repeated failures, because a single
+// failure can simply mean that the server has stopped.
 func (r logRotator) Run(ctx context.Context) {
 	failures := 0
 	for range retry.Every(ctx, rotateEvery) {

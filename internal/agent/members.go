@@ -43,9 +43,9 @@ func (a *Agent) witness() bool {
 	return ok && m.Role == paxos.Witness
 }
 
-// arriving reports whether this node is replicating but is not yet a full member, because its data
-// is unverified or it does not have its requested role yet. The master lets such a node catch up;
-// see package flowcontrol.
+// arriving reports whether this node is replicating, but is not a full member yet: its data is
+// unverified, or it does not have its requested role. The master throttles commits so that such a
+// node can catch up; see package flowcontrol.
 func (a *Agent) arriving(s *control.Snapshot) bool {
 	w := a.pendingJoin.Role()
 	v := &s.View
@@ -53,8 +53,8 @@ func (a *Agent) arriving(s *control.Snapshot) bool {
 		v.Restore.Need == decide.NeedNothing && !v.Restore.Ready && v.Engine.Replica == decide.ReplicaRunning
 }
 
-// needsVerification reports whether this node's data is new: the node is joining a cluster, or is a
-// member that has lost its data.
+// needsVerification reports whether this node's data is new and must be verified. That is the case
+// if the node is joining a cluster, or is a member that has lost its data.
 func (a *Agent) needsVerification() bool {
 	if w, joins := a.pendingJoin.Get(); joins {
 		return api.RoleOf(w.Role) != paxos.Witness
@@ -78,7 +78,8 @@ func (n localNode) State() membership.State {
 	}
 }
 
-// leading is described at bootstrap.Options.
+// leading reports whether this node holds the lease, and its journal has read all chosen entries.
+// It implements bootstrap.Options.Leading.
 func (n localNode) leading() bool {
 	ctx, cancel := context.WithTimeout(n.tasks.ctx, time.Second)
 	defer cancel()
@@ -91,12 +92,13 @@ func (n localNode) Distrust() { go n.loop.Distrust() }
 
 func (n localNode) HasClients(ctx context.Context) (bool, error) { return n.db.Accounts.Any(ctx) }
 
-// CreateUser creates the first account of a new cluster. From then on its servers see the clients'
-// addresses, unless the system forbids that, as a restricted container does.
+// CreateUser creates the first account of a new cluster. It also enables proxy.client_addresses, so
+// that mysqld sees the real addresses of clients. The setting stays off if the operating system
+// does not allow it, as in a restricted container.
 func (n localNode) CreateUser(ctx context.Context, name, password string) error {
 	_, err := n.settings.Change(ctx, func(*journal.Settings) (entry.Change, error) {
 		if n.frontend.addresses != nil && n.frontend.addresses.Fault() != nil {
-			return entry.Change{}, nil //nolint:nilerr // the fault is no error of the change
+			return entry.Change{}, nil //nolint:nilerr // the setting stays off, which is not an error
 		}
 		return entry.Change{By: "init", Set: map[string]string{addressesKey: "true"}}, nil
 	})

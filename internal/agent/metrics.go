@@ -14,7 +14,8 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
-// countersTimeout bounds the query for mysqld's status counters. After it, the scrape omits them.
+// countersTimeout is the timeout of the query for mysqld's status counters. If the query times out,
+// the scrape omits those counters.
 const countersTimeout = time.Second
 
 // nodeMetrics collects the metrics that are not part of the node's status: disks, clients and

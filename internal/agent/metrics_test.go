@@ -13,8 +13,8 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
-// Disks, clients and statements have metrics, each with a row in docs/metrics.md. If mysqld does
-// not respond, only its own metrics are missing.
+// The metrics for disks, clients and statements must exist and be documented in docs/metrics.md. If
+// mysqld does not respond, only the metrics that come from mysqld are missing.
 func TestNodeMetrics(t *testing.T) {
 	var down error
 	m := &nodeMetrics{

@@ -24,7 +24,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
-// realTimeout bounds every wait of the test with a real server.
+// realTimeout is the timeout for each wait in tests that use a real mysqld.
 const realTimeout = 90 * time.Second
 
 // realConfig returns the configuration of a node on free loopback ports.
@@ -90,8 +90,8 @@ func (n *node) end() error {
 	return err
 }
 
-// waitMaster returns the node's own status when it is the master of an epoch
-// beyond the given one.
+// waitMaster waits until the node is the master in an epoch later than the given epoch, and returns
+// the node's own status.
 func (n *node) waitMaster(t *testing.T, beyond uint64) api.MemberStatus {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), realTimeout)
@@ -124,7 +124,7 @@ func TestNode(t *testing.T) {
 	defer cancel()
 	req := api.InitRequest{Members: []api.InitMember{{ID: 1, Peer: cfg.Listen.Peer}}, User: "app", Password: "correct horse"}
 	interrupted := req
-	interrupted.User, interrupted.Password = "", "" // as if init had ended here
+	interrupted.User, interrupted.Password = "", "" // simulate an init that was interrupted before it created the account
 	if _, err := api.InitCluster.Call(ctx, n.client, interrupted); err != nil {
 		t.Fatal(err)
 	}
@@ -194,9 +194,9 @@ func TestNode(t *testing.T) {
 	}
 }
 
-// plantGrants simulates a server that crashed during DROP PROCEDURE or DROP FUNCTION: the statement
-// is executed, but the grants remain. The grants that DROP DATABASE leaves are legitimate, even
-// though a routine of that name was dropped earlier.
+// plantGrants simulates a server that crashed during DROP PROCEDURE or DROP FUNCTION: the routine
+// is gone, but its grants remain. It also creates grants that must be kept: DROP DATABASE
+// legitimately leaves grants behind, even if a routine of the same name was dropped earlier.
 func plantGrants(t *testing.T, ctx context.Context, cfg config.Config, db *sql.DB) {
 	t.Helper()
 	for _, q := range []string{
@@ -204,7 +204,7 @@ func plantGrants(t *testing.T, ctx context.Context, cfg config.Config, db *sql.D
 		"CREATE FUNCTION t.stays() RETURNS INT DETERMINISTIC RETURN 1", "GRANT EXECUTE ON FUNCTION t.stays TO reader",
 		"CREATE DATABASE o", "CREATE PROCEDURE o.p() SELECT 1", "DROP PROCEDURE o.p",
 		"CREATE PROCEDURE o.p() SELECT 1", "GRANT EXECUTE ON PROCEDURE o.p TO reader", "DROP DATABASE o",
-		"CREATE DATABASE o", "DROP PROCEDURE IF EXISTS o.p", // without effect
+		"CREATE DATABASE o", "DROP PROCEDURE IF EXISTS o.p", // this DROP has no effect
 	} {
 		if _, err := db.ExecContext(ctx, q); err != nil {
 			t.Fatalf("%s: %v", q, err)
@@ -240,7 +240,7 @@ func plantGrants(t *testing.T, ctx context.Context, cfg config.Config, db *sql.D
 	}
 }
 
-// checkGrants verifies which of the planted grants remain after a restart.
+// checkGrants verifies which of the grants that plantGrants created remain after a restart.
 func checkGrants(t *testing.T, ctx context.Context, db *sql.DB) {
 	t.Helper()
 	var grants string

@@ -17,7 +17,8 @@ import (
 // orderCheckEvery is the interval at which a follower checks for a skipped transaction.
 const orderCheckEvery = 250 * time.Millisecond
 
-// orderWatcher reports a server that skips a transaction during replication.
+// orderWatcher detects that the local server has skipped a transaction during replication, and
+// reports this to the control loop.
 type orderWatcher struct {
 	loop    *control.Control
 	journal journalAdapter
@@ -27,8 +28,9 @@ type orderWatcher struct {
 
 func newOrderWatcher(a *Agent) orderWatcher { return orderWatcher{a.loop, a.journal, a.source, a.db} }
 
-// Run watches the server until ctx is canceled. It reads the log only if the server lacks a
-// transaction that was chosen one interval ago, and it must find the same gap twice.
+// Run watches the server until ctx is canceled. It reads the log only if the server still lacks a
+// transaction that was chosen one interval ago. It reports a skipped transaction only after finding
+// the same gap twice.
 func (w orderWatcher) Run(ctx context.Context) {
 	var earlier, checked *gtid.Set
 	var suspicion string
@@ -55,10 +57,12 @@ func (w orderWatcher) Run(ctx context.Context) {
 	}
 }
 
-// expediteAfter is how long a promotion waits for its backlog before unselective indexes are hidden.
+// expediteAfter is how long a promotion waits for its backlog before scanExpediter speeds up the
+// applier, by hiding indexes of low selectivity.
 const expediteAfter = 300 * time.Millisecond
 
-// scanExpediter shortens promotions that wait for changes of tables without a key.
+// scanExpediter speeds up a promotion whose backlog changes tables without a key. It hides indexes
+// of low selectivity, so that the applier finds rows through a better index.
 type scanExpediter struct {
 	loop   *control.Control
 	source *relay.Source

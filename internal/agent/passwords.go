@@ -22,9 +22,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The password cache (see authcache.Cache) is the same on all members: each sends new records to
-// the others, and polls them periodically. It is stored in a file encrypted with the cluster's
-// secret, so that clients can also log in after a restart of all members.
+// The password cache (see authcache.Cache) is the same on all members. Each member sends its new
+// records to the other members, and also polls them periodically. The cache is stored in a file
+// encrypted with the cluster's secret, so that clients can still log in after all members have
+// restarted.
 
 // callPasswords exchanges cached passwords: passwordsMessage -> passwordsMessage.
 const callPasswords = "client_passwords"
@@ -33,12 +34,12 @@ const (
 	passwordsFile       = "passwords"
 	passwordsLabel      = "client passwords file"
 	passwordsInterval   = time.Minute
-	passwordsRetryDelay = 2 * time.Second // after startup, and when no peer has responded
+	passwordsRetryDelay = 2 * time.Second // the delay after startup, and after an exchange in which no peer responded
 	passwordsTimeout    = 5 * time.Second
 )
 
 type passwordsMessage struct {
-	Digest  string             `json:"digest"` // of all the sender's records
+	Digest  string             `json:"digest"` // hash of all records in the sender's cache
 	Records []authcache.Record `json:"records,omitempty"`
 }
 
@@ -117,7 +118,8 @@ func (p *sharedPasswords) Run(ctx context.Context) {
 	}
 }
 
-// exchange reports whether at least one peer has responded, or there are no peers.
+// exchange sends m to the peers. It returns true if at least one peer has responded, or if there
+// are no peers.
 func (p *sharedPasswords) exchange(ctx context.Context, m passwordsMessage) bool {
 	ctx, cancel := context.WithTimeout(ctx, passwordsTimeout)
 	defer cancel()

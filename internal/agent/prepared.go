@@ -11,18 +11,18 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// preparedCheck is the state of the comparison of the server's prepared XA transactions with the log. It
-// is due after each start of the server and after each term as master.
+// preparedCheck holds the state of the check that compares the server's prepared XA transactions
+// with the log. The check is due after each start of the server, and after each term as master.
 type preparedCheck struct {
 	log  *journal.Journal // set before the server first starts; nil if there is nothing to compare with
 	done atomic.Bool
 
 	// Only Observe uses these fields.
 	executed *gtid.Set
-	since    time.Time // of the last progress or check
+	since    time.Time // time of the applier's last progress, or of the last check
 }
 
-// blockedAfter is how long a replica may execute nothing before its lock waits are examined.
+// blockedAfter is how long the applier may make no progress before its lock waits are examined.
 const blockedAfter = time.Second
 
 // unblockReplication evicts prepared XA transactions whose locks the applier waits for.
@@ -40,14 +40,15 @@ func (d *localServer) unblockReplication(ctx context.Context, executed *gtid.Set
 		return err
 	}
 	if err = d.EvictPrepared(ctx); errors.Is(err, sqladmin.ErrBusy) {
-		d.alters.Cancel() // a concurrent ALTER TABLE excludes local changes
+		d.alters.Cancel() // local changes are not possible while a concurrent ALTER TABLE runs
 		return nil
 	}
 	return err
 }
 
-// reconcilePrepared calls sqladmin.Admin.ReconcilePrepared if that is due. The server must be
-// read-only with its applier stopped, and the caller holds d.role.
+// reconcilePrepared reconciles the server's prepared XA transactions with the log, if that check is
+// due; see sqladmin.Admin.ReconcilePrepared. The server must be read-only with its applier stopped,
+// and the caller holds d.role.
 func (d *localServer) reconcilePrepared(ctx context.Context) error {
 	if d.xa.done.Load() && !d.Evicted() || d.xa.log == nil {
 		return nil
@@ -64,14 +65,15 @@ func (d *localServer) reconcilePrepared(ctx context.Context) error {
 	return err
 }
 
-// reconcilePreparedLater does the work that StartReplica has postponed, once the log contains all
-// of the server's transactions. The caller does not hold d.role.
+// reconcilePreparedLater runs reconcilePrepared if StartReplica had to postpone it. It does nothing
+// until the log contains all of the server's transactions. The caller does not hold d.role.
 func (d *localServer) reconcilePreparedLater(ctx context.Context) error {
 	if d.xa.done.Load() || d.xa.log == nil || d.Alters.Holding() || !d.role.TryLock() {
 		return nil
 	}
 	defer d.role.Unlock()
-	// Stopping the applier waits for its transactions, so that is avoided if nothing is prepared.
+	// Stopping the applier waits for its running transactions, so the applier is not stopped if no
+	// XA transaction is prepared.
 	executed, err := d.executed(ctx)
 	if err != nil || !d.xa.log.Contains(executed) {
 		return err

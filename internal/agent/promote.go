@@ -27,7 +27,8 @@ func (s *switchovers) Promote(ctx context.Context, req api.PromoteRequest) (res 
 }
 
 func (s *switchovers) onPromote(ctx context.Context, _ paxos.NodeID, req api.PromoteRequest) (api.PromoteResult, error) {
-	// The promotion fills the gap in the GTID set. If it then fails, nothing else would reveal the loss.
+	// The promotion fills the gap that a skipped transaction left in the GTID set. Record the data
+	// loss first: if the promotion then failed, nothing else would reveal the loss.
 	if last := s.loop.Last(); req.AcceptDataLoss && last != nil && last.Skipped != "" {
 		if err := s.auditor.Eligibility.Distrust(ctx, last.Skipped); err != nil {
 			return api.PromoteResult{}, err
@@ -37,8 +38,8 @@ func (s *switchovers) onPromote(ctx context.Context, _ paxos.NodeID, req api.Pro
 	return api.PromoteResult{Reason: risk}, err
 }
 
-// noEligibleMember reports whether the cluster is waiting because every running voter is
-// ineligible.
+// noEligibleMember returns a problem if the cluster has no master because every running voter is
+// ineligible, that is, has data that differs or is unverified.
 func noEligibleMember(members []api.MemberStatus) (api.Problem, bool) {
 	var risks, down []string
 	for _, m := range members {

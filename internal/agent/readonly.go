@@ -21,12 +21,14 @@ import (
 const callReadOnly = "read_only"
 
 const (
-	// modeLimit is how long the master may take to enter a mode; modePoll is how often that is checked.
+	// modeLimit is how long the master may take to enter or leave read-only mode. modePoll is how
+	// often the mode is checked meanwhile.
 	modeLimit = 25 * time.Second
 	modePoll  = 5 * time.Millisecond
 )
 
-// readOnlyMode changes the cluster's read-only mode. The control loop carries it out.
+// readOnlyMode handles requests to turn the cluster's read-only mode on or off. The control loop
+// applies the change to the server.
 type readOnlyMode struct {
 	peers    *peers.Peers
 	settings *settings.Shared

@@ -20,12 +20,13 @@ type readyView struct {
 	// hasMaster is true if this node holds the lease, or is connected to a leader that serves
 	// clients.
 	hasMaster bool
-	// unconnected are the members that the leader is connected to, and this node is not.
+	// unconnected lists the members that are connected to the leader, but not to this node.
 	unconnected []paxos.NodeID
 }
 
-// reason returns why the node is not ready, or "". A member that is down does not make the others
-// unready: they would be taken out of service although they have a quorum.
+// reason returns why the node is not ready, or "" if it is ready. A member that is down does not
+// make the other members unready, because they would then be taken out of service despite having a
+// quorum.
 func (v readyView) reason() string {
 	switch {
 	case v.stopping:
@@ -50,8 +51,8 @@ func (v readyView) reason() string {
 	return ""
 }
 
-// readyProbe serves api.GetReadiness. It uses the state of connections, which shows the
-// death of a process at once, and the lease, which shows a partition.
+// readyProbe serves api.GetReadiness. It detects a dead process immediately from the state of the
+// peer connections, and detects a network partition from the lease.
 type readyProbe struct{ a *Agent }
 
 // NotReady serves api.GetReadiness.

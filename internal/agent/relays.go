@@ -29,8 +29,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The server IDs that the agent itself uses in replication. Node IDs are small, so no mysqld has
-// either of them.
+// The server IDs that the agent itself uses in replication. They cannot collide with the server ID
+// of a mysqld, because node IDs are small.
 const (
 	sourceServerID = 1<<32 - 2
 	tailServerID   = 1<<32 - 3
@@ -49,14 +49,14 @@ type relays struct {
 
 	inspector   *sqladmin.Inspector
 	inputs      *inputs.Master
-	revocations *accounts.Revocations // watches the values that the tail proposes
+	revocations *accounts.Revocations // watches the master's transactions for REVOKE statements
 }
 
 // journalAdapter adapts a journal.Journal to the control loop's interface.
 type journalAdapter struct{ *journal.Journal }
 
-// Position returns the journal's instance, epoch and the epoch's node. It reads the instance first,
-// so the epoch may be newer than the instance, but never older.
+// Position returns the journal's log position, the current epoch, and the node that began the
+// epoch. The position is read first, so the epoch may be newer than the position, but never older.
 func (j journalAdapter) Position() (paxos.Instance, uint64, paxos.NodeID) {
 	at := j.Through()
 	e := j.Epoch()
@@ -154,9 +154,10 @@ func deriveUUID(secret *identity.Secret, use string) gtid.UUID {
 	return u
 }
 
-// caughtUp returns an instance at or after everything that was chosen when this node started, and
-// whether one is known yet. The instance comes from a leader that knows all chosen entries, and is
-// the master or replicates from the cluster's source server.
+// caughtUp returns a log position that covers every entry that was chosen when this node started.
+// The second result is false until such a position is known. The position comes from a leader that
+// knows all chosen entries. That leader must also be the master, or be replicating from an external
+// source server.
 func (a *Agent) caughtUp() (paxos.Instance, bool) {
 	v := a.group.Leader()
 	if v.Leader == a.cfg.Node.ID {
@@ -167,7 +168,8 @@ func (a *Agent) caughtUp() (paxos.Instance, bool) {
 	return max(an.Member.Log.Chosen, a.rebuild.Through()), ok && (an.Member.Master || reads)
 }
 
-// sourceRefused tells the control loop why the local server cannot replicate from the log.
+// sourceRefused is called when the node's replication source refuses the local server. It tells the
+// control loop why the server cannot replicate from the log.
 func (a *Agent) sourceRefused(err error) {
 	if _, ok := errors.AsType[*journal.TrimmedError](err); ok {
 		go a.loop.Refused(err.Error())

@@ -11,14 +11,14 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// droppedRoutines searches the log for the routines that a server has dropped; see
-// journal.Journal.Dropped.
+// droppedRoutines is a function that searches the log for the stored routines that a server has
+// dropped; see journal.Journal.Dropped.
 type droppedRoutines func(ctx context.Context, executed *gtid.Set) ([]queryevent.Routine, error)
 
 // finishDrops completes DROP PROCEDURE, DROP FUNCTION and DROP LIBRARY statements that were
 // interrupted in an earlier run of this server or of its clone donor; see queryevent.Routine. It
-// runs once per server process, while replication is stopped and before clients write, because
-// objects that they create would be mistaken for leftovers. The caller holds d.role.
+// runs once per server process. Replication must be stopped and no client may have written yet,
+// because newly created objects would be mistaken for leftovers. The caller holds d.role.
 func (d *localServer) finishDrops(ctx context.Context) error {
 	if d.dropsFinished.Load() || d.dropped == nil {
 		return nil
@@ -52,8 +52,9 @@ func (d *localServer) removeLeftoverGrants(ctx context.Context) error {
 	return d.Repairs.CompleteDrops(ctx, list)
 }
 
-// finishDropsLater does the work that StartReplica has postponed, once the log contains all of the
-// server's transactions. It briefly stops the applier. The caller does not hold d.role.
+// finishDropsLater runs finishDrops if StartReplica had to postpone it. It does nothing until the
+// log contains all of the server's transactions, and then briefly stops the applier. The caller
+// does not hold d.role.
 func (d *localServer) finishDropsLater(ctx context.Context) error {
 	if d.dropsFinished.Load() || d.dropped == nil || d.Alters.Holding() || !d.role.TryLock() { // a role change in progress does the cleanup itself
 		return nil

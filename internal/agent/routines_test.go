@@ -17,7 +17,8 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// A server completes the interrupted drops of earlier runs when it starts to replicate.
+// When a server starts to replicate, the node completes any DROP of a routine that was interrupted
+// in an earlier run.
 func TestReplicaFinishesInterruptedDrops(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 4*realTimeout)
@@ -67,9 +68,10 @@ func TestReplicaFinishesInterruptedDrops(t *testing.T) {
 	holdsCommitsLate(t, ctx, d)
 }
 
-// holdsCommitsLate promotes a replica. The server must start to listen for acknowledgments only
-// once the tail is attached, and accept no writes before that. A server that started to listen
-// earlier may keep polling the connections of earlier tails for a second.
+// holdsCommitsLate promotes a replica, and checks the order of the steps. The server must start to
+// listen for semi-sync acknowledgments only after the tail is attached, and must accept no writes
+// before then. If it listened earlier, it could keep polling the connections of previous tails for
+// a second.
 func holdsCommitsLate(t *testing.T, ctx context.Context, d *localServer) {
 	t.Helper()
 	if err := errors.Join(d.StopReplica(ctx), d.OwnPrepared(ctx)); err != nil {
@@ -106,7 +108,7 @@ func holdsCommitsLate(t *testing.T, ctx context.Context, d *localServer) {
 	}
 }
 
-// keepGrant leaves grants on routines that do not exist.
+// keepGrant creates leftover grants on routines that do not exist.
 func keepGrant(t *testing.T, ctx context.Context, s *mysqld.Server) {
 	t.Helper()
 	session, end, err := s.Session(ctx)

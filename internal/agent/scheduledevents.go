@@ -25,8 +25,8 @@ type scheduledEvents struct {
 	disabled func(ctx context.Context) (func(schema, name string) bool, error)
 	// allowed returns engine.run_events and a channel that is closed when the settings change.
 	allowed func() (bool, <-chan struct{})
-	// offAsOnSource reports whether the events' status is restored although the scheduler stays
-	// off.
+	// offAsOnSource reports whether the event scheduler stays off because it was off on the source
+	// server of an import. The status of each event is still restored.
 	offAsOnSource func() bool
 
 	mu      sync.Mutex
@@ -38,8 +38,8 @@ type scheduledEvents struct {
 // EnableEvents starts enabling the replicated events in the background. Failures are retried until
 // DisableEvents or MakeReadOnly is called, or the server exits.
 //
-// It also deletes the relay logs, because it is the only step of a promotion that clients do not
-// wait for.
+// EnableEvents also deletes the relay logs. That work is done here because this is the only step of
+// a promotion that clients do not wait for.
 func (d *localServer) EnableEvents(step context.Context) error {
 	d.events.stop()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -63,7 +63,8 @@ func (d *localServer) EnableEvents(step context.Context) error {
 	return d.Replica.Reset(step)
 }
 
-// keepEnabling makes the event scheduler follow engine.run_events until ctx ends.
+// keepEnabling starts or stops the event scheduler according to the setting engine.run_events,
+// until ctx ends.
 func (d *localServer) keepEnabling(ctx context.Context) {
 	backoff := retry.Backoff{Min: time.Second, Max: maxEventRetryDelay}
 	for enabled := false; ctx.Err() == nil; {
@@ -115,8 +116,8 @@ func (d *localServer) pauseEvents(ctx context.Context) error {
 	return errEventsPaused
 }
 
-// eventsAllowed returns the source of scheduledEvents.allowed. It reads the journal directly,
-// because the node's resolved settings follow it with a delay.
+// eventsAllowed returns the function for the field scheduledEvents.allowed. The function reads the
+// setting directly from the journal, because the node's resolved settings lag behind the journal.
 func eventsAllowed(j *journal.Journal, fromFile bool) func() (bool, <-chan struct{}) {
 	return func() (bool, <-chan struct{}) {
 		s, changed := j.Settings()
@@ -153,7 +154,8 @@ func (e *scheduledEvents) stop() {
 	}
 }
 
-// report records the result of the latest attempt and returns the previous one.
+// report records the result of the latest attempt to enable the events, and returns the result of
+// the attempt before.
 func (e *scheduledEvents) report(err error) (was error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

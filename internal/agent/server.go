@@ -25,17 +25,18 @@ type localServer struct {
 	*mysqld.Server
 	log    *slog.Logger
 	events scheduledEvents
-	// retries is described at upstream.Replicator.Retries. It is set before the server first
-	// starts.
+	// retries reports whether a replication error only requires restarting the applier; see
+	// upstream.Replicator.Retries. It is set before the server first starts.
 	retries func(executed *gtid.Set, errno int, message string) bool
 	errant  *errant.Keeper  // nil if there is no log to compare with
 	alters  *alter.Follower // set before the server first starts
 	source  sqladmin.Source // the node's own log, served as a binary log; guarded by role
 	uuid    atomic.Pointer[gtid.UUID]
 
-	process atomic.Pointer[serverProcess] // the running process; nil while its exit must not be reported
-	owned   atomic.Bool                   // the server owns its prepared XA transactions; see AdoptPrepared
-	// fenced is set from the start of Fence until the server has another role. It changes under role.
+	process atomic.Pointer[serverProcess] // the running process; nil during a deliberate restart, whose exit must not be reported
+	owned   atomic.Bool                   // set once the server has taken over its prepared XA transactions; see OwnPrepared
+	// fenced is true from the moment Fence is called until the server gets another role. It changes
+	// only while the role mutex is held.
 	fenced atomic.Bool
 	// dropsFinished is set once interrupted drops of routines are complete; see finishDrops.
 	dropsFinished atomic.Bool
@@ -43,8 +44,8 @@ type localServer struct {
 	xa            preparedCheck
 
 	role sync.Mutex // held while the server's role or its accounts change
-	// renewal is held while the receiver is stopped for a password change, so that the pause is not
-	// mistaken for stopped replication.
+	// renewal is held while the replication receiver thread is stopped for a password change, so
+	// that this pause is not mistaken for stopped replication.
 	renewal sync.Mutex
 	// stall is used only by Observe, which never runs concurrently.
 	stall applierStall
@@ -111,7 +112,8 @@ func (d *localServer) prepareAsReplica(ctx context.Context) error {
 	return d.Binlog.ReleaseCommits(ctx)
 }
 
-// watch reports the exit of the server process, unless AdoptPrepared caused it.
+// watch reports the exit of the server process, unless OwnPrepared caused the exit by restarting
+// the server.
 func (d *localServer) watch(l *serverProcess) {
 	d.process.Store(l)
 	ended := d.Exited()
@@ -131,9 +133,9 @@ func (d *localServer) lastReason() string {
 	return e.Reason
 }
 
-// AdoptPrepared makes the server take over the XA transactions that replication has prepared. That
-// happens once, before the server becomes the master, and may restart it. Interrupted drops of
-// routines are completed first.
+// OwnPrepared makes the server take over the XA transactions that replication has prepared. This
+// happens once, before the server becomes the master, and may restart the server. OwnPrepared first
+// completes any interrupted drops of routines.
 func (d *localServer) OwnPrepared(ctx context.Context) error {
 	d.role.Lock()
 	err := errors.Join(d.finishDrops(ctx), d.reconcilePrepared(ctx))
@@ -155,10 +157,11 @@ func (d *localServer) OwnPrepared(ctx context.Context) error {
 	return err
 }
 
-// restarting reports whether AdoptPrepared is in progress.
+// restarting reports whether OwnPrepared is restarting the server.
 func (d *localServer) restarting() bool { return d.process.Load() == nil }
 
-// Stop gives a running ALTER TABLE a moment to roll back; after that, Shutdown kills the server.
+// Stop shuts the server down. It first gives a concurrent ALTER TABLE one second to roll back;
+// after that, Shutdown kills the server.
 func (d *localServer) Stop(ctx context.Context) error {
 	select {
 	case <-d.alters.Cancel():
@@ -167,8 +170,9 @@ func (d *localServer) Stop(ctx context.Context) error {
 	return d.Shutdown(ctx)
 }
 
-// Kill returns immediately; the exited callback reports the exit. If the process is blocked on disk
-// I/O, even SIGKILL does not end it, and exited is not called.
+// Kill kills the server process without waiting for it. The callback serverProcess.exited reports
+// the exit. If the process is blocked on disk I/O, even SIGKILL does not end it, and the callback
+// is not called.
 func (d *localServer) Kill(report func(error)) {
 	go func() {
 		if err := d.Server.Kill(); err != nil {
@@ -177,9 +181,10 @@ func (d *localServer) Kill(report func(error)) {
 	}()
 }
 
-// releaseCommits prepares a read-only master to run as a replica. It also rotates the binary log,
-// so that the tail of the next term as master need not wait for the current contents. Errors are
-// ignored: StartReplica also releases commits, and the tail attaches in any case.
+// releaseCommits stops commits from waiting for the semi-sync acknowledgment, so that a read-only
+// master can run as a replica. It also rotates the binary log, so that the tail need not read the
+// old contents when this node next becomes the master. Errors are ignored, because StartReplica
+// repeats the first step, and the tail works without the rotation.
 func (d *localServer) releaseCommits(ctx context.Context) {
 	if d.Binlog.ReleaseCommits(ctx) == nil {
 		_ = d.Binlog.Rotate(ctx)
@@ -190,12 +195,13 @@ func (d *localServer) StartReplica(ctx context.Context) error {
 	d.role.Lock()
 	defer d.role.Unlock()
 	select {
-	case <-d.alters.Cancel(): // it relies on the transactions that the server has received
+	case <-d.alters.Cancel(): // a concurrent ALTER TABLE depends on the transactions received so far, so roll it back first
 	case <-ctx.Done():
 		return fmt.Errorf("roll back ALTER TABLE: %w", ctx.Err())
 	}
-	// Do not wait for an incomplete log. After an outage of all members, the log is complete only
-	// once a member leads, and a member must replicate before it can lead.
+	// Start replication even if the log is still incomplete. After an outage of all members, the
+	// log becomes complete only once there is a leader, and a member must replicate before it can
+	// become the leader.
 	if err := d.finishDrops(ctx); err != nil && !errors.Is(err, journal.ErrLogShort) {
 		return err
 	}
@@ -210,17 +216,18 @@ func (d *localServer) StartReplica(ctx context.Context) error {
 	return d.Server.Replica.Start(ctx, d.source)
 }
 
-// StopReplica is the first step of every promotion. It waits until no account change is in
-// progress; see package accounts.
+// StopReplica stops replication, as the first step of every promotion. It waits until no account
+// change is in progress; see package accounts.
 func (d *localServer) StopReplica(ctx context.Context) error {
 	d.role.Lock()
 	defer d.role.Unlock()
-	d.alters.Cancel() // a promotion need not wait for the rollback
+	d.alters.Cancel() // roll back any concurrent ALTER TABLE; a promotion need not wait for the rollback
 	return d.Server.Replica.Stop(ctx, false)
 }
 
-// MakeWritable makes commits wait for the log and clears read-only mode. The tail is already
-// attached. It verifies twice that commits wait, and no client is admitted before it returns.
+// MakeWritable makes each commit wait until it is chosen in the log, and then clears read-only
+// mode. It verifies twice that commits do wait. The tail must already be attached, and no client is
+// admitted before MakeWritable returns.
 func (d *localServer) MakeWritable(ctx context.Context) error {
 	d.role.Lock()
 	defer d.role.Unlock()
@@ -238,7 +245,7 @@ func (d *localServer) MakeWritable(ctx context.Context) error {
 // fenceGrace is how long running statements and table locks may delay Fence.
 const fenceGrace = 3 * time.Second
 
-// Fence makes the master read-only. Sessions are ended only if one of them blocks that.
+// Fence makes the master read-only. It kills client sessions only if a session blocks the change.
 func (d *localServer) Fence(ctx context.Context) error {
 	d.role.Lock()
 	defer d.role.Unlock()
@@ -254,8 +261,9 @@ func (d *localServer) Fence(ctx context.Context) error {
 	return d.Binlog.SetReadOnly(ctx, true)
 }
 
-// MakeReadOnly kills the remaining client sessions, because setting super_read_only waits for them.
-// Their sockets are already closed. A session that is waiting in its commit continues.
+// MakeReadOnly makes the server read-only. It first kills the remaining client sessions, because
+// setting super_read_only would wait for them. Their sockets are already closed. A session that is
+// waiting in its commit is not interrupted.
 func (d *localServer) MakeReadOnly(ctx context.Context) error {
 	d.events.stop()
 	d.role.Lock()
@@ -277,7 +285,7 @@ func (d *localServer) renewSource(ctx context.Context, password string) error {
 	return d.Replica.Login(ctx, d.source)
 }
 
-// executed returns the server's GTID set, without errant transactions that change nothing.
+// executed returns the server's GTID set, excluding those errant transactions that changed no data.
 func (d *localServer) executed(ctx context.Context) (*gtid.Set, error) {
 	set, err := d.allExecuted(ctx)
 	if err == nil && d.errant != nil {
@@ -338,7 +346,8 @@ func (d *localServer) WaitExecuted(ctx context.Context, set *gtid.Set) error {
 	return d.Replica.WaitForExecuted(ctx, set.String())
 }
 
-// AwaitExecuted is the variant of WaitExecuted for reads: it kills no sessions.
+// AwaitExecuted waits until the server has executed a GTID set, on behalf of a read. Unlike
+// WaitExecuted, it kills no sessions.
 func (d *localServer) AwaitExecuted(ctx context.Context, set string) error {
 	if set == "" {
 		return nil

@@ -45,12 +45,14 @@ func fullTextProblems(tables []error) []api.Problem {
 	}}
 }
 
-// minObservedLag exceeds the interval at which the server's GTID set is polled.
+// minObservedLag is the smallest observed lag that lagOf takes into account. It is longer than the
+// interval at which the server's GTID set is polled.
 const minObservedLag = 2 * time.Second
 
 // lagOf returns the age of the oldest transaction that a server has not applied. MySQL reports no
-// lag while its applier is waiting, for example for disk space. The lag that the node has observed
-// is then used, unless it is unknown or within the polling interval.
+// lag while its applier is waiting, for example for disk space, so the lag that the agent has
+// observed is also considered. The observed lag is ignored if it is unknown, or below
+// minObservedLag.
 func lagOf(reported, observed time.Duration) time.Duration {
 	if observed < minObservedLag || observed == math.MaxInt64 {
 		return reported
@@ -111,7 +113,7 @@ func (a *Agent) member() api.MemberStatus {
 	}
 	m.Log = api.Log{First: a.group.First(), Chosen: a.group.Chosen(), Applied: s.Applied, Bytes: a.wal.Size(), Durable: a.retention.Held()}
 	if m.Engine.GTIDExecuted != "" && a.arriving(s) {
-		m.Log.Applied = max(m.Log.Applied, a.journal.Held(s.Seen.Executed)) // s.Applied advances only once the whole initial backlog is applied
+		m.Log.Applied = max(m.Log.Applied, a.journal.Held(s.Seen.Executed)) // s.Applied alone is too low until the whole initial backlog is applied
 	}
 	if master, alive := a.peers.Alive(a.peers.Master()); alive {
 		backlog.AddUnfetched(&m, master.Member)
@@ -161,7 +163,7 @@ func (a *Agent) Status(context.Context) (api.Status, error) {
 	_, belongs := members.Find(a.cfg.Node.ID)
 	if belongs {
 		st.Partition = cutOff(a, members, now)
-	} else { // removed or still joining, so the members may not send it announcements
+	} else { // this node is removed or still joining, so it may get no announcements from the members
 		st.Members = append(st.Members, a.member())
 	}
 	for _, m := range members.List {

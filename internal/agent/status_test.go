@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A follower that waits for disk space must not report a lag of 0, or load balancers send it
-// clients.
+// A follower that waits for disk space must not report a lag of 0. Otherwise load balancers would
+// keep sending clients to it.
 func TestObservedLagUsedWhenMySQLReportsNone(t *testing.T) {
 	for _, c := range []struct{ reported, observed, want time.Duration }{
 		{0, time.Minute, time.Minute},

@@ -54,7 +54,8 @@ func (s *switchovers) onSwitchover(ctx context.Context, _ paxos.NodeID, req swit
 		if refusal, ok := errors.AsType[*api.Error](err); !ok || !s.retriable(refusal) || time.Now().After(deadline) {
 			return peers.Nothing{}, err
 		}
-		// An ALTER TABLE committed while sessions were drained, and this node is the master again.
+		// The switchover was abandoned because an ALTER TABLE committed while sessions were being
+		// drained. Wait until this node serves as the master again, and then retry.
 		for !s.serves() && time.Now().Before(deadline) {
 			if err := retry.Sleep(ctx, 10*time.Millisecond); err != nil {
 				return peers.Nothing{}, err
@@ -63,7 +64,8 @@ func (s *switchovers) onSwitchover(ctx context.Context, _ paxos.NodeID, req swit
 	}
 }
 
-// retriable reports whether a switchover has failed because its target must be compared or repaired first.
+// retriable reports whether a failed switchover is worth retrying. It is if the target's data only
+// has to be compared or repaired first.
 func (s *switchovers) retriable(refusal *api.Error) bool {
 	return refusal.Name == consistency.UnverifiedName || refusal.Name == "target_lost" && slices.ContainsFunc(s.members(), func(m api.MemberStatus) bool {
 		an, alive := s.peers.Alive(m.ID)
@@ -98,8 +100,8 @@ func (s *switchovers) stepDown(ctx context.Context, master paxos.NodeID) error {
 	return s.peers.Call(ctx, master, callSwitchover, switchoverRequest{}, nil)
 }
 
-// find returns the member with an ID, name or host name. For the empty string it returns 0, which
-// means any member.
+// find returns the member that has the given ID, name or host name. For the empty string it returns
+// 0, which means any member.
 func (s *switchovers) find(who string) (paxos.NodeID, error) {
 	if who == "" {
 		return 0, nil

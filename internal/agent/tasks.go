@@ -15,14 +15,15 @@ type tasks struct {
 	wg     sync.WaitGroup
 }
 
-// newTasks returns tasks that outlive ctx, whose cancellation only requests a shutdown.
+// newTasks returns a task runner whose components keep running after ctx is canceled. Canceling ctx
+// only requests a graceful shutdown.
 func newTasks(ctx context.Context) *tasks {
 	t := &tasks{}
 	t.ctx, t.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	return t
 }
 
-// start starts components that wait waits for.
+// start runs each component in its own goroutine. tasks.wait waits for these components.
 func (t *tasks) start(components ...func(context.Context)) {
 	for _, run := range components {
 		t.wg.Go(func() { run(t.ctx) })
@@ -40,7 +41,8 @@ func (t *tasks) startCritical(components ...func(context.Context) error) {
 	}
 }
 
-// startDetached starts components that wait does not wait for, because a stalled disk blocks them.
+// startDetached is like start, but tasks.wait does not wait for these components, because a stalled
+// disk can block them indefinitely.
 func (t *tasks) startDetached(components ...func(context.Context)) {
 	for _, run := range components {
 		go run(t.ctx)

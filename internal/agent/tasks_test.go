@@ -7,8 +7,9 @@ import (
 	"testing/synctest"
 )
 
-// A request to stop leaves the components running, so that the node can transfer leadership. The first
-// failure stops them and is the result, and a blocked detached component does not delay that.
+// A request to stop leaves the components running, so that the node can transfer leadership. The
+// first component to fail stops all components, and its error becomes the result. A detached
+// component that is blocked must not delay the stop.
 func TestTasksStopAtFirstFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		parent, requestStop := context.WithCancel(t.Context())

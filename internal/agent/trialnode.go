@@ -20,7 +20,8 @@ const (
 	// trialServeLimit is how long a restored node may take to commit its first write.
 	trialServeLimit = 10 * time.Minute
 	trialPoll       = 200 * time.Millisecond
-	// trialWrites is how many writes may fail: a node on a busy machine can lose its lease.
+	// trialWrites limits the attempts to write. Several are allowed, because a node on a busy
+	// machine can lose its lease.
 	trialWrites = 5
 )
 

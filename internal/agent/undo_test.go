@@ -68,7 +68,7 @@ func (u *undoTester) checksum(table string) string {
 	return sum
 }
 
-// undoesTransactions works on the tables of findsRows.
+// undoesTransactions tests undo on the tables that findsRows has created.
 func undoesTransactions(t *testing.T, ctx context.Context, n *node, db *sql.DB) {
 	conn, err := db.Conn(ctx)
 	if err != nil {
@@ -102,7 +102,8 @@ func (u *undoTester) everyType(table string) {
 	if after := u.checksum(table); after != before {
 		u.Errorf("%s is not what it was: %s, %s", table, before, after)
 	}
-	// The restored rows cause no conflicts, so every column type is compared correctly.
+	// Preview an undo of the undo. It must find no conflicts, which shows that every column type is
+	// compared correctly.
 	back := u.last(table)
 	u.undo(api.UndoRequest{GTIDs: back}, count, 0)
 }
@@ -146,7 +147,7 @@ func (u *undoTester) withForeignKeys() {
 	gone := u.last("shop.parent", "DELETE FROM parent WHERE id = 1")
 	if _, err := api.Undo.Call(u.Context(), u.node.client, api.UndoRequest{GTIDs: gone, Commit: true}); err != nil {
 		if errors.As(err, &refused) && strings.Contains(refused.Reason, "did not log cascades") {
-			return // a release that does not log cascades
+			return // this MySQL release does not log cascaded foreign key changes
 		}
 		u.Fatal(err)
 	}
