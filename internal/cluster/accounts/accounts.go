@@ -21,8 +21,8 @@ var errStopped = errors.New("this node is stopping")
 
 // Role prevents the server's role from changing while its accounts are modified.
 type Role interface {
-	// Keep locks the role and returns a function that unlocks it. It reports false if the role or
-	// the data is about to change.
+	// Keep locks the server's role, and returns a function that unlocks it. The result ok is false
+	// if the server's role or data is about to change.
 	Keep() (release func(), ok bool)
 	// RenewSource changes the password with which the server replicates.
 	RenewSource(ctx context.Context, password string) error
@@ -49,7 +49,7 @@ type Options struct {
 	Source  Source
 	Journal Journal
 	Peers   *peers.Peers
-	Key     *identity.Key // of this node
+	Key     *identity.Key // this node's private key
 	Members func() []paxos.Member
 	Master  func() bool // reports whether this node is the master
 	// Change changes the settings in the log. It works only on the leader.
@@ -64,7 +64,7 @@ type Options struct {
 // Keeper manages the accounts on this node. It is safe for concurrent use.
 type Keeper struct {
 	o    Options
-	done atomic.Uint64 // see Rotated
+	done atomic.Uint64 // log position of the last completed rotation; see Rotated
 }
 
 // New returns the Keeper of a node, and registers the peer calls.

@@ -19,8 +19,8 @@ import (
 // api.ResetResult.
 const callReset = "accounts_reset"
 
-// CallResetOfSource is the same call to the leader of a cluster that replicates from a source
-// server. Package upstream answers it.
+// CallResetOfSource replaces callReset while the cluster replicates from a source server. It is
+// sent to the leader, where package upstream handles it.
 const CallResetOfSource = "accounts_reset_of_source"
 
 // Accounts lists the accounts of clients in this node's server.
@@ -64,7 +64,7 @@ func (a *Keeper) onReset(ctx context.Context, _ paxos.NodeID, req api.ResetReque
 	target, err := a.findAccount(ctx, req)
 	switch {
 	case err != nil:
-	case target == account.Client{}: // an administrator that does not exist
+	case target == account.Client{}: // the requested administrator account does not exist yet
 		user, _ := req.Name()
 		target = account.Client{User: user, Host: "%", Admin: true}
 		err = a.o.Clients.Create(ctx, user, req.Password)
@@ -88,8 +88,8 @@ func (a *Keeper) onReset(ctx context.Context, _ paxos.NodeID, req api.ResetReque
 	return api.ResetResult{Account: api.Account(target)}, nil
 }
 
-// findAccount returns the account that a request names, or the zero account if it does not exist
-// and may be created.
+// findAccount returns the account that a request names. If the account does not exist and the
+// request allows creating it, findAccount returns the zero account.
 func (a *Keeper) findAccount(ctx context.Context, req api.ResetRequest) (account.Client, error) {
 	var found []account.Client
 	all, err := a.o.Clients.List(ctx)

@@ -8,20 +8,20 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// grantsRetryDelay is how long the master waits after a failed grant. A client may hold a lock
-// indefinitely.
+// grantsRetryDelay is how long the master waits before it retries a failed grant. A grant can keep
+// failing, because a client may hold a lock indefinitely.
 const grantsRetryDelay = 10 * time.Second
 
-// granter runs on the master and grants the privileges that client accounts are entitled to, but
-// that the server does not grant itself: this release's privileges for administrators created by an
-// earlier release, and pattern grants for new schemas.
+// granter runs on the master, and grants privileges that client accounts should have but that
+// mysqld does not grant itself. It gives administrators created by an earlier release the
+// privileges of this release. It also expands grants on schema patterns to cover new schemas.
 type granter struct {
 	renewed bool           // the administrators have been updated since this node became the master
 	through paxos.Instance // the log position at which no grant was missing
 	pause   time.Time
 }
 
-// step grants any missing privileges. through is the current log position.
+// step grants any missing privileges. The parameter through is the current log position.
 func (g *granter) step(ctx context.Context, a *Keeper, through paxos.Instance) {
 	if !a.o.Master() {
 		g.renewed = false

@@ -18,29 +18,32 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Revocations implements proxy.Revocations for REVOKE statements on schema patterns, which do not
-// remove the grants that the pattern was expanded into. It sees a statement before the commit is
-// acknowledged, and therefore before the server responds. It is safe for concurrent use.
+// Revocations implements proxy.Revocations. A grant on a schema pattern is expanded into a grant on
+// each matching schema, and MySQL's REVOKE on the pattern does not remove those expansions.
+// Revocations tracks such REVOKE statements in order to remove the expansions. It sees each
+// statement before the commit is acknowledged, and therefore before the server responds. It is safe
+// for concurrent use.
 type Revocations struct {
 	accounts      *account.Clients
 	awaitExecuted func(ctx context.Context, gtids string) error
-	// lock is held while expansions are changed, so that none is added after its REVOKE is complete.
+	// lock is held while the per-schema expansions of pattern grants are changed. This prevents an
+	// expansion from being added after the REVOKE of its pattern has completed.
 	lock chan struct{}
 
-	any     atomic.Bool // pending is not empty
+	any     atomic.Bool // true while the pending map has entries
 	mu      sync.Mutex
 	pending map[uint32]*revocation // by connection ID
 }
 
-// revocation holds the statements of one connection. It is immutable.
+// revocation holds the pending REVOKE statements of one connection. It is immutable.
 type revocation struct {
 	last   gtid.GTID
 	at     time.Time
 	missed []rewrite.PatternRevoke
 }
 
-// keepRevocations is how long a statement is remembered if no response waits for it, as in a
-// scheduled event.
+// keepRevocations is how long a REVOKE statement is remembered if no client response waits for it,
+// for example because a scheduled event ran it.
 const keepRevocations = time.Minute
 
 // NewRevocations returns the Revocations of a server.
@@ -48,16 +51,17 @@ func NewRevocations(accounts *account.Clients, awaitExecuted func(ctx context.Co
 	return &Revocations{accounts: accounts, awaitExecuted: awaitExecuted, lock: make(chan struct{}, 1), pending: map[uint32]*revocation{}}
 }
 
-// Watch returns the proposer for a new epoch, which examines values and passes them to next.
+// Watch returns the proposer for a new epoch. The proposer looks for REVOKE statements in each log
+// value, and then passes the value to next.
 func (r *Revocations) Watch(next relay.Proposer) relay.Proposer {
-	r.forget(func(uint32, *revocation) bool { return true }) // their sessions have ended
+	r.forget(func(uint32, *revocation) bool { return true }) // the sessions of the previous epoch have ended
 	return &watcher{revocations: r, next: next}
 }
 
 type watcher struct {
 	revocations *Revocations
 	next        relay.Proposer
-	value       entry.Value // reused; a tail proposes from one goroutine
+	value       entry.Value // a reusable buffer; it needs no lock, because only one goroutine proposes values
 }
 
 func (w *watcher) Propose(data []byte, done func(paxos.Instance, error)) error {
@@ -103,10 +107,12 @@ func (r *Revocations) of(connection uint32) *revocation {
 	return r.pending[connection]
 }
 
-// Pending reports whether a connection has revoked privileges on a pattern since Complete.
+// Pending reports whether a connection has revoked privileges on a schema pattern since the last
+// call of Complete.
 func (r *Revocations) Pending(connection uint32) bool { return r.of(connection) != nil }
 
-// Complete revokes the expansions of the patterns that a connection has revoked.
+// Complete finishes a connection's REVOKE statements on schema patterns, by revoking the per-schema
+// grants that those patterns were expanded into.
 func (r *Revocations) Complete(ctx context.Context, connection uint32) error {
 	p := r.of(connection)
 	if p == nil {
@@ -127,8 +133,9 @@ func (r *Revocations) Complete(ctx context.Context, connection uint32) error {
 	return nil
 }
 
-// grantPatterns brings all expansions up to date. The log has a statement before the server has
-// committed it, so it first waits for those that are pending.
+// grantPatterns updates the per-schema expansions of all pattern grants. It first waits until the
+// server has committed the pending REVOKE statements, because a statement reaches the log before
+// the server commits it.
 func (r *Revocations) grantPatterns(ctx context.Context) error {
 	r.mu.Lock()
 	pending := slices.Collect(maps.Values(r.pending))

@@ -21,8 +21,8 @@ import (
 // The passwords of the agents' accounts are rotated through the log. The leader generates a random
 // nonce and stores it as a setting. Each node derives its passwords from the nonce and its own key,
 // which is not in the log. The log therefore reveals no password. Every node receives the nonce in
-// log order, even one that was down or whose log starts from another node's base. A rotation that
-// is interrupted at any point is simply repeated.
+// log order, even if the node was down, or started its log from another node's snapshot. A rotation
+// that is interrupted at any point is simply repeated.
 
 // RotationKey is the settings key of the rotation nonce.
 const RotationKey journal.Key[string] = "accounts.rotation"
@@ -32,8 +32,8 @@ const callRotate = "accounts_rotate"
 
 const (
 	accountsEvery = 500 * time.Millisecond // how often the node checks for a pending rotation
-	// oldPasswordGrace is how long the server accepts the old passwords as well as the new ones. It
-	// exceeds the duration of any login that started with an old one.
+	// oldPasswordGrace is how long the server accepts both the old and the new passwords. It is
+	// long enough for any login that started with an old password to finish.
 	oldPasswordGrace = 5 * time.Second
 	stepTimeout      = 5 * time.Second  // for one step on a node
 	rotateTimeout    = 60 * time.Second // for the live members to complete a rotation
@@ -114,8 +114,8 @@ func (a *Keeper) RotateAccounts(ctx context.Context, req api.RotateRequest) (api
 	return res, a.o.Peers.CallLeader(ctx, callRotate, req, &res)
 }
 
-// onRotate starts a rotation and returns when all live members have completed it. The others
-// complete it when they return.
+// onRotate starts a rotation and returns when all live members have completed it. Members that are
+// down complete the rotation when they come back.
 func (a *Keeper) onRotate(ctx context.Context, _ paxos.NodeID, req api.RotateRequest) (api.RotateResult, error) {
 	s, err := RotationKey.Store(ctx, a.o.Change, req.By, rand.Text())
 	if err != nil {
@@ -142,8 +142,8 @@ func (a *Keeper) onRotate(ctx context.Context, _ paxos.NodeID, req api.RotateReq
 	}
 }
 
-// rotation returns which members have completed a rotation. pending reports whether a live member
-// has not.
+// rotation lists the members that have and have not completed the rotation at the given log
+// position. The result pending is true if a live member has not completed it.
 func (a *Keeper) rotation(at paxos.Instance) (res api.RotateResult, pending bool) {
 	res = api.RotateResult{At: at, Done: []paxos.NodeID{}, Waiting: []paxos.NodeID{}}
 	for _, m := range a.o.Members() {
