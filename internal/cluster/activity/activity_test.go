@@ -22,9 +22,9 @@ import (
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// The model keeps every execution. The server's sums wrap around, and the server restarts
-// occasionally.
-func TestStatementsMatchTheExecutions(t *testing.T) {
+// The test compares the statistics with a model that records every execution. The simulated
+// server's counters wrap around, and the server restarts occasionally.
+func TestStatementStatisticsMatchModel(t *testing.T) {
 	testenv.NotShort(t)
 	type execution struct {
 		at      time.Time
@@ -97,7 +97,7 @@ func TestStatementsMatchTheExecutions(t *testing.T) {
 	}
 }
 
-func TestOverflowAndSystemStatements(t *testing.T) {
+func TestDigestOverflowAndSystemStatementsAreDetected(t *testing.T) {
 	var s statements
 	overflow := []sqladmin.Digest{{Count: 1, FirstSeen: "1"}}
 	if !s.add(start, overflow) || s.add(start, overflow) {
@@ -145,13 +145,13 @@ func TestHistoryIsBoundedAndSurvivesARestart(t *testing.T) {
 	}
 }
 
-// The worst case: nine members, a full digest table, and new statements of the maximum length in
-// every step.
-func TestMemoryLimit(t *testing.T) {
+// The test measures memory use in the worst case: nine members, a full digest table, and new
+// statements of the maximum length in every time step.
+func TestMemoryUseIsBoundedInWorstCase(t *testing.T) {
 	heap := func() uint64 {
 		var m runtime.MemStats
 		runtime.GC()
-		runtime.GC() // unused texts are released after the first
+		runtime.GC() // a second collection frees the interned texts that the first found unused
 		runtime.ReadMemStats(&m)
 		return m.HeapAlloc
 	}
@@ -181,13 +181,13 @@ func TestMemoryLimit(t *testing.T) {
 	}
 }
 
-func TestSessionOutcomesAddUpInFewEvents(t *testing.T) {
+func TestSessionOutcomesAreAggregatedIntoFewEvents(t *testing.T) {
 	var o sessionOutcomes
 	var stats proxy.PortStats
 	list := []events.Event{{ID: "a", Kind: events.MasterStarted, Epoch: 1, Node: 1}, {ID: "b", Kind: events.MasterStarted, Epoch: 2, Node: 2, Peer: 1}}
 	for i := range 1000 {
 		master := api.MemberStatus{Master: i < 400 || i > 402, Epoch: uint64(1 + i/401)}
-		if i == 401 || i == 410 || i == 500 || i == 900 { // the last is too late
+		if i == 401 || i == 410 || i == 500 || i == 900 { // the outcome at 900 comes too late to be reported
 			stats.Migrated += 2
 			stats.NotMigrated[0]++
 		}

@@ -7,10 +7,12 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// resolution keeps values at one step for a limited time.
+// resolution describes a time series: the duration of each time step, and how long the values are
+// kept.
 type resolution struct{ step, length time.Duration }
 
-// finest returns the index of the first resolution that reaches back to a time, or of the last one.
+// finest returns the index of the finest resolution that still has values for the given start time.
+// If no resolution reaches back that far, it returns the last index.
 func finest(all []resolution, from, now time.Time) int {
 	if i := slices.IndexFunc(all, func(r resolution) bool { return now.Sub(from) <= r.length+r.step }); i >= 0 {
 		return i
@@ -18,11 +20,11 @@ func finest(all []resolution, from, now time.Time) int {
 	return len(all) - 1
 }
 
-// slots returns how many steps are kept. The two extra ones are needed because a range of the full
-// length can start and end within a step.
+// slots returns how many time steps are kept. Two extra steps are needed because a range of the
+// full length can start and end in the middle of a step.
 func (r resolution) slots() int { return int(r.length/r.step) + 2 }
 
-// series holds values in order of time, at most resolution.slots of them.
+// series holds one value per time step, oldest first. Its length is at most resolution.slots.
 type series[T any] []slot[T]
 
 type slot[T any] struct {
@@ -30,7 +32,8 @@ type slot[T any] struct {
 	Value T         `json:"value"`
 }
 
-// current returns the value for a time. If the clock was set back, it drops the later ones.
+// current returns the value of the time step that contains now. If the clock was set back, it drops
+// the values of later steps.
 func (s *series[T]) current(r resolution, now time.Time) *T {
 	start := now.Truncate(r.step)
 	for len(*s) > 0 && (*s)[len(*s)-1].Start.After(start) {
@@ -81,7 +84,8 @@ func (h *history) add(now time.Time, members []api.MemberLoad) {
 	}
 }
 
-// extend adds the steps of another member's history that precede this one's.
+// extend fills in older time steps from another member's history. It adds only steps that precede
+// the start of h.
 func (h *history) extend(other *history, now time.Time) {
 	for i, r := range loadResolutions {
 		first := now

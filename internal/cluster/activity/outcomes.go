@@ -32,7 +32,7 @@ func (o *sessionOutcomes) observe(now time.Time, members []api.MemberStatus, sta
 		o.epoch, o.since, o.reports = members[i].Epoch, now, 0
 	}
 	if o.reports == len(reportAfter) {
-		o.reported = stats // no longer a result of the change
+		o.reported = stats // so long after the change of master, new counts are no longer attributed to it
 		return events.Event{}, false
 	}
 	if now.Sub(o.since) < reportAfter[o.reports]-sampleEvery/2 {

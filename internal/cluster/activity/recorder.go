@@ -26,8 +26,8 @@ import (
 )
 
 const (
-	// sampleEvery is the sampling interval of the load, and digestsEvery is that of the statement
-	// digests.
+	// sampleEvery is the interval at which the load is sampled. digestsEvery is the interval at
+	// which the statement digests are sampled.
 	sampleEvery, digestsEvery = 2 * time.Second, 10 * time.Second
 	// resetEvery limits how often a full digest table is emptied.
 	resetEvery = time.Minute
@@ -128,10 +128,11 @@ func (r *Recorder) addLoad(now time.Time, members []api.MemberStatus) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.history.add(now.Add(sampleEvery/2), loads) // a tick can come just before its step
+	r.history.add(now.Add(sampleEvery/2), loads) // add half an interval, because a tick can arrive just before its time step begins
 }
 
-// fetchHistory fetches the history from before this node's start from the first reachable members.
+// fetchHistory fetches the load history that predates this node's start from the other members, as
+// soon as one of them is reachable.
 func (r *Recorder) fetchHistory(ctx context.Context) {
 	for range retry.Every(ctx, sampleEvery) {
 		st, err := r.o.Status(ctx)
@@ -165,7 +166,8 @@ func (r *Recorder) sampleDigests(ctx context.Context) error {
 		return err
 	}
 	r.sampled = now
-	// A periodic sample comes at the start of a step, and belongs to the one before.
+	// A periodic sample is taken at the start of a time step, but describes the previous step.
+	// Subtract a second to record it there.
 	if full := r.statements.add(now.Add(-time.Second), digests); full && now.Sub(r.reset) > resetEvery {
 		r.reset = now
 		return r.o.Server.ResetDigests(ctx)
@@ -179,8 +181,8 @@ type topAnswer struct {
 	Incomplete []string             `json:"incomplete"`
 }
 
-// startSlack is how long after the start of a range a member may have started without the result
-// being marked as incomplete.
+// startSlack is a tolerance for marking results as incomplete. A result counts as complete if the
+// member started no later than this after the beginning of the requested range.
 const startSlack = time.Minute
 
 func (r *Recorder) ownTop(ctx context.Context, _ paxos.NodeID, q topQuery) (a topAnswer, err error) {
@@ -229,8 +231,8 @@ func (r *Recorder) ActiveSessions(ctx context.Context, q api.SessionQuery) api.A
 	return res
 }
 
-// askServers calls all members that have a server, including this one. It does not wait for those that
-// are known to be unreachable.
+// askServers sends a request to every member that runs a mysqld, including this member. It does not
+// wait for members that are known to be unreachable.
 func askServers[Res any](ctx context.Context, o Options, method string, req any) (got []Res, failed []string) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

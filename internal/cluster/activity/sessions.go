@@ -17,12 +17,12 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A list of sessions is reused for a second, and for 2 ms more with each session, because the
-// server's work grows with their number.
+// A list of sessions is cached for one second, plus 2 ms per session, because listing more sessions
+// costs the server more work.
 const minReuse, reusePerSession = time.Second, 2 * time.Millisecond
 
-// sessionCache lists the sessions of this node's server. Its cost does not depend on the number of
-// callers.
+// sessionCache lists the sessions of this node's server. It caches the list, so that the load on
+// the server does not grow with the number of callers.
 type sessionCache struct {
 	self    paxos.NodeID
 	server  *sqladmin.Sessions
@@ -134,12 +134,13 @@ func (c *sessionCache) addStatements(ctx context.Context, list []api.ActiveSessi
 	return err
 }
 
-// running excludes readers of the binary log, which never finish.
+// running reports whether a session is executing a statement. Binary log readers do not count,
+// because their command never finishes.
 func running(s api.ActiveSession) bool {
 	return s.Command != "Sleep" && !strings.HasPrefix(s.Command, "Binlog Dump")
 }
 
-// The classes of sessions, the most notable first.
+// The classes by which sessions are sorted, the most important class first.
 const (
 	classHolder = iota
 	classQueuedBlocker

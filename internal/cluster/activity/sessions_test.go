@@ -16,7 +16,8 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 )
 
-// contended runs sessions on a real server, each with a list of statements whose last one may block.
+// contended creates lock contention on a real server. Each of its sessions runs a list of
+// statements, and the last statement may block.
 type contended struct {
 	t     *testing.T
 	db    *sql.DB
@@ -44,11 +45,11 @@ func (c *contended) start(statements ...string) (id uint32) {
 	return id
 }
 
-// await returns the list once a number of sessions wait.
+// await returns the session list once the given number of sessions are waiting for locks.
 func (c *contended) await(waiting int) (list api.ActiveSessions) {
 	c.t.Helper()
 	testenv.EventuallyNil(c.t, "waiting sessions", func() (err error) {
-		if time.Since(c.read) < 150*time.Millisecond { // INNODB_TRX is not refreshed while it is read more often
+		if time.Since(c.read) < 150*time.Millisecond { // MySQL does not refresh INNODB_TRX if it is read more often than this
 			return fmt.Errorf("%+v", list)
 		}
 		list, err = c.cache.read(c.t.Context())
@@ -71,8 +72,9 @@ func (c *contended) end() {
 	c.await(0)
 }
 
-// Each scenario has a bystander that holds a compatible lock, and must not be blamed.
-func TestBlockersOnARealServer(t *testing.T) {
+// Each scenario includes an unrelated session that holds a compatible lock. That session must not
+// be reported as a blocker.
+func TestBlockingSessionsAreIdentifiedOnRealServer(t *testing.T) {
 	s := mysqltest.Start(t, mysqltest.Options{Args: []string{"--performance-schema=ON", "--max-connections=400", "--innodb-lock-wait-timeout=600"}})
 	s.Exec(t, "CREATE DATABASE d", "CREATE TABLE d.t (id INT PRIMARY KEY, n INT)", "INSERT INTO d.t VALUES (1, 1), (2, 2)")
 	db, err := s.Open("")
@@ -116,7 +118,8 @@ func TestBlockersOnARealServer(t *testing.T) {
 		c.end()
 	}
 
-	// A reader that queues behind a waiting ALTER is blocked by that, and the first reader is the cause.
+	// An ALTER TABLE waits for a first reader, and a second reader queues behind the ALTER. The
+	// ALTER blocks the second reader, but the root cause is the first reader.
 	reader := c.start("BEGIN", "SELECT * FROM d.t", "DO 'last'")
 	alter := c.start("ALTER TABLE d.t ADD c INT")
 	c.await(1)
@@ -127,8 +130,8 @@ func TestBlockersOnARealServer(t *testing.T) {
 	}
 	c.end()
 
-	// All waiters for one row are blocked by its holder, which is listed first even above
-	// sqladmin.MaxRowWaits.
+	// All sessions that wait for one row are blocked by the session that holds the row lock. The
+	// holder is listed first, even if more than sqladmin.MaxRowWaits sessions wait.
 	holder := c.start("BEGIN", update, "DO 1")
 	for _, waiting := range []int{20, sqladmin.MaxRowWaits + 1} {
 		for len(c.ids) <= waiting {
@@ -142,7 +145,8 @@ func TestBlockersOnARealServer(t *testing.T) {
 	}
 	c.end()
 
-	// The server cannot fill its own process list while a statement has a 4-byte character.
+	// MySQL fails to produce its own process list while a running statement contains a 4-byte
+	// character. Sessions must still be listed.
 	c.start("DO GET_LOCK('a', 0)", "DO 1")
 	waiter := c.start("DO GET_LOCK('a', 600), '😀'")
 	c.await(1)
@@ -154,7 +158,8 @@ func TestBlockersOnARealServer(t *testing.T) {
 	}
 	c.end()
 
-	// A statement that was prepared with the binary protocol counts once, whatever the release.
+	// A statement that was prepared with the binary protocol must be counted once, in every MySQL
+	// release.
 	if _, err := db.ExecContext(t.Context(), "SELECT id FROM d.t, (SELECT 1 UNION SELECT ?) u LIMIT 3", 2); err != nil {
 		t.Fatal(err)
 	}

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// A finished step keeps keptPerStep statements, and the current step keeps keptOpen. The
-	// remaining statements are aggregated.
+	// keptPerStep is the number of individual statements kept for a finished time step, and
+	// keptOpen is the number kept for the current step. The remaining statements are aggregated.
 	keptPerStep, keptOpen = 40, 400
 	// maxListed limits the statements in a result.
 	maxListed = 100
@@ -29,7 +29,8 @@ var statementResolutions = []resolution{{10 * time.Second, 5 * time.Minute}, {ti
 // systemStatement matches the digest text of statements that monitor or configure a server.
 var systemStatement = regexp.MustCompile("(?i)^(SELECT (@@|`WAIT_FOR_EXECUTED_GTID_SET`)|SHOW |SET |FLUSH |KILL |CLONE |(START|STOP|RESET) REPLICA|CHANGE REPLICATION)|`(performance_schema|information_schema|mysql|sys)` \\.")
 
-// totals are the sums of one step. Equal statements share their text.
+// totals holds the statistics of each statement during one time step. The keys are interned, so
+// each statement text is stored only once.
 type totals map[unique.Handle[api.Statement]]api.StatementTotals
 
 func sum(a, b api.StatementTotals) api.StatementTotals {
@@ -40,7 +41,7 @@ func sum(a, b api.StatementTotals) api.StatementTotals {
 	}
 }
 
-// others returns the aggregate entry under which s is counted if it is not listed.
+// others returns the aggregate entry that counts statement s if s is not listed individually.
 func others(s api.Statement) api.Statement { return api.Statement{System: s.System} }
 
 // trimmed returns the same sums with at most n individual statements, and the rest aggregated.
@@ -63,13 +64,15 @@ func (t totals) trimmed(n int) totals {
 
 type digestKey struct{ schema, digest string }
 
-// statements derives the statistics of time ranges from the cumulative ones of one server.
+// statements derives statistics for each time step from the cumulative statement digests of one
+// server.
 type statements struct {
 	last  map[digestKey]sqladmin.Digest
 	steps [3]series[totals] // for each of statementResolutions
 }
 
-// add records what has changed since the last call. Full means that the server's table has overflowed.
+// add records how the digests have changed since the last call. It returns true if the server's
+// digest table has overflowed.
 func (s *statements) add(now time.Time, digests []sqladmin.Digest) (full bool) {
 	changed, last := totals{}, s.last
 	s.last = make(map[digestKey]sqladmin.Digest, len(digests))
@@ -110,7 +113,8 @@ func identify(d sqladmin.Digest) api.Statement {
 	return api.Statement{Schema: d.Schema, Digest: d.Digest, Text: text, System: d.Schema == "" && systemStatement.MatchString(text)}
 }
 
-// difference subtracts modulo 2^64, which a busy server's sum of picoseconds exceeds within days.
+// difference returns how much a digest's counters have grown. It subtracts modulo 2^64, because the
+// total time in picoseconds wraps around within days on a busy server.
 func difference(d, before sqladmin.Digest) api.StatementTotals {
 	return api.StatementTotals{
 		Executions: d.Count - before.Count, Seconds: float64(d.Picoseconds-before.Picoseconds) / 1e12,
@@ -151,7 +155,8 @@ func (s *statements) read(q topQuery, member paxos.NodeID) ([]api.StatementStats
 // ranking adds up statistics by statement.
 type ranking map[rankingKey]*api.StatementStats
 
-// rankingKey ignores the text, which members with other settings truncate differently.
+// rankingKey identifies a statement in a ranking. It omits the statement text, because members with
+// different settings truncate the text differently.
 type rankingKey struct {
 	digestKey
 	system bool
@@ -174,7 +179,8 @@ func (r ranking) add(as api.Statement, s api.StatementStats) {
 	}
 }
 
-// top returns the n statements that took the most time, followed by the sums of the others.
+// top returns the n statements that took the most time, followed by aggregate entries for the
+// remaining statements.
 func (r ranking) top(n int) []api.StatementStats {
 	list, rest := []api.StatementStats{}, ranking{}
 	byTime := func(a, b *api.StatementStats) int {
