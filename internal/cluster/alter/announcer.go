@@ -14,10 +14,11 @@ import (
 )
 
 const (
-	// pollInterval is the interval at which the master polls for statements. One that is running in
-	// two consecutive polls is announced.
+	// pollInterval is the interval at which the master polls for running ALTER TABLE statements. A
+	// statement is announced if it appears in two consecutive polls.
 	pollInterval = 250 * time.Millisecond
-	// repeatEvery is the interval at which a notice is repeated for followers that have restarted.
+	// repeatEvery is the interval at which the master repeats the notice of a running statement, so
+	// that restarted followers also receive it.
 	repeatEvery = 5 * time.Second
 )
 
@@ -25,11 +26,12 @@ const (
 type Announcer struct {
 	Server *sqladmin.Alters
 	Engine string // the server's version
-	// Active reports that this node is the master, and that notices may be written.
+	// Active reports whether this node is the master and may write notices to the log.
 	Active func() bool
-	// Place returns when a notice of kind entry.Alter is chosen.
+	// Place appends a notice of kind entry.Alter to the log, and returns when it is chosen.
 	Place func(ctx context.Context, text []byte) error
-	// Refuses, if set, returns a reason for which followers must not start a statement before the log has it.
+	// Refuses, if not nil, can veto a statement. It returns an error if followers must not start
+	// the statement until the master has committed it to the log.
 	Refuses func(ctx context.Context, l sqladmin.TableLock, text string) error
 	Logger  *slog.Logger
 
@@ -64,7 +66,8 @@ func (a *Announcer) Run(ctx context.Context) {
 func (a *Announcer) poll(ctx context.Context) error {
 	locks, err := a.Server.Locks(ctx)
 	if c := a.current; c != nil && (!a.Active() || err == nil && !stillHeld(locks, c.lock)) {
-		// If this notice is lost, followers roll back once the announcement is no longer repeated.
+		// Announce that the statement has ended. If this notice is lost, followers still roll back,
+		// because the earlier notice is no longer repeated.
 		a.current = nil
 		return a.place(ctx, notice{ID: c.notice.ID, Ended: true})
 	}
@@ -94,20 +97,23 @@ func (a *Announcer) poll(ctx context.Context) error {
 	return nil
 }
 
-// inSameLongPhase reports whether two consecutive polls show one statement in the same long phase.
+// inSameLongPhase reports whether the locks from two consecutive polls show the same statement in
+// the same long-running phase: an in-place ALTER, or a phase that blocks writes.
 func inSameLongPhase(first, second sqladmin.TableLock) bool {
 	return stillHeld([]sqladmin.TableLock{second}, first) && first.Type == second.Type && first.InPlace() == second.InPlace() &&
 		(second.InPlace() || second.Type == sqladmin.LockNoWrite)
 }
 
-// stillHeld reports whether the statement has a lock of any type on the same table.
+// stillHeld reports whether the statement that held lock l still has a lock, of any type, on the
+// same table.
 func stillHeld(locks []sqladmin.TableLock, l sqladmin.TableLock) bool {
 	return slices.ContainsFunc(locks, func(o sqladmin.TableLock) bool {
 		return o.Statement == l.Statement && o.Schema == l.Schema && o.Table == l.Table
 	})
 }
 
-// choose makes the owner of some locks the current statement, if followers can execute it.
+// choose selects the statement that owns the given locks as the statement to announce, provided
+// that followers can execute it.
 func (a *Announcer) choose(ctx context.Context, owned []sqladmin.TableLock) error {
 	statement, undescribed := a.Server.Describe(ctx, owned[0])
 	locks, err := a.Server.Locks(ctx)

@@ -23,22 +23,24 @@ const (
 	fastPoll = 10 * time.Millisecond
 )
 
-// errUnreleased means that invariant 4 of the package comment applies.
+// errUnreleased means that the statement committed on this follower before the agent allowed it to.
+// The member must then be rebuilt; see invariant 4 of the package comment.
 var errUnreleased = errors.New("the statement has committed without being released")
 
-// attempt is one execution of an announced statement.
+// attempt is one execution, on a follower, of an ALTER TABLE statement that the master has
+// announced.
 type attempt struct {
 	f      *Follower
 	notice notice
 	plan   plan
-	start  *gtid.Set // the transactions before the notice
+	start  *gtid.Set // the transactions that precede the notice in the log
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	done   chan struct{} // closed when the statement has committed or cannot commit any more
 
 	// Guarded by f.mu.
 	lastNotice time.Time // when the last notice arrived
-	barrier    *gtid.Set // what the server must execute before the statement commits
+	barrier    *gtid.Set // the transactions that the server must execute before the statement may commit
 	chosen     gtid.GTID // the master's transaction; zero until it is in the log
 }
 
@@ -48,7 +50,8 @@ func newAttempt(f *Follower, n notice, p plan, start *gtid.Set) *attempt {
 	return a
 }
 
-// choose records the master's transaction, and those that precede it. f.mu is held.
+// choose records the GTID under which the master committed the statement, and the set of
+// transactions that precede it. The caller holds f.mu.
 func (a *attempt) choose(g gtid.GTID, before *gtid.Set) {
 	a.chosen = g
 	if !a.plan.commutes {
@@ -56,7 +59,8 @@ func (a *attempt) choose(g gtid.GTID, before *gtid.Set) {
 	}
 }
 
-// observe returns the part of a view that comes from the log, and the master's transaction.
+// observe returns a view in which only the fields that depend on the log are set. It also returns
+// the GTID of the master's transaction.
 func (a *attempt) observe(executed *gtid.Set) (view, gtid.GTID) {
 	a.f.mu.Lock()
 	defer a.f.mu.Unlock()
@@ -65,7 +69,7 @@ func (a *attempt) observe(executed *gtid.Set) (view, gtid.GTID) {
 	}, a.chosen
 }
 
-// run returns nil if the statement has committed.
+// run executes the statement on the follower. It returns nil if the statement has committed.
 func (a *attempt) run() error {
 	var servers sync.WaitGroup
 	defer servers.Wait()
@@ -83,7 +87,7 @@ func (a *attempt) run() error {
 	o := a.f.o.Source
 	o.Password = rand.Text()
 	events := a.notice.Statement.Transaction(marker, o.ServerID)
-	servers.Go(func() { _ = relay.ServeTransaction(serving, ln, events, o) }) // after a failure, the statement never starts
+	servers.Go(func() { _ = relay.ServeTransaction(serving, ln, events, o) }) // the error can be ignored: if serving fails, the statement never starts
 	held, err := a.hold(sqladmin.Source{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: o.User, Password: o.Password})
 	if err != nil {
 		return a.cause(err)
@@ -101,8 +105,9 @@ func (a *attempt) cause(err error) error {
 	return err
 }
 
-// prepare waits until the server has reached the notice, and allocates the marker. After a crash, the
-// server may be ahead of the notice by this very statement, which must not run twice.
+// prepare waits until the server has executed all transactions before the notice, and allocates the
+// marker GTID under which the statement will commit. After a crash, the server may already have
+// committed this statement, so prepare also ensures that it does not run twice.
 func (a *attempt) prepare() (gtid.GTID, error) {
 	for interval := fastPoll; ; interval = min(2*interval, slowPoll) {
 		executed, err := a.f.o.Executed(a.ctx)
@@ -119,7 +124,8 @@ func (a *attempt) prepare() (gtid.GTID, error) {
 	}
 }
 
-// hold starts the statement as soon as the server permits.
+// hold starts the statement as soon as the server permits. The statement is held back before its
+// commit.
 func (a *attempt) hold(src sqladmin.Source) (*sqladmin.HeldAlter, error) {
 	for interval := time.Duration(0); ; interval = slowPoll {
 		if err := a.pause(interval); err != nil {
@@ -135,7 +141,8 @@ func (a *attempt) hold(src sqladmin.Source) (*sqladmin.HeldAlter, error) {
 	}
 }
 
-// pause sleeps before the statement has started, and returns an error if it should not start any more.
+// pause sleeps for d while the statement waits to start. It returns an error if the statement
+// should no longer be started.
 func (a *attempt) pause(d time.Duration) error {
 	if err := retry.Sleep(a.ctx, d); err != nil {
 		return err
@@ -149,7 +156,8 @@ func (a *attempt) pause(d time.Duration) error {
 	return nil
 }
 
-// supervise returns nil when the statement has committed, or the reason for rolling it back.
+// supervise monitors the running statement. It returns nil once the statement has committed, or an
+// error that says why the statement must be rolled back.
 func (a *attempt) supervise(held *sqladmin.HeldAlter, marker gtid.GTID) error {
 	var waiting, blocked stopwatch
 	began, preparing, released := time.Now(), a.plan.passPreparation, false

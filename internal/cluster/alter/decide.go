@@ -6,13 +6,16 @@ import (
 )
 
 const (
-	// blockLimit is how long replication may wait for a lock when it must make progress before the
-	// statement can commit. After that, the statement is probably what blocks it.
+	// blockLimit is how long replication may wait for a lock while the ALTER TABLE is waiting for
+	// replication to advance. A longer wait probably means that the ALTER TABLE itself blocks
+	// replication.
 	blockLimit = 2 * time.Second
-	// commitLimit is how long a released statement and replication may both wait for locks. A
-	// prepared XA transaction can deadlock them.
+	// commitLimit is how long the ALTER TABLE and replication may both wait for locks, after the
+	// ALTER TABLE has been allowed to commit. A prepared XA transaction can cause a deadlock
+	// between the two.
 	commitLimit = 5 * time.Second
-	// silenceLimit is how long a statement runs without a repeated notice.
+	// silenceLimit is how long a follower keeps running a statement after the master has stopped
+	// repeating its notice.
 	silenceLimit = 6 * repeatEvery
 )
 
@@ -28,19 +31,19 @@ var (
 	errCanceled  = errors.New("replication is being restarted or stopped")
 )
 
-// view is the state of a statement that has not committed. Each duration is how long its condition
-// has held, or zero if it does not hold now.
+// view is the state of an ALTER TABLE statement that has not committed yet. Each duration field
+// says how long a condition has been true, and is zero if the condition is false now.
 type view struct {
 	commutes  bool
-	preparing bool // it has yet to get the first of two exclusive locks
+	preparing bool // the statement has not yet acquired the first of its two exclusive locks
 	chosen    bool // the master's transaction is in the log
-	inOrder   bool // the server has executed everything that must precede it so far
+	inOrder   bool // the server has executed all transactions that are known to precede the statement
 	released  bool
 
-	running time.Duration // since it started
-	waiting time.Duration // for an exclusive lock
-	blocked time.Duration // the default channel waits for a lock
-	silent  time.Duration // since the last notice
+	running time.Duration // time since the statement started
+	waiting time.Duration // how long the statement has waited for an exclusive lock
+	blocked time.Duration // how long ordinary replication has waited for a lock
+	silent  time.Duration // time since the master's last notice
 }
 
 type step uint8
@@ -51,7 +54,8 @@ const (
 	release
 )
 
-// next returns what to do, or the reason for rolling the statement back.
+// next returns the next step for a running statement, or an error that says why the statement must
+// be rolled back.
 func next(v view) (step, error) {
 	switch {
 	case v.released && min(v.waiting, v.blocked) > commitLimit:
@@ -67,7 +71,8 @@ func next(v view) (step, error) {
 	case v.blocked > blockLimit && (!v.commutes || !v.inOrder):
 		return 0, errBlocks
 	case v.blocked > blockLimit+v.running-v.blocked:
-		// Waiting has now caused as much lag as repeating the work would.
+		// Blocking replication has now caused as much lag as rolling back and rerunning the
+		// statement would cause.
 		return 0, errAhead
 	}
 	return keepWaiting, nil

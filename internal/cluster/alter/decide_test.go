@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestNextKeepsInvariants(t *testing.T) {
+func TestNextStepDecisionKeepsInvariants(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		flag := func(name string) bool { return rapid.Bool().Draw(t, name) }
 		span := func(name string) time.Duration {

@@ -18,8 +18,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// recentStatements is how many statements are remembered, to recognize a notice that comes after its
-// statement.
+// recentStatements is how many statements from the log are remembered. They are used to recognize a
+// late notice, which follows its statement in the log.
 const recentStatements = 256
 
 // Options configures a Follower.
@@ -31,7 +31,8 @@ type Options struct {
 	Logged   func() *gtid.Set
 	// ServerUUID returns the server's own UUID.
 	ServerUUID func() gtid.UUID
-	// Source is the identity under which a statement is served, with the server's version.
+	// Source holds the identity and server version of the replication source that sends the
+	// statement to the local server.
 	Source relay.SourceOptions
 	Logger *slog.Logger
 }
@@ -44,14 +45,15 @@ type Follower struct {
 	markers *markers
 
 	mu       sync.Mutex
-	through  paxos.Instance // position of the newest notice or epoch; earlier ones are replays and are ignored
-	current  *attempt       // nil unless one is running
-	pending  *attempt       // waits for the end of current
-	finished string         // the ID of a statement that is not tried again
+	through  paxos.Instance // position of the newest notice or epoch; entries before it are replays and are ignored
+	current  *attempt       // the running attempt, or nil
+	pending  *attempt       // the attempt that starts when the running attempt ends
+	finished string         // the ID of a finished statement, which must not be attempted again
 	recent   []queryevent.Origin
 }
 
-// NewFollower reads the stored markers. When ctx ends, a running statement is rolled back.
+// NewFollower returns a Follower, after loading the stored marker GTIDs. When ctx ends, the
+// Follower rolls back any running statement.
 func NewFollower(ctx context.Context, o Options) (*Follower, error) {
 	m, err := openMarkers(o.Dir)
 	return &Follower{o: o, ctx: ctx, markers: m}, err
@@ -91,7 +93,8 @@ func (f *Follower) Notice(at paxos.Instance, text []byte, given *gtid.Set) {
 	f.startPending()
 }
 
-// newest returns the attempt that statements in the log can match; mu is held.
+// newest returns the most recent attempt, which is the only attempt that a statement in the log can
+// match. The caller holds f.mu.
 func (f *Follower) newest() *attempt {
 	if f.pending != nil {
 		return f.pending
@@ -99,7 +102,8 @@ func (f *Follower) newest() *attempt {
 	return f.current
 }
 
-// abandon gives up the statement, unless its transaction is chosen; mu is held.
+// abandon cancels the announced statement, unless the master's transaction for it is already
+// chosen. The caller holds f.mu.
 func (f *Follower) abandon(reason error) {
 	f.dropPending(reason)
 	if f.current != nil && f.current.chosen == (gtid.GTID{}) {
@@ -114,7 +118,8 @@ func (f *Follower) dropPending(reason error) {
 	}
 }
 
-// startPending is called with mu held.
+// startPending starts the pending attempt, unless another attempt is still running. The caller
+// holds f.mu.
 func (f *Follower) startPending() {
 	a := f.pending
 	if a == nil || f.current != nil {
@@ -155,7 +160,7 @@ func (f *Follower) Statement(g gtid.GTID, events []byte, given *gtid.Set) <-chan
 		f.recent = append(f.recent[max(0, len(f.recent)-recentStatements+1):], logged.Origin)
 	}
 	if f.current != nil && f.current.chosen == g {
-		return f.current.done // the replica has reconnected
+		return f.current.done // the local server has reconnected, and is being sent the same transaction again
 	}
 	a := f.newest()
 	if a == nil || a.chosen != (gtid.GTID{}) || a.start.Contains(g) {
@@ -187,7 +192,8 @@ func (f *Follower) Applied(ctx context.Context, g gtid.GTID) (bool, error) {
 	return err == nil && executed.Contains(marker), err
 }
 
-// Cancel rolls a running statement back. The channel is closed when that is done.
+// Cancel rolls back the running statement, if there is one. The returned channel is closed when the
+// rollback is complete.
 func (f *Follower) Cancel() <-chan struct{} {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -201,7 +207,8 @@ func (f *Follower) Cancel() <-chan struct{} {
 	return f.current.done
 }
 
-// Markers returns the markers of released statements. The log may get empty transactions for them.
+// Markers returns the marker GTIDs of the statements that were allowed to commit. Empty
+// transactions with these GTIDs may be added to the log.
 func (f *Follower) Markers() *gtid.Set {
 	set := &gtid.Set{}
 	for _, marker := range f.markers.pairs() {
@@ -210,7 +217,8 @@ func (f *Follower) Markers() *gtid.Set {
 	return set
 }
 
-// Settle waits until the server's data can be copied, and starts no statement until end is called.
+// Settle waits until the server's data can safely be copied. The Follower then starts no statement
+// until the caller calls the returned function.
 func (f *Follower) Settle(ctx context.Context) (end func(), err error) {
 	end = f.o.Server.Alters.Exclude()
 	if err := retry.Until(ctx, slowPoll, func() bool { return !f.Unsettled(ctx) }); err != nil {
@@ -220,8 +228,9 @@ func (f *Follower) Settle(ctx context.Context) (end func(), err error) {
 	return end, nil
 }
 
-// Unsettled reports whether a copy of the server's data could contain a marker that its recipient
-// cannot interpret, now or because of a statement that is running.
+// Unsettled reports whether the server's data is unsafe to copy. It is unsafe if a copy could
+// contain a marker GTID that the recipient cannot interpret. The marker may already exist, or may
+// be created by a running statement.
 func (f *Follower) Unsettled(ctx context.Context) bool {
 	if f.o.Server.Alters.Holding() {
 		return true

@@ -10,8 +10,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-// A follower crashes after it has committed a statement under its marker, and then reads the notice
-// again. The follower has no server, so the test panics if it starts the statement.
+// A follower commits a statement under its marker GTID, crashes, and then reads the notice again.
+// It must not run the statement again. The test provides no server, so starting the statement would
+// panic.
 func TestStatementIsNotRepeatedAfterCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir, statement, executed := t.TempDir(), gtidOf(1), &gtid.Set{}

@@ -13,21 +13,21 @@ import (
 )
 
 const (
-	// markersFile is a JSON object in the node's data directory that maps the GTID of each released
-	// statement to its marker.
+	// markersFile is the name of a JSON file in the node's data directory. For each statement that
+	// was allowed to commit, the file maps the master's GTID to the follower's marker GTID.
 	markersFile = "alter.json"
-	// keptMarkers limits the file. A pair is needed until the server has made the statement's GTID
-	// durable, which the commit of any later marker does.
+	// keptMarkers limits the number of GTID pairs in markersFile. A pair is needed only until the
+	// server has made the master's GTID durable. Committing any later marker has that effect.
 	keptMarkers = 16
 )
 
-// markers stores the pairs of marker and master's GTID; see invariant 3 of the package comment. It
-// is safe for concurrent use.
+// markers stores pairs of GTIDs: the master's GTID of a statement, and the marker GTID under which
+// the follower commits it. See invariant 3 of the package comment. It is safe for concurrent use.
 type markers struct {
 	path string
 
 	mu sync.Mutex
-	of map[gtid.GTID]gtid.GTID // by the statement's GTID
+	of map[gtid.GTID]gtid.GTID // maps the master's GTID of each statement to its marker
 }
 
 func openMarkers(dir string) (*markers, error) {
@@ -47,8 +47,8 @@ func openMarkers(dir string) (*markers, error) {
 	return m, nil
 }
 
-// allocate returns a marker that is not in used, and that no pair has. Each server has its own
-// series, with consecutive numbers, so that GTID sets stay short.
+// allocate returns a new marker GTID, which is neither in the given set nor in a stored pair. Each
+// server numbers its markers consecutively under its own UUID, so that GTID sets stay short.
 func (m *markers) allocate(server gtid.UUID, used *gtid.Set) (gtid.GTID, error) {
 	sum := sha256.Sum256(append([]byte("concurrent ALTER TABLE "), server[:]...))
 	marker := gtid.GTID{GNO: 1}
@@ -57,7 +57,8 @@ func (m *markers) allocate(server gtid.UUID, used *gtid.Set) (gtid.GTID, error) 
 	for used.Contains(marker) {
 		marker.GNO++
 	}
-	// A pair remains from a statement that was released but did not commit.
+	// Remove obsolete pairs. A pair can be left over from a statement that was allowed to commit,
+	// but did not commit.
 	return marker, m.update(func(of map[gtid.GTID]gtid.GTID) {
 		maps.DeleteFunc(of, func(_, old gtid.GTID) bool {
 			return old == marker || len(of) >= keptMarkers && (old.UUID != marker.UUID || old.GNO <= marker.GNO-keptMarkers)

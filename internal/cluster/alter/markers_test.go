@@ -12,7 +12,8 @@ func gtidOf(n int) gtid.GTID {
 	return gtid.GTID{Source: gtid.Source{UUID: gtid.UUID{1}}, GNO: int64(n)}
 }
 
-// Every third statement is released but does not commit, and the agent restarts after each.
+// In this test, every third statement is allowed to commit but does not commit. The agent restarts
+// after each statement.
 func TestMarkersSurviveRestartsAndAreReusedSafely(t *testing.T) {
 	dir, executed := t.TempDir(), &gtid.Set{}
 	var last gtid.GTID // the newest statement that has committed
@@ -46,7 +47,7 @@ func TestMarkersSurviveRestartsAndAreReusedSafely(t *testing.T) {
 	}
 }
 
-func TestDamagedMarkersAreRefused(t *testing.T) {
+func TestDamagedMarkersFileIsRefused(t *testing.T) {
 	for _, text := range []string{"", "{", `{"x":"y"}`} {
 		dir := t.TempDir()
 		if err := os.WriteFile(filepath.Join(dir, markersFile), []byte(text), 0o600); err != nil {

@@ -12,12 +12,13 @@ import (
 // noticeFormat must be incremented for any change that a follower must not ignore.
 const noticeFormat = 1
 
-// notice is the text of a log value of kind entry.Alter.
+// notice is the master's announcement of an ALTER TABLE statement. It is stored in a log value of
+// kind entry.Alter.
 type notice struct {
 	Format int    `json:"format"`
 	ID     string `json:"id"`
-	// Ended means that the statement has failed, or precedes this notice in the log. The fields
-	// below are then omitted.
+	// Ended means that the statement is no longer running: either it has failed, or it is committed
+	// in the log before this notice. The fields below are then omitted.
 	Ended bool `json:"ended,omitempty"`
 
 	Schema string `json:"schema,omitempty"`

@@ -12,7 +12,8 @@ import (
 var (
 	// errNotAlter is the result for other statements that lock a table like ALTER TABLE does.
 	errNotAlter = errors.New("not an ALTER TABLE, CREATE INDEX or DROP INDEX statement")
-	// errOtherTable is the result for the lock on a table that is related by a foreign key.
+	// errOtherTable is returned if the locked table is not the table being altered, but is related
+	// to that table by a foreign key.
 	errOtherTable = errors.New("the statement does not name the locked table")
 )
 
@@ -21,12 +22,14 @@ type plan struct {
 	// passPreparation means that the statement also needs an exclusive lock before it starts its
 	// work.
 	passPreparation bool
-	// commutes means that it may commit before row changes that precede it in the log. A follower
-	// needs this if it finishes first, because its waiting lock request then blocks those changes.
+	// commutes means that the statement may commit before row changes that precede it in the log. A
+	// follower needs this if it finishes the statement before the master does, because the
+	// statement's waiting lock request then blocks those row changes.
 	commutes bool
 }
 
-// planOf returns an error if followers must leave a statement to ordinary replication.
+// planOf returns the plan for an announced statement. It returns an error if followers must leave
+// the statement to ordinary replication.
 func planOf(n notice) (plan, error) {
 	s := n.Statement.Tokens()
 	d := ddl.Parse(s)
@@ -41,17 +44,18 @@ func planOf(n notice) (plan, error) {
 		return plan{}, errOtherTable
 	case has("exchange", "tablespace"):
 		return plan{}, errors.New("the statement involves a tablespace or another table")
-	case d.Has(ddl.MaintainPartition): // it is executed like OPTIMIZE TABLE
+	case d.Has(ddl.MaintainPartition): // MySQL executes partition maintenance like OPTIMIZE TABLE
 		return plan{}, errors.New("the statement is not atomic")
-	case n.InPlace && has("exclusive"): // MySQL 8.4 does not show that lock to the Announcer
+	case n.InPlace && has("exclusive"): // with LOCK=EXCLUSIVE, MySQL 8.4 does not show the exclusive lock to the Announcer
 		return plan{}, errors.New("the statement keeps its exclusive lock, so it cannot be held before its commit")
 	case n.InPlace && mayBeInstant(d):
 		return plan{}, errors.New("another server could add or drop the columns instantly")
 	}
 	p := plan{passPreparation: n.InPlace}
 	if n.BlocksWrites {
-		// Only other tables change meanwhile. With foreign key checks on, the statement cannot change
-		// the values that they refer to.
+		// The statement blocks writes to its table, so concurrent transactions change only other
+		// tables. With foreign key checks on, the statement cannot change values that those tables
+		// refer to.
 		p.commutes = n.Statement.ForeignKeyChecks && !has("foreign", "references", "constraint", "rename")
 	} else {
 		p.commutes = !slices.ContainsFunc(d.Clauses, func(c ddl.Clause) bool { return !keepsRows(c) })
@@ -59,8 +63,8 @@ func planOf(n notice) (plan, error) {
 	return p, nil
 }
 
-// sameName compares a name in a statement with that of a lock, which lower_case_table_names may
-// have converted.
+// sameName reports whether a name written in a statement matches the name in a metadata lock. The
+// name in the lock may be lowercase because of lower_case_table_names.
 func sameName(written, locked string) bool {
 	return written == locked || strings.ToLower(written) == locked
 }
@@ -72,13 +76,14 @@ func mayBeInstant(d ddl.Statement) bool {
 		!slices.ContainsFunc(d.Clauses, func(c ddl.Clause) bool { return rebuilds(c) || c.Op == ddl.Algorithm && c.Name == "inplace" })
 }
 
-// keepsRows reports whether a clause changes neither row images nor which of them the table accepts.
+// keepsRows reports whether an ALTER TABLE clause leaves both the format of rows and the
+// constraints on rows unchanged.
 func keepsRows(c ddl.Clause) bool {
 	switch c.Op {
 	case ddl.AddIndex:
 		return plainKeyParts(c.Definition)
 	case ddl.DropIndex:
-		return c.Tokens.Find(0, "partition", "partitioning") < 0 // such options follow without a comma
+		return c.Tokens.Find(0, "partition", "partitioning") < 0 // partitioning options can follow in the same clause, without a comma
 	case ddl.Algorithm:
 		return isAlone(c) && (c.Name == "default" || c.Name == "inplace")
 	case ddl.Lock:
@@ -97,8 +102,9 @@ func rebuilds(c ddl.Clause) bool {
 // isAlone reports whether a clause consists of one option and its value.
 func isAlone(c ddl.Clause) bool { return len(c.Tokens) == c.Tokens.Skip(1, "=")+1 }
 
-// plainKeyParts reports whether the first list in s consists of columns. An expression adds a hidden
-// column, and can fail for some rows.
+// plainKeyParts reports whether the first parenthesized list in s contains only columns, and no
+// expressions. An index on an expression adds a hidden column, and the expression can fail for some
+// rows.
 func plainKeyParts(s sqltext.Tokens) bool {
 	open := s.Find(0, "(")
 	if open < 0 {

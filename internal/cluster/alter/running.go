@@ -2,8 +2,8 @@ package alter
 
 import "github.com/phxsql/phxsql/internal/mysql/queryevent"
 
-// Running returns the statement that the follower is executing, or nil. It must not be modified, and
-// is the same pointer for as long as that execution lasts.
+// Running returns the statement that the follower is executing, or nil. The caller must not modify
+// the result. Every call during one execution returns the same pointer.
 func (f *Follower) Running() *queryevent.Execution {
 	f.mu.Lock()
 	defer f.mu.Unlock()
