@@ -1,9 +1,11 @@
-// Package backlog estimates how long a failover would take, and finds the cause.
+// Package backlog estimates how long a failover would take, and finds what would delay it.
 //
-// A new master must apply its backlog before it accepts writes. Each member's Monitor measures its
-// own backlog: the log tells what is pending and how long it took on the master, and the server tells
-// how far it has come. Failover combines what the members announce.
+// A new master must apply its backlog before it accepts writes. Each member's Monitor measures that
+// member's backlog. The log shows which transactions are pending and how long they took on the
+// master, and the local server reports its progress. The function Failover combines the
+// measurements that the members announce.
 //
-// The results are for operators only; no decision depends on them. A duration that no measurement
-// supports is reported as unknown. Text from clients is bounded, printable and free of string literals.
+// The results are for operators only; no decision depends on them. A duration is reported as
+// unknown unless a measurement supports it. Text that comes from clients is truncated, made
+// printable and stripped of string literals.
 package backlog

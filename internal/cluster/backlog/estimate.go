@@ -8,10 +8,11 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-// fewTransactions is the number of small transactions that are negligible even without a measured rate.
+// fewTransactions is the size up to which a backlog of small transactions is negligible, even if no
+// apply rate has been measured.
 const fewTransactions = 100
 
-// minMeasured is the number of transactions from which a rate is derived.
+// minMeasured is the minimum number of applied transactions needed to calculate a rate.
 const minMeasured = 3
 
 // observation is what was measured at one time, while the server had a backlog.
@@ -19,13 +20,14 @@ type observation struct {
 	at       time.Time
 	executed uint64 // the number of transactions that the server has executed
 	pending  uint64
-	// current is the oldest pending transaction, if it is long or stalls the applier. completed and
-	// total are its work units; total is zero if the server reports no progress.
+	// current is the oldest pending transaction, if it is long or stalls the applier. The fields
+	// completed and total give its progress in work units. If the server reports no progress, total
+	// is zero.
 	current          *transaction
 	completed, total uint64
-	began            time.Time      // when current began, if that was before it became pending
+	began            time.Time      // when the current transaction began, if it started running before it became pending
 	queued           []*transaction // the other long transactions
-	scanned          bool           // queued is complete
+	scanned          bool           // the whole log was scanned, so the list of queued transactions is complete
 	lock             string         // what the applier waits for, if anything
 	lockDelay        api.Estimate   // how long a promotion would wait for that lock
 }
@@ -33,15 +35,15 @@ type observation struct {
 // estimator turns consecutive observations into estimates. It does no I/O.
 type estimator struct {
 	small     meter
-	smallRate float64 // kept after the backlog in which it was measured is gone
+	smallRate float64 // small transactions applied per second; kept for later backlogs
 
 	current gtid.GTID
-	since   time.Time // when current was first seen running
+	since   time.Time // when the current transaction was first seen running
 	work    meter
 }
 
-// idle records that there is no backlog. The throughput then reflects the master's write rate, not
-// the applier's capacity.
+// idle records that there is no backlog, and resets the running measurements. Without a backlog,
+// throughput reflects the master's write rate rather than the applier's capacity.
 func (e *estimator) idle() { *e = estimator{smallRate: e.smallRate} }
 
 func (e *estimator) estimate(o observation) *api.Backlog {
@@ -51,7 +53,7 @@ func (e *estimator) estimate(o observation) *api.Backlog {
 	var left api.Estimate
 	if o.current != nil {
 		op, left = e.follow(o)
-		if live && !left.Complete { // it is one of many slow transactions, and the rate covers it
+		if live && !left.Complete { // the current transaction is one of many slow transactions, which the measured rate already covers
 			b.Operation, o.current = &op, nil
 		}
 	}
@@ -63,7 +65,8 @@ func (e *estimator) estimate(o observation) *api.Backlog {
 	if rate > 0 {
 		b.Remaining = known(timeFor(small, rate))
 	}
-	// The cause is the longest part, or the current transaction if that cannot be estimated.
+	// Report the longest part of the backlog as the cause. If the current transaction's time cannot
+	// be estimated, report that transaction instead.
 	longest := b.Remaining.Seconds
 	if o.current != nil {
 		b.Remaining = sum(b.Remaining, left)
@@ -87,8 +90,9 @@ func (e *estimator) estimate(o observation) *api.Backlog {
 	return b
 }
 
-// measureRate returns how many small transactions the applier executes per second. Live reports that
-// it is working on them now; otherwise the rate is that of an earlier backlog, or zero.
+// measureRate returns how many small transactions the applier executes per second. The result live
+// is true if the applier is executing small transactions now. Otherwise the rate comes from an
+// earlier backlog, or is zero.
 func (e *estimator) measureRate(o observation) (rate float64, live bool) {
 	if o.current != nil && o.current.long || o.lock != "" {
 		e.small = meter{}
@@ -104,8 +108,9 @@ func (e *estimator) measureRate(o observation) (rate float64, live bool) {
 	return e.small.rate(), true
 }
 
-// follow returns the state of the current transaction and the time that it still needs. Measured
-// progress takes precedence over its time on the master.
+// follow returns the state of the current transaction, and an estimate of its remaining time. The
+// estimate is based on measured progress if possible, and otherwise on how long the transaction
+// took on the master.
 func (e *estimator) follow(o observation) (api.Operation, api.Estimate) {
 	if e.current != o.current.gtid || o.lock != "" && o.completed == 0 {
 		e.current, e.since, e.work = o.current.gtid, o.at, meter{}
@@ -116,7 +121,7 @@ func (e *estimator) follow(o observation) (api.Operation, api.Estimate) {
 	op, elapsed := o.current.op, o.at.Sub(e.since)
 	op.Elapsed, op.Progress = api.Seconds(elapsed), progress(o.completed, o.total)
 	if op.Progress != nil && o.completed == o.total && o.lock != "" {
-		return op, known(0) // only the lock keeps it from committing
+		return op, known(0) // the work is done, and only the lock delays the commit
 	}
 	if op.Progress != nil {
 		e.work.note(o.completed, o.at)
@@ -130,7 +135,7 @@ func (e *estimator) follow(o observation) (api.Operation, api.Estimate) {
 		}
 		return op, known(left)
 	}
-	return op, api.Estimate{Complete: o.lock != "" && elapsed == 0} // it is short, and has not begun
+	return op, api.Estimate{Complete: o.lock != "" && elapsed == 0} // the estimate is complete only for a short transaction that a lock has kept from starting
 }
 
 // progress returns the completed fraction. It returns nil if work has not begun or has exceeded its

@@ -14,9 +14,10 @@ func statement(number int64, onMaster time.Duration) *transaction {
 		long: true, op: api.Operation{Kind: "ALTER TABLE", OnMaster: api.Seconds(onMaster)}}
 }
 
-// A model applier works through small transactions, a long statement and more small ones. The time on
-// the master is misleading; once there are measurements, the estimate is the model's remaining time.
-func TestEstimateFollowsTheApplier(t *testing.T) {
+// A simulated applier executes small transactions, a long statement, and more small transactions.
+// The statement's duration on the master is deliberately misleading. Once progress has been
+// measured, the estimate must match the applier's real remaining time.
+func TestEstimateMatchesSimulatedApplier(t *testing.T) {
 	for seed := range uint64(100) {
 		dice := rand.New(rand.NewPCG(seed, 0))
 		rate, before, long, after := 200+dice.Uint64N(5000), 3+dice.Uint64N(50), 3+dice.Uint64N(200), dice.Uint64N(50)
@@ -41,7 +42,7 @@ func TestEstimateFollowsTheApplier(t *testing.T) {
 	}
 }
 
-func TestEstimateWithoutProgress(t *testing.T) {
+func TestEstimateWhenServerReportsNoProgress(t *testing.T) {
 	alter := statement(1, 20*time.Second)
 	for name, k := range map[string]struct {
 		observation

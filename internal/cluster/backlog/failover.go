@@ -8,8 +8,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// NoticeableLag is the lag from which a member without a report has an unknown backlog. MySQL rounds
-// the lag to whole seconds.
+// NoticeableLag is the lag threshold for a member that reports no backlog. At or above it, the
+// member is assumed to have a backlog of unknown cause. MySQL rounds the lag to whole seconds.
 const NoticeableLag = 2 * time.Second
 
 // Of returns the backlog of a member, or nil if it is negligible. Older releases report only their lag.
@@ -25,7 +25,7 @@ func Of(m api.MemberStatus) *api.Backlog {
 	return nil
 }
 
-// Cluster is what the estimate of a failover depends on.
+// Cluster holds the inputs for estimating the duration of a failover.
 type Cluster struct {
 	Members []api.MemberStatus
 	Quorum  int
@@ -33,8 +33,9 @@ type Cluster struct {
 	Paused  bool
 }
 
-// Failover estimates the outage that would follow the loss of the master. Any candidate may win the
-// election, but it hands over to one that has finished, so the fastest one counts.
+// Failover estimates the outage that would follow the loss of the master. The estimate uses the
+// fastest candidate. A slower candidate may win the election, but it then transfers leadership to a
+// candidate that has applied its backlog.
 func Failover(c Cluster) *api.Failover {
 	votes, lagging := 0, false
 	var best *api.Failover
@@ -69,7 +70,9 @@ func Failover(c Cluster) *api.Failover {
 	return best
 }
 
-// faster prefers a complete estimate, which is an upper bound for the cluster.
+// faster reports whether estimate a is better than estimate b. A complete estimate beats an
+// incomplete estimate, because it is an upper bound on the outage. Otherwise the shorter estimate
+// wins.
 func faster(a, b api.Estimate) bool {
 	if a.Complete != b.Complete {
 		return a.Complete

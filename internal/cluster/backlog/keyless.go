@@ -13,11 +13,12 @@ import (
 )
 
 const (
-	// largeTable is the number of rows from which a table without a key is reported.
+	// largeTable is the minimum number of rows for a table without a key to be reported.
 	largeTable = 10_000
 	maxNamed   = 10
-	// keylessPeriod is the shortest pause between two queries. The pause is also keylessDuty times as
-	// long as the faster of the last two took, up to maxKeylessPause.
+	// keylessPeriod is the minimum pause between two queries for tables without a key. Slow queries
+	// lengthen the pause to keylessDuty times the duration of the faster of the last two queries,
+	// up to maxKeylessPause.
 	keylessPeriod   = 5 * time.Second
 	keylessDuty     = 500
 	maxKeylessPause = time.Minute

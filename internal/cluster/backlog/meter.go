@@ -13,7 +13,8 @@ type sample struct {
 	value uint64
 }
 
-// note adds a sample. A counter that has decreased belongs to other work and starts a new measurement.
+// note adds a sample of the counter. If the counter has decreased, it now counts different work, so
+// a new measurement starts.
 func (m *meter) note(value uint64, now time.Time) {
 	if n := len(m.samples); n > 0 && value < m.samples[n-1].value {
 		m.samples = nil
@@ -44,7 +45,7 @@ func (m *meter) growth() uint64 {
 	return m.samples[len(m.samples)-1].value - m.samples[0].value
 }
 
-// maxEstimate keeps sums of estimates within the range of api.Seconds.
+// maxEstimate caps each estimate, so that sums of estimates cannot overflow api.Seconds.
 const maxEstimate = 30 * 24 * time.Hour
 
 // timeFor returns how long some work takes at a positive rate.

@@ -48,7 +48,8 @@ type Options struct {
 // Report is the result of one measurement. Its fields are nil if there is nothing to report.
 type Report struct {
 	Backlog *api.Backlog
-	// Alter is the state of State.Alter, until that is part of Backlog.
+	// Alter is the progress of the concurrent ALTER TABLE. Once the master has committed that
+	// statement, it is reported in Backlog instead.
 	Alter *api.Operation
 
 	at time.Time
@@ -63,10 +64,10 @@ type Monitor struct {
 	estimator  estimator
 	scanner    *scanner     // nil while there is no backlog
 	executed   uint64       // the number of transactions at the previous measurement
-	stalled    *transaction // a small transaction that the applier has not finished for a period
+	stalled    *transaction // a small transaction that has occupied the applier for a whole measurement period
 	alter      *queryevent.Execution
 	alterSince time.Time
-	alterRan   bool // alter has reported progress, so the next lock that it waits for is its last
+	alterRan   bool // the concurrent ALTER TABLE has reported progress, so its next lock wait is for its final lock
 }
 
 // NewMonitor returns a monitor that reports nothing until it runs.
@@ -139,8 +140,9 @@ func (m *Monitor) measure(ctx context.Context, s State) (r Report, err error) {
 	return r, nil
 }
 
-// readCommittedAlter describes a concurrent ALTER TABLE that the master has committed. It is now part
-// of the backlog, because the default channel waits for its end.
+// readCommittedAlter adds a concurrent ALTER TABLE to the observation, once the master has
+// committed the statement. The statement is then part of the backlog, because ordinary replication
+// waits for it to finish.
 func (m *Monitor) readCommittedAlter(ctx context.Context, o *observation, alter sqladmin.Applier) error {
 	if !alter.WaitsForLock {
 		o.completed, o.total, o.began = alter.Completed, alter.Estimated, m.alterSince
@@ -154,7 +156,8 @@ func (m *Monitor) readCommittedAlter(ctx context.Context, o *observation, alter 
 	return err
 }
 
-// splitAlter separates the worker of the concurrent ALTER TABLE from those of the default channel.
+// splitAlter separates the applier worker that runs the concurrent ALTER TABLE from the workers of
+// ordinary replication.
 func splitAlter(appliers []sqladmin.Applier) (alter sqladmin.Applier, others []sqladmin.Applier) {
 	for _, a := range appliers {
 		if a.Channel == sqladmin.AlterChannel {
@@ -171,8 +174,8 @@ func (m *Monitor) readLog(ctx context.Context, s State) (o observation, err erro
 	ctx, cancel := context.WithTimeout(ctx, scanBudget)
 	defer cancel()
 	o = observation{executed: s.Executed.Count(), pending: s.Pending}
-	// A backlog is measured only once it is old. If it has few transactions, the first one must be
-	// slow.
+	// A backlog is measured only after it has existed for a while. So if a newly measured backlog
+	// has few transactions, its first transaction must be slow.
 	stalled := o.executed == m.executed || m.scanner == nil && o.pending <= fewTransactions
 	m.executed = o.executed
 	if m.scanner == nil {

@@ -10,7 +10,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// maxLong limits the long transactions that a scanner keeps. At the limit it waits for the applier.
+// maxLong limits the number of long transactions that a scanner remembers. At the limit, the
+// scanner pauses until the applier has executed some of them.
 const maxLong = 1000
 
 // scanner reads ahead of the applier and finds the long transactions. It reads the log only once.
@@ -31,15 +32,16 @@ func newScanner(j *journal.Journal, log journal.Log, executed *gtid.Set) (*scann
 	return &scanner{log: log, reader: journal.NewTransactions(log, base), next: base.Next}, nil
 }
 
-// advance drops what has been executed and continues to read until ctx ends. It reports whether it
-// has reached the end of the log. After an error the scanner must be discarded.
+// advance forgets the transactions that the server has executed, and continues reading the log
+// until ctx ends. It reports whether it has reached the end of the log. After an error, the scanner
+// must be discarded.
 func (s *scanner) advance(ctx context.Context, executed *gtid.Set) (complete bool, err error) {
 	s.long = slices.DeleteFunc(s.long, func(t *transaction) bool { return executed.Contains(t.gtid) })
 	return s.read(ctx, executed, false, maxLong)
 }
 
-// oldest describes the first pending transaction of a new scanner, whatever its size. It returns nil
-// if there is none, or if ctx ends first.
+// oldest describes the first pending transaction, even if that transaction is small. It must be
+// called on a new scanner. It returns nil if no transaction is pending, or if ctx ends first.
 func (s *scanner) oldest(ctx context.Context, executed *gtid.Set) (*transaction, error) {
 	if _, err := s.read(ctx, executed, true, 1); err != nil || len(s.long) == 0 {
 		return nil, err

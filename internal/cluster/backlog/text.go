@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	maxText   = 160 // characters of a statement or a name
+	maxText   = 160 // maximum number of characters in a statement or a name
 	maxTokens = maxText
 )
 
-// describeStatement names a statement and its table. It includes the text only for DDL on tables:
-// other statements may hold passwords in forms that are not string literals.
+// describeStatement returns the type of a statement and its table. It includes the SQL text only
+// for DDL on tables, because other statements may contain passwords outside of string literals.
 func describeStatement(s sqltext.Tokens, schema string) api.Operation {
 	s = s[:min(len(s), maxTokens)]
 	d := ddl.Parse(s)
@@ -25,7 +25,8 @@ func describeStatement(s sqltext.Tokens, schema string) api.Operation {
 	if d.Kind != ddl.Table && d.Kind != ddl.Index {
 		return op
 	}
-	// The logged form of CREATE TABLE ... SELECT names columns after their expressions, literals included.
+	// Omit the text of CREATE TABLE. In the binary log, CREATE TABLE ... SELECT names each column
+	// after its expression, so column names can contain literals.
 	if !d.Is(ddl.Create, ddl.Table) {
 		op.Statement = printable(withoutLiterals(s))
 	}

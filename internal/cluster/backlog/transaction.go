@@ -15,35 +15,39 @@ import (
 )
 
 const (
-	// headSize is how much of a transaction is read to classify it. A longer statement is not named.
+	// headSize is how many bytes of a transaction are read to classify it. A statement that is
+	// longer than this is reported without details.
 	headSize = 128 << 10
 	// sampleSize is how much of a transaction is decoded. The rows of the rest are extrapolated.
 	sampleSize = 64 << 20
-	// A transaction is long if it is larger than largeSize, or if it took longTime on the master
-	// and is a statement or larger than smallSize. A smaller transaction spends most of its time
-	// waiting for its client.
+	// A transaction counts as long in two cases. Either it is larger than largeSize, or it took at
+	// least longTime on the master. The second case applies only to statements, and to transactions
+	// larger than smallSize: a smaller transaction spends most of its time waiting for its client.
 	largeSize = 8 << 20
 	smallSize = 1 << 20
 	longTime  = 2 * time.Second
-	// maxMasterTime excludes most durations that result from SET TIMESTAMP.
+	// maxMasterTime is the longest plausible duration of a transaction on the master. The limit
+	// filters out most of the false durations that SET TIMESTAMP causes.
 	maxMasterTime = 72 * time.Hour
 )
 
 // transaction is a pending transaction that is estimated individually.
 type transaction struct {
 	gtid gtid.GTID
-	// previous is the pending transaction before it, if any. Transactions commit in order.
+	// previous is the pending transaction that precedes this transaction, if any. Transactions
+	// commit in order.
 	previous gtid.GTID
 	cause    api.Cause
 	long     bool // false if it is examined only because the applier has stalled on it
 	op       api.Operation
-	changes  uint64 // the number of row changes that the applier makes for it
+	changes  uint64 // the number of row changes that the applier makes for this transaction
 }
 
 // inspector describes transactions. It reuses its buffer.
 type inspector struct{ buffer []byte }
 
-// inspect describes a transaction if it is long or if always is set, and otherwise returns nil.
+// inspect describes a long transaction, and returns nil for a short transaction. If the parameter
+// always is true, it also describes a short transaction.
 func (in *inspector) inspect(events io.Reader, always bool) (*transaction, error) {
 	if in.buffer == nil {
 		in.buffer = make([]byte, headSize)
@@ -99,7 +103,7 @@ func (in *inspector) countRows(n int, rest io.Reader, size uint64) (op api.Opera
 	var read uint64
 	for n > 0 && read < sampleSize {
 		if d.Write(in.buffer[:n]) != nil {
-			return api.Operation{Kind: "transaction"}, 0 // an estimate must not fail on what the server accepts
+			return api.Operation{Kind: "transaction"}, 0 // return a generic description, because the server may accept events that this code cannot decode
 		}
 		read += uint64(n)
 		n, _ = io.ReadFull(rest, in.buffer) // after a read error, the sample is smaller
@@ -122,7 +126,8 @@ type rowCounter struct {
 	counts map[rowChange]uint64
 	most   rowChange
 	total  uint64
-	// replaced counts updates of tables without a key, which reach the applier as a deletion and an insertion.
+	// replaced counts the row updates in tables without a key. The applier receives each such
+	// update as a deletion and an insertion.
 	replaced uint64
 	keyless  map[rowChange]bool
 }

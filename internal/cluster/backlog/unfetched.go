@@ -5,12 +5,13 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-// fetchingGap is the number of missing log entries from which a member counts as fetching the log. It
-// exceeds what is in flight to a member that keeps up.
+// fetchingGap is how many log entries a member must be missing to count as still fetching the log.
+// It is larger than the number of entries in flight to a member that keeps up.
 const fetchingGap = 1000
 
-// AddUnfetched corrects the status of a member that is still fetching the log, and so has counted only
-// a part of its lag. The time left is unknown until it has fetched the rest.
+// AddUnfetched corrects the status of a member that is still fetching the log. The lag that such a
+// member reports omits the entries that it has not fetched yet. Its remaining time is unknown until
+// it has fetched them.
 func AddUnfetched(m *api.MemberStatus, master api.MemberStatus) {
 	if m.Engine.GTIDExecuted == "" || master.Log.Chosen < m.Log.Chosen+fetchingGap {
 		return

@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func TestLagIncludesTheLogThatIsNotFetched(t *testing.T) {
+func TestLagIncludesUnfetchedLogEntries(t *testing.T) {
 	const uuid = "11111111-1111-1111-1111-111111111111"
 	master := api.MemberStatus{Log: api.Log{Chosen: 40_000}, Engine: api.Engine{GTIDExecuted: uuid + ":1-40000"}}
 	for chosen, want := range map[paxos.Instance]uint64{9000: 39_000, 39_990: 8000} {
