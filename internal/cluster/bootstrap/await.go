@@ -29,8 +29,9 @@ import (
 const (
 	// vetoPause is the retry delay after Origin.Check has returned an error.
 	vetoPause = 5 * time.Second
-	// listenFor is how long a node listens before it creates a cluster. In that time, running members
-	// that it has not listed contact it: see Manager.step.
+	// listenFor is how long a node waits before it creates a cluster. The wait gives the members of
+	// an existing cluster time to contact the node, even if they are not on its host list; see
+	// Manager.step.
 	listenFor = surveyTimeout + 3*manageEvery
 )
 
@@ -42,9 +43,9 @@ type Origin interface {
 	Fill(ctx context.Context, cfg config.Config) error
 }
 
-// Await returns the ID under which a node with bootstrap.members starts. If the data directory has
-// none, it waits until the node can join a cluster or create one, and prepares the directory for
-// that. It calls listening when it answers on the admin port.
+// Await returns the node ID for a node that is configured with bootstrap.members. If the data
+// directory has no ID yet, Await waits until the node can join or create a cluster, and prepares
+// the directory accordingly. It calls the function listening once the admin port accepts requests.
 func Await(ctx context.Context, cfg config.Config, origin Origin, log *slog.Logger, listening func()) (paxos.NodeID, error) {
 	id, err := datadir.Settle(cfg.Node.DataDir)
 	if err != nil || id != 0 {
@@ -74,7 +75,7 @@ func Await(ctx context.Context, cfg config.Config, origin Origin, log *slog.Logg
 
 var starting = api.Problem{Name: "starting", Reason: "this node is asking the other hosts"}
 
-// waiter is a node without an ID.
+// waiter holds the state of a node that has no ID yet, and is waiting to join or create a cluster.
 type waiter struct {
 	cfg     config.Config
 	origin  Origin
@@ -89,7 +90,7 @@ type waiter struct {
 // learn records hosts on which a cluster has members, and returns this node's report.
 func (w *waiter) learn(hosts []string) api.Discovery {
 	var former string
-	if w.cfg.Bootstrap.RestoreFrom == "" { // with it, the operator has asked for a new cluster
+	if w.cfg.Bootstrap.RestoreFrom == "" { // setting restore_from means that the operator wants a new cluster, so a former membership is ignored
 		former = readTrace(&w.cfg, w.self.Host)
 	}
 	w.mu.Lock()
@@ -125,7 +126,7 @@ func newWaiter(cfg config.Config, origin Origin, log *slog.Logger) (*waiter, err
 	if err != nil {
 		return nil, err
 	}
-	w.creds, err = secret.Credentials(paxos.NodeID(index + 1)) // for the admin port only, where it proves the secret
+	w.creds, err = secret.Credentials(paxos.NodeID(index + 1)) // a provisional ID, used only on the admin port to prove possession of the secret
 	return w, err
 }
 
@@ -162,7 +163,7 @@ func (w *waiter) wait(ctx context.Context) (Plan, error) {
 	}
 }
 
-// report publishes why the node waits, and logs it when it changes.
+// report publishes the reason why the node is waiting, and logs the reason whenever it changes.
 func (w *waiter) report(p api.Problem, failures error) {
 	if was := w.problem.Swap(&p); *was == p {
 		return

@@ -9,7 +9,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// reports are the responses to one survey, by host. They were not given at the same instant.
+// reports holds the responses to one survey of the hosts, by host name. The hosts respond at
+// different times, so the responses are not a consistent snapshot.
 type reports map[string]api.Discovery
 
 // leaders returns the reports of leaders, in the order of hosts.
@@ -23,14 +24,16 @@ func (rs reports) leaders(hosts []string) []api.Discovery {
 	return list
 }
 
-// Plan is how a node gets its ID: it joins Cluster, or creates a cluster if that is empty.
+// Plan says how a node gets its ID. The node joins the cluster named in the field Cluster, or
+// creates a new cluster if that field is empty.
 type Plan struct {
 	ID      paxos.NodeID
 	Cluster string
 }
 
-// plan decides for a node without an ID, from two consecutive surveys. If the node must wait, the ID
-// is 0 and the problem says why.
+// plan decides whether a node without an ID joins a cluster, creates a cluster or waits. It uses
+// two consecutive surveys of the hosts. If the node must wait, the returned ID is 0 and the problem
+// says why.
 func plan(self api.Discovery, before, now reports) (Plan, api.Problem) {
 	leaders := now.leaders(union(self.Hosts, self.Known))
 	if len(leaders) == 0 {
@@ -55,8 +58,9 @@ func plan(self api.Discovery, before, now reports) (Plan, api.Problem) {
 	return Plan{ID: newID(leader.Leader, slices.Index(leader.Hosts, self.Host)), Cluster: leader.Cluster}, api.Problem{}
 }
 
-// obstacle returns why this node must not create a cluster. A process that has reported itself empty
-// in both surveys was empty in between, so all hosts were empty at the instant between the surveys.
+// obstacle returns the reason why this node must not create a cluster, if there is one. Every host
+// must report itself empty in two consecutive surveys, from the same process. That proves that all
+// hosts were empty at the same instant, between the surveys.
 func obstacle(self api.Discovery, before, now reports) api.Problem {
 	var used, silent, differing, changed []string
 	var former api.Discovery
@@ -102,11 +106,13 @@ func obstacle(self api.Discovery, before, now reports) api.Problem {
 	return api.Problem{}
 }
 
-// idStep separates the successive IDs of one host: the second host has 2, then 102, then 202. It
-// exceeds paxos.MaxMembers, so hosts that choose at the same time choose different IDs.
+// idStep is the increment between the successive node IDs of one host. For example, the second host
+// in the list gets 2, then 102, then 202. The step exceeds paxos.MaxMembers, so two hosts never
+// choose the same ID at the same time.
 const idStep = 100
 
-// newID returns an ID for the host at an index of the list, above all that were used for that index.
+// newID returns a new node ID for the host at the given index in the host list. The ID is higher
+// than every ID that was used for that index before.
 func newID(m *api.Membership, index int) paxos.NodeID {
 	used := slices.Concat(m.Retired, m.Registered)
 	for _, member := range m.Members {
@@ -121,8 +127,9 @@ func newID(m *api.Membership, index int) paxos.NodeID {
 	return id
 }
 
-// superseded reports whether a running node must start over with a new ID: its cluster wants a
-// member on its host, but has retired its ID or knows that ID with another log.
+// superseded reports whether a running node must start over with a new ID. That is the case if the
+// cluster still wants a member on this host, but cannot accept the node's current ID: the ID is
+// retired, or belongs to a different log.
 func superseded(self api.Discovery, now reports) bool {
 	for _, r := range now.leaders(self.Hosts) {
 		if self.Cluster != "" && r.Cluster != self.Cluster || !slices.Contains(r.Hosts, self.Host) {
@@ -136,7 +143,8 @@ func superseded(self api.Discovery, now reports) bool {
 	return false
 }
 
-// admission adds the node on a host as a learner, and removes the previous member on that host.
+// admission is a membership change that adds the node on a host as a learner, and removes the
+// previous member on that host.
 type admission struct {
 	host         string
 	id, replaces paxos.NodeID
@@ -157,8 +165,8 @@ func admissions(leader api.Discovery, now reports) []admission {
 	return list
 }
 
-// surplus returns the next member that a leader removes to match a committed host list, or 0. The
-// leader removes itself last.
+// surplus returns the next member that the leader must remove because it is not on the committed
+// host list, or 0 if there is none. The leader removes itself last.
 func surplus(leader api.Discovery, now reports) paxos.NodeID {
 	for _, h := range leader.Hosts {
 		m, ok := memberOn(leader.Leader, h)
@@ -175,7 +183,7 @@ func surplus(leader api.Discovery, now reports) paxos.NodeID {
 	return id
 }
 
-// replicated reports whether a majority of the intended members vote.
+// replicated reports whether a majority of the intended members are voters.
 func replicated(leader api.Discovery) bool {
 	voters := 0
 	for _, m := range leader.Leader.Members {

@@ -18,7 +18,7 @@ func emptyHosts(hosts []string) reports {
 	return rs
 }
 
-func TestPlan(t *testing.T) {
+func TestPlanDecidesToCreateJoinOrWait(t *testing.T) {
 	three := allHosts[:3]
 	leader := func(host, cluster string, hosts []string, m api.Membership) api.Discovery {
 		return api.Discovery{Host: host, Hosts: hosts, Cluster: cluster, Leader: &m}
@@ -27,7 +27,7 @@ func TestPlan(t *testing.T) {
 	for name, c := range map[string]struct {
 		self    string
 		hosts   []string
-		others  reports // replace the reports of empty hosts; a zero report means no response
+		others  reports // overrides the default reports, which are empty hosts; a zero report means no response
 		want    Plan
 		problem string
 	}{
@@ -62,7 +62,7 @@ func TestPlan(t *testing.T) {
 	}
 }
 
-func TestRisks(t *testing.T) {
+func TestRiskySettingsAreReported(t *testing.T) {
 	for name, c := range map[string]struct {
 		listed, members string
 		committed       bool
@@ -92,7 +92,7 @@ func TestRisks(t *testing.T) {
 	}
 }
 
-func TestOnlyItsOwnClusterSupersedesANode(t *testing.T) {
+func TestOnlyOwnClusterCanForceNodeToTakeNewID(t *testing.T) {
 	self := api.Discovery{Host: "a", Hosts: allHosts, ID: 1, Cluster: "X"}
 	for cluster, want := range map[string]bool{"X": true, "Y": false} {
 		now := reports{"b": {Hosts: allHosts, Cluster: cluster, Leader: &api.Membership{Retired: []paxos.NodeID{1}}}}

@@ -28,7 +28,8 @@ import (
 const (
 	// HostsKey is the list from 'phxsql member set'. It overrides bootstrap.members.
 	HostsKey journal.Key[string] = "members.hosts"
-	// completeKey is set once the cluster is replicated and has its first account.
+	// completeKey is set once a majority of the intended members are voters, and the first account
+	// exists.
 	completeKey journal.Key[string] = "members.bootstrapped"
 )
 
@@ -47,10 +48,11 @@ var ErrSuperseded = errors.New("the cluster no longer accepts this node's ID")
 type Options struct {
 	Config      *config.Config
 	Peer        string // advertised address
-	Boot, Log   string // identities of the process and of its log
+	Boot, Log   string // Boot identifies this process, and Log identifies the node's log
 	Credentials *identity.Credentials
 	Group       membership.Group
-	// Leading reports that this node holds the lease, and that Settings includes all earlier terms.
+	// Leading reports whether this node holds the lease, and Settings includes the changes of all
+	// earlier leaders.
 	Leading     func() bool
 	Roster      *membership.Roster
 	PendingJoin *membership.PendingJoin
@@ -63,7 +65,8 @@ type Options struct {
 	Password func() (string, error)
 	// Reload, if not nil, reads the configuration that a restart would use.
 	Reload func() (config.Config, error)
-	// Paused reports that Settings are still those of the cluster that this one was forked from.
+	// Paused reports whether this cluster is a fork of another cluster, and Settings still returns
+	// the original cluster's settings.
 	Paused func() bool
 	Logger *slog.Logger
 }
@@ -75,7 +78,7 @@ type Manager struct {
 	problem  atomic.Pointer[api.Problem]
 	risks    atomic.Pointer[[]api.Problem]
 	tidied   bool      // used only by Run
-	assessed time.Time // likewise
+	assessed time.Time // used only by Run
 }
 
 // NewManager returns the Manager of a node, and registers the peer calls.
@@ -98,7 +101,7 @@ func (m *Manager) Discovery() (api.Discovery, error) { return m.report(), m.chec
 
 func (m *Manager) report() api.Discovery {
 	leading := m.o.Leading()
-	s, _ := m.o.Settings() // read before the members: an ID that is retired and then absent stays absent
+	s, _ := m.o.Settings() // read the settings before the members, so that a retired ID that is absent from the members cannot reappear
 	view := m.o.Group.Leader()
 	_, joining := m.o.PendingJoin.Get()
 	d := api.Discovery{
@@ -106,7 +109,7 @@ func (m *Manager) report() api.Discovery {
 		ID: m.o.Config.Node.ID, Log: m.o.Log, Cluster: m.o.Roster.Cluster(), Joining: joining, Moved: m.o.Roster.Hello().Moves > 0,
 	}
 	if m.o.Paused() || view.Members.Cluster != d.Cluster {
-		return d // the settings or the members are those of another cluster
+		return d // the settings or the member list still belong to another cluster
 	}
 	if list := HostsKey.Get(s); list != "" {
 		d.Hosts = strings.Split(list, ",")
@@ -165,7 +168,8 @@ func (m *Manager) set(ctx context.Context, key journal.Key[string], value string
 	return err
 }
 
-// Forming reports that a new cluster is not replicated yet, or lacks its first account.
+// Forming reports whether a new cluster is still being set up: it has too few voters, or lacks its
+// first account.
 func (m *Manager) Forming() bool { return m.check() == nil && !m.has(completeKey) }
 
 func (m *Manager) has(key journal.Key[string]) bool {
@@ -173,7 +177,8 @@ func (m *Manager) has(key journal.Key[string]) bool {
 	return key.Get(s) != ""
 }
 
-// Problem returns why the last step failed, if it did.
+// Problem returns the reason why the Manager's last step failed. The second result is false if the
+// step succeeded.
 func (m *Manager) Problem() (api.Problem, bool) {
 	if p := m.problem.Load(); p != nil {
 		return *p, true
@@ -189,7 +194,8 @@ func (m *Manager) Risks() []api.Problem {
 	return nil
 }
 
-// assess records that this host is a member of a complete cluster, and updates Risks.
+// assess records in the trace file that this host is a member of a fully formed cluster. It also
+// updates the list that Risks returns.
 func (m *Manager) assess(self api.Discovery) {
 	if time.Since(m.assessed) < assessEvery || m.Forming() || self.Joining {
 		return
@@ -247,7 +253,7 @@ func (m *Manager) step(ctx context.Context, c *api.Client) error {
 	case member && view.Leader != 0 && m.o.Peers.Reaches(view.Leader):
 		return m.tidy(self)
 	}
-	self.Hosts = union(self.Hosts, m.o.Config.Bootstrap.Hosts()) // its log may be outdated
+	self.Hosts = union(self.Hosts, m.o.Config.Bootstrap.Hosts()) // also ask the configured hosts, because the list in this node's log may be outdated
 	now, _ := survey(ctx, c, m.o.Config, self)
 	for _, r := range now {
 		if r.Moved && r.Cluster == self.Cluster {
@@ -264,7 +270,8 @@ func (m *Manager) step(ctx context.Context, c *api.Client) error {
 	return ErrSuperseded
 }
 
-// tidy removes what a full member no longer needs from its data directory.
+// tidy removes files that are no longer needed from the data directory, once the node has finished
+// joining.
 func (m *Manager) tidy(self api.Discovery) error {
 	if m.tidied || self.Joining {
 		return nil
@@ -274,7 +281,7 @@ func (m *Manager) tidy(self api.Discovery) error {
 	return err
 }
 
-// reconcile takes the leader's next step toward the intended members.
+// reconcile runs on the leader, and makes the next membership change needed to match the host list.
 func (m *Manager) reconcile(ctx context.Context, c *api.Client, self api.Discovery) error {
 	shrink := m.has(HostsKey) && slices.ContainsFunc(self.Leader.Members, func(x api.HostMember) bool { return !slices.Contains(self.Hosts, x.Host) })
 	vacant := slices.ContainsFunc(union(self.Hosts, self.Known), func(h string) bool {
@@ -284,7 +291,7 @@ func (m *Manager) reconcile(ctx context.Context, c *api.Client, self api.Discove
 	if !shrink && !vacant {
 		return nil
 	}
-	now, _ := survey(ctx, c, m.o.Config, self) // the status reports members that are down
+	now, _ := survey(ctx, c, m.o.Config, self) // ignore the error, because the cluster status already reports members that are down
 	if !slices.Equal(self.Hosts, m.report().Hosts) {
 		return nil
 	}
@@ -306,8 +313,8 @@ func (m *Manager) reconcile(ctx context.Context, c *api.Client, self api.Discove
 	return errors.Join(errs...)
 }
 
-// complete creates the first account, once. It waits until a majority of the members vote, so that
-// no client write depends on a single disk.
+// complete creates the cluster's first account, once. It waits until a majority of the intended
+// members are voters, so that no client write depends on a single disk.
 func (m *Manager) complete(ctx context.Context, self api.Discovery) error {
 	state, b := m.o.Node.State().State, m.o.Config.Bootstrap
 	if !m.Forming() || !replicated(self) || state != api.StateMaster && state != api.StateFollower {

@@ -13,13 +13,13 @@ import (
 
 var allHosts = []string{"a", "b", "c", "d", "e"}
 
-// modelCluster is a replicated log. It has none of the checks of package membership, so the
-// decisions must be safe without them.
+// modelCluster models the replicated state of one cluster. It omits the checks of package
+// membership, so the test shows that the decisions are safe without those checks.
 type modelCluster struct {
 	name   string
 	state  api.Membership
 	hosts  []string                // the committed list, or nil
-	logs   map[paxos.NodeID]string // of every ID that was ever a member
+	logs   map[paxos.NodeID]string // the log identity of every node that was ever a member
 	leader *modelNode
 }
 
@@ -33,10 +33,11 @@ type modelDisk struct {
 type modelNode struct {
 	host        string
 	disk        modelDisk
-	hosts       []string // its configuration
-	boot        string   // empty while it is down
+	hosts       []string // the host list in this node's configuration
+	boot        string   // identifies the node's process; empty while the node is down
 	partitioned bool
-	// A survey queries one host per step, and its decision is executed in a later step.
+	// The state of a survey in progress. The model queries one host per step, and executes the
+	// resulting decision in a later step.
 	self        api.Discovery
 	before, now reports
 	unasked     []string
@@ -47,7 +48,7 @@ type world struct {
 	t        *testing.T
 	rng      *rand.Rand
 	nodes    []*modelNode
-	hosts    []string // the configuration of nodes that start
+	hosts    []string // the host list with which starting nodes are configured
 	clusters []*modelCluster
 	serial   int
 	faults   bool
@@ -183,7 +184,8 @@ func (c *modelCluster) remove(id paxos.NodeID) {
 	c.state.Retired = append(c.state.Retired, id)
 }
 
-// lead commits a leader's changes, unless another change has come first.
+// lead commits the membership changes that a leader has decided on, unless another change was
+// committed first.
 func (w *world) lead(n *modelNode, self api.Discovery, now reports) {
 	c := n.disk.cluster
 	if w.leader(c) != n || !slices.Equal(c.state.Members, self.Leader.Members) || !slices.Equal(w.report(n).Hosts, self.Hosts) {
@@ -214,7 +216,8 @@ func (w *world) lead(n *modelNode, self api.Discovery, now reports) {
 	}
 }
 
-// resize is 'phxsql member set', followed by the change of the configuration once it has returned.
+// resize models 'phxsql member set', followed by an update of the nodes' configuration after the
+// command has returned.
 func (w *world) resize(hosts []string) {
 	for _, c := range w.clusters {
 		if w.leader(c) == nil {
@@ -245,10 +248,11 @@ func (w *world) fault() {
 			n.partitioned = false
 		}
 	default:
-		// A list that was committed and not followed by the configuration is an aborted change.
+		// Change the number of hosts. If the new list is committed but the configuration is not
+		// updated, that models an aborted change.
 		hosts := allHosts[:3+2*w.rng.IntN(2)]
 		if len(hosts) == len(allHosts) && len(w.clusters) > 0 && w.leader(w.clusters[len(w.clusters)-1]) == nil {
-			w.hosts = hosts // more blank nodes beside a cluster without a quorum
+			w.hosts = hosts // add empty nodes while the existing cluster has no quorum
 		}
 		w.resize(hosts)
 	}
@@ -280,7 +284,8 @@ func (w *world) heal() {
 		w.counts["converged"]++
 		for _, h := range w.hosts {
 			if n := w.node(h); !n.member() || n.disk.joining || len(c.state.Members) != len(w.hosts) {
-				// A node that had chosen a cluster which was then lost stays out of a later one.
+				// A node that chose to join a cluster that was later lost is not expected to join a
+				// newer cluster.
 				if n.disk.cluster == c || n.disk.cluster == nil && len(c.state.Members) <= len(w.hosts) {
 					w.t.Fatalf("%s has %+v, and the members are %+v", h, n.disk, c.state.Members)
 				}
@@ -289,7 +294,7 @@ func (w *world) heal() {
 	}
 }
 
-func TestModel(t *testing.T) {
+func TestBootstrapIsSafeUnderSimulatedFaults(t *testing.T) {
 	seed, counts := testenv.Seed(t, 1), map[string]int{}
 	runs := uint64(150)
 	if testenv.Long() {

@@ -18,8 +18,8 @@ const (
 	surveyTimeout = 1500 * time.Millisecond
 )
 
-// survey asks the other hosts in self.Hosts and self.Known for their reports, and adds self. The error describes
-// those that did not respond.
+// survey collects the reports of the other hosts in self.Hosts and self.Known, and adds this node's
+// own report. The error describes the hosts that did not respond.
 func survey(ctx context.Context, c *api.Client, cfg *config.Config, self api.Discovery) (reports, error) {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
@@ -53,7 +53,8 @@ func survey(ctx context.Context, c *api.Client, cfg *config.Config, self api.Dis
 	return rs, errors.Join(errs...)
 }
 
-// onHost returns the address of one of this node's listeners on another host.
+// onHost combines another host's name with the port of one of this node's listen addresses. All
+// members use the same ports.
 func onHost(host, listen string) string {
 	_, port, _ := net.SplitHostPort(listen) // validated with the configuration
 	return net.JoinHostPort(host, port)

@@ -11,16 +11,16 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 )
 
-// tracePath returns the path of the file that records that a host has been a member. The file is
-// next to the cluster secret, which a node needs in order to start, and so survives the loss of the
-// data directory.
+// tracePath returns the path of the trace file, which records that a host has been a member of a
+// cluster. The file is stored next to the cluster secret, without which a node cannot start. It
+// therefore survives the loss of the data directory.
 func tracePath(cfg *config.Config, host string) string {
 	return cfg.Cluster.SecretFile + "." + host + ".member"
 }
 
 // readTrace returns the cluster that a host has been a member of, or "".
 func readTrace(cfg *config.Config, host string) string {
-	text, _ := os.ReadFile(tracePath(cfg, host)) // a node that cannot write it reports that in advance
+	text, _ := os.ReadFile(tracePath(cfg, host)) // ignore the error: a node that cannot write the file has already reported that as a risk
 	return strings.TrimSpace(string(text))
 }
 
@@ -31,13 +31,14 @@ func writeTrace(cfg *config.Config, host, cluster string) error {
 	return datadir.WriteFile(tracePath(cfg, host), []byte(cluster+"\n"))
 }
 
-// risks returns the settings that would make a member act incorrectly if it lost its disk. traceErr
-// is why its trace file cannot be written. committed means that self.Hosts comes from the log.
+// risks returns the settings that would make a member act incorrectly if it lost its disk. The
+// parameter traceErr is the error from writing the trace file, if any. The parameter committed is
+// true if self.Hosts comes from the replicated log.
 func risks(cfg *config.Config, self api.Discovery, committed bool, traceErr error) []api.Problem {
 	var ps []api.Problem
 	b, listed := cfg.Bootstrap, cfg.Bootstrap.Hosts()
 	want := self.Hosts
-	if !committed { // hosts that have yet to join may be listed too
+	if !committed { // without a committed list, bootstrap.members may also name hosts that have not joined yet
 		want = union(listed, self.Known)
 	}
 	if b.ReportOutdated && !slices.Equal(union(listed), union(want)) {
