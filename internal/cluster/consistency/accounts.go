@@ -36,8 +36,9 @@ import (
 const (
 	accountRule = "accounts/1"
 	revokeRule  = "partial_revokes/1"
-	// nonASCII precedes the rules for the rows that those two omit: rows with non-ASCII characters.
-	// They are separate so that earlier releases can still compare the others.
+	// nonASCII is the name prefix of the rules that compare rows with non-ASCII characters, which
+	// accountRule and revokeRule omit. These rules are separate so that earlier releases can still
+	// compare the ASCII rows.
 	nonASCII = "non_ascii_"
 )
 
@@ -45,7 +46,7 @@ const (
 const ownHost = "localhost"
 
 // ownUsers are the accounts that each member manages locally: the agents' accounts, and root, which
-// is locked at every start. Adding one requires a new rule name, because members of the previous
+// is locked at every start. Adding a user requires a new rule name, because members of the previous
 // release would not exclude it.
 var ownUsers = []string{"phxsql_agent", "phxsql_copy", "root"}
 
@@ -62,7 +63,7 @@ func (a account) reserved() bool {
 	return a.host == ownHost && (strings.HasPrefix(a.user, "mysql.") || strings.HasPrefix(a.user, "percona."))
 }
 
-// schemaPrivileges are columns of mysql.user and mysql.db.
+// schemaPrivileges lists the privilege columns that mysql.user and mysql.db have in common.
 const schemaPrivileges = "select_priv insert_priv update_priv delete_priv create_priv drop_priv grant_priv references_priv index_priv alter_priv " +
 	"create_tmp_table_priv lock_tables_priv create_view_priv show_view_priv create_routine_priv alter_routine_priv execute_priv event_priv trigger_priv "
 
@@ -85,7 +86,8 @@ var grantTables = []source{
 	{rule: revokeRule, Table: Table{"mysql", "user"}, columns: "user host user_attributes", advisory: true},
 }
 
-// nonASCIIGrants are grantTables for rows with non-ASCII characters.
+// nonASCIIGrants returns a copy of grantTables whose rules select the rows with non-ASCII
+// characters.
 func nonASCIIGrants() []source {
 	all := slices.Clone(grantTables)
 	for i := range all {
@@ -94,13 +96,13 @@ func nonASCIIGrants() []source {
 	return all
 }
 
-// notEmpty excludes rows in which a column is empty.
+// notEmpty returns a row filter that excludes the rows in which the given column is empty.
 func notEmpty(column string) func(context.Context, Session) (string, error) {
 	return func(context.Context, Session) (string, error) { return "t." + sqltext.Name(column) + " <> ''", nil }
 }
 
-// granted excludes grants on routines that do not exist, because a member may be about to remove
-// them.
+// granted returns the row filter for routine grants. It excludes grants on routines that do not
+// exist, because a member may be about to remove those grants.
 func granted(ctx context.Context, s Session) (string, error) {
 	where := `(EXISTS (SELECT 1 FROM information_schema.routines r WHERE r.routine_schema = t.db
 		AND r.routine_type = t.routine_type AND r.routine_name = t.routine_name)`
@@ -120,7 +122,7 @@ func accountLine(table string, r row) (Line, bool) {
 	who := account{r.values[0].String, r.values[1].String}
 	l := Line{Name: who.String()}
 	switch {
-	case table == "role_edges", table == "default_roles": // no member grants roles locally
+	case table == "role_edges", table == "default_roles": // compared for every account, because no member grants roles locally
 	case who.reserved() && table == "user":
 		l.Text = "a client can log in"
 		return l, r.value("account_locked") != "Y"

@@ -15,7 +15,7 @@ import (
 )
 
 // Equivalent account attributes compare equal.
-func TestAttributes(t *testing.T) {
+func TestEquivalentAccountAttributesCompareEqual(t *testing.T) {
 	for _, c := range []struct {
 		name, a, b string
 		same       bool
@@ -38,7 +38,7 @@ func TestAttributes(t *testing.T) {
 }
 
 // Partial revokes compare equal in any order.
-func TestPartialRevokes(t *testing.T) {
+func TestPartialRevokesCompareEqualInAnyOrder(t *testing.T) {
 	of := func(text string) string {
 		l, ok := revokeLine(row{columns: []string{"user", "host", "user_attributes"},
 			values: []sql.NullString{{String: "u"}, {String: "%"}, {String: text, Valid: true}}})
@@ -71,7 +71,7 @@ func TestAccountsChunkEncoding(t *testing.T) {
 }
 
 // differing returns exactly the names that differ, for any input.
-func TestDiffering(t *testing.T) {
+func TestDifferingReturnsExactlyTheChangedNames(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		draw := func(what string) map[string]uint64 {
 			return rapid.MapOf(rapid.SampledFrom([]string{"a", "b", "c", "d"}), rapid.Uint64Range(1, 3)).Draw(t, what)
@@ -97,7 +97,7 @@ func TestDiffering(t *testing.T) {
 }
 
 // Differences in routine grants are advisory, and are reported if both comparisons find them.
-func TestAdvise(t *testing.T) {
+func TestRoutineGrantDifferencesAreAdvisory(t *testing.T) {
 	chunks := []Chunk{{Table: Table{"mysql", "procs_priv"}, Rule: accountRule}, {Table: Table{"mysql", "user"}, Rule: accountRule},
 		{Table: Table{"mysql", "procs_priv"}}}
 	compare := func(sums ...string) []Difference {

@@ -9,31 +9,34 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// risk ranks how DDL can leave members with different rows.
+// risk ranks how likely a DDL statement is to leave the members with different rows.
 type risk uint8
 
 const (
 	riskNone risk = iota
-	// riskGenerated: the statement changes no values, but ALGORITHM=COPY, which the log does not
-	// reveal, computes stored generated columns again.
+	// riskGenerated means that the statement itself changes no values, but may recompute stored
+	// generated columns. That happens with ALGORITHM=COPY, and the log does not show which
+	// algorithm was used.
 	riskGenerated
-	// riskValues: it converts existing values, or is not understood.
+	// riskValues means that the statement converts existing values, or could not be parsed.
 	riskValues
-	// riskExpression: it defines values by an expression, which can differ even in an empty table.
+	// riskExpression means that the statement defines a column by an expression. The stored
+	// expression can differ between members, even if the table is empty.
 	riskExpression
-	// riskKnown: the table must be compared.
+	// riskKnown means that the table is already known to need a comparison.
 	riskKnown
 )
 
-// alteration is the effect of DDL on one table. Names are folded.
+// alteration is the effect of DDL on one table. Its table names are normalized by foldName.
 type alteration struct {
 	table Table
 	risk  risk
-	from  Table // if not zero, the table has taken over the rows of that one
+	from  Table // the previous name of the rows after a rename or partition exchange; otherwise zero
 }
 
-// foldName keeps only the ASCII characters of a name, in lowercase, so that the result depends on
-// neither the client's character set nor lower_case_table_names. Different tables can share it.
+// foldName normalizes a name by keeping only its ASCII characters, in lowercase. The result depends
+// on neither the client's character set nor lower_case_table_names. Different tables can have the
+// same folded name.
 func foldName(name string, e sqltext.Encoding) string {
 	var b []byte
 	for i := 0; i < len(name); i += e.Width(name[i:]) {
@@ -71,7 +74,8 @@ func alterationsOf(q queryevent.Query) (list []alteration) {
 	return list
 }
 
-// statementRisk classifies ALTER TABLE.
+// statementRisk returns the risk that an ALTER TABLE statement leaves the members with different
+// rows.
 func statementRisk(d ddl.Statement) (highest risk) {
 	mayCopy := true
 	for _, c := range d.Clauses {
@@ -119,7 +123,7 @@ func clauseRisk(c ddl.Clause, mayCopy bool) risk {
 	case (c.Op == ddl.AddColumn || c.Op == ddl.AlterColumn) && !has("current_timestamp", "now", "localtime", "localtimestamp"):
 		return riskNone // a constant default
 	case (c.Op == ddl.AddColumn || c.Op == ddl.ModifyColumn) && !mayCopy:
-		return riskNone // only a copy converts values
+		return riskNone // values are converted only if the table is copied
 	}
 	return riskValues
 }

@@ -14,26 +14,29 @@ import (
 const (
 	// alteredAfter is the delay before an altered table is compared, and the first retry interval.
 	alteredAfter = time.Second
-	// alteredMemory is how long a member that does not compare tables remembers an ALTER TABLE. If it
-	// becomes the master in that time, it compares the table, as the old master may not have finished.
+	// alteredMemory is how long a follower remembers an ALTER TABLE. If the follower becomes the
+	// master in that time, it compares the table, because the old master may not have finished the
+	// comparison.
 	alteredMemory = 10 * time.Minute
-	// maxAltered limits the list. Further tables are left to the next pass.
+	// maxAltered limits the number of tracked altered tables. Further tables are left to the next
+	// full pass.
 	maxAltered = 100_000
 )
 
-// alteredTable tracks the tables with one folded name, from a statement that altered them until all
-// members are known to have the master's rows. A later statement replaces the entry.
+// alteredTable tracks an altered table until all members are known to have the master's rows in it.
+// Tables with the same folded name (see foldName) share an entry. A later statement on the table
+// replaces the entry.
 type alteredTable struct {
 	name  Table
-	began time.Time // of the oldest statement
-	after gtid.GTID // the newest statement; zero if there is none
-	ddl   bool      // a statement has altered it; otherwise only a repair is pending
+	began time.Time // start time of the oldest statement that altered the table
+	after gtid.GTID // GTID of the newest statement that altered the table; zero if there is none
+	ddl   bool      // true if DDL altered the table; false if only a repair is pending
 
-	// alteredTables.mu guards the rest.
+	// alteredTables.mu guards the following fields.
 	risk   risk
-	seen   time.Time // when the newest statement committed, or this node last worked on the list
+	seen   time.Time // when the newest statement committed, or when this node last processed the altered tables
 	due    time.Time
-	urgent bool           // a switchover has waited for it
+	urgent bool           // a switchover has waited for this table to be compared
 	agreed []paxos.NodeID // members that have the master's rows
 	status string         // progress of the comparison, for display
 }
@@ -41,11 +44,11 @@ type alteredTable struct {
 // alteredTables lists the tables that must be compared before another member becomes the master.
 // Every member derives it from the log. It is safe for concurrent use.
 type alteredTables struct {
-	wake notify.Wakeup // signals the goroutine that compares
+	wake notify.Wakeup // wakes the goroutine that compares the tables
 
 	mu      sync.Mutex
 	tables  map[Table]*alteredTable
-	waiters int // switchovers
+	waiters int // number of switchovers that wait for the comparisons
 }
 
 func newAlteredTables() *alteredTables {
@@ -60,7 +63,7 @@ func (l *alteredTables) observe(s journal.Statement, now time.Time) {
 		t := alteredTable{name: a.table, ddl: true, risk: a.risk, began: s.Began, after: s.GTID, seen: s.Committed, due: now.Add(alteredAfter)}
 		if from := l.tables[a.from]; from != nil {
 			t.risk, t.began, t.urgent, t.ddl = from.risk, from.began, from.urgent, from.ddl
-			if isGhost(a.from) { // other names stay until the master finds no such table
+			if isGhost(a.from) { // for other tables, the old name stays listed until the master finds that it no longer exists
 				delete(l.tables, a.from)
 			}
 		} else if isShadow(a.table) && a.risk < riskExpression {
@@ -72,7 +75,8 @@ func (l *alteredTables) observe(s journal.Statement, now time.Time) {
 	}
 }
 
-// retry adds tables in which a member differs and could not be repaired yet.
+// retry schedules another comparison of tables in which a member differs and could not be repaired
+// yet.
 func (l *alteredTables) retry(tables []Table, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -81,7 +85,7 @@ func (l *alteredTables) retry(tables []Table, now time.Time) {
 	}
 }
 
-// put starts the comparison of a table again; mu is held.
+// put adds or replaces the entry for a table, which restarts its comparison. The caller holds mu.
 func (l *alteredTables) put(t *alteredTable) {
 	old := l.tables[t.name]
 	if old == nil && len(l.tables) >= maxAltered {
@@ -114,7 +118,8 @@ func (l *alteredTables) forget(t Table) {
 	delete(l.tables, t.folded())
 }
 
-// expire forgets old statements while this node does not compare tables.
+// expire removes the entries that are older than alteredMemory. It is called while this node does
+// not compare tables, as on a follower.
 func (l *alteredTables) expire(now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -125,7 +130,8 @@ func (l *alteredTables) expire(now time.Time) {
 	}
 }
 
-// due returns the tables to work on now. One that gh-ost is filling waits until it is renamed.
+// due returns the tables that are due for comparison. A table that gh-ost is still filling is not
+// due until it has been renamed.
 func (l *alteredTables) due(now time.Time) (list []*alteredTable) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -138,8 +144,8 @@ func (l *alteredTables) due(now time.Time) (list []*alteredTable) {
 	return list
 }
 
-// update calls f with the lock held, and reports false instead if a later statement has replaced t.
-// The table is removed if f returns false.
+// update calls f with the lock held, and removes the entry t if f returns false. If a later
+// statement has replaced the entry, update returns false without calling f.
 func (l *alteredTables) update(t *alteredTable, f func() (keep bool)) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -168,7 +174,7 @@ func (l *alteredTables) prioritize() (done func()) {
 	}
 }
 
-// awaited reports whether a switchover is waiting.
+// awaited reports whether a switchover is waiting for the altered tables to be compared.
 func (l *alteredTables) awaited() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

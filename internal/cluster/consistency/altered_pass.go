@@ -28,10 +28,10 @@ const (
 type comparison struct {
 	tables  []Table
 	pass    *pass          // nil between passes
-	members []paxos.NodeID // that agreed in all steps of the pass
-	failed  []paxos.NodeID // that must be rebuilt
+	members []paxos.NodeID // members that matched the master in all steps of the pass
+	failed  []paxos.NodeID // members that must be rebuilt
 	failure time.Time      // time of the latest failure
-	stalled time.Time      // since when a member has been missing
+	stalled time.Time      // when a member first missed the current step
 	backoff retry.Backoff
 }
 
@@ -80,7 +80,8 @@ func (a *Auditor) serveAltered(ctx context.Context) {
 	}
 }
 
-// waitAltered sleeps until a switchover begins to wait, at most for d.
+// waitAltered sleeps for the given duration, or until a switchover starts waiting for the altered
+// tables.
 func (a *Auditor) waitAltered(ctx context.Context, d time.Duration) {
 	select {
 	case <-time.After(d):
@@ -89,8 +90,8 @@ func (a *Auditor) waitAltered(ctx context.Context, d time.Duration) {
 	}
 }
 
-// resolve finds the tables behind new entries, and drops the entries that need no comparison. An
-// entry whose statement the server has not committed yet stays as it is.
+// resolve looks up the actual tables for the folded names of new entries, and drops the entries
+// that need no comparison. It skips an entry if the server has not committed its statement yet.
 func (a *Auditor) resolve(ctx context.Context, due []*alteredTable, running map[*alteredTable]*comparison) error {
 	due = slices.DeleteFunc(slices.Clone(due), func(t *alteredTable) bool { return running[t] != nil })
 	if len(due) == 0 {
@@ -124,11 +125,11 @@ type tableListing map[Table][]catalogEntry
 
 type catalogEntry struct {
 	Table
-	created   time.Time // ALTER TABLE sets it to its timestamp
-	generated bool      // it has a stored generated column
+	created   time.Time // creation time, which ALTER TABLE resets to the statement's timestamp
+	generated bool      // the table has a stored generated column
 }
 
-// readCatalog reads only the data dictionary, and locks no table.
+// readCatalog lists the server's tables. It reads only the data dictionary, and locks no table.
 func readCatalog(ctx context.Context, server Database) (tableListing, error) {
 	session, end, err := openReader(ctx, server)
 	if err != nil {
@@ -151,7 +152,8 @@ func readCatalog(ctx context.Context, server Database) (tableListing, error) {
 	return found, nil
 }
 
-// toCompare returns the tables in which the statements of an entry may have left different rows.
+// toCompare returns the tables that need a comparison because the DDL recorded in t may have left
+// different rows in them.
 func (c tableListing) toCompare(t *alteredTable) (tables []Table) {
 	for _, e := range c[t.name] {
 		altered := len(c[t.name]) == 1 || !e.created.Before(t.began) // distinguishes tables with the same folded name
@@ -174,7 +176,7 @@ func (a *Auditor) advance(ctx context.Context, t *alteredTable, c *comparison) (
 	})
 	wanted = slices.DeleteFunc(wanted, func(n paxos.NodeID) bool { return !a.alive(n) })
 	c.members = intersect(c.members, wanted)
-	stuck := !c.stalled.IsZero() && time.Since(c.stalled) > alteredMemberTimeout && len(c.members) < len(wanted) // others may be ready
+	stuck := !c.stalled.IsZero() && time.Since(c.stalled) > alteredMemberTimeout && len(c.members) < len(wanted) // restart the pass, because members outside it may be ready now
 	if len(c.members) == 0 || stuck || !c.pass.leads() {
 		c.finish()
 	}
@@ -210,8 +212,9 @@ func (a *Auditor) advance(ctx context.Context, t *alteredTable, c *comparison) (
 	return pause
 }
 
-// step compares the next chunks. If a member misses them, the step is repeated later, unless other
-// members took part and either skipMissing is set or the member has timed out.
+// step compares the next chunks. If a member misses the comparison, the step is normally repeated
+// later. The pass instead continues without that member if other members took part, and if
+// skipMissing is set or the member has timed out.
 func (c *comparison) step(ctx context.Context, skipMissing bool) (status string, progressed bool) {
 	p := c.pass
 	before, rows := p.position, p.res.Rows
@@ -222,7 +225,7 @@ func (c *comparison) step(ctx context.Context, skipMissing bool) (status string,
 		}
 		if delete(p.found, node); !slices.Contains(c.failed, node) {
 			c.failed, c.failure = append(c.failed, node), time.Now()
-			p.report(v) // its rebuild need not wait for the end of the pass
+			p.report(v) // report now, so that the member's rebuild does not wait for the end of the pass
 		}
 	}
 	c.members = without(c.members, c.failed)

@@ -19,7 +19,8 @@ func logged(text string, at time.Time) journal.Statement {
 	return journal.Statement{Query: queryevent.Query{Schema: "s", Text: text}, Began: at.Truncate(time.Second), Committed: at}
 }
 
-// harmlessClauses must not cause a comparison of a table without stored generated columns.
+// harmlessClauses are ALTER TABLE clauses that must not trigger a comparison, unless the table has
+// stored generated columns.
 var harmlessClauses = []string{
 	"ADD INDEX (v)", "ADD UNIQUE KEY u (id, v)", "DROP INDEX k", "ADD CONSTRAINT CHECK (v > -1)", "ADD n INT NOT NULL DEFAULT 7", "DROP COLUMN spare",
 	"FORCE", "ENGINE = InnoDB", "COMMENT 'as (x)'", "RENAME COLUMN note TO remark", "ADD INDEX ((v + 1))", "ADD `as` TIMESTAMP NULL",
@@ -119,7 +120,7 @@ func TestAlteredTablesFollowRenames(t *testing.T) {
 	}
 }
 
-func TestAlteredTableBlocksOnlyUnverifiedMembers(t *testing.T) {
+func TestAlteredTableBlocksSwitchoverOnlyToUnverifiedMembers(t *testing.T) {
 	list, now := newAlteredTables(), time.Now()
 	list.retry([]Table{{"s", "t"}}, now)
 	first := list.due(now.Add(alteredAfter))[0]

@@ -60,11 +60,11 @@ func (t Table) Compare(o Table) int {
 	return cmp.Or(cmp.Compare(t.Schema, o.Schema), cmp.Compare(t.Name, o.Name))
 }
 
-// Cursor is a position in the order of all rows: after a key of a table or, without a key, before
-// its first row.
+// Cursor is a position in a scan of all tables. It points after a given key of a table. If it has
+// no key, it points before the table's first row.
 type Cursor struct {
 	Table
-	Key   []string         `json:"key,omitempty"` // the columns of After, in order
+	Key   []string         `json:"key,omitempty"` // names of the key columns whose values are in After
 	After []table.KeyValue `json:"after,omitempty"`
 	Large bool             `json:"large,omitempty"` // the next chunk is large; see Chunk
 }
@@ -73,11 +73,12 @@ func descends(key []table.KeyValue) bool {
 	return slices.ContainsFunc(key, func(v table.KeyValue) bool { return v.Descending })
 }
 
-// Chunk is a range of a table. A chunk with a Rule consists of what that rule selects from the table,
-// on a server of version Engine. Its Key is then a placeholder, except with indexRule.
+// Chunk is a key range of a table. If Rule is set, the chunk instead consists of the data that the
+// named rule selects from the table, and only servers of version Engine compare it. Key is then a
+// placeholder, except with indexRule.
 //
-// A Large chunk is read by one query in a round of its own, and is never repaired, which would pause
-// replication for too long.
+// A Large chunk is read by one query, in a separate round. It is never repaired, because the repair
+// would pause replication for too long.
 type Chunk struct {
 	Table
 	table.Range
@@ -108,13 +109,14 @@ func (p Chunk) String() string {
 	return p.Range.String()
 }
 
-// Round is the content of an audit notice in the log.
+// Round describes one comparison of chunks on all members. The master writes it to the log as an
+// audit notice.
 type Round struct {
 	ID    string `json:"id"`    // random, chosen by the leader
 	Pass  uint64 `json:"pass"`  // sequence number of the leader's pass
-	Check bool   `json:"check"` // a second comparison of chunks that differed
-	// Repair makes members copy the master's rows where their own differ. A member whose release
-	// does not support repairs only computes the checksums.
+	Check bool   `json:"check"` // the round is a second comparison of chunks that differed
+	// Repair makes members copy the master's rows where their own rows differ. A member whose
+	// release does not support repairs only computes the checksums.
 	Repair bool `json:"repair,omitempty"`
 	// Master is the member that wrote the round to the log. Its rows are authoritative.
 	Master paxos.NodeID `json:"master,omitempty"`
@@ -165,15 +167,16 @@ type Sum struct {
 	Xor     uint64 `json:"xor"` // XOR of the row checksums
 	Add     string `json:"add"` // the sum of the rows' checksums
 	// Computed is the checksum of the expressions of defaults and generated columns, prefixed with
-	// the server version and the method. It is empty if there are none, or if the member's release
-	// does not report it.
+	// the server version and the checksum method. It is empty if the table has no such expressions,
+	// or if the member's release does not report it.
 	Computed string `json:"computed,omitempty"`
 	// Indexes is set for a chunk with indexRule.
 	Indexes IndexSum `json:"indexes,omitzero"`
 }
 
-// same reports whether a sum matches the master's. Expressions are compared only between servers of
-// the same version, and indexes only if they were searched for the same rows.
+// same reports whether s matches the master's result. Column expressions are compared only between
+// servers of the same version. Indexes are compared only if both servers searched them for the same
+// rows.
 func (s Sum) same(master Sum) bool {
 	if s.Indexes.Searched != master.Indexes.Searched {
 		s.Indexes, master.Indexes = IndexSum{}, IndexSum{}
@@ -205,7 +208,7 @@ type Result struct {
 	// Repaired holds, for a repair round, the outcome for each differing chunk, indexed by its
 	// position in the round.
 	Repaired map[int]Repaired `json:"repaired,omitempty"`
-	// Kept is the member's file with the rows that its repairs have overwritten.
+	// Kept is the path of the file in which the member saved the rows that its repairs overwrote.
 	Kept string `json:"kept,omitempty"`
 }
 

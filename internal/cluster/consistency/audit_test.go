@@ -69,9 +69,10 @@ func parseResults(t *testing.T, text string) (chunks []Chunk, results []Result) 
 	return chunks, results
 }
 
-// For any checksums and any absent members: the master is never wrong, a member is wrong exactly if
-// its checksum differs from the master's, and no member is wrong if the master's is unknown.
-func TestTheMasterIsNeverWrong(t *testing.T) {
+// Three properties hold for any checksums and any absent members. The master is never judged wrong.
+// A member is judged wrong exactly if its checksum differs from the master's. No member is judged
+// wrong if the master's checksum is unknown.
+func TestMasterIsNeverJudgedWrong(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(1, 7).Draw(t, "members")
 		master := paxos.NodeID(rapid.IntRange(1, n).Draw(t, "master"))

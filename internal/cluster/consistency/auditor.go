@@ -30,16 +30,17 @@ type Database interface {
 // Server is the member's own server.
 type Server interface {
 	Database
-	// Repair calls f with a session on the paused replica that does not write to the binary log.
-	// promise stores recovery statements, which the server executes if f or the server ends before
-	// promise is called again with none.
+	// Repair pauses replication, and calls f with a session that does not write to the binary log.
+	// f can call promise to store recovery statements, and call it again with an empty list to
+	// clear them. If f returns or the server stops while statements are stored, the server executes
+	// them.
 	Repair(ctx context.Context, f func(s *sql.Conn, promise func(statements []string) error) error) error
 }
 
 // Log is the replicated log.
 type Log interface {
-	// Hold blocks new transactions from entering the log until open is called. It returns when none
-	// is in flight, with the GTID set of all transactions in the log.
+	// Hold blocks new transactions from entering the log until open is called. It waits until no
+	// transaction is in flight, and returns the GTID set of all transactions in the log.
 	Hold(ctx context.Context) (executed *gtid.Set, open func(), err error)
 	// Place appends a round to the log.
 	Place(ctx context.Context, round []byte) error
@@ -54,8 +55,9 @@ type Membership interface {
 // State is the member's state as it affects participation in a round.
 type State struct {
 	Master bool // the node accepts client writes
-	// Proves is set if other members' new data is verified against this member. It is then the
-	// master, or the leader of a cluster that replicates from an external server and has no master.
+	// Proves is set if this member is the reference against which other members' new data is
+	// verified. That member is the master, or the leader if the cluster replicates from an external
+	// server and has no master.
 	Proves bool
 	// Unproved is set if the member's data is new and has not yet been verified against the
 	// master's.
@@ -82,12 +84,13 @@ type Options struct {
 	CommitTime func() time.Duration
 	// Checkpoint is the file in which this member stores the position of the latest pass.
 	Checkpoint string
-	// Findings is the file, within the server's data directory, that lists its differing tables.
+	// Findings is the file that lists the tables in which this member differs. It is in the
+	// server's data directory.
 	Findings string
 	// Overwritten is the directory for the rows that repairs remove.
 	Overwritten string
-	// Enforce returns when the node has acted on the present result of Eligibility.Differences. Unlike the
-	// other functions, it may wait.
+	// Enforce waits until the node has entered or left service according to
+	// Eligibility.Differences. Unlike the other functions, it may block.
 	Enforce func(context.Context) error
 	// Rebuild reports a difference that cannot be repaired.
 	Rebuild func(reason string)
@@ -203,13 +206,15 @@ func (a *Auditor) Serve(ctx context.Context) {
 // schedule determines when the master starts a pass by itself.
 type schedule struct {
 	last   time.Time // the start of the interval
-	resume time.Time // when to look for an interrupted pass; zero: not before the interval ends
+	resume time.Time // when to look for an interrupted pass to resume; if zero, not before the interval ends
 }
 
-// restart is for a new master, which waits a whole interval unless a pass was interrupted.
+// restart resets the schedule for a new master, which waits a whole interval before its first pass
+// unless it can resume an interrupted pass.
 func (s *schedule) restart(now time.Time) { s.last, s.resume = now, now.Add(resumeAfter) }
 
-// due reports whether a pass is due, and returns its checkpoint if it resumes an earlier one.
+// due reports whether a pass is due. If an interrupted pass is to be resumed, it also returns that
+// pass's checkpoint.
 func (a *Auditor) due(ctx context.Context, s *schedule, now time.Time) (*checkpoint, bool) {
 	switch c := a.o.Settings(); {
 	case !a.o.State().Master:

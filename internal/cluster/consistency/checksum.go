@@ -26,8 +26,9 @@ type extent struct {
 	computed string // see Sum
 }
 
-// extentOf resolves a chunk that has no rule. If its rows cannot be read, for example because the
-// table is missing, the Sum is not zero and is the result for the chunk.
+// extentOf reads the table definition for a chunk of ordinary rows (one without a rule). If the
+// rows cannot be read, for example because the table is missing, it returns a nonzero Sum, which is
+// the chunk's result.
 func extentOf(ctx context.Context, s Session, p Chunk) (extent, Sum, error) {
 	d, err := describe(ctx, s, p.Table)
 	if err != nil {
@@ -37,7 +38,7 @@ func extentOf(ctx context.Context, s Session, p Chunk) (extent, Sum, error) {
 	return e, sum, nil
 }
 
-// extentIn is extentOf for a known definition.
+// extentIn is like extentOf, but takes a table definition that has already been read.
 func extentIn(d table.Definition, p Chunk) (extent, Sum) {
 	if p.Checksum < 0 || p.Checksum > table.LatestChecksum {
 		return extent{}, Sum{Unknown: fmt.Sprintf("this release does not support checksum version %d", p.Checksum)}
@@ -58,7 +59,7 @@ func extentIn(d table.Definition, p Chunk) (extent, Sum) {
 	return extent{d, p.Filter(), d.RowChecksum(p.Checksum), shape.Sum32(), expressions(d)}, Sum{}
 }
 
-// having selects the rows of the chunk that have one of the given checksums.
+// having returns a filter for the rows of the chunk that have one of the given checksums.
 func (e extent) having(sums []uint64) table.Filter {
 	var list []string
 	for _, sum := range sums {
@@ -69,7 +70,7 @@ func (e extent) having(sums []uint64) table.Filter {
 	return f
 }
 
-// expressions returns Sum.Computed.
+// expressions returns the checksum of a table's column expressions, in the format of Sum.Computed.
 func expressions(d table.Definition) string {
 	var text []byte
 	for _, c := range d.Columns {
@@ -89,7 +90,7 @@ func SumUp(ctx context.Context, s Session, p Chunk) (Sum, error) {
 	return (&reader{Session: s}).sum(ctx, p)
 }
 
-// extent is extentOf. It reads the definition once for consecutive chunks of a table.
+// extent is like extentOf, but reads the definition only once for consecutive chunks of a table.
 func (r *reader) extent(ctx context.Context, p Chunk) (extent, Sum, error) {
 	if r.definition.Name != table.Name(p.Table) {
 		d, err := describe(ctx, r, p.Table)
@@ -115,8 +116,9 @@ func (r *reader) sum(ctx context.Context, p Chunk) (Sum, error) {
 	return Sum{Shape: e.shape, Computed: e.computed, Rows: rows.Rows, Xor: rows.Xor, Add: rows.Add}, err
 }
 
-// sumAll computes the checksums of chunks, and pauses between them to read at most rate rows per
-// second. With naming, it also lists the objects in chunks that have a rule, up to a size limit.
+// sumAll computes the checksums of chunks, and pauses between them to stay within the given rows
+// per second. If naming is true, it also lists the objects in chunks that have a rule, up to a size
+// limit.
 func (r *reader) sumAll(ctx context.Context, chunks []Chunk, rate int, naming bool) (Result, error) {
 	res, budget := Result{}, maxNamesBytes
 	locked := map[Table]bool{}
@@ -151,7 +153,7 @@ func (r *reader) sumAll(ctx context.Context, chunks []Chunk, rate int, naming bo
 			}
 		}
 		pause := time.Duration(sum.Rows)*time.Second/time.Duration(max(rate, 1)) - time.Since(began)
-		if i == len(chunks)-1 || p.Rule != "" { // a source is not divided, so its pause follows the round
+		if i == len(chunks)-1 || p.Rule != "" { // a chunk with a rule is read whole, and the pause for it is taken after the round
 			continue
 		}
 		if err := retry.Sleep(ctx, pause); err != nil {

@@ -16,7 +16,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// keyShapes are tables with the values of row i. In composite keys, many rows share the first column.
+// keyShapes lists table definitions with different keys, each with the SQL expressions for row
+// number i. In composite keys, many rows share the first column.
 var keyShapes = []struct{ columns, values string }{
 	{"w INT, d INT, o INT, PRIMARY KEY (w, d, o))", "1, i DIV 900, i % 900"},
 	{"w INT, d INT, o INT, PRIMARY KEY (w, d, o)) PARTITION BY HASH (o) PARTITIONS 3", "1, i DIV 900, i % 900"},
@@ -38,7 +39,7 @@ var keyShapes = []struct{ columns, values string }{
 	{"a FLOAT PRIMARY KEY, b INT NOT NULL, UNIQUE KEY `the key` (b))", "i / 7, -i"},
 }
 
-// numbers yields i from 0 to n*1000 - 1.
+// numbers returns a derived table whose column i runs from 0 to n*1000 - 1.
 func numbers(n int) string {
 	return fmt.Sprintf(`(WITH RECURSIVE n AS (SELECT 0 i UNION ALL SELECT i + 1 FROM n WHERE i < 999)
 		SELECT CAST(a.i * 1000 + b.i AS SIGNED) i FROM n a, n b WHERE a.i < %d) numbers`, n)
@@ -65,7 +66,7 @@ func rowsRead(t *testing.T, conn *sql.Conn, f func()) (n int) {
 	return n
 }
 
-// earlierFilter is how earlier releases select the rows of a chunk.
+// earlierFilter returns the filter with which earlier releases select the rows of a chunk.
 func earlierFilter(p Chunk) table.Filter {
 	f := table.Filter{Where: "TRUE"}
 	if len(p.Key) > 0 {
@@ -125,7 +126,7 @@ func eachChunk(tb testing.TB, conn *sql.Conn, of Table, extended bool, size int,
 	}
 }
 
-func TestChunks(t *testing.T) {
+func TestChunksCoverEachRowOnceAtLinearCost(t *testing.T) {
 	t.Parallel()
 	conn, _ := loggingServer(t)
 	const rows, size = 3000, 60
@@ -138,7 +139,8 @@ func TestChunks(t *testing.T) {
 		read := rowsRead(t, conn, func() {
 			eachChunk(t, conn, of, true, size, func(_ *table.Chunker, p Chunk, sum Sum) { chunks, covered = append(chunks, p), covered+sum.Rows })
 		})
-		// A row is read to find a bound, for its checksum and from a derived table, and perhaps twice to count it.
+		// Allow six reads per row. A row is read to find a chunk bound, to compute its checksum,
+		// from a derived table, and up to twice to count it.
 		if covered != rows || len(chunks) < rows/size/2 || read > 6*rows {
 			t.Errorf("(%s: %d chunks cover %d of %d rows, and the server has read %d", shape.columns, len(chunks), covered, rows, read)
 		}
@@ -177,7 +179,8 @@ func requireSplit(t *testing.T, conn *sql.Conn, p Chunk) {
 	}
 }
 
-// After a crash, a table that was just loaded has the statistics of an empty one.
+// staleStatisticsAreLinear checks that chunking takes linear time even with stale statistics. After
+// a crash, a freshly loaded table has the statistics of an empty table.
 func staleStatisticsAreLinear(t *testing.T, conn *sql.Conn) {
 	const rows = 2000
 	for n, shape := range keyShapes {
@@ -241,7 +244,8 @@ func largeChunkHasItsOwnRound(t *testing.T, conn *sql.Conn) {
 	}
 }
 
-// A round can be decoded at any rate, its chunks grow with the rate, and long rows fill it sooner.
+// roundsFollowTheRate checks that a round can be decoded at any rate, that its chunks grow with the
+// rate, and that long rows fill it sooner.
 func roundsFollowTheRate(t *testing.T, conn *sql.Conn) {
 	tablegen.Exec(t, conn, "CREATE TABLE two.wide (i INT PRIMARY KEY) SELECT i, REPEAT('x', 2000) v FROM "+numbers(3), "ANALYZE TABLE two.wide")
 	for _, c := range []struct {

@@ -9,7 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// definitionsOf returns RowSums.Columns.
+// definitionsOf returns the definitions of a table's columns that have an expression, by column
+// name; see RowSums.Columns.
 func definitionsOf(ctx context.Context, s Session, t Table) (map[string]string, error) {
 	d, err := describe(ctx, s, t)
 	if err != nil || len(d.Columns) == 0 {

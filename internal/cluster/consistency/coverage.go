@@ -8,7 +8,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// maxSkipped limits the reasons in a result, which must fit into one message.
+// maxSkipped limits how many reasons for skipped data a result lists, because the result must fit
+// into one message.
 const maxSkipped = 1000
 
 // noResult returns the placeholder result for a member that agreed to a round and then failed.
@@ -16,7 +17,8 @@ func noResult(node paxos.NodeID, chunks int, err error) Result {
 	return Result{Node: node, Sums: slices.Repeat([]Sum{{Unknown: fmt.Sprintf("no checksums were returned: %v", err)}}, chunks)}
 }
 
-// unknown returns the indexes of the chunks whose missing checksum is a reason to repeat them.
+// unknown returns the positions of the chunks to retry. These are the chunks for which a member
+// supports the comparison but returned no checksum.
 func unknown(chunks []Chunk, results []Result) (at []int) {
 	for i := range chunks {
 		if slices.ContainsFunc(results, func(r Result) bool { return r.Sums[i].Unknown != "" && !r.Sums[i].unsupported() }) {
@@ -26,8 +28,9 @@ func unknown(chunks []Chunk, results []Result) (at []int) {
 	return at
 }
 
-// merge replaces the results for the chunks at the given indexes by those of a later round. Checksums
-// of different rounds must not be compared, so a member that missed the later one has none.
+// merge overwrites the results at the given chunk positions with the results of a later round.
+// Checksums from different rounds are not comparable, so the checksums of a member that missed the
+// later round become unknown.
 func merge(results, later []Result, at []int) {
 	for n := range results {
 		r, again := &results[n], noResult(results[n].Node, len(at), errNotReached)
@@ -47,7 +50,8 @@ func merge(results, later []Result, at []int) {
 	}
 }
 
-// requireIdle fails if a chunk of new data was busy: its verification is retried, not skipped.
+// requireIdle returns an error if a lock or DDL prevented a checksum during the verification of new
+// data. The chunk is then retried instead of skipped.
 func (p *pass) requireIdle(chunks []Chunk, results []Result) error {
 	for _, r := range results {
 		if i := slices.IndexFunc(r.Sums, Sum.busy); i >= 0 && p.only != 0 {
@@ -104,8 +108,8 @@ func (p *pass) noteGaps(chunks []Chunk, results []Result) {
 	}
 }
 
-// unmatched returns the chunks whose indexes were not compared on some member, because they were
-// searched for other rows there than on the master.
+// unmatched returns the chunks whose indexes could not be compared, because a member and the master
+// searched the indexes for different rows.
 func (p *pass) unmatched(chunks []Chunk, results []Result) (found []Chunk) {
 	master := slices.IndexFunc(results, func(r Result) bool { return r.Node == p.a.o.Self })
 	for i, chunk := range chunks {
@@ -122,8 +126,8 @@ func (p *pass) unmatched(chunks []Chunk, results []Result) (found []Chunk) {
 	return found
 }
 
-// noteMembers lists the members of a finished pass, and reports the members with data that missed any
-// part of it.
+// noteMembers records which members took part in a finished pass. It also reports each member that
+// stores data and missed any part of the pass.
 func (p *pass) noteMembers(withData []paxos.NodeID) {
 	p.res.Nodes = slices.Sorted(maps.Keys(p.nodes))
 	for _, node := range without(withData, p.res.Nodes) {
@@ -136,8 +140,8 @@ func (p *pass) noteMembers(withData []paxos.NodeID) {
 	}
 }
 
-// miss reports rows that should have been compared. These reasons precede those of skip, because
-// summaries show only the first.
+// miss records why rows that should have been compared were not. Its reasons are listed before the
+// reasons that skip records, because summaries show only the first reason.
 func (p *pass) miss(why string) {
 	p.res.Incomplete = true
 	if p.missed < maxSkipped && !slices.Contains(p.res.Skipped, why) {
@@ -146,7 +150,8 @@ func (p *pass) miss(why string) {
 	}
 }
 
-// skip reports something else that was left out.
+// skip records why something was left out of the pass. It is for omissions that are less important
+// than those passed to miss.
 func (p *pass) skip(why string) {
 	p.res.Incomplete = true
 	if len(p.res.Skipped) < maxSkipped && !slices.Contains(p.res.Skipped, why) {
@@ -154,7 +159,8 @@ func (p *pass) skip(why string) {
 	}
 }
 
-// count adds the master's rows of the chunks that were compared with at least one other member.
+// count adds to the pass's row count. It counts the master's rows in each chunk that at least one
+// other member also read.
 func (p *pass) count(chunks []Chunk, results []Result) {
 	for _, own := range results {
 		if own.Node != p.a.o.Self {

@@ -9,8 +9,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// definitionRule is the part of objectRule that earlier releases know: routines and triggers, without
-// parameters, SQL modes, and the non-ASCII names and comments of clients that do not use UTF-8.
+// definitionRule is the subset of objectRule that earlier releases support. It compares routines
+// and triggers. It omits parameters and SQL modes, and also non-ASCII names and comments written by
+// clients that do not use UTF-8.
 const definitionRule = "definitions/1"
 
 // definitions lists the sources of definitionRule. The first two columns identify an object.
@@ -21,7 +22,8 @@ var definitions = []source{
 		columns: "trigger_schema trigger_name event_object_table event_manipulation action_timing action_order definer action_statement " + clientCharset},
 }
 
-// schemaOf excludes the system schemas.
+// schemaOf returns a row filter that excludes the rows in which the given column names a system
+// schema.
 func schemaOf(column string) func(context.Context, Session) (string, error) {
 	return func(context.Context, Session) (string, error) {
 		return "t." + sqltext.Name(column) + " NOT IN (" + systemSchemas + ")", nil

@@ -11,11 +11,13 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// A table is disputed if followers agree against the master and no DDL explains it. Either side may be
-// right, so no member is repaired or rebuilt for that table until an operator has decided. The master
-// stores the dispute. If another member becomes the master, the old one is repaired.
+// A table is disputed if followers match each other but not the master, and no DDL explains the
+// difference. Either side may be right, so no member is repaired or rebuilt for that table until an
+// operator has decided. The master stores the dispute. If another member becomes the master, the
+// old master is repaired.
 
-// Problem reports the tables in which this member, as the master, has been outvoted.
+// Problem reports the disputed tables: the tables in which followers match each other but not this
+// member, the master.
 func (e *Eligibility) Problem() (api.Problem, bool) {
 	list := e.findings.where(disputed)
 	if len(list) == 0 {
@@ -27,7 +29,8 @@ func (e *Eligibility) Problem() (api.Problem, bool) {
 	}, true
 }
 
-// concede turns disputes into differences of this member once another one is the master.
+// concede ends this member's disputes once another member is the master. The disputed tables then
+// count as differing on this member.
 func (e *Eligibility) concede(ctx context.Context) {
 	list := e.findings.where(disputed)
 	if len(list) == 0 {
@@ -50,13 +53,15 @@ func (p *pass) accepts(t Table) bool {
 	return slices.Contains(p.accept, t.String()) || slices.Contains(p.accept, api.AllTables)
 }
 
-// explained reports whether the master's rows of a table prevail even if followers agree against them.
+// explained reports whether the master's rows of a table are authoritative even if the followers
+// match each other and not the master.
 func (p *pass) explained(t Table) bool {
 	return p.accepts(t) || p.a.altered.explains(t) || slices.Contains(p.yielded, t) || slices.Contains(p.yielded, allTables)
 }
 
-// undisputed returns the differences of the second comparison that may be repaired. It records new
-// disputes, and skips the rest of a disputed table.
+// undisputed returns the differences from the second comparison that may be repaired, because their
+// tables are not disputed. It records new disputes, and makes the pass skip the rest of a disputed
+// table.
 func (p *pass) undisputed(chunks []Chunk, first, second []Difference) ([]Difference, error) {
 	stopped := map[Table]bool{}
 	for _, d := range second {
@@ -90,7 +95,7 @@ func (p *pass) dispute(chunk Chunk, d *Difference) {
 	for _, node := range d.Wrong {
 		p.res.Diverged = append(p.res.Diverged, api.AuditDivergence{Node: node, Undecided: true, Outvoted: true, Tables: []string{name}, Where: place})
 	}
-	a.altered.forget(chunk.Table) // a switchover is one way to decide, and must not wait for the table
+	a.altered.forget(chunk.Table) // a switchover is one way to resolve the dispute, so it must not wait for this table
 	if !a.Eligibility.findings.add(finding{Table: chunk.Table, Disputed: true, Reason: fmt.Sprintf("nodes %v agreed against node %d", d.Wrong, a.o.Self)}) {
 		return
 	}
@@ -103,7 +108,7 @@ func (p *pass) dispute(chunk Chunk, d *Difference) {
 	})
 }
 
-// acceptDisputed ends the disputes that the operator has decided for the master.
+// acceptDisputed ends the disputes in which the operator has accepted the master's rows.
 func (p *pass) acceptDisputed() {
 	if list := p.a.Eligibility.findings.remove(func(f finding) bool { return f.Disputed && p.accepts(f.Table) }); len(list) > 0 {
 		p.a.o.Record(events.Event{Kind: events.MasterAccepted, Reason: "an operator has accepted the master's rows in " + summary(list)})

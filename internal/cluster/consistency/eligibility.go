@@ -32,9 +32,9 @@ type Eligibility struct {
 	recheckWaits atomic.Pointer[string]
 }
 
-// Differences returns why this member's data is known to differ from the master's, or "". master is
-// set if another member is the master; tables in which this one was outvoted then count as
-// differing. It does not block.
+// Differences returns why this member's data is known to differ from the master's, or "". The
+// caller sets master if another member is the master. Tables that were disputed while this member
+// was the master then also count as differing. It does not block.
 func (e *Eligibility) Differences(master bool) string {
 	list := e.findings.where(func(f finding) bool { return master || differs(f) })
 	if len(list) == 0 {
@@ -43,8 +43,9 @@ func (e *Eligibility) Differences(master bool) string {
 	return "its data differs from the master's in " + summary(list)
 }
 
-// Authoritative notes that this member has become the master although its data differed. The tables
-// are compared on all other members, including those that return later. It does not block.
+// Authoritative records that this member has become the master although its data differed. The
+// differing tables are then compared on all other members, including members that return later. It
+// does not block.
 func (e *Eligibility) Authoritative() {
 	for _, f := range e.findings.remove(differs) {
 		if e.a.soon.Store(true); f.Table != allTables {
@@ -54,7 +55,7 @@ func (e *Eligibility) Authoritative() {
 	e.overwritten.finish()
 }
 
-// Replaced notes that the server has new data, to which no finding applies.
+// Replaced discards all recorded differences, because the server's data has been replaced.
 func (e *Eligibility) Replaced() {
 	e.findings.remove(func(finding) bool { return true })
 	e.overwritten.finish()
@@ -67,8 +68,8 @@ func (e *Eligibility) saveFindings() {
 	}
 }
 
-// withdraw takes this member out of service because of findings. When it returns nil, that is durable
-// and the read-only port is closed.
+// withdraw records differing tables and takes this member out of service. When it returns nil, the
+// record is durable and the read-only port is closed.
 func (e *Eligibility) withdraw(ctx context.Context, list ...finding) error {
 	if e.a.o.State().Master {
 		return api.Refused("is_master", "this node is the master, whose data is authoritative", "")
@@ -100,8 +101,9 @@ func (e *Eligibility) onDiffers(ctx context.Context, _ paxos.NodeID, req differs
 	return peers.Nothing{}, e.withdraw(ctx, req.Findings...)
 }
 
-// announce tells members which of their tables differ. A member that misses the call, or whose
-// master runs an earlier release, still withdraws before it repairs a row.
+// announce tells members which of their tables differ, so that they go out of service. A member
+// that is not told, because it misses the call or the master runs an earlier release, still goes
+// out of service before it repairs a row.
 func (p *pass) announce(ctx context.Context, verdicts []Verdict) {
 	for _, v := range verdicts {
 		var req differsRequest
@@ -126,7 +128,8 @@ func repairing(members *peers.Peers, node paxos.NodeID) *api.Error {
 	return api.Refused("target_not_able", fmt.Sprintf("node %d is being repaired", node), "retry when 'phxsql status' no longer reports rows_differ for it")
 }
 
-// awaitRepaired gives the members that a check has repaired up to SettleLimit to return to service.
+// awaitRepaired waits, for at most SettleLimit, until the members that a check has repaired are
+// back in service.
 func awaitRepaired(ctx context.Context, members *peers.Peers, found []api.AuditDivergence) {
 	ctx, cancel := context.WithTimeout(ctx, SettleLimit)
 	defer cancel()

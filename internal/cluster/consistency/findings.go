@@ -12,18 +12,20 @@ import (
 // allTables stands for every table, when it is not known which of them hold the differing rows.
 var allTables = Table{}
 
-// maxFindings limits the differing tables that are listed. Further ones are recorded as allTables.
+// maxFindings limits how many differing tables are listed by name. Further tables are recorded as
+// allTables.
 const maxFindings = 1000
 
 // finding is a table that differs between members.
 type finding struct {
 	Table
-	Reason string `json:"reason"` // appears in the status, so it has no key values
-	// Disputed means that this member was the master, and that followers agreed against it. Otherwise
-	// this member differs from the master.
+	Reason string `json:"reason"` // shown in the status, so it must not contain key values of rows
+	// Disputed means that this member was the master, and that followers matched each other but not
+	// this member. If it is false, this member differs from the master.
 	Disputed bool `json:"disputed,omitempty"`
-	// Explained means that the master's rows prevail even if followers agree against them, because
-	// DDL explains the difference or an operator has accepted them.
+	// Explained means that the master's rows are authoritative even if followers match each other
+	// and not the master. It is set if DDL explains the difference, or if an operator has accepted
+	// the master's rows.
 	Explained bool `json:"explained,omitempty"`
 
 	version uint64 // changes whenever a difference is found again or a row is repaired
@@ -40,7 +42,7 @@ func (f finding) name() string {
 // directory, so it stays with the data that it describes. Changes take effect immediately, and are
 // durable after save. It is safe for concurrent use.
 type findings struct {
-	path string // empty: nothing is stored
+	path string // if empty, the findings are kept only in memory
 
 	mu      sync.Mutex
 	list    []finding
@@ -139,8 +141,8 @@ func (f *findings) where(match func(finding) bool) []finding {
 func differs(f finding) bool  { return !f.Disputed }
 func disputed(f finding) bool { return f.Disputed }
 
-// renamed handles the renaming of a differing table. Statements provide only folded names, so all
-// tables must then be compared.
+// renamed marks all tables as differing if a statement renames a differing table. The new name
+// cannot be recorded instead, because statements provide only folded names; see foldName.
 func (f *findings) renamed(list []alteration) {
 	for _, a := range list {
 		if a.from == (Table{}) {

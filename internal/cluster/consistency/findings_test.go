@@ -25,7 +25,7 @@ func auditorWith(path string) *Auditor {
 }
 
 // A finding survives a restart, and ends only with a recheck during which the table did not differ.
-func TestFindingsLastUntilACleanRecheck(t *testing.T) {
+func TestFindingsPersistUntilRecheckFindsNoDifference(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "differences.json")
 	found := finding{Table: Table{"s", "T"}, Reason: "rows"}
 	if err := auditorWith(path).Eligibility.withdraw(t.Context(), found); err != nil {
@@ -55,7 +55,7 @@ func TestFindingsLastUntilACleanRecheck(t *testing.T) {
 	}
 }
 
-func TestDisputes(t *testing.T) {
+func TestOutvotedMasterBlocksRepairUnlessExplained(t *testing.T) {
 	items := Table{"s", "items"}
 	chunks := []Chunk{{Table: items}}
 	both := []Difference{{Wrong: []paxos.NodeID{2, 3}, Outvoted: true}}

@@ -11,7 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// loggingServer returns two sessions of a server that writes row images, with the schemas one and two.
+// loggingServer starts a server that writes row images to its binary log, and returns two sessions.
+// The server has schemas named "one" and "two".
 func loggingServer(t *testing.T) (conn, master *sql.Conn) {
 	t.Helper()
 	s := mysqltest.Start(t, mysqltest.Options{Params: "interpolateParams=true"})
@@ -49,7 +50,7 @@ func smallChunks(t *testing.T, conn *sql.Conn, of Table, rows int) (chunks []Chu
 	return chunks
 }
 
-// repairChunks repairs chunks of the schema two, and reports whether any row differed.
+// repairChunks repairs chunks of the schema "two", and reports whether any row differed.
 func repairChunks(t *testing.T, conn, master *sql.Conn, chunks []Chunk) bool {
 	t.Helper()
 	for i := range chunks {
@@ -69,7 +70,7 @@ func repairChunks(t *testing.T, conn, master *sql.Conn, chunks []Chunk) bool {
 }
 
 // A repair fills an empty table, and finds and corrects a single changed value.
-func TestRepairOfGeneratedTables(t *testing.T) {
+func TestRepairOfRandomlyGeneratedTables(t *testing.T) {
 	t.Parallel()
 	conn, master := loggingServer(t)
 	tablegen.Run(t, 40, func(t *testing.T, g *tablegen.Table) {

@@ -28,8 +28,9 @@ const indexRule = "indexes/1"
 
 // IndexSum is one member's result for the indexes of a chunk.
 type IndexSum struct {
-	// Searched is the checksum of the indexes and keys that were searched for. Found is comparable only
-	// if this is equal, so a row that can be repaired never counts as a difference of an index.
+	// Searched is the checksum of the indexes and keys that were searched for. Found is compared
+	// only between members with equal Searched values, so a differing row, which can be repaired,
+	// never counts as a differing index.
 	Searched uint64 `json:"searched,string"`
 	Found    uint64 `json:"found,string"`
 	// Omitted names an index that could not be searched, with the reason.
@@ -39,7 +40,8 @@ type IndexSum struct {
 // errUnsearchable means that a search would scan the table for each key, or has no defined result.
 var errUnsearchable = errors.New("the server cannot search it for the keys of the rows")
 
-// search is the result for one index, in any form that is equal on correct members.
+// search holds the keys that one index was searched for, and what was found. Any format will do if
+// it is equal on all correct members.
 type search struct{ keys, found string }
 
 // prober searches the indexes for the rows of one chunk.
@@ -54,7 +56,8 @@ type prober struct {
 	zone       string // the server's default time zone
 }
 
-// sumIndexes is sumRule for indexRule.
+// sumIndexes computes the checksums of a chunk with indexRule. It returns the same results as
+// sumRule.
 func sumIndexes(ctx context.Context, s *reader, p Chunk) (Sum, []Named, error) {
 	e, sum, err := s.extent(ctx, p)
 	if err != nil || sum.Unknown != "" {
@@ -71,7 +74,7 @@ func sumIndexes(ctx context.Context, s *reader, p Chunk) (Sum, []Named, error) {
 	return sum, sortedNames(names), err
 }
 
-// sum searches all indexes, and adds the checksum of each to names.
+// sum searches all indexes, and stores the checksum of each index in the map names.
 func (p *prober) sum(ctx context.Context, first bool, names map[string]uint64) (sum Sum, err error) {
 	l, err := readLayout(ctx, p.s, p.Definition)
 	if err == nil {
@@ -128,8 +131,8 @@ func (p *prober) describe(ctx context.Context) error {
 		args, func(rows *sql.Rows) error { return rows.Scan(&p.partitions, &p.zone) })
 }
 
-// search searches one index. Keys that may depend on the time zone are computed in UTC and in the
-// server's default zone, which is the one that a replica uses if the log names none.
+// search searches one index. Keys that may depend on the time zone are computed both in UTC and in
+// the server's default zone. A replica uses that default if the binary log specifies no zone.
 func (p *prober) search(ctx context.Context, x index) (search, error) {
 	if x.spatial || slices.ContainsFunc(x.parts, func(k indexPart) bool { return k.multi }) {
 		return p.lookUp(ctx, x)
@@ -141,7 +144,7 @@ func (p *prober) search(ctx context.Context, x index) (search, error) {
 	var all search
 	for _, hint := range hints {
 		r, err := p.probe(ctx, x, hint, p.clustered)
-		if errors.Is(err, errUnsearchable) && len(p.clustered) > 0 { // the key is too long for the optimizer to extend
+		if errors.Is(err, errUnsearchable) && len(p.clustered) > 0 { // the index is too long for the optimizer to append the clustered key to it
 			r, err = p.probe(ctx, x, hint, nil)
 		}
 		if err != nil {
@@ -154,15 +157,17 @@ func (p *prober) search(ctx context.Context, x index) (search, error) {
 
 const useInvisible = "SET_VAR(optimizer_switch = 'use_invisible_indexes=on')"
 
-// partitionsPerRow is the number of partitions that are searched for an average row. A search visits
-// every partition, so only a sample of the rows is searched for if there are more.
+// partitionsPerRow limits the average number of partitions searched per row. Each search visits
+// every partition, so in a table with more partitions only a sample of the rows is searched for.
 const partitionsPerRow = 8
 
-// probe searches a B-tree index for each row of the chunk, which must have the same values in the
-// given columns. Without a clustered key, it counts the rows that each distinct key finds.
+// probe searches a B-tree index for each row of the chunk. The row that is found must also match in
+// the columns listed in identity. If the table has no clustered key, probe instead counts the rows
+// that each distinct key finds.
 //
-// InnoDB skips an entry whose key the session does not compute again, but only if the row has changed
-// since the snapshot, which differs by member. So no result may depend on such entries.
+// InnoDB skips an index entry if the session computes a different key for its row, but only if the
+// row has changed since the snapshot. Such changes vary by member, so no result may depend on these
+// entries.
 func (p *prober) probe(ctx context.Context, x index, hint string, identity []string) (r search, err error) {
 	var selected, hashed, matches, grouped, groups []string
 	filter, parts, counts := p.filter, len(x.parts), len(p.clustered) == 0 && p.whole
@@ -173,14 +178,14 @@ func (p *prober) probe(ctx context.Context, x index, hint string, identity []str
 	}
 	for _, k := range x.parts {
 		operator := " <=> "
-		if k.functional() || x.unique { // no query finds NULL in the former, and the latter has no row identity for it
+		if k.functional() || x.unique { // skip NULL: a functional index cannot be searched for it, and in a unique index it identifies no row
 			operator, filter.Where = " = ", filter.Where+" AND "+k.value+" IS NOT NULL"
 		}
 		alias := column(k.value, operator)
-		if k.functional() { // the server evaluates this form for each row
+		if k.functional() { // also compare with <=>, which the server evaluates for each row
 			matches = append(matches, k.value+" <=> k."+alias)
 		}
-		if k.prefix > 0 { // otherwise each value would read all others with its prefix
+		if k.prefix > 0 { // group by prefix, or the search for each value would read all values with the same prefix
 			grouped, groups = append(grouped, "MIN("+alias+") AS "+alias), append(groups, fmt.Sprintf("LEFT(%s, %d)", alias, k.prefix))
 		} else {
 			grouped, groups = append(grouped, alias), append(groups, alias)
@@ -191,12 +196,13 @@ func (p *prober) probe(ctx context.Context, x index, hint string, identity []str
 			parts++
 		}
 	}
-	// A virtual column is read from the index, so only the copies of one row of each key are counted.
+	// The server reads a virtual column from the index instead of recomputing it. For each key,
+	// therefore pick one row and count only the rows identical to it.
 	if counts && p.zoned() && slices.ContainsFunc(x.parts, func(k indexPart) bool { return k.column.Virtual }) {
 		alias := column(p.RowChecksum(table.ChecksumCRC32), " = ")
 		grouped = append(grouped, "MIN("+alias+") AS "+alias)
 	}
-	// LIMIT prevents a merge of the derived table.
+	// LIMIT prevents the optimizer from merging the derived table into the outer query.
 	keys := p.Select(strings.Join(selected, ", ")+", CRC32(CONCAT_WS(',', "+strings.Join(hashed, ", ")+")) AS h", filter) + " LIMIT 9223372036854775807"
 	from := p.through(x) + strings.Join(matches, " AND ")
 	found := "COALESCE((SELECT 1" + from + " LIMIT 1), 0)"
@@ -228,8 +234,9 @@ func (p *prober) through(x index) string {
 	return " FROM " + p.Name.Quoted() + " " + searchedAlias + " FORCE INDEX (" + sqltext.Name(x.name) + ") WHERE "
 }
 
-// requirePlan returns errUnsearchable unless each search in a query uses the index. With parts above zero,
-// it must look up that many key parts, or a unique key.
+// requirePlan runs EXPLAIN, and returns errUnsearchable unless each search in the query uses the
+// index. If parts is positive, each search must also be a lookup of that many key parts, or of a
+// unique key.
 func (p *prober) requirePlan(ctx context.Context, query string, args []any, x index, parts int) error {
 	plan, err := table.Records[map[string]string](ctx, p.s, "EXPLAIN FORMAT = TRADITIONAL "+query, args...)
 	for _, step := range plan {

@@ -15,12 +15,14 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// The server searches a SPATIAL or multi-valued index only for constants, so each key needs a query of
-// its own. These limit the keys of one chunk; beyond them, a sample is searched for.
+// The server searches a SPATIAL or multi-valued index only for constants, so each key needs its own
+// query. The following constants limit the keys that are searched for in one chunk. If the chunk
+// has more keys, a sample is used.
 const (
 	maxLookups     = 1000
 	maxLookupBytes = 4 << 20
-	// lookupsPerStatement and lookupBytes end a statement.
+	// lookupsPerStatement and lookupBytes limit the number of lookups in one statement, and their
+	// total size.
 	lookupsPerStatement, lookupBytes = 50, 256 << 10
 )
 
@@ -28,7 +30,7 @@ const (
 // hashes, so it does not depend on the order of the rows.
 type keySample struct {
 	rows  map[string]int
-	limit uint64 // of the hashes
+	limit uint64 // conditions with a larger hash are left out of the sample
 	bytes int
 }
 
@@ -50,8 +52,8 @@ func (s *keySample) add(condition string) {
 	}
 }
 
-// lookUp searches a SPATIAL or multi-valued index. Each key must find as many rows as have it in the
-// chunk. No search reads more than that, which keeps the cost linear.
+// lookUp searches a SPATIAL or multi-valued index. The search for a key must find as many rows as
+// the chunk has with that key. It stops at that number, which keeps the cost linear.
 func (p *prober) lookUp(ctx context.Context, x index) (search, error) {
 	sample, err := p.sample(ctx, x)
 	if err != nil {
@@ -88,7 +90,7 @@ func (p *prober) sample(ctx context.Context, x index) (*keySample, error) {
 		if k.functional() {
 			return nil, errUnsearchable
 		}
-		k.column.Virtual = false // Read would omit it
+		k.column.Virtual = false // Read omits virtual columns
 		leading.Columns = append(leading.Columns, k.column)
 	}
 	// Without a clustered key, MySQL 9.7 ends a search at an entry that was written in another time zone.

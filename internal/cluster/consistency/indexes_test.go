@@ -13,7 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-func TestIndexes(t *testing.T) {
+func TestSecondaryIndexComparison(t *testing.T) {
 	t.Parallel()
 	conn, other := loggingServer(t)
 	t.Run("Differences", func(t *testing.T) { differingIndexesAreFound(t, conn) })
@@ -31,7 +31,7 @@ func TestIndexes(t *testing.T) {
 	})
 }
 
-// indexColumns adds an index on each column that can have one, in the schemas one and two.
+// indexColumns adds an index on each indexable column of a table, in the schemas "one" and "two".
 func indexColumns(t *testing.T, conn *sql.Conn, name string) {
 	for _, schema := range []string{"one", "two"} {
 		d, err := describe(t.Context(), conn, Table{schema, name})
@@ -59,7 +59,8 @@ func indexChunks(t *testing.T, conn *sql.Conn, of Table) (all []Chunk) {
 	return all
 }
 
-// searchIndexes requires that every index can be searched.
+// searchIndexes computes the checksums of index chunks, and fails the test if any index cannot be
+// searched.
 func searchIndexes(t *testing.T, conn *sql.Conn, chunks []Chunk) Result {
 	t.Helper()
 	res, err := (&reader{Session: conn}).sumAll(t.Context(), chunks, 1e9, true)
@@ -74,7 +75,8 @@ func searchIndexes(t *testing.T, conn *sql.Conn, chunks []Chunk) Result {
 	return res
 }
 
-// compareIndexes compares a table in the schemas one and two, and names what differs.
+// compareIndexes compares the indexes of a table between the schemas "one" and "two", and describes
+// what differs.
 func compareIndexes(t *testing.T, conn *sql.Conn, name string) string {
 	t.Helper()
 	chunks := indexChunks(t, conn, Table{"one", name})
@@ -94,7 +96,8 @@ func compareIndexes(t *testing.T, conn *sql.Conn, name string) string {
 	return strings.Join(slices.Compact(names), "; ")
 }
 
-// Each table has the same rows in both schemas, but one copy is built with other session settings.
+// differingIndexesAreFound checks that index differences are detected. Each table has the same rows
+// in both schemas, but the two copies are built with different session settings.
 func differingIndexesAreFound(t *testing.T, conn *sql.Conn) {
 	const zone, same = "SET time_zone = '+08:00'", "DO 0"
 	const key, day, days = "id INT PRIMARY KEY, ", "ts TIMESTAMP NULL, KEY x ((DATE(ts)))", "CAST(JSON_ARRAY(IFNULL(DAY(ts), 0), 40) AS UNSIGNED ARRAY)"
@@ -129,20 +132,22 @@ func differingIndexesAreFound(t *testing.T, conn *sql.Conn) {
 			t.Errorf("%s: got %q, want %q", c.columns, got, c.want)
 		}
 	}
-	// Neither copy was written in UTC.
+	// Test a table whose two copies were both written in a time zone other than UTC.
 	tablegen.Exec(t, conn, "SET GLOBAL time_zone = '+02:00'", "CREATE TABLE one.h ("+key+"ts TIMESTAMP, KEY x ((HOUR(ts))))", "CREATE TABLE two.h LIKE one.h",
 		zone, "INSERT INTO one.h VALUES (1, FROM_UNIXTIME(9))", "SET time_zone = DEFAULT", "INSERT INTO two.h VALUES (1, FROM_UNIXTIME(9))", Settings)
 	if got := compareIndexes(t, conn, "h"); got != "index x" {
 		t.Errorf("with another default time zone: got %q", got)
 	}
-	// Row repair fixes this, so it must not cause a rebuild.
+	// An extra row can be repaired, so it must not count as an index difference, which would cause
+	// a rebuild.
 	tablegen.Exec(t, conn, "SET GLOBAL time_zone = '+00:00'", "INSERT INTO two.c13 (id) VALUES (3)")
 	if got := compareIndexes(t, conn, "c13"); got != "other rows" {
 		t.Errorf("with another row: got %q", got)
 	}
 }
 
-// Thousands of rows share each key, and no search reads them all.
+// searchesAreLinear checks that a search does not read all rows with its key, even if thousands of
+// rows share that key.
 func searchesAreLinear(t *testing.T, conn *sql.Conn) {
 	const rows, indexes = 3000, 12
 	for name, key := range map[string]string{"keyed": "PRIMARY KEY (i)", "keyless": "KEY (i)"} {
@@ -159,7 +164,8 @@ func searchesAreLinear(t *testing.T, conn *sql.Conn) {
 	}
 }
 
-// Later writes change no result, even if the index was written in another time zone.
+// searchesUseTheSnapshot checks that writes after the snapshot do not change the results, even if
+// the index was written in another time zone.
 func searchesUseTheSnapshot(t *testing.T, conn, other *sql.Conn) {
 	for name, key := range map[string]string{"busy": "PRIMARY KEY (i), KEY ((CAST(JSON_ARRAY(DAY(ts)) AS UNSIGNED ARRAY)))", "busy_keyless": "KEY (i)"} {
 		tablegen.Exec(t, other, "SET time_zone = '+08:00'", "CREATE TABLE one."+name+` (i INT, n INT, ts TIMESTAMP, v DATE AS (ts), g POINT NOT NULL SRID 0,

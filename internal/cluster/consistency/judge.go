@@ -17,8 +17,8 @@ type Difference struct {
 	// Outvoted is set if two or more followers agree with each other but not with the master, and
 	// the master's side does not have more members.
 	Outvoted bool
-	// Names lists the objects that differ between a wrong and a right member, if both reported
-	// them.
+	// Names lists the objects that differ between a member in Wrong and a member in Right, if both
+	// members reported per-object checksums.
 	Names []string
 }
 
@@ -92,9 +92,9 @@ func (d *Difference) Place(p Chunk) string {
 	return p.String()
 }
 
-// Advise separates advisory differences from the results of two comparisons. It returns the
-// non-advisory differences of the first, and the advisory ones that both found, as reported by the
-// second.
+// Advise splits the differences that two comparisons found. judged holds the non-advisory
+// differences from the first comparison. advice holds the advisory differences (see Chunk.Advisory)
+// that both comparisons found, as reported by the second.
 func Advise(chunks []Chunk, first, second []Difference) (judged, advice []Difference) {
 	for _, d := range first {
 		if !chunks[d.Chunk].Advisory() {
@@ -111,17 +111,17 @@ func Advise(chunks []Chunk, first, second []Difference) (judged, advice []Differ
 // Verdict is a pass's result for one member.
 type Verdict struct {
 	Node     paxos.NodeID
-	Where    []Chunk // in order
+	Where    []Chunk // the differing chunks, in order
 	Place    string  // location of the first difference, for display
 	Right    []paxos.NodeID
-	Outvoted bool // in at least one chunk
+	Outvoted bool // Difference.Outvoted was set for at least one chunk
 	// Repaired is the number of rows that the member copied from the master. Failed is why it could
 	// not repair all of them, or empty if there was no failure.
 	Repaired uint64
 	Failed   string
 	Kept     string // the member's file of overwritten rows
 	failedAt time.Time
-	answered bool    // it took part in a repair
+	answered bool    // the member took part in a repair
 	deferred []Table // tables whose repair was postponed
 }
 

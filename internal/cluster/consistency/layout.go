@@ -10,13 +10,13 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// layout is what indexRule needs of SHOW CREATE TABLE. Unlike information_schema, that statement
-// prints expressions as valid SQL.
+// layout is the information from SHOW CREATE TABLE that the comparison of indexes needs. Unlike
+// information_schema, that statement prints expressions as valid SQL.
 type layout struct {
-	indexes  []index // that are searched
+	indexes  []index // the indexes to search
 	fullText bool
-	// details are the parts of the definition that information_schema lacks, by the name of their
-	// object: the parsers of FULLTEXT indexes, and the defaults of TIMESTAMP columns.
+	// details holds the parts of the definition that information_schema lacks, keyed by index or
+	// column name: the parsers of FULLTEXT indexes, and the defaults of TIMESTAMP columns.
 	details map[string]string
 }
 
@@ -30,7 +30,7 @@ type index struct {
 // indexPart is a key part.
 type indexPart struct {
 	column table.Column // zero for a functional key part
-	value  string       // the SQL for the value; for a multi-valued key part, for the array
+	value  string       // SQL expression for the indexed value, or for the array if the key part is multi-valued
 	prefix int
 	multi  bool
 }
@@ -71,7 +71,7 @@ func readLayout(ctx context.Context, s Session, d table.Definition) (layout, err
 			for _, part := range clause[key+3 : clause.SkipParentheses(key+2)-1].Split(",") {
 				x.parts = append(x.parts, parsePart(create, part, d))
 			}
-			if !x.spatial || withSRID[x.parts[0].column.Name] { // no query uses any other SPATIAL index
+			if !x.spatial || withSRID[x.parts[0].column.Name] { // the optimizer never uses a SPATIAL index on a column without an SRID
 				l.indexes = append(l.indexes, x)
 			}
 		}
@@ -87,7 +87,7 @@ func parsePart(create string, part sqltext.Tokens, d table.Definition) (p indexP
 			p.column = d.Columns[i]
 		}
 		p.value = sqltext.Name(p.column.Name)
-		p.prefix, _ = strconv.Atoi(part.At(2).Text) // 0 without a length
+		p.prefix, _ = strconv.Atoi(part.At(2).Text) // 0 if there is no prefix length
 		return p
 	}
 	part = part[:part.SkipParentheses(0)]

@@ -19,8 +19,9 @@ import (
 // statements on the table wait for the DDL. A check therefore holds the lock only during a query,
 // and kills the query as soon as it causes or suffers a lock wait.
 
-// lockPoll is the interval at which a running query is checked for lock waits. A query of a normal
-// chunk ends sooner. The smallest lock_wait_timeout is a full second.
+// lockPoll is the interval at which a running query is checked for lock waits. The query for a
+// normal chunk ends before the first check. lock_wait_timeout cannot replace polling, because its
+// minimum is a full second.
 const lockPoll = 50 * time.Millisecond
 
 // The transient reasons for an unknown checksum. Members exchange these texts.
@@ -51,13 +52,13 @@ func unknownSum(refused *mysql.MySQLError) Sum {
 type reader struct {
 	Session
 	server       Database // nil if the server has no other users
-	id           uint64   // of the connection
+	id           uint64   // connection ID
 	instrumented bool     // performance_schema.metadata_locks is filled
 	snapshot     bool
-	definition   table.Definition // of the latest chunk
+	definition   table.Definition // definition of the table that was read last
 }
 
-// openReader opens a session with Settings, which end closes.
+// openReader opens a session and applies Settings to it. The returned function closes the session.
 func openReader(ctx context.Context, server Database) (r *reader, end func(), err error) {
 	conn, end, err := server.Session(ctx)
 	if err != nil {
@@ -75,7 +76,7 @@ func openReader(ctx context.Context, server Database) (r *reader, end func(), er
 	return r, end, nil
 }
 
-// takeSnapshot makes all further reads see the present data.
+// takeSnapshot starts a transaction, so that all further reads see the data as it is now.
 func (r *reader) takeSnapshot(ctx context.Context) error {
 	r.snapshot = true
 	return table.Exec(ctx, r, "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY", "SAVEPOINT unlocked")
@@ -97,7 +98,7 @@ func (r *reader) read(ctx context.Context, t Table, f func() error) error {
 	if err != nil && ctx.Err() != nil && r.server != nil {
 		return errors.Join(err, r.abort(ctx))
 	}
-	if r.snapshot { // unlike COMMIT, this keeps the snapshot
+	if r.snapshot { // rolling back to the savepoint releases the lock but, unlike COMMIT, keeps the snapshot
 		if _, failed := r.ExecContext(ctx, "ROLLBACK TO SAVEPOINT unlocked"); failed != nil {
 			return fmt.Errorf("release the lock on %v: %w", t, errors.Join(failed, err))
 		}
@@ -108,8 +109,9 @@ func (r *reader) read(ctx context.Context, t Table, f func() error) error {
 	return errors.Join(err, watchErr)
 }
 
-// abort kills a table scan after a cancellation. The driver only closes the connection, and the server
-// would finish the query, with its lock, before it notices.
+// abort kills the reader's query after its context is canceled. The driver only closes the
+// connection. The server would not notice that, and would hold the lock, until the table scan had
+// finished.
 func (r *reader) abort(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), watchLimit)
 	defer cancel()
@@ -128,11 +130,11 @@ func (r *reader) abort(ctx context.Context) error {
 	return err
 }
 
-// watchLimit is the timeout for each statement of watch.
+// watchLimit is the timeout for each statement that reader.watch executes.
 const watchLimit = 5 * time.Second
 
-// watch kills the reader's queries while a lock request for the table is pending, until running
-// ends. No KILL is in flight when it returns without an error.
+// watch kills the reader's queries whenever a lock request for the table is pending. It returns
+// when the context ends. No KILL is in flight when it returns without an error.
 func (r *reader) watch(running context.Context, t Table) (killed bool, err error) {
 	if retry.Sleep(running, lockPoll) != nil {
 		return false, nil //nolint:nilerr // the query has ended
@@ -165,8 +167,9 @@ func (r *reader) watch(running context.Context, t Table) (killed bool, err error
 	}
 }
 
-// waitsQuery asks whether any session waits for a metadata lock on the table. Without the
-// Performance Schema, it looks for the table's name in waiting statements.
+// waitsQuery returns a query that reports whether any session waits for a metadata lock on the
+// table. Without the Performance Schema, the query looks for the table's name in waiting
+// statements.
 func (r *reader) waitsQuery(t Table) (string, []any) {
 	if r.instrumented {
 		return `SELECT EXISTS (SELECT 1 FROM performance_schema.metadata_locks
@@ -176,13 +179,14 @@ func (r *reader) waitsQuery(t Table) (string, []any) {
 		WHERE state = 'Waiting for table metadata lock' AND (id = ? OR INSTR(LOWER(info), LOWER(?))))`, []any{r.id, t.Name}
 }
 
-// isGhost reports whether gh-ost may be about to swap a table in: _t_gho, or _t_del when it reverts
-// a migration. Its RENAME TABLE must be queued for the original table before writers are released.
-// Any lock on the other table, however brief, can delay it, and their writes are then lost.
+// isGhost reports whether gh-ost may be about to swap this table for the original: the name is
+// _t_gho, or _t_del when gh-ost reverts a migration. Such a table must not be read. The RENAME
+// TABLE of gh-ost must be waiting for the original table before writers are released, or their
+// writes are lost. Any lock on the ghost table, however brief, can delay that.
 func isGhost(t Table) bool { return hasToolSuffix(t, "_gho", "_del") }
 
-// isShadow reports whether a table is the copy that gh-ost or pt-online-schema-change alters while
-// it is still empty.
+// isShadow reports whether a table is the working copy of gh-ost or pt-online-schema-change. These
+// tools alter the copy while it is still empty.
 func isShadow(t Table) bool { return hasToolSuffix(t, "_gho", "_new") }
 
 func hasToolSuffix(t Table, suffixes ...string) bool {

@@ -62,7 +62,7 @@ func background(f func() error) <-chan error {
 	return done
 }
 
-func TestWithConcurrentDDL(t *testing.T) {
+func TestCheckToleratesConcurrentDDL(t *testing.T) {
 	t.Parallel()
 	h := testDatabase{managed.Start(t, mysqld.Config{PerformanceSchema: mysqld.PerformanceSchemaLean})}
 	for name, test := range map[string]func(*testing.T, testDatabase){
@@ -118,7 +118,8 @@ func queryYieldsToDDL(t *testing.T, h testDatabase) {
 	}
 }
 
-// Parallel sessions return what a single one does, although rows change after the snapshot.
+// readersAgree checks that parallel sessions return the same checksums as a single session, even if
+// rows change after the snapshot.
 func readersAgree(t *testing.T, h testDatabase) {
 	conn, r := h.client(t), &Round{Rate: 1e6}
 	for i := range 7 {
@@ -168,7 +169,9 @@ func canceledScanEnds(t *testing.T, h testDatabase) {
 	run(t, conn, "DROP TABLE scanned")
 }
 
-// An ALTER TABLE waits behind an open transaction, as on a follower that has started it early.
+// lockedTableIsUnknown checks that the checksum of a locked table is unknown. The lock comes from
+// an ALTER TABLE that waits behind an open transaction, as happens on a follower that starts the
+// statement early.
 func lockedTableIsUnknown(t *testing.T, h testDatabase) {
 	conn, ddl := h.client(t), h.client(t)
 	for _, q := range []string{"CREATE TABLE held SELECT 1 v", "CREATE TABLE idle SELECT 1 v", "BEGIN", "SELECT * FROM held"} {
@@ -198,7 +201,8 @@ func lockedTableIsUnknown(t *testing.T, h testDatabase) {
 	}
 }
 
-// The master must not hand out the rows of a table that took another's name after the snapshot.
+// swapIsNoticed checks that the master does not send rows from a table that was renamed to the
+// chunk's table name after the snapshot.
 func swapIsNoticed(t *testing.T, h testDatabase) {
 	conn := h.client(t)
 	run(t, conn, "CREATE TABLE live SELECT 1 v")
@@ -221,7 +225,7 @@ func swapIsNoticed(t *testing.T, h testDatabase) {
 }
 
 func TestGhostTablesAreNotRead(t *testing.T) {
-	p := pass{tables: []Table{{"s", "_t_del"}, {"s", "_t_gho"}}, rate: 5000} // it has no session
+	p := pass{tables: []Table{{"s", "_t_del"}, {"s", "_t_gho"}}, rate: 5000} // the pass has no session, so any read would panic
 	chunks, err := (&roundBuilder{pass: &p, maxWork: firstWork}).build(t.Context())
 	if err != nil || chunks != nil || !p.res.Incomplete || !strings.Contains(fmt.Sprint(p.res.Skipped), "s._t_gho") {
 		t.Errorf("got %v, %+v, %v", chunks, p.res, err)

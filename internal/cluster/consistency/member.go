@@ -19,9 +19,9 @@ import (
 const (
 	// roundArrivalTimeout is how long a member waits for an announced round to arrive in the log.
 	roundArrivalTimeout = 5 * time.Second
-	// holdReplication is how long the local server may be held at one log position. It allows a
-	// server that lags by NearLag to reach that position. The server keeps applying what it has
-	// received, and replica_net_timeout is longer.
+	// holdReplication is how long replication to the local server may be paused at a round's log
+	// position. It is long enough for a server that lags by NearLag to reach that position, because
+	// the server keeps applying what it has received. It is shorter than replica_net_timeout.
 	holdReplication = peers.NearLag + 2*time.Second
 	// repairBudget is how long a member repairs in one round. Replication is paused for that time.
 	repairBudget = 2 * time.Second
@@ -52,7 +52,7 @@ type localRound struct {
 	begun bool
 
 	source repairSource
-	ddl    recentDDL // logged since the round was announced
+	ddl    recentDDL // DDL logged since the round was announced
 }
 
 // begin starts the round. It returns false if the round had already started.
@@ -177,7 +177,7 @@ func (a *Auditor) runLocalRound(ctx context.Context, t *localRound, r *Round) {
 		if rec := a.recording.Load(); rec != nil && t.err == nil {
 			rec.add(r, certain)
 		}
-		if r.Check || r.Repair { // a false difference in the first round only causes a second one
+		if r.Check || r.Repair { // needless in a first comparison, where a false difference only causes a second comparison
 			t.res.Sums = certain
 		}
 		if r.Repair && t.err == nil {
@@ -194,8 +194,8 @@ func (a *Auditor) runLocalRound(ctx context.Context, t *localRound, r *Round) {
 // errWrongPosition means that a server is not at the round's log position.
 var errWrongPosition = errors.New("the server's GTID set differs from that of the round")
 
-// snapshot returns n sessions that see exactly the transactions of a set. Nothing beyond it may be
-// executed meanwhile.
+// snapshot returns n sessions that see exactly the transactions in the given GTID set. The server
+// must not execute any other transaction during the call.
 func (a *Auditor) snapshot(ctx context.Context, set *gtid.Set, n int) (readers, func(), error) {
 	if err := awaitExecuted(ctx, a.o.Server, set); err != nil {
 		return nil, nil, fmt.Errorf("take snapshot: %w", err)
@@ -262,7 +262,7 @@ func (a *Auditor) finished(ctx context.Context, id string) (*localRound, error) 
 	case <-t.ctx.Done():
 	}
 	select {
-	case <-t.done: // canceled because it completed
+	case <-t.done: // the context was canceled because the round completed
 		return t, nil
 	default:
 		return nil, fmt.Errorf("read sums: %w", t.ctx.Err())

@@ -22,7 +22,8 @@ import (
 // objectRule is the rule that compares schema objects; see source.
 const objectRule = "objects/1"
 
-// objects are the sources of objectRule. Except for schemas, the first two columns name the object.
+// objects lists the information_schema tables that objectRule compares. The first two columns of
+// each hold the object's schema and name. A schema itself is named by the first column alone.
 var objects = []source{
 	object("schema", "SCHEMATA", "schema_name default_collation_name default_encryption", ""),
 	object("schema", "SCHEMATA_EXTENSIONS", "schema_name options", "t.options <> ''"),
@@ -67,8 +68,8 @@ func object(kind, view, columns, condition string) source {
 		}}
 }
 
-// normalized has the expressions that are read in place of some columns. An index that
-// sqladmin.SpatialIndexes has hidden counts as visible.
+// normalized maps some column names to the SQL expressions that are read in their place. An index
+// that sqladmin.SpatialIndexes has hidden counts as visible.
 var normalized = map[string]string{
 	"column_default": "IF(t.extra LIKE '%DEFAULT_GENERATED%' OR t.data_type = 'timestamp', t.column_default IS NULL, t.column_default)",
 	"is_visible": `IF(t.is_visible = 'NO' AND t.index_type = 'SPATIAL' AND EXISTS (SELECT 1 FROM information_schema.tables_extensions x
@@ -76,7 +77,7 @@ var normalized = map[string]string{
 		AND JSON_CONTAINS(x.secondary_engine_attribute, JSON_QUOTE(t.index_name), '$.phxsql_hidden_indexes')), 'YES', t.is_visible)`,
 }
 
-// objectLine converts a row of objects into the line that is compared.
+// objectLine converts a row that describes a schema object into the line that is compared.
 func objectLine(kind string, r row) Line {
 	for i, c := range r.columns {
 		switch v := &r.values[i]; c {

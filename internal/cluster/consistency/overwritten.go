@@ -29,8 +29,8 @@ SET NAMES utf8mb4;
 // errNotKept means that rows cannot be repaired because their previous versions cannot be saved.
 var errNotKept = errors.New("the rows that it would overwrite cannot be kept")
 
-// overwritten keeps the rows that repairs remove, as SQL. One file lasts until the member is back in
-// service. It is safe for concurrent use.
+// overwritten saves the rows that repairs remove, as SQL statements in a file. The same file is
+// used until the member is back in service. It is safe for concurrent use.
 type overwritten struct {
 	dir   string
 	limit int64
@@ -70,7 +70,7 @@ func (o *overwritten) write(statements []byte) error {
 		return err
 	}
 	path := o.file()
-	if _, err := os.Stat(path); err != nil { // also if an operator has removed it
+	if _, err := os.Stat(path); err != nil { // no file has been started, or an operator has removed it
 		path = filepath.Join(o.dir, time.Now().UTC().Format("20060102T150405.000000Z")+".sql")
 		if err := errors.Join(datadir.MakeDir(o.dir), datadir.WriteFile(path, []byte(overwrittenHeader))); err != nil {
 			return err
@@ -87,7 +87,8 @@ func (o *overwritten) write(statements []byte) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// enforceLimit enforces the size limit for a write of size bytes.
+// enforceLimit makes room for a write of the given size by deleting expired files. It fails if the
+// size limit would still be exceeded.
 func (o *overwritten) enforceLimit(size int64) error {
 	entries, err := os.ReadDir(o.dir) // oldest first
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -17,8 +17,7 @@ const (
 	paceEvery = time.Second
 	// paceSteps is the number of increments from the configured rate to audit.max_rate.
 	paceSteps = 20
-	// paceIdle is the idle time after a step beyond which the rate restarts from the configured
-	// one.
+	// paceIdle is how long no step may run before the rate falls back to the configured rate.
 	paceIdle = 3 * roundTime
 	// paceLag is the replication lag at which a check slows down.
 	paceLag = time.Second
@@ -26,18 +25,20 @@ const (
 	firstWork = 100_000
 )
 
-// pacer finds the rate above the configured one at which comparisons do not affect commits, and the
-// work that the members can do in one round. It is safe for concurrent use.
+// pacer raises the comparison rate above the configured rate, as far as commits are not slowed
+// down. It also determines how much work the members can do in one round. It is safe for concurrent
+// use.
 type pacer struct {
 	mu       sync.Mutex
 	rate     int // rows per second; 0 while the configured rate applies
-	work     int // 0 stands for firstWork
+	work     int // work per round; 0 means firstWork
 	baseline flowcontrol.Baseline
 	stepping bool
 	stepped  time.Time // the end of the latest step
 }
 
-// adapt is called every paceEvery with the commit latency, which is 0 if there were no commits.
+// adapt raises or lowers the rate. It is called once per paceEvery with the commit latency, which
+// is 0 if there were no commits.
 func (p *pacer) adapt(now time.Time, commit time.Duration, lagging bool, maxRate int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -56,7 +57,7 @@ func (p *pacer) adapt(now time.Time, commit time.Duration, lagging bool, maxRate
 	}
 }
 
-// beginStep returns the most work that the step may do.
+// beginStep records that a step has started, and returns the maximum work for that step.
 func (p *pacer) beginStep() (work int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -64,8 +65,8 @@ func (p *pacer) beginStep() (work int) {
 	return p.work
 }
 
-// endStep adapts the work of later steps to the duration of this one, even if it has failed. Whatever
-// the rate, rounds then stay short and far from their time limit.
+// endStep adjusts the work limit for later steps according to how long this step took, even if it
+// failed. This keeps rounds short and far from their timeout at any rate.
 func (p *pacer) endStep(began, now time.Time, work int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -78,8 +79,8 @@ func (p *pacer) endStep(began, now time.Time, work int) {
 	}
 }
 
-// rates returns the present values in place of audit.rate and audit.prove_rate. A rate that is
-// configured below its default is a fixed limit.
+// rates returns the effective values of audit.rate and audit.prove_rate, which the pacer may have
+// raised. A rate that is configured below its default is never raised.
 func (p *pacer) rates(c config.Audit) (rate, proveRate int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -95,7 +96,8 @@ func (p *pacer) rates(c config.Audit) (rate, proveRate int) {
 
 // watchPace reports commit latency and replication lag to the pacer until ctx ends.
 func (a *Auditor) watchPace(ctx context.Context) {
-	// A member that is far behind takes no part in rounds, so the check is not the cause.
+	// Ignore a member that is far behind. It takes no part in rounds, so the check cannot be the
+	// cause of its lag.
 	lags := func(id paxos.NodeID) bool {
 		an, alive := a.o.Peers.Alive(id)
 		lag := time.Duration(an.Member.LagSeconds)

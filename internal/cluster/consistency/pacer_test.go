@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 )
 
-func TestPacer(t *testing.T) {
+func TestPacerAdaptsRateToCommitLatencyAndLag(t *testing.T) {
 	c, now := config.Default().Audit, time.Unix(100, 0)
 	var p pacer
 	expect := func(what string, seconds int, commit time.Duration, lagging bool, want int) {
@@ -37,8 +37,8 @@ func TestPacer(t *testing.T) {
 	expect("after the check", 10, usual, false, c.Rate)
 }
 
-// Rounds settle near roundTime at any speed of the members.
-func TestRoundsAdaptToTheMembers(t *testing.T) {
+// The duration of rounds converges to about roundTime, however fast or slow the members are.
+func TestRoundSizeAdaptsToMemberSpeed(t *testing.T) {
 	var p pacer
 	now := time.Now()
 	for _, perSecond := range []int{10_000_000, 2000, 300_000} {

@@ -12,13 +12,13 @@ import (
 const (
 	// readerRate is about the rows per second that one session is expected to read.
 	readerRate = 125_000
-	// maxReaders is limited by the agent's connection pool. A reader can need a second connection to
-	// watch for lock waits.
+	// maxReaders limits the sessions that read one round, so that they fit in the agent's
+	// connection pool. Each reader can need a second connection to watch for lock waits.
 	maxReaders = 4
 )
 
-// readersFor returns the number of sessions with which a member reads a round: as many as its rate
-// needs, and beyond two at most one for every two cores.
+// readersFor returns the number of sessions with which a member reads a round. It uses as many as
+// the round's rate needs, up to half the number of cores. Two sessions are allowed on any machine.
 func readersFor(r *Round) int {
 	if r.Check || r.Repair {
 		return 1
@@ -29,8 +29,8 @@ func readersFor(r *Round) int {
 // readers are sessions with snapshots of the same data.
 type readers []*reader
 
-// openSnapshots opens n sessions concurrently, which end closes. The server must not commit anything
-// meanwhile.
+// openSnapshots concurrently opens n sessions, each with a snapshot. The returned function closes
+// them. The server must not commit anything during the call.
 func openSnapshots(ctx context.Context, server Database, n int) (all readers, end func(), err error) {
 	all = make(readers, n)
 	ends, errs := make([]func(), n), make([]error, n)

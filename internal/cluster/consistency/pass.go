@@ -21,22 +21,23 @@ const (
 	// passFailures is the number of consecutive failed rounds after which a pass is aborted.
 	passFailures = 20
 	passPause    = 500 * time.Millisecond
-	// maxPause limits the pause after a step, which a large chunk would stretch to hours.
+	// maxPause limits the pause after a step. Without it, the pause after a large chunk could last
+	// hours.
 	maxPause = 100 * time.Second
-	// manyTables is the number of tables above which comparing their definitions gets the timeout
-	// of a large chunk.
+	// manyTables is a threshold for the number of tables. Above it, the comparison of table
+	// definitions uses the longer timeout of a large chunk.
 	manyTables = 20_000
 )
 
-// pass is one pass over tables: all, or some that were altered.
+// pass is one comparison of a list of tables: either all tables, or some altered tables.
 type pass struct {
 	position
 	a        *Auditor
 	n        uint64
 	leader   paxos.Leadership
-	began    time.Time // moved back by the time that earlier masters spent on the pass
+	began    time.Time // start time, moved back by the time that earlier masters spent on the pass
 	res      api.AuditResult
-	missed   int                  // the number of reasons in res.Skipped that miss has added
+	missed   int                  // number of leading entries in res.Skipped that the method miss added
 	rounds   int                  // rounds that compared chunks
 	nodes    map[paxos.NodeID]int // the number of these rounds that each member took part in
 	tables   []Table
@@ -46,9 +47,10 @@ type pass struct {
 	only     paxos.NodeID // the member whose new data is being verified; 0 means all verified members
 	rechecks paxos.NodeID // the member that has requested a step of its recheck
 	accept   []string     // see api.AuditRequest.AcceptMaster
-	yielded  []Table      // see ready.Explained; of the latest round
+	yielded  []Table      // differing tables in which the master's rows are authoritative, as reported in the latest round; see ready.Explained
 	rate     int          // rows per second that each member reads
-	// noRetry makes a step end instead of retrying, because its caller repeats it.
+	// noRetry makes a step fail instead of retrying a round. It is set if the caller repeats the
+	// step itself.
 	noRetry bool
 	stored  bool // the members have a checkpoint of this run
 	last    stepResult
@@ -57,14 +59,14 @@ type pass struct {
 // position is where a pass continues.
 type position struct {
 	ruled []Chunk // accounts and definitions, still to be compared
-	next  int     // the index of the table
-	from  Cursor  // the position in it
+	next  int     // index of the current table in pass.tables
+	from  Cursor  // position within the current table
 }
 
 // stepResult describes one step of a pass.
 type stepResult struct {
 	agreed    []paxos.NodeID // the members that were compared in all chunks, and need no further repair
-	gap       string         // why a member is not in agreed, if known
+	gap       string         // why a member is missing from the agreed list, if known
 	rows      uint64         // the largest number of rows that a member read
 	unmatched []Chunk        // see pass.unmatched
 }
@@ -199,7 +201,7 @@ func (p *pass) step(ctx context.Context) error {
 	first, _ := p.current()
 	defer func() { p.a.claims.update(p, first, p.pause(began), time.Now()) }()
 	c := &roundBuilder{pass: p, maxWork: p.a.pacer.beginStep(), extended: p.a.prepareRound(ctx, request{}, p.only).extended()}
-	c.indexes = !p.noRetry || p.rechecks != 0 // an altered table is compared for its values, and a switchover may be waiting
+	c.indexes = !p.noRetry || p.rechecks != 0 // skip the indexes of altered tables: only their values are in doubt, and a switchover may be waiting
 	defer func() { p.a.pacer.endStep(began, time.Now(), c.work) }()
 	before := p.position
 	chunks, err := c.build(ctx)
@@ -223,8 +225,8 @@ func (p *pass) step(ctx context.Context) error {
 
 var errPreempted = errors.New("the comparison was interrupted by a switchover")
 
-// compareLarge is compareAll for a chunk that can take long. It ends early if leadership changes, or if
-// a switchover waits for other rounds.
+// compareLarge is like compareAll, for a large chunk that can take a long time. It ends early if
+// leadership changes, or if a switchover is waiting for altered tables to be compared.
 func (p *pass) compareLarge(ctx context.Context, chunks []Chunk) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -249,7 +251,8 @@ func (p *pass) pause(began time.Time) time.Duration {
 	return min(time.Duration(p.last.rows)*time.Second/time.Duration(max(p.rate, 1)), maxPause) - time.Since(began)
 }
 
-// compareAll compares chunks, and then once more the indexes of rows that had to be repaired first.
+// compareAll compares chunks. If indexes could not be compared because their rows differed, it
+// compares those indexes again after the rows have been repaired.
 func (p *pass) compareAll(ctx context.Context, chunks []Chunk) error {
 	err := p.compare(ctx, chunks)
 	if again := p.last.unmatched; err == nil && len(again) > 0 {
@@ -389,7 +392,7 @@ func (p *pass) leads() bool {
 	return p.a.o.Membership.Leadership().Term == p.leader.Term && (s.Master || s.Proves && (p.only != 0 || p.rechecks != 0))
 }
 
-// advise reports an advisory difference, for which no member is considered wrong.
+// advise reports an advisory difference: a difference for which no member is repaired or rebuilt.
 func (p *pass) advise(chunk Chunk, d *Difference) {
 	what := fmt.Sprintf("%v of nodes %v differs from that of nodes %v: %s", chunk.Table, d.Wrong, d.Right, d.Place(chunk))
 	p.res.Advice = append(p.res.Advice, what)

@@ -31,8 +31,8 @@ const (
 	splitFactor = 16
 )
 
-// repair makes the members copy the master's rows for the chunks in verdicts, and records the
-// outcomes there.
+// repair makes the members copy the master's rows for their differing chunks, and records each
+// member's outcome in its verdict.
 func (p *pass) repair(ctx context.Context, verdicts []Verdict) error {
 	by := map[paxos.NodeID]*Verdict{}
 	var todo []Chunk
@@ -77,7 +77,8 @@ func (p *pass) repair(ctx context.Context, verdicts []Verdict) error {
 	return nil
 }
 
-// postpone notes the members that have not repaired their chunks of a batch in the last round.
+// postpone defers the repair for each member that failed to repair its chunks of the batch in the
+// last round.
 func (p *pass) postpone(batch []Chunk, results []Result, by map[paxos.NodeID]*Verdict, why string) {
 	for node, v := range by {
 		at := slices.IndexFunc(results, func(r Result) bool { return r.Node == node })
@@ -100,7 +101,7 @@ func (p Chunk) is(o Chunk) bool {
 }
 
 // repaired records the results of a repair round. It returns the chunks that need another round,
-// and the reason for one of them.
+// and the reason why one of those chunks was not repaired.
 func (p *pass) repaired(ctx context.Context, batch []Chunk, results []Result, by map[paxos.NodeID]*Verdict) (again []Chunk, why string, err error) {
 	differ := Judge(len(batch), results, p.a.o.Self)
 	for i, chunk := range batch {
@@ -108,10 +109,10 @@ func (p *pass) repaired(ctx context.Context, batch []Chunk, results []Result, by
 		for _, r := range results {
 			v, done := by[r.Node], r.Repaired[i]
 			if v == nil {
-				if done.Rows == 0 && done.Failed == "" && !done.Large { // it is not known to differ
+				if done.Rows == 0 && done.Failed == "" && !done.Large { // the member is not known to differ
 					continue
 				}
-				if v = p.found[r.Node]; v == nil { // it matched in both comparisons, but differs now
+				if v = p.found[r.Node]; v == nil { // the member matched in both comparisons, but differs now
 					v = &Verdict{Node: r.Node, Where: []Chunk{chunk}, Place: chunk.String(), Right: []paxos.NodeID{p.a.o.Self}}
 					p.found[r.Node] = v
 				}
@@ -119,7 +120,7 @@ func (p *pass) repaired(ctx context.Context, batch []Chunk, results []Result, by
 			}
 			wrong := slices.ContainsFunc(differ, func(d Difference) bool { return d.Chunk == i && slices.Contains(d.Wrong, r.Node) })
 			if wrong && done == (Repaired{}) {
-				continue // its release does not support repairs; it is repaired after its upgrade
+				continue // the member's release does not support repairs, so it is repaired after its upgrade
 			}
 			v.Repaired, v.answered, v.Kept = v.Repaired+done.Rows, true, cmp.Or(r.Kept, v.Kept)
 			later, large = later || done.Later != "", large || done.Large
@@ -205,7 +206,7 @@ func (a *Auditor) repair(ctx context.Context, r *Round, set *gtid.Set) (res Resu
 	if err := a.checkExecuted(ctx, set); err != nil {
 		return res, fmt.Errorf("repair rows: %w", err)
 	}
-	if time.Since(began) > repairBudget { // running out of time would count as a chunk that is too large
+	if time.Since(began) > repairBudget { // postpone, because a timeout during the repair would be mistaken for a chunk that is too large
 		return allLater(r.Chunks, "it was catching up"), nil
 	}
 	until := time.Now().Add(repairBudget)
@@ -241,7 +242,7 @@ func (a *Auditor) repair(ctx context.Context, r *Round, set *gtid.Set) (res Resu
 	return res, err
 }
 
-// allLater is the result of a member that cannot repair anything now.
+// allLater returns a result that postpones the repair of every chunk.
 func allLater(chunks []Chunk, why string) Result {
 	res := Result{Sums: slices.Repeat([]Sum{{Unknown: why}}, len(chunks)), Repaired: map[int]Repaired{}}
 	for i := range chunks {
@@ -250,8 +251,8 @@ func allLater(chunks []Chunk, why string) Result {
 	return res
 }
 
-// verdicts reports the members whose rows differ or were repaired. The members learn of it from the
-// log.
+// verdicts records an event for each member whose rows differ or were repaired. The members receive
+// these events through the log.
 func (p *pass) verdicts() {
 	for _, v := range p.found {
 		p.report(v)

@@ -14,7 +14,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A member that cannot copy the master's rows needs a rebuild, and one that ran out of time is
+// A member that cannot copy the master's rows needs a rebuild. A repair that ran out of time is
 // retried. A member of an earlier release, which only computes checksums, is left alone until it is
 // upgraded.
 func TestRepairOutcomes(t *testing.T) {
@@ -41,15 +41,16 @@ func TestRepairOutcomes(t *testing.T) {
 	}
 }
 
-// notNow is a server that refuses repairs, as during an early ALTER TABLE.
+// notNow is a server that refuses repairs, like a follower that is executing an ALTER TABLE
+// concurrently with the master.
 type notNow struct{ testDatabase }
 
 func (notNow) Repair(context.Context, func(*sql.Conn, func([]string) error) error) error {
 	return fmt.Errorf("repair rows: %w", sqladmin.ErrBusy)
 }
 
-// A member that refuses a repair or misses it is asked again later and not rebuilt. One that did not
-// differ is not reported.
+// A member that refuses or misses a repair is asked again later, and is not rebuilt. A member that
+// did not differ is not reported.
 func TestPostponedRepair(t *testing.T) {
 	a := &Auditor{o: Options{Self: 1, Server: notNow{}, Logger: slog.New(slog.DiscardHandler)}}
 	batch := []Chunk{{Table: Table{"s", "t"}}}
@@ -66,7 +67,7 @@ func TestPostponedRepair(t *testing.T) {
 		t.Fatalf("again %v, %v", again, err)
 	}
 	p.postpone(batch, results, by, why)
-	p.verdicts() // recording an event would panic
+	p.verdicts() // must record no event; Options.Record is nil and would panic
 	if !slices.Equal(p.last.agreed, []paxos.NodeID{1, 3}) || len(p.res.Diverged) != 2 || !p.res.Diverged[0].Undecided || !p.res.Diverged[1].Undecided {
 		t.Errorf("agreed %v, reported %+v", p.last.agreed, p.res.Diverged)
 	}

@@ -68,7 +68,8 @@ func TestPassResumesAtCursor(t *testing.T) {
 	}
 }
 
-// Only chunks with an unknown checksum are repeated, and rounds are not mixed.
+// Only chunks with an unknown checksum are retried, and checksums from different rounds are never
+// compared.
 func TestOnlyUnknownChunksAreRetried(t *testing.T) {
 	chunks := []Chunk{{Table: Table{Schema: "s", Name: "a"}}, {Table: Table{Schema: "s", Name: "b"}}}
 	known := Result{Node: 1, Sums: []Sum{{}, {}}}

@@ -50,7 +50,7 @@ func loopbackAuditor(t *testing.T) *Auditor {
 	})
 }
 
-func TestChecksumNegotiation(t *testing.T) {
+func TestChecksumVersionNegotiation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := loopbackAuditor(t)
 		for i, want := range []table.Checksum{table.LatestChecksum, table.ChecksumCRC32} {
@@ -69,7 +69,8 @@ func TestChecksumNegotiation(t *testing.T) {
 	})
 }
 
-// The row checksums of a large table without a key do not fit into one message.
+// A large table without a key is repaired even though its row checksums do not fit into one
+// message.
 func TestRepairOfALargeChunk(t *testing.T) {
 	t.Parallel()
 	conn, master := loggingServer(t)

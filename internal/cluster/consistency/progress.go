@@ -21,7 +21,7 @@ const (
 	checkpointEvery = 5 * time.Second
 	// checkpointAge is the age at which a checkpoint is ignored.
 	checkpointAge = 24 * time.Hour
-	// checkpointSkipped limits the reasons for skipped tables in a checkpoint.
+	// checkpointSkipped limits how many reasons for skipped tables a checkpoint stores.
 	checkpointSkipped = 20
 	// resumeAfter is how long a new master waits before it resumes a pass, and resumeRetry how long it
 	// waits after a failure.
@@ -57,8 +57,8 @@ func (f *checkpointFile) load(context.Context, paxos.NodeID, peers.Nothing) (c c
 	return c, err
 }
 
-// exchange makes a checkpoint call to all reachable members with data, and returns the newest answer.
-// Members of earlier releases do not know the calls.
+// exchange calls a checkpoint RPC on all reachable members that store data, and returns the newest
+// checkpoint in their answers. Members of earlier releases do not support these RPCs.
 func (a *Auditor) exchange(ctx context.Context, method string, req any) (newest checkpoint) {
 	ctx, cancel := context.WithTimeout(ctx, prepareLimit)
 	defer cancel()
@@ -73,7 +73,7 @@ func (a *Auditor) exchange(ctx context.Context, method string, req any) (newest 
 	return newest
 }
 
-// interrupted returns the checkpoint of the latest pass if that can be resumed, and otherwise nil.
+// interrupted returns the checkpoint of the latest pass, or nil if that pass cannot be resumed.
 func (a *Auditor) interrupted(ctx context.Context) *checkpoint {
 	if c := a.exchange(ctx, callCheckpoint, peers.Nothing{}); c.From != nil && time.Since(c.At) < checkpointAge {
 		return &c
@@ -81,8 +81,9 @@ func (a *Auditor) interrupted(ctx context.Context) *checkpoint {
 	return nil
 }
 
-// checkpoint returns the state of the pass. It reports false once a member is known to need a rebuild
-// or a further repair: that is reported only at the end, so a resumed pass must find it again.
+// checkpoint returns the state of the pass, and whether it may be stored. It must not be stored
+// once a member is known to need a rebuild or a further repair. That need is reported only at the
+// end of the pass, so a resumed pass must find the difference again.
 func (p *pass) checkpoint() (checkpoint, bool) {
 	c := checkpoint{At: time.Now(), Rounds: p.rounds, Nodes: p.nodes, Result: api.AuditResult{
 		Rows: p.res.Rows, Incomplete: p.res.Incomplete, Skipped: p.res.Skipped[:min(len(p.res.Skipped), checkpointSkipped)],
@@ -114,11 +115,11 @@ func (p *pass) progress(total int64) *api.AuditProgress {
 	return s
 }
 
-// tableRows is the number of rows that take as long to compare as an empty table.
+// tableRows is the fixed cost of comparing a table, expressed as a number of rows.
 const tableRows = 1000
 
-// TimeLeft extrapolates the progress that a comparison has made in the elapsed time. It returns 0 at
-// the start, and once the estimate of the rows has proved too low.
+// TimeLeft estimates the remaining time of a comparison from its progress so far. It returns 0 at
+// the start, and once the estimated row count has proved too low.
 func TimeLeft(p api.AuditProgress, elapsed time.Duration) api.Seconds {
 	done := float64(p.Rows) + tableRows*float64(p.Tables)
 	if done == 0 || p.Rows > 0 && p.Rows >= p.RowsTotal {

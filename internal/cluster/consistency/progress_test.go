@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func TestTimeLeft(t *testing.T) {
+func TestTimeLeftExtrapolatesProgress(t *testing.T) {
 	for p, want := range map[api.AuditProgress]time.Duration{
 		{RowsTotal: 400, TablesTotal: 9}:                       0,
 		{Rows: 100, RowsTotal: 400}:                            3 * time.Minute, // an earlier release counts no tables
@@ -26,7 +26,7 @@ func TestTimeLeft(t *testing.T) {
 	}
 }
 
-func TestSummaryNamesMissedRowsFirst(t *testing.T) {
+func TestSummaryListsUncomparedRowsFirst(t *testing.T) {
 	p := &pass{rounds: 15, nodes: map[paxos.NodeID]int{1: 15, 2: 14}}
 	for n := range maxSkipped + 1 {
 		p.skip(strconv.Itoa(n))

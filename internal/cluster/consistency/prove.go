@@ -12,25 +12,32 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// New data, whether cloned, replayed from the log, or that of a new member, is unverified until all
-// its rows have been compared with the master's. The node requests one round at a time and supplies
-// the cursor. It therefore knows its progress, a new master resumes where the last one stopped, and
-// the rounds of several nodes interleave. Differing rows are copied from the master. A regular
-// audit without the new data then follows immediately, to find the member that the rows were cloned
-// from. While the cluster replicates from an external server it has no master. The leader then
-// takes that role, and the audit follows once it serves as the master.
+// A node's data is new if it was cloned or replayed from the log, or if the node has just joined.
+// New data is unverified until all its rows have been compared with the master's.
+//
+// The node requests one round at a time and supplies the cursor. As a result, the node knows its
+// progress, a new master resumes where the previous master stopped, and the rounds of several nodes
+// interleave.
+//
+// Differing rows are copied from the master. A regular audit that excludes the new data then
+// follows immediately, to find the member that the wrong rows were cloned from.
+//
+// A cluster that replicates from an external server has no master. The leader then verifies new
+// data, and the regular audit follows once the leader serves as the master.
 
 // proveFailures is the number of times that the master retries a round of one request.
 const proveFailures = 3
 
-// proveLimit bounds one request: a round, the second comparison of what differs, and its repair. The
-// first request compares all definitions, which can take as long as a large chunk.
+// proveLimit returns the timeout for one verification request, which covers a round, the second
+// comparison of differing chunks, and their repair. The first request compares all definitions,
+// which can take as long as a large chunk.
 func proveLimit(from *Cursor) time.Duration { return 2 * roundLimit(from == nil || from.Large) }
 
 // ProveRequest asks the master to verify the next rows.
 type ProveRequest struct {
 	From *Cursor `json:"from,omitempty"` // nil: from the beginning
-	// Recheck names a table of a member whose data is not new; see recheck.
+	// Recheck, if set, requests a recheck of this table instead of the verification of new data;
+	// see recheck.
 	Recheck *Table `json:"recheck,omitempty"`
 }
 
@@ -46,14 +53,15 @@ type ProveAnswer struct {
 	// repaired.
 	Differs string   `json:"differs,omitempty"`
 	Skipped []string `json:"skipped,omitempty"` // tables that cannot be compared, with reasons
-	// Missing means that the table of a recheck does not exist, and Repaired that its rows differed.
+	// Missing means that the table to recheck does not exist. Repaired means that rows of that
+	// table differed.
 	Missing  bool `json:"missing,omitempty"`
 	Repaired bool `json:"repaired,omitempty"`
 	// Extended is set by masters that understand a descending cursor.
 	Extended bool `json:"extended,omitempty"`
 }
 
-// Prove asks the master to verify the next rows of this node's new data against its own.
+// Prove asks the master to compare the next rows of this node's new data with the master's rows.
 func (a *Auditor) Prove(ctx context.Context, master paxos.NodeID, from *Cursor) (ProveAnswer, error) {
 	return prove(ctx, a.o.Peers, master, ProveRequest{From: from})
 }
@@ -62,7 +70,7 @@ func prove(ctx context.Context, members *peers.Peers, master paxos.NodeID, req P
 	from := req.From
 	ctx, cancel := context.WithTimeout(ctx, proveLimit(from))
 	defer cancel()
-	go func() { // the call would wait for a lost master to return
+	go func() { // cancel the call if the master is lost, instead of waiting for it to return
 		for retry.Sleep(ctx, urgentRetry) == nil {
 			if now := members.Master(); members.Disconnected(master) || now != 0 && now != master {
 				cancel()
@@ -72,7 +80,7 @@ func prove(ctx context.Context, members *peers.Peers, master paxos.NodeID, req P
 	var ans ProveAnswer
 	err := members.Call(ctx, master, callProve, req, &ans)
 	if err == nil && !ans.Extended && ans.Differs == "" && from != nil && descends(from.After) {
-		return ProveAnswer{Next: &Cursor{Table: from.Table}}, nil // the master may have skipped rows of this table
+		return ProveAnswer{Next: &Cursor{Table: from.Table}}, nil // restart the table, because an older master may have skipped some of its rows
 	}
 	return ans, err
 }

@@ -8,12 +8,14 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 )
 
-// recentDDL tracks the DDL that was logged during a round. A snapshot does not isolate from DDL:
-// after RENAME TABLE or an instant ALTER TABLE, a query can succeed with other rows or columns. The
-// log has each statement before any server commits it. It is safe for concurrent use.
+// recentDDL tracks the DDL that was logged during a round. A snapshot does not protect against DDL:
+// after RENAME TABLE or an instant ALTER TABLE, a query can succeed but return different rows or
+// columns. No DDL is missed, because each statement is in the log before any server commits it.
+// recentDDL is safe for concurrent use.
 type recentDDL struct{ tracker ddl.Tracker }
 
-// add ignores statements that cannot change an existing table's indexes, or what its name refers to.
+// add records a statement if it can change an existing table, its indexes, or which table a name
+// refers to.
 func (d *recentDDL) add(q queryevent.Query) {
 	switch s := q.DDL(); {
 	case s.Unknown:
@@ -28,7 +30,7 @@ func (d *recentDDL) add(q queryevent.Query) {
 // changed reports whether a statement may have changed the table.
 func (d *recentDDL) changed(t Table) bool { return d.tracker.Changed(t.Schema, t.Name) }
 
-// discard returns a copy of sums in which those of changed tables are unknown.
+// discard returns a copy of sums in which the checksums of changed tables are marked as unknown.
 func (d *recentDDL) discard(chunks []Chunk, sums []Sum) []Sum {
 	sums = slices.Clone(sums)
 	for i := range sums {

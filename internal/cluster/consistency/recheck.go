@@ -15,22 +15,23 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A member that differs returns to service after a recheck: a comparison of the whole table in which
-// nothing had to be repaired. The member requests each step, as new data does, so the recheck continues
-// under any master and after a restart. All members take part in its rounds, and what still differs is
-// repaired; the recheck then starts again.
+// A member that differs returns to service after a recheck: a comparison of the whole table in
+// which nothing had to be repaired. The member requests each step, as in the verification of new
+// data, so the recheck continues under any master and after a restart. All members take part in its
+// rounds. Rows that still differ are repaired, and the recheck then starts again.
 
 const (
 	recheckPoll     = 50 * time.Millisecond
 	recheckRetryMax = 2 * time.Second
-	// claimGrace is how long after its pause a pass keeps its claim; see claims.
+	// claimGrace is how long a pass's claim on a table outlasts the pause between two steps; see
+	// claims.
 	claimGrace = 3 * time.Second
-	// failedReportDelay is how long a full pass collects further differences of a member that needs
-	// a rebuild before it reports them.
+	// failedReportDelay is how long a full pass delays the report that a member needs a rebuild, in
+	// order to collect the member's further differences.
 	failedReportDelay = 30 * time.Second
 )
 
-// recheck is a member's progress with one table.
+// recheck tracks this member's progress in comparing a differing table again.
 type recheck struct {
 	finding
 	from *Cursor // nil: the beginning
@@ -43,7 +44,7 @@ func (e *Eligibility) serveRechecks(ctx context.Context) {
 	for pause := time.Duration(0); retry.Sleep(ctx, pause) == nil; {
 		pause = recheckPoll
 		e.concede(ctx)
-		if e.findings.save() != nil { // for changes whose callers must not wait
+		if e.findings.save() != nil { // saves the changes made by callers that must not block
 			pause = recheckRetryMax
 		}
 		list, s := e.findings.where(differs), e.a.o.State()
@@ -80,14 +81,15 @@ func (e *Eligibility) RecheckWaits() string {
 	return ""
 }
 
-// recheckStep requests the comparison of the next rows, and reports whether they were the last.
+// recheckStep asks the master to compare the next rows, and reports whether the recheck is
+// complete.
 func (e *Eligibility) recheckStep(ctx context.Context, r *recheck) (done bool, err error) {
 	master := e.a.o.Membership.Leadership().Leader
 	if master == 0 || master == e.a.o.Self {
 		return false, errors.New("no master is serving")
 	}
 	if r.from == nil && r.Table != allTables {
-		r.from = &Cursor{Table: r.Table} // an earlier release ignores Recheck, and continues from here
+		r.from = &Cursor{Table: r.Table} // a master of an earlier release ignores Recheck, but starts at this cursor
 	}
 	ans, err := prove(ctx, e.a.o.Peers, master, ProveRequest{From: r.from, Recheck: &r.Table})
 	switch {
@@ -100,7 +102,7 @@ func (e *Eligibility) recheckStep(ctx context.Context, r *recheck) (done bool, e
 		e.findings.add(finding{Table: allTables, Reason: r.name() + " differed and was dropped or renamed", Explained: r.Explained})
 		return true, nil
 	case ans.Repaired:
-		e.findings.add(r.finding) // in case the master could not announce it
+		e.findings.add(r.finding) // record the difference, in case the master's notification was lost
 	case !isGhost(r.Table) && slices.ContainsFunc(ans.Skipped, func(why string) bool { return strings.HasPrefix(why, r.String()) }):
 		return false, errors.New(Uncompared(ans.Skipped))
 	}
@@ -123,7 +125,7 @@ func (e *Eligibility) rechecked(f finding) {
 	_ = e.a.o.Enforce(e.a.running) // fails only if the node is stopping
 }
 
-// answer runs the step.
+// answer runs one step of a recheck for the requesting member, and returns the response.
 func (p *pass) answer(ctx context.Context, from paxos.NodeID, req ProveRequest) (ProveAnswer, error) {
 	a, ans := p.a, ProveAnswer{Extended: true}
 	_, p.rate = a.pacer.rates(a.o.Settings())
@@ -166,11 +168,12 @@ func (s *stepResult) why() string {
 	return s.gap
 }
 
-// listToRecheck prepares a pass for one step of a recheck. It is done at once if there is no such table.
+// listToRecheck prepares a pass for one step of a recheck. If the table does not exist, the pass
+// has nothing to compare.
 func (p *pass) listToRecheck(ctx context.Context, t Table, from *Cursor) error {
 	if t == allTables {
 		err := p.listToVerify(ctx, from)
-		p.ruled = nil // they have findings of their own
+		p.ruled = nil // differences in accounts and definitions are recorded as separate findings
 		return err
 	}
 	if from != nil && from.After != nil {
@@ -201,10 +204,10 @@ func (p *pass) exists(ctx context.Context, t Table) (bool, error) {
 	return len(d.Columns) > 0, err
 }
 
-// claims keeps rechecks on the master from duplicating work. A pass that has found differences claims
-// the table that it is in, and the members that it is about to report for a rebuild. A recheck claims
-// its table too, so that members are rechecked one after the other, and the first is eligible sooner.
-// It is safe for concurrent use.
+// claims keeps rechecks on the master from duplicating work: a recheck waits while its table or its
+// member is claimed. A pass that has found differences claims its current table, and the members
+// that it is about to report for a rebuild. A recheck also claims its table, so that members are
+// rechecked one at a time and the first returns to service sooner. It is safe for concurrent use.
 type claims struct {
 	mu      sync.Mutex
 	tables  map[Table]claim
@@ -233,7 +236,8 @@ func (c *claims) admit(p *pass, now time.Time) error {
 	return nil
 }
 
-// update is called after each step of a pass, which began in a table.
+// update renews or releases a pass's claims after each step. The parameter began is the table in
+// which the step started.
 func (c *claims) update(p *pass, began Table, pause time.Duration, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -52,9 +52,9 @@ func (r *Recording) Left() int {
 // differs too.
 var ErrDiffered = errors.New("rows of this member differed from the master")
 
-// Record runs an audit and returns this member's checksums. After the timeout it returns those
-// recorded so far. With that much data an audit is nearly always running, and the next recording
-// covers a different part.
+// Record runs an audit and returns this member's checksums. If the timeout expires, it returns the
+// checksums recorded so far. A cluster with that much data is nearly always running an audit, so
+// the next recording covers a different part of the data.
 func (a *Auditor) Record(ctx context.Context, timeout time.Duration) (*Recording, error) {
 	r := &Recording{rounds: map[string]recorded{}}
 	a.recording.Store(r)
@@ -123,8 +123,9 @@ func (r *Recording) Compare(ctx context.Context, s Database, text []byte, rate i
 	return rows, differs, nil
 }
 
-// against counts the compared rows, and names the first chunk that differs or that only the member
-// could read. It ignores advisory chunks.
+// against compares another server's checksums with the recorded checksums. It returns the number of
+// compared rows, and names the first chunk that differs or that the other server could not read. It
+// ignores advisory chunks.
 func (was recorded) against(sums []Sum) (rows uint64, differs string) {
 	for i, p := range was.chunks {
 		if p.Rule != "" || was.sums[i].Unknown != "" {

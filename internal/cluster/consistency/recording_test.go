@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// A recording keeps only first comparisons, up to its size limit.
+// A recording keeps the checksums of ordinary rounds, up to its size limit. It ignores second
+// comparisons and repairs.
 func TestRecordingKeepsOnlyFirstComparisons(t *testing.T) {
 	r := &Recording{rounds: map[string]recorded{}}
 	chunks := []Chunk{{Table: Table{"shop", "orders"}}}

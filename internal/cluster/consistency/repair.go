@@ -15,8 +15,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// RepairSettings prepares a session, after Settings, to write the master's rows without cascading
-// changes. Lock waits are short, because replication is paused during a repair.
+// RepairSettings prepares a session to write the master's rows without cascading changes. It is
+// executed after Settings. Lock waits are short, because replication is paused during a repair.
 const RepairSettings = `SET SESSION foreign_key_checks = OFF, unique_checks = ON, innodb_lock_wait_timeout = 1, lock_wait_timeout = 1,
 	sql_safe_updates = OFF, transaction_isolation = 'READ-COMMITTED'`
 
@@ -156,7 +156,7 @@ func (r *repair) count(sums RowSums) map[uint64]int {
 	return n
 }
 
-// differ returns the checksums whose row count differs from the master's.
+// differ returns the row checksums that occur a different number of times here than on the master.
 func (r *repair) differ(own map[uint64]int) []uint64 {
 	var list []uint64
 	for s, n := range own {
@@ -200,7 +200,7 @@ func (r *repair) copyRows(ctx context.Context, own map[uint64]int) (count uint64
 	return max(count, uint64(len(rows))), r.withoutTriggers(ctx, func() error { return r.rewrite(ctx, own, groups) })
 }
 
-// begin must be called before each change of the table.
+// begin takes the member out of service. It must be called before each change of the table.
 func (r *repair) begin() error {
 	if err := r.guards.Begin(r.chunk.Table); err != nil {
 		return fmt.Errorf("%w: %w", errInService, err)
@@ -224,9 +224,9 @@ func (r *repair) fetch(ctx context.Context, sums []uint64) ([]table.Row, error) 
 	return decodeRows(encoded, r.chunk.Checksum, len(r.local.Stored()))
 }
 
-// rewrite replaces the differing rows, normally in one transaction. If groups
-// need the table reopened, which commits, the first transaction writes all rows and each further
-// one corrects the generated columns of one group.
+// rewrite replaces the differing rows, normally in one transaction. Some groups of rows require the
+// table to be reopened, which commits. In that case the first transaction writes all rows, and each
+// further transaction corrects the generated columns of one group.
 func (r *repair) rewrite(ctx context.Context, own map[uint64]int, groups []table.Group) (err error) {
 	flush := "FLUSH LOCAL TABLES " + name(r.chunk.Table)
 	defer func() { err = errors.Join(err, table.Group{}.Reopen(ctx, r.s, r.local.Definition, flush)) }()
@@ -253,7 +253,8 @@ func (r *repair) rewrite(ctx context.Context, own map[uint64]int, groups []table
 
 const rollbackLimit = 2 * time.Second
 
-// transaction commits the changes of f if it succeeds. START TRANSACTION would release table locks.
+// transaction runs f, and commits if f succeeds. It turns off autocommit, because START TRANSACTION
+// would release table locks.
 func (r *repair) transaction(ctx context.Context, f func() error) error {
 	if err := r.exec(ctx, "SET SESSION autocommit = OFF"); err != nil {
 		return err
@@ -266,11 +267,13 @@ func (r *repair) transaction(ctx context.Context, f func() error) error {
 	return table.Exec(ctx, r.s, "COMMIT", "SET SESSION autocommit = ON")
 }
 
-// removeStep is the number of checksums in one DELETE, each of which scans the chunk.
+// removeStep is the number of row checksums per DELETE statement. Each statement scans the whole
+// chunk.
 const removeStep = 50_000
 
-// remove deletes the differing rows and updates their counts in own. If only the number of identical
-// rows is wrong, it is faster to delete them all; with surplusOnly, the correct ones stay.
+// remove deletes the differing rows, and updates their counts in the map own. If a row merely has
+// the wrong number of identical copies, remove deletes all copies, which is faster. With
+// surplusOnly, it deletes only the extra copies.
 func (r *repair) remove(ctx context.Context, own map[uint64]int, surplusOnly bool) error {
 	remove := func(sums []uint64, limit string) error {
 		f := r.local.having(sums)

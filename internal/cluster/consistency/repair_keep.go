@@ -22,15 +22,16 @@ type Safeguards struct {
 }
 
 const (
-	// keepBytes is the amount of SQL text after which it is stored.
+	// keepBytes is how much SQL text is buffered before it is stored.
 	keepBytes = 8 << 20
 	// conflictStep is the number of key values in one query for conflicting rows.
 	conflictStep = 2000
 )
 
-// keepRows stores the rows that the repair removes: those of the chunk with the given checksums, and
-// those elsewhere that have a unique key of one of the master's rows. It returns the verb that writes
-// the master's rows without removing any others.
+// keepRows saves the local rows that the repair will remove. These are the chunk's rows with the
+// given checksums, and any rows outside the chunk whose unique key conflicts with a row from the
+// master. It returns the statement (REPLACE or INSERT) that writes the master's rows without
+// removing any unsaved row.
 func (r *repair) keepRows(ctx context.Context, sums []uint64, rows []table.Row) (table.Verb, error) {
 	var filters []table.Filter
 	for part := range slices.Chunk(sums, removeStep) {
@@ -66,9 +67,9 @@ func (r *repair) comment(text string) []byte {
 	return []byte("\n-- " + strings.NewReplacer("\n", " ", "\r", " ").Replace(line) + "\n")
 }
 
-// conflicts selects the rows outside the chunk that REPLACE would remove. It cannot do so for a unique
-// index on a prefix, an expression or a virtual column. The verb is then INSERT, with which a conflict
-// makes the repair fail.
+// conflicts returns filters for the rows outside the chunk that REPLACE would remove. Such rows
+// cannot be identified for a unique index on a prefix, an expression or a virtual column. In that
+// case it returns INSERT as the verb, so that a conflict makes the repair fail.
 func (r *repair) conflicts(ctx context.Context, rows []table.Row) (filters []table.Filter, verb table.Verb, err error) {
 	if verb = table.Replace; r.chunk.After == nil && r.chunk.Through == nil {
 		return nil, verb, nil
@@ -100,8 +101,8 @@ func (r *repair) conflicts(ctx context.Context, rows []table.Row) (filters []tab
 	return filters, verb, nil
 }
 
-// matching returns the condition for rows that have the values of one of rows in the given columns.
-// It is empty if each of them has a NULL there.
+// matching returns a SQL condition that matches any of the given rows by the given columns. Rows
+// with a NULL in these columns are skipped. If no row remains, it returns "".
 func matching(stored []table.Column, columns []int, rows []table.Row) string {
 	var names, tuples []string
 	for _, c := range columns {

@@ -13,7 +13,7 @@ import (
 
 // The kept statements restore exactly the rows that a repair has removed, including one in another
 // chunk with a conflicting unique key. Nothing changes unless the safeguards succeed.
-func TestRepairKeepsWhatItRemoves(t *testing.T) {
+func TestRepairSavesTheRowsThatItRemoves(t *testing.T) {
 	t.Parallel()
 	conn, other := server(t)
 	run(t, conn, "SET sql_mode = 'ALLOW_INVALID_DATES,NO_AUTO_VALUE_ON_ZERO', time_zone = '+00:00'")

@@ -47,7 +47,7 @@ var typeRows = []string{
 	`(2, 127, 0, 8388607, 0, -3.4e38, 1.7976931348623157e308, 0, 18446744073709551615, 0, '0000-00-00', '0000-00-00 00:00:00', '0000-00-00 00:00:00', '838:59:59.000000',
 		'', ' ', '', '', '', '  ', '', 0, '', '[]', ST_GeomFromText('POINT(1 2)'), TO_VECTOR('[0]'))`,
 	"(3" + strings.Repeat(", NULL", 25) + ")",
-	"(3" + strings.Repeat(", NULL", 25) + ")", // twice: there is no key
+	"(3" + strings.Repeat(", NULL", 25) + ")", // a duplicate row, which is allowed because the table has no key
 	`(4, 1, 1, 1, 1, 16777216, 5e-324, 1, 0, 2155, '2026-02-31', '2026-02-30 00:00:00', '1970-01-01 00:00:01', '00:00:00.000001', 'x', 'x', 'x', 'x', 'x', 'x', REPEAT('y', 5000000), 3, 'y',
 		'"text"', ST_GeomFromText('LINESTRING(0 0,1 1)'), TO_VECTOR('[1,2]'))`,
 }
@@ -85,8 +85,8 @@ func TestRepairOnRealServer(t *testing.T) {
 	run(t, conn, "INSERT INTO two.a_types VALUES "+typeRows[2])
 	run(t, conn, "INSERT INTO two.a_types (id, v) VALUES (9, 'nobody has this')")
 	run(t, conn, "UPDATE two.b_keys SET u = CONCAT('x', id) WHERE id < 5")
-	run(t, conn, "UPDATE two.b_keys SET u = CONCAT('U', id - 1) WHERE id IN (2, 3, 4)") // the previous row's value on the master
-	run(t, conn, "DELETE FROM two.b_keys WHERE id = 7")                                 // with its child
+	run(t, conn, "UPDATE two.b_keys SET u = CONCAT('U', id - 1) WHERE id IN (2, 3, 4)") // each row takes the unique value that the previous row has on the master
+	run(t, conn, "DELETE FROM two.b_keys WHERE id = 7")                                 // also deletes the child row
 	run(t, conn, "INSERT INTO two.b_keys VALUES (1000, 'U7', 1)")
 	run(t, conn, "DELETE FROM two.d_parts WHERE v = 2 LIMIT 1")
 	run(t, conn, "DELETE FROM two.f_bare WHERE v = 9 LIMIT 1") // one of ten identical rows
@@ -134,10 +134,10 @@ func total1(t *testing.T, conn *sql.Conn, table Table) Sum {
 	return sum
 }
 
-// unguarded stores nothing.
+// unguarded is a set of Safeguards that do nothing.
 var unguarded = Safeguards{Begin: func(Table) error { return nil }, Keep: func([]byte) error { return nil }, Promise: func([]string) error { return nil }}
 
-// promised holds the recovery statements that the last repair stored last.
+// promised holds the recovery statements most recently passed to Safeguards.Promise.
 var promised []string
 
 // repairAll repairs the schema "two" from the schema "one".
@@ -210,7 +210,7 @@ func TestRepairOfComputedColumns(t *testing.T) {
 	}
 	one, err := definitionsOf(t.Context(), conn, Table{"one", "t"})
 	two, too := definitionsOf(t.Context(), conn, Table{"two", "t"})
-	if err != nil || too != nil || !maps.Equal(one, two) || !strings.Contains(two["w"], ",3)") { // applies to future rows too
+	if err != nil || too != nil || !maps.Equal(one, two) || !strings.Contains(two["w"], ",3)") { // the expression itself must be repaired, so that future rows match too
 		t.Errorf("the columns are %q and %q: %v, %v", one, two, err, too)
 	}
 }

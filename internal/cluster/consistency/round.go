@@ -106,10 +106,10 @@ func (a *Auditor) withData() []paxos.NodeID {
 // participants are the other members that expect a round.
 type participants struct {
 	ready map[paxos.NodeID]ready
-	why   string // why one of the other members does not take part
+	why   string // why a member is missing from the participants, if one is
 }
 
-// extended reports whether they can all read every kind of chunk.
+// extended reports whether all participants can read every kind of chunk.
 func (p participants) extended() bool {
 	for _, is := range p.ready {
 		if !is.Extended {
@@ -131,8 +131,9 @@ func (p participants) toRead(chunks []Chunk) (members []paxos.NodeID, checksum t
 	return members, checksum
 }
 
-// prepareRound announces a round to the members with data, or to only one of them. A request
-// without an ID only ends the previous round and queries the members' capabilities.
+// prepareRound announces a round to all members that store data, or to a single member if the
+// parameter only is nonzero. A request without an ID just ends the previous round and queries the
+// members' capabilities.
 func (a *Auditor) prepareRound(ctx context.Context, req request, only paxos.NodeID) participants {
 	able := participants{ready: map[paxos.NodeID]ready{}}
 	req.Prove = only != 0
@@ -187,8 +188,9 @@ func (a *Auditor) appendRound(ctx context.Context, own *localRound, r *Round) er
 // request identifies a round in a call to a member.
 type request struct {
 	ID string `json:"id"`
-	// Prove is set if the member's new data is being verified. Otherwise new data takes no part in
-	// rounds, because it is not independent evidence for its donor's data.
+	// Prove is set if the member's new data is being verified. Otherwise a member with new data
+	// takes no part in rounds, because a clone is not independent evidence that its donor's data is
+	// correct.
 	Prove bool `json:"prove,omitempty"`
 	// Large announces a round with a large chunk.
 	Large bool `json:"large,omitempty"`
@@ -201,8 +203,8 @@ type ready struct {
 	Checksum table.Checksum `json:"checksum,omitempty"`
 	// Extended means that the member can read every kind of chunk; see Chunk.extended.
 	Extended bool `json:"extended,omitempty"`
-	// Explained lists the member's differing tables in which the master's rows prevail. With it, a
-	// repair continues under a master that does not know its cause.
+	// Explained lists the member's differing tables for which finding.Explained is set. It lets a
+	// repair continue under a new master that does not know what caused the difference.
 	Explained []Table `json:"explained,omitempty"`
 }
 

@@ -17,11 +17,11 @@ const (
 	// boundsAttempts is how often the master tries to find the bounds of a chunk in a locked table
 	// before it skips the rest of the table.
 	boundsAttempts = 10
-	// maxChunkRows limits the size of chunks, which grow at high rates so that MaxChunks of them
-	// fill a round.
+	// maxChunkRows limits the rows per chunk. At high rates, chunks grow so that MaxChunks chunks
+	// still fill a round.
 	maxChunkRows = 10 * ChunkRows
-	// The work of reading a row is 1, plus 1 for every rowBytes of its length. A chunk of long rows
-	// has fewer than ChunkRows, to stay within maxChunkWork.
+	// Reading a row costs one unit of work, plus one for every rowBytes of its length. If rows are
+	// long, a chunk has fewer than ChunkRows rows, to stay within maxChunkWork.
 	rowBytes, maxChunkWork = 512, 128 << 10
 	// indexWork is the work of searching one index for a row.
 	indexWork = 1
@@ -32,15 +32,15 @@ type roundBuilder struct {
 	*pass
 	extended      bool // all members can read every kind of chunk
 	indexes       bool // secondary indexes are compared too
-	work, maxWork int  // of the round
+	work, maxWork int  // the work in the round so far, and its limit
 
-	table  *table.Chunker // of the latest chunk
+	table  *table.Chunker // divides the current table into chunks
 	stats  catalog.TableStatus
 	layout layout // empty unless indexes are compared
 }
 
-// build returns the chunks of the next round. A large chunk is first announced in the cursor, and
-// then gets its own round.
+// build returns the chunks of the next round. When it reaches a large chunk, it sets Cursor.Large
+// and stops. The next call returns that chunk alone.
 func (c *roundBuilder) build(ctx context.Context) ([]Chunk, error) {
 	chunks := c.ruled
 	if c.ruled = nil; !c.extended && slices.ContainsFunc(chunks, Chunk.extended) {
@@ -88,12 +88,14 @@ func (c *roundBuilder) chunksPerRange() int {
 	return 1
 }
 
-// rowWork is the work of reading a row of the current table and searching its indexes for it.
+// rowWork returns the work of reading one row of the current table and looking it up in the table's
+// indexes.
 func (c *roundBuilder) rowWork() int {
 	return 1 + int(c.stats.RowLength/rowBytes) + indexWork*len(c.layout.indexes)
 }
 
-// indexChunk returns the chunk that compares the indexes for the rows of a chunk, if it needs one.
+// indexChunk returns the chunk that compares the index entries for the rows of p. It returns false
+// if there are no indexes to compare.
 func (c *roundBuilder) indexChunk(p Chunk) (Chunk, bool) {
 	if len(c.layout.indexes) == 0 && (p.After != nil || len(c.layout.details) == 0) {
 		return p, false
@@ -122,7 +124,7 @@ func (c *roundBuilder) nextChunk(ctx context.Context) (chunk Chunk, rows int, er
 			chunk, rows, err = c.read(ctx)
 			return err
 		})
-		rejected := wire.IsServerError(err) // as after DROP TABLE
+		rejected := wire.IsServerError(err) // for example, after DROP TABLE
 		if !rejected && !errors.Is(err, errLocked) {
 			break
 		}
@@ -144,7 +146,7 @@ func (c *roundBuilder) nextChunk(ctx context.Context) (chunk Chunk, rows int, er
 	return chunk, rows, err
 }
 
-// read is one attempt of nextChunk.
+// read makes one attempt to find the chunk at the cursor; see nextChunk.
 func (c *roundBuilder) read(ctx context.Context) (chunk Chunk, rows int, err error) {
 	if c.table == nil || Table(c.table.Name) != c.from.Table {
 		choice := table.AscendingPrimaryKey

@@ -33,7 +33,8 @@ type RowSums struct {
 	Columns map[string]string `json:"columns,omitempty"`
 }
 
-// encodeSums appends row checksums as little-endian integers of the version's size.
+// encodeSums appends row checksums as little-endian integers, whose width depends on the checksum
+// version.
 func encodeSums(b []byte, version table.Checksum, sums ...uint64) []byte {
 	for _, sum := range sums {
 		b = binary.LittleEndian.AppendUint64(b, sum)[:len(b)+version.Size()]

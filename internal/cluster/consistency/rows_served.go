@@ -16,11 +16,12 @@ type rowsRequest struct {
 	Sums  []byte `json:"sums,omitempty"` // see encodeSums
 	// JSONTypes is set by releases that read the type information of JSON values.
 	JSONTypes bool `json:"json_types,omitempty"`
-	// From is the offset of the answer in the encoded rows or checksums. They are read when it is 0.
+	// From is the byte offset in the encoded rows or checksums at which the answer starts. The
+	// master reads the rows from its snapshot when From is 0.
 	From int `json:"from,omitempty"`
 }
 
-// rowsAnswer is a part of what Rows returns.
+// rowsAnswer carries one part of the encoded rows; see Rows.
 type rowsAnswer struct {
 	Data  []byte `json:"data"`
 	Size  int    `json:"size"`            // total size
@@ -30,8 +31,9 @@ type rowsAnswer struct {
 // answerBytes limits the data in one response. JSON encoding adds a third.
 const answerBytes = 2 << 20
 
-// sumsBytes limits the checksums in the first answer; the rest is fetched like rows. All 32-bit
-// checksums of a chunk fit, as older releases require.
+// sumsBytes limits the size of the row checksums in the first answer. The remaining checksums are
+// fetched in the same way as rows. The limit is large enough for all 32-bit checksums of a chunk,
+// because older releases expect them in one answer.
 const sumsBytes = 4 * maxSums
 
 // repairSource serves the master's snapshot of a repair round to the other members. It is safe for
@@ -143,7 +145,8 @@ func (m remote) Rows(ctx context.Context, chunk int, sums []uint64) ([]byte, err
 	return m.fetch(ctx, rowsRequest{ID: m.r.ID, Chunk: chunk, Sums: encodeSums(nil, m.r.Chunks[chunk].Checksum, sums...), JSONTypes: true}, nil)
 }
 
-// fetch returns the master's whole answer, of which b has already arrived.
+// fetch requests the remaining parts of the master's answer, and appends them to b, the part
+// already received.
 func (m remote) fetch(ctx context.Context, req rowsRequest, b []byte) ([]byte, error) {
 	for req.From = len(b); ; req.Sums = nil {
 		var ans rowsAnswer

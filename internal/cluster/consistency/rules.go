@@ -38,7 +38,7 @@ type source struct {
 	where   func(ctx context.Context, s Session) (string, error) // row filter; nil selects all
 	// advisory means that a difference is only reported, and no member is considered wrong.
 	advisory bool
-	kind     string // of the objects; see objectLine
+	kind     string // the kind of object that the rows describe; see objectLine
 	optional bool   // some versions of MySQL lack the table
 }
 
@@ -77,11 +77,11 @@ func (p Chunk) Advisory() bool {
 
 // Line is a row selected by a rule.
 type Line struct {
-	Name string // the account or object that it describes
-	Text string // the row
+	Name string // name of the account or object that the row describes
+	Text string // the row's values as text
 }
 
-// row is a row of a source.
+// row is one row read from a system table; see source.
 type row struct {
 	columns []string
 	values  []sql.NullString
@@ -205,7 +205,7 @@ func sumRule(ctx context.Context, s *reader, p Chunk) (Sum, []Named, error) {
 	err := src.read(ctx, s, func(l Line) {
 		c := l.sum()
 		sum.Rows, sum.Xor, add = sum.Rows+1, sum.Xor^c, add+c
-		if len(names) <= maxNamesBytes/nameOverhead { // otherwise sumAll discards them
+		if len(names) <= maxNamesBytes/nameOverhead { // sumAll would discard a longer list of names anyway
 			names[l.Name] += c
 		}
 	})

@@ -174,7 +174,7 @@ var changes = []struct{ sql, table, who string }{
 	{"SET time_zone = '+00:00'", "", ""},
 	{"ALTER TABLE four.t ALTER n SET DEFAULT 1", "COLUMNS", "table four.t"},
 	{"ALTER TABLE four.t ADD v INT AS (n + 1)", "COLUMNS", "table four.t"},
-	{"ALTER TABLE four.t MODIFY v INT AS (n + 2)", "", ""}, // row repair fixes that
+	{"ALTER TABLE four.t MODIFY v INT AS (n + 2)", "", ""}, // not reported, because row repair fixes column expressions
 	{"ALTER TABLE four.t ADD KEY k (n)", "STATISTICS", "table four.t"},
 	{"ALTER TABLE four.t ALTER INDEX k INVISIBLE", "STATISTICS", "table four.t"},
 	{"ALTER TABLE four.t STATS_PERSISTENT = 0", "TABLES", "table four.t"},
@@ -194,7 +194,7 @@ var changes = []struct{ sql, table, who string }{
 	{"REVOKE EXECUTE ON PROCEDURE two.p FROM u@'10.%'", "procs_priv", "'u'@'10.%' on procedure two.p"},
 	{"DROP PROCEDURE two.p", "ROUTINES", "procedure two.p"},
 	{"INSERT INTO mysql.procs_priv (host, db, user, routine_name, routine_type, proc_priv) VALUES ('10.%', 'two', 'u', 'p', 'PROCEDURE', 'Execute')", "", ""},
-	{"CREATE USER phxsql_agent", "user", "'phxsql_agent'@'%'"}, // at another host
+	{"CREATE USER phxsql_agent", "user", "'phxsql_agent'@'%'"}, // compared, because the host is not localhost
 	{"GRANT phxsql_agent@localhost TO u@'10.%'", "role_edges", "'u'@'10.%'"},
 	{"ALTER USER 'mysql.sys'@localhost ACCOUNT UNLOCK", "user", "'mysql.sys'@'localhost'"},
 	// Locally managed accounts and version-dependent reserved accounts are not compared.

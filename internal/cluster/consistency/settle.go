@@ -20,10 +20,10 @@ const UnverifiedName = "altered_table_unverified"
 
 const settlePoll = 10 * time.Millisecond
 
-// Settle waits until the target of a planned switchover is not being repaired and has the master's
-// values in all altered tables, because its values become authoritative. It returns the target, or
-// an error at the deadline. For target 0, which means any member, it chooses one if only some are
-// ready.
+// Settle waits until the target of a planned switchover is ready: it is not being repaired, and it
+// has the master's values in all altered tables. This matters because the target's values become
+// authoritative. Settle returns the target, or an error at the deadline. Target 0 means any member;
+// if only some members are ready, Settle then chooses one of them.
 func (a *Auditor) Settle(ctx context.Context, to paxos.NodeID, deadline time.Time) (paxos.NodeID, error) {
 	target, refusal := a.readyTarget(to)
 	if refusal == nil {
@@ -42,8 +42,8 @@ func (a *Auditor) Settle(ctx context.Context, to paxos.NodeID, deadline time.Tim
 	return target, nil
 }
 
-// readyTarget is one attempt of Settle. It leaves it to the switchover to reject a request that
-// fails anyway.
+// readyTarget checks once whether the target is ready; see Settle. It does not reject requests that
+// are invalid for other reasons, because the switchover does that.
 func (a *Auditor) readyTarget(to paxos.NodeID) (paxos.NodeID, *api.Error) {
 	if !a.o.State().Master {
 		return to, nil
@@ -69,8 +69,8 @@ func (a *Auditor) readyTarget(to paxos.NodeID) (paxos.NodeID, *api.Error) {
 	return 0, refusal
 }
 
-// Unverified returns a refusal if a member may hold other values than this master in an altered
-// table. It does not block, even during a switchover.
+// Unverified returns a refusal if a member's values in an altered table may differ from this
+// master's. It does not block, even during a switchover.
 func (a *Auditor) Unverified(node paxos.NodeID) *api.Error {
 	what := a.altered.unverified(node)
 	if what == "" || !a.o.Settings().Enabled || !a.o.Readable() || a.o.State().Unproved {

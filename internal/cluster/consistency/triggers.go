@@ -25,7 +25,8 @@ func (r *repair) triggers(ctx context.Context) (list []catalog.Object, err error
 	}
 	for _, e := range entries {
 		t, err := catalog.Read(ctx, r.s, e.ID)
-		// The recovery statements are stored as UTF-8.
+		// The recovery statements are stored as UTF-8, so they cannot recreate non-ASCII text in
+		// another character set.
 		if beyondASCII(sql.NullString{String: t.Text, Valid: true}) && !strings.HasPrefix(t.Client, "utf8") {
 			return nil, fmt.Errorf("trigger %s was written in %s: %w", t.Name, t.Client, errStillDiffers)
 		}
@@ -59,7 +60,7 @@ func (r *repair) withoutTriggers(ctx context.Context, f func() error) (err error
 	}
 	for _, q := range drop {
 		if err := r.exec(ctx, q); err != nil {
-			return &lostError{err} // some may be dropped; the recovery statements recreate them
+			return &lostError{err} // some triggers may already be dropped; the recovery statements recreate them
 		}
 	}
 	err = f()
