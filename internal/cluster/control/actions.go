@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// attachTimeout is how long the server may take to accept the tail.
+// attachTimeout is how long the server may take to accept the tail, its semi-sync replica.
 const attachTimeout = 10 * time.Second
 
 // actionTimeouts bounds the slow actions. An action that times out has failed and is retried.
@@ -22,7 +22,7 @@ var actionTimeouts = map[decide.Kind]time.Duration{
 	decide.KindStopEngine:    time.Minute,
 	decide.KindStartReplica:  30 * time.Second,
 	decide.KindStopReplica:   time.Minute,
-	decide.KindAttachTail:    7 * 24 * time.Hour, // it may restart the server; attachTimeout bounds the rest
+	decide.KindAttachTail:    7 * 24 * time.Hour, // attaching may first restart the server; attachTimeout limits the connection itself
 	decide.KindDetachTail:    5 * time.Second,
 	decide.KindMakeWritable:  10 * time.Second,
 	decide.KindMakeReadOnly:  10 * time.Second,
@@ -32,7 +32,7 @@ var actionTimeouts = map[decide.Kind]time.Duration{
 	decide.KindPlaceLog:      time.Minute,
 	decide.KindFetchCopy:     7 * 24 * time.Hour, // a stalled clone is aborted separately
 	decide.KindAdoptCopy:     10 * time.Minute,
-	decide.KindSetAside:      20 * time.Minute, // it initializes a data directory and starts a server on it
+	decide.KindSetAside:      20 * time.Minute, // this action initializes a data directory and starts a server on it
 }
 
 // execute runs a fast action immediately, or starts a slow one.
@@ -112,16 +112,17 @@ func (l *loop) serverGone() {
 	l.requests.quiet(0)
 }
 
-// tailGone records that an attached tail has ended. Its epoch ends with it, because only a new
-// epoch determines which of its proposals were chosen.
+// tailGone records that the attached tail (the server's semi-sync replica) has stopped. This also
+// ends the current epoch, because only a new epoch determines which of the tail's proposals were
+// chosen.
 func (l *loop) tailGone() {
 	l.o.Tail.Abandon()
 	l.tail.failed()
 	l.lead.endEpoch()
 }
 
-// proposeEpoch proposes the epoch of this term. The epoch counts as proposed while its outcome is
-// unknown, and is proposed again only if the proposal has failed.
+// proposeEpoch proposes the log entry that begins this term's epoch. The epoch counts as proposed
+// while the outcome is unknown, and is proposed again only if the proposal has failed.
 func (l *loop) proposeEpoch(number uint64) {
 	l.report.setPreviousMaster(l.lead.epoch.Node)
 	l.lead.propose(number)
@@ -168,8 +169,8 @@ func (l *loop) handOver(a decide.HandOver) {
 	l.lead.offer(a.To, limit)
 }
 
-// begin starts a slow action. Only one runs at a time. It is in progress until finished is called,
-// even if its server has exited.
+// begin starts a slow action. Only one slow action runs at a time. It counts as in progress until
+// loop.finished is called, even if the server has exited meanwhile.
 func (l *loop) begin(a decide.Action) {
 	k := a.Kind()
 	ctx, cancel := context.WithTimeout(l.ctx, l.requests.timeout(k, l.now))
@@ -237,8 +238,8 @@ func (l *loop) slow(a decide.Action) func(context.Context) error {
 	panic(fmt.Sprintf("control: unknown action %s", a))
 }
 
-// attach returns the function that attaches the tail. If the server has not been writable, it first
-// takes over the XA transactions that replication has prepared.
+// attach returns the function that attaches the tail. If the server has not been writable, that
+// function first makes the server take over the XA transactions that replication has prepared.
 func (l *loop) attach(epoch uint64) func(context.Context) error {
 	n, clean := l.tail.run, !l.server.view.Dirty
 	return func(ctx context.Context) error {
@@ -348,7 +349,7 @@ func (l *loop) exited(run int, reason string) {
 }
 
 func (l *loop) crashed(reason string) {
-	if l.clients.gate == decide.GateClosed { // otherwise the Ended event reports it
+	if l.clients.gate == decide.GateClosed { // if the gate is open, the MasterEnded event reports the crash instead
 		l.report.record(events.Event{Kind: events.Crashed, Reason: reason})
 	}
 	l.serverGone()

@@ -15,13 +15,15 @@ import (
 const maxSamples = 512
 
 // appliedTracker determines the log position through which the server has applied everything. Under
-// load, the server has never applied the whole log by the time it responds. Earlier ends of the log
-// are therefore kept as samples until the server has applied them.
+// load, the log grows during each poll, so the server never appears to have applied all of it. The
+// tracker therefore keeps earlier end positions of the log as samples, until the server has applied
+// them.
 type appliedTracker struct {
 	through paxos.Instance
-	at      time.Time   // when the log ended at that position; zero if unknown
+	at      time.Time   // when the position in the field through was the end of the log; zero if unknown
 	samples []logSample // in log order
-	// One of every stride observations is kept. skipped counts those dropped since the last sample.
+	// stride is the sampling interval, in observations. skipped counts the observations dropped
+	// since the last sample.
 	stride, skipped int
 }
 
@@ -32,8 +34,8 @@ type logSample struct {
 	at      time.Time // when the sample was taken
 }
 
-// lag returns the replication lag: the server has applied everything that the log held that long
-// ago. It returns the maximum duration while the lag is unknown.
+// lag returns the replication lag, which is the age of the newest log sample that the server has
+// fully applied. It returns the maximum duration while the lag is unknown.
 func (a *appliedTracker) lag(now time.Time) time.Duration {
 	switch {
 	case a.at.IsZero():
@@ -50,7 +52,8 @@ func (a *appliedTracker) reach(p logSample) {
 	}
 }
 
-// note records the server's GTID set, and the end of the log at that time or later.
+// note records an observation: the server's executed GTID set, and the end of the log as sampled at
+// the same time or later.
 func (a *appliedTracker) note(end logSample, executed *gtid.Set) {
 	if executed.ContainsSet(end.all) {
 		a.reach(end)

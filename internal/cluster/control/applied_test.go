@@ -9,9 +9,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The applied position advances even if the server always lacks the newest transactions. For a
-// server that is far behind, it is never overestimated, and the number of samples is bounded.
-func TestAppliedUnderLoad(t *testing.T) {
+// The applied position advances even if the server always lacks the newest transactions. If the
+// server is far behind, the position is never overestimated, and the number of samples is bounded.
+func TestAppliedPositionAdvancesUnderLoad(t *testing.T) {
 	upTo := func(n int) *gtid.Set {
 		if n == 0 {
 			return &gtid.Set{}
@@ -57,7 +57,7 @@ func TestAppliedUnderLoad(t *testing.T) {
 }
 
 // The lag does not depend on the write rate.
-func TestAppliedLag(t *testing.T) {
+func TestLagIsIndependentOfWriteRate(t *testing.T) {
 	now := time.Unix(1000, 0)
 	for _, rate := range []int{1, 100_000} { // transactions per observation
 		set := func(n int) *gtid.Set {
@@ -68,7 +68,7 @@ func TestAppliedLag(t *testing.T) {
 			return s
 		}
 		var a appliedTracker
-		const back = 8 // observations
+		const back = 8 // the server lags by this many observations
 		first := now.Add(time.Second)
 		for n := 1; n < 10*maxSamples; n++ {
 			at := now.Add(time.Duration(n) * time.Second)

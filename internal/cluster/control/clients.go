@@ -65,7 +65,8 @@ func (r *tailState) explain(reason string) string {
 func (r *tailState) failed()   { r.view = decide.TailFailed }
 func (r *tailState) detached() { r.view = decide.TailOff }
 
-// endPause disconnects the sessions that were kept while the gate was paused.
+// endPause disconnects the sessions that were kept while the gate was briefly closed; see
+// Gate.Pause.
 func (c *clients) endPause(g Gate, reason string) {
 	if c.paused != 0 {
 		g.Close(reason)

@@ -7,7 +7,7 @@ import (
 )
 
 // Control is the control loop's interface to the rest of the node. Its methods are safe for
-// concurrent use. Those that notify the loop block while its queue is full.
+// concurrent use. The methods that notify the loop block while the loop's queue is full.
 type Control struct{ l *loop }
 
 // New returns a control loop. Call Run to start it.
@@ -31,11 +31,11 @@ func (c *Control) Wake() { c.l.post(func() {}) }
 // Enforce returns when the loop has acted on the current state of Options.Findings.
 func (c *Control) Enforce(ctx context.Context) error { return c.l.ask(ctx, c.l.iterate) }
 
-// Lacks reports that all other members have trimmed the entries that this node's log needs next.
-// Their logs start at oldest.
+// Lacks tells the loop that all other members have trimmed the entries that this node's log needs
+// next. The parameter oldest is the first position in their logs.
 func (c *Control) Lacks(oldest paxos.Instance) { c.l.post(func() { c.l.data.lacks(oldest) }) }
 
-// Refused reports why the server cannot replicate from this node's log.
+// Refused tells the loop why the server cannot replicate from this node's log.
 func (c *Control) Refused(reason string) {
 	c.l.post(func() {
 		if c.l.server.replicates() {
@@ -53,8 +53,8 @@ func (c *Control) RestartServer(reason string) {
 	})
 }
 
-// PreferCopy reports that cloning another member is faster than filling the data by replaying the
-// log. data is the generation from Snapshot.Data.
+// PreferCopy tells the loop that cloning another member is faster than replaying the log. The
+// parameter data is the data generation, from Snapshot.Data.
 func (c *Control) PreferCopy(data int, reason string) {
 	c.l.post(func() { c.l.data.prefer(data, reason) })
 }
@@ -63,21 +63,22 @@ func (c *Control) PreferCopy(data int, reason string) {
 // member's.
 func (c *Control) Distrust() { c.l.post(func() { c.l.data.distrust() }) }
 
-// Verified reports that the given generation of the data matches the master's, and how that was
-// established.
+// Verified tells the loop that the given generation of the data matches the master's, and how that
+// was established.
 func (c *Control) Verified(data int, how string) { c.l.post(func() { c.l.verified(data, how) }) }
 
-// Refuse reports where the given generation of the data differs from the master's.
+// Refuse tells the loop that the given generation of the data has failed verification, and where it
+// differs from the master's.
 func (c *Control) Refuse(data int, where string, master paxos.NodeID) {
 	c.l.post(func() { c.l.refuse(data, where, master) })
 }
 
-// Unverifiable reports why the data cannot be compared now. An empty reason means that the
+// Unverifiable tells the loop why the data cannot be compared now. An empty reason means that the
 // comparison is running.
 func (c *Control) Unverifiable(reason string) { c.l.post(func() { c.l.data.blocked(reason) }) }
 
-// RowsDiffer reports that a consistency check has found that this node's rows differ from the other
-// members'.
+// RowsDiffer tells the loop that a consistency check has found this node's rows to differ from the
+// other members' rows.
 func (c *Control) RowsDiffer(reason string) { c.l.post(func() { c.l.rowsDiffer(reason) }) }
 
 // Skipped reports that the server has skipped a transaction with row changes. The node stops serving

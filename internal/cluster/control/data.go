@@ -20,28 +20,28 @@ type data struct {
 
 	generation int // incremented for new data; reports about older generations are ignored
 	// unverified is set if the data is new and has not been compared with another member's yet.
-	// inherited is set if that was already so before this node started.
+	// inherited is set if the data was already unverified when this node started.
 	unverified, inherited bool
 	fromLog               bool // the new data started empty and is filled by replaying the log
 	followed              bool // the data has caught up with the log, so it can be compared
 	// verifyBlocker is why the data cannot be compared; empty while the comparison is running.
 	verifyBlocker string
-	goal          paxos.Instance // the position to apply before followed is set; 0 if not known yet
+	goal          paxos.Instance // the log position that the server must apply to count as caught up; 0 if not known yet
 
 	cloneReason string // why the server needs a clone of another member
 	// preferred is set if the clone is not required, but only faster than replaying the log.
 	preferred    bool
 	peersFirst   paxos.Instance // the first position in the other members' logs, if this node needs earlier entries
-	copied       bool           // a complete clone is waiting next to the data
+	copied       bool           // a complete clone is ready, next to the data directory
 	cloneEnd     paxos.Instance // a log position after all transactions in the clone
 	errantAt     time.Time      // since when the server has had errant transactions
 	differs      bool           // the data differs from the other members'
 	keep         bool           // the replaced data is kept for inspection
 	unrepairable string         // an unrepairable difference that a consistency check has found, or empty
 	findings     string         // the differences that are being repaired, or empty
-	accepted     bool           // see decide.Rebuild
+	accepted     bool           // an operator has chosen this node as the next master; see decide.Rebuild
 	gap          string         // describes a transaction that the server has skipped, or is empty
-	cause        events.Cause   // of the rebuild in progress; CauseJoined on a new member, CauseDiverged if the log could not be applied
+	cause        events.Cause   // cause of the rebuild in progress: CauseJoined on a new member, or CauseDiverged if the log could not be applied
 }
 
 // errant records whether the server has errant transactions.
@@ -68,9 +68,9 @@ func (d *data) distrust() {
 	}
 }
 
-// follow reports whether new data has caught up enough to be compared with another member's: the
-// server has applied what the log held at the first call, and its lag is low. Under load, it never
-// catches up completely.
+// follow reports whether new data has caught up enough to be compared with another member's. That
+// is the case once the server has applied what the log held at the first call, and its lag is low.
+// Zero lag is not required, because a server under load never catches up completely.
 func (d *data) follow(read paxos.Instance, a *appliedTracker, near bool) bool {
 	if d.goal == 0 {
 		d.goal = max(d.cloneEnd, read)
@@ -85,10 +85,11 @@ func (d *data) verified() { d.unverified, d.followed, d.verifyBlocker, d.cause =
 // refuse records that the data has failed verification and must be replaced.
 func (d *data) refuse(reason string) { d.differs, d.cloneReason, d.followed = true, reason, false }
 
-// differ records that the data has missing or extra rows.
+// differ records that the data has missing or extra rows, and must be replaced with a clone.
 func (d *data) differ(reason string) { d.differs, d.cloneReason = true, reason }
 
-// applyFailed is like differ, for data to which the log cannot be applied.
+// applyFailed records that the log cannot be applied to the data, which must be replaced with a
+// clone.
 func (d *data) applyFailed(reason string) {
 	d.differ(reason)
 	d.cause = events.CauseDiverged
@@ -106,8 +107,8 @@ func (d *data) prefer(count int, reason string) {
 	}
 }
 
-// fallBackToLog returns to replaying the log after a failed clone. It reports false if the clone
-// was required.
+// fallBackToLog switches back to replaying the log after a failed clone. It returns false if only a
+// clone can rebuild the data.
 func (d *data) fallBackToLog() bool {
 	if !d.preferred {
 		return false
@@ -125,7 +126,8 @@ func (d *data) fetched(at paxos.Instance) { d.copied, d.cloneEnd = true, max(d.c
 // blocked records why the data cannot be compared; empty means that the comparison is running.
 func (d *data) blocked(reason string) { d.verifyBlocker = reason }
 
-// updateView updates the view with the node's current need.
+// updateView updates the rebuild state that is passed to decide.Decide, given the kind of rebuild
+// that the node now needs.
 func (d *data) updateView(need decide.Need, reason string, now time.Time) {
 	if need != d.view.Need || d.needAt.IsZero() {
 		d.needAt = now

@@ -12,7 +12,7 @@ import (
 const (
 	stallLimit = 6 * time.Second       // a server that has not responded for this long is stalled, even if it uses CPU
 	idleAfter  = time.Second           // after this long without a response, the server's CPU time is monitored
-	idleBusy   = 30 * time.Millisecond // the most CPU time that an idle server uses
+	idleBusy   = 30 * time.Millisecond // a server that uses no more CPU time than this counts as idle
 )
 
 // healthState holds the problems of this node.
@@ -32,8 +32,8 @@ type healthState struct {
 // answered records that the server has responded.
 func (h *healthState) answered() { h.silent = 0 }
 
-// refresh reevaluates the node's health. passed is the time since the last call, excluding pauses
-// of this process. runs is whether the server is running.
+// refresh reevaluates the node's health. The parameter passed is the time since the last call,
+// excluding pauses of this process. The parameter runs is true if the server is running.
 func (h *healthState) refresh(o *Options, runs bool, passed time.Duration, now time.Time) {
 	h.list = nil
 	if o.DiskFull != nil && o.DiskFull() {
@@ -82,7 +82,7 @@ func (h *healthState) unfit() (names, reasons string) {
 }
 
 // hung reports whether the server is running but unresponsive. An idle server is considered hung
-// sooner than one that uses CPU.
+// sooner than a server that uses CPU.
 func (h *healthState) hung(o *Options, runs bool, passed time.Duration) bool {
 	h.silent += passed
 	switch {
@@ -106,8 +106,8 @@ func (h *healthState) hung(o *Options, runs bool, passed time.Duration) bool {
 }
 
 // restartProgressing reports whether the server is restarting as part of a promotion and is making
-// progress: it has used CPU since the last check, or is a new process. It cannot respond during
-// recovery, however long that takes.
+// progress. Progress means that it has used CPU since the last check, or is a new process. Such a
+// server is not hung, although it cannot respond until its recovery has finished.
 func (h *healthState) restartProgressing(o *Options) bool {
 	if o.Restarting == nil || o.Busy == nil || !o.Restarting() {
 		return false

@@ -32,7 +32,7 @@ func names(ps []decide.Problem) string {
 // An unresponsive server is considered hung sooner if it is idle than if it uses CPU.
 func TestIdleServerIsHungSoonerThanBusyServer(t *testing.T) {
 	for _, c := range []struct {
-		busy time.Duration // per turn
+		busy time.Duration // CPU time that the server uses between two health checks
 		want time.Duration
 	}{{0, 3 * time.Second}, {50 * time.Millisecond, stallLimit}} {
 		used := 10 * time.Second

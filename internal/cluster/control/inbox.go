@@ -5,7 +5,7 @@ import "context"
 // inbox passes functions to the goroutine that owns the loop's state.
 type inbox struct {
 	calls chan func()
-	done  chan struct{} // closed when that goroutine has ended
+	done  chan struct{} // closed when the loop's goroutine has ended
 }
 
 func newInbox() inbox { return inbox{calls: make(chan func(), 256), done: make(chan struct{})} }

@@ -9,27 +9,28 @@ import (
 
 const (
 	transferTimeout = 2 * time.Second  // how long the target of a transfer has to take leadership
-	declineBackoff  = 10 * time.Second // how long a target that did not is excluded from transfers
+	declineBackoff  = 10 * time.Second // how long a member that failed to take leadership is excluded as a target
 )
 
 // leadership tracks the leader, and the progress of the epoch of this node's term.
 type leadership struct {
 	view      decide.Lead
 	epoch     decide.Epoch
-	candidacy decide.Candidacy // as it was last set
+	candidacy decide.Candidacy // the value last passed to Consensus.SetCandidacy
 
 	term             paxos.Ballot // this node's term; zero if it does not lead
 	lapsedAt         time.Time    // when the lease of this term was first found invalid
 	readyAt          paxos.Instance
 	other            paxos.NodeID // the last other member that was known to lead
-	otherAt          time.Time    // when other was last seen leading, or first seen not to
+	otherAt          time.Time    // when that other member was last seen leading, or first seen to have lost leadership
 	epochAt          paxos.Instance
 	chosenAt         time.Time // when this node's epoch was read back from the log
 	transferDeadline time.Time
 	declined         map[paxos.NodeID]time.Time
 }
 
-// begin resets the state of this node's previous term. A zero term means that it does not lead.
+// begin starts a new term, and discards the state of the previous term. A zero term means that this
+// node does not lead.
 func (d *leadership) begin(term paxos.Ballot, now time.Time) {
 	d.term, d.epochAt, d.readyAt, d.lapsedAt = term, 0, 0, now
 	d.epoch.State, d.epoch.Own, d.view.HandingOver = decide.EpochNone, 0, 0
@@ -49,7 +50,7 @@ func (d *leadership) update(ld paxos.Leadership, ready, lease bool, now time.Tim
 	}
 	switch {
 	case d.view.Lease || !self:
-	case had: // counted from now: this process itself may have been paused
+	case had: // the lease has just expired; count from now, because this process may have been paused
 		d.lapsedAt = now
 	default:
 		d.view.Lapsed = now.Sub(d.lapsedAt)
@@ -60,8 +61,9 @@ func (d *leadership) update(ld paxos.Leadership, ready, lease bool, now time.Tim
 	}
 }
 
-// journalCaughtUp reports whether the journal, at position read, includes everything chosen before
-// this term, so that its newest epoch is the newest one that exists.
+// journalCaughtUp reports whether the journal has read everything that was chosen before this term.
+// Only then is the journal's newest epoch the newest in the cluster. The parameter read is the
+// journal's position.
 func (d *leadership) journalCaughtUp(chosen func() paxos.Instance, read paxos.Instance) bool {
 	if d.readyAt == 0 {
 		d.readyAt = max(1, chosen())
@@ -69,8 +71,8 @@ func (d *leadership) journalCaughtUp(chosen func() paxos.Instance, read paxos.In
 	return read >= d.readyAt
 }
 
-// readEpoch records the newest epoch of the log through position read. It reports true if this
-// node's epoch has just been read back.
+// readEpoch records the newest epoch that the journal has found up to the given position. It
+// returns true if the journal has just reached this node's own epoch entry.
 func (d *leadership) readEpoch(read paxos.Instance, newest uint64, node paxos.NodeID, now time.Time) bool {
 	d.epoch.Newest, d.epoch.Node = newest, node
 	if d.epoch.State != decide.EpochProposed || d.epochAt == 0 || read < d.epochAt {
@@ -80,7 +82,8 @@ func (d *leadership) readEpoch(read paxos.Instance, newest uint64, node paxos.No
 	return true
 }
 
-// propose records that an epoch is proposed. It stays in that state while the outcome is unknown.
+// propose records that an epoch has been proposed. The epoch stays in that state while the outcome
+// is unknown.
 func (d *leadership) propose(number uint64) {
 	d.epoch.State, d.epoch.Own, d.epochAt = decide.EpochProposed, number, 0
 }
@@ -95,7 +98,8 @@ func (d *leadership) waitsFor(term paxos.Ballot, number uint64) bool {
 func (d *leadership) placed(at paxos.Instance) { d.epochAt = at }
 func (d *leadership) refused()                 { d.epoch.State = decide.EpochNone }
 
-// endEpoch ends this node's epoch. Only a new epoch determines which of its proposals were chosen.
+// endEpoch ends this node's epoch. A new epoch is then needed, to determine which proposals of the
+// ended epoch were chosen.
 func (d *leadership) endEpoch() {
 	if d.epoch.State == decide.EpochChosen {
 		d.epoch.State = decide.EpochSpent

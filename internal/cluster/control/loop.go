@@ -16,9 +16,9 @@ import (
 
 // The loop's intervals and limits.
 const (
-	tickSteady = 100 * time.Millisecond // nothing is in progress
-	tickMoving = 10 * time.Millisecond  // this node leads but does not serve yet, or a switchover is in progress
-	maxRounds  = 16                     // consecutive decisions per iteration; needing more is a bug
+	tickSteady = 100 * time.Millisecond // loop interval while nothing is in progress
+	tickMoving = 10 * time.Millisecond  // loop interval during a promotion or a switchover
+	maxRounds  = 16                     // limit on consecutive decisions per iteration; needing more is a bug
 )
 
 // loop obtains decisions and executes them. The goroutine that runs serve owns all fields except
@@ -68,7 +68,7 @@ func newLoop(o Options) *loop {
 func (l *loop) serve(ctx context.Context) {
 	defer close(l.done)
 	l.ctx = ctx
-	l.takeAll() // apply what was posted before the first decision
+	l.takeAll() // run the functions that were queued before the first decision
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -162,8 +162,8 @@ func (l *loop) observe() {
 	}()
 }
 
-// observed processes an observation. It does not evaluate state that a slow action may have changed
-// in the meantime.
+// observed processes the result of a poll of the server. It ignores any state that a slow action
+// may have changed during the poll.
 func (l *loop) observed(run, steps int, o Observation, err error) {
 	if !l.server.endPoll(run) {
 		return

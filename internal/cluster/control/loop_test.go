@@ -18,8 +18,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// world fakes all of the loop's dependencies, without processes, disks or networks. It traces the
-// loop's fast and slow actions, each in order.
+// world fakes all of the loop's dependencies, without processes, disks or networks. It records the
+// loop's fast actions and its slow actions in two ordered traces.
 type world struct {
 	mu        sync.Mutex
 	fast      []string
@@ -34,12 +34,12 @@ type world struct {
 	ended     func(error)
 	drained   bool
 	empty     func()                   // to be called when the gate has drained
-	hold      map[string]chan struct{} // slow actions that wait
+	hold      map[string]chan struct{} // slow actions that block until the test releases them
 	fail      map[string]error
 	running   bool
 	replica   bool
-	errno     int    // stops the applier
-	unplaced  bool   // no log continues from the server's position
+	errno     int    // the MySQL error with which the applier stops
+	unplaced  bool   // RepositionLog finds no log that continues from the server's position
 	lacks     string // GTIDs of the log that the server never executes
 	has       string // GTIDs that the server has executed
 }
@@ -56,7 +56,7 @@ func (w *world) did(what string) {
 	w.fast = append(w.fast, what)
 }
 
-// slow traces an action, and blocks while a test holds it.
+// slow records a slow action in the trace, and blocks until the test releases it, if it is held.
 func (w *world) slow(ctx context.Context, what string) error {
 	w.mu.Lock()
 	w.slowTrace = append(w.slowTrace, what)
@@ -213,7 +213,8 @@ func (w *world) WaitExecuted(ctx context.Context, _ *gtid.Set) error {
 	return ctx.Err()
 }
 
-// approach returns at once, unless a test holds it, and leaves no trace.
+// approach fakes Options.Approach. It returns at once unless the test holds it, and is not recorded
+// in the trace.
 func (w *world) approach(ctx context.Context, _ paxos.NodeID) bool {
 	w.mu.Lock()
 	hold, err := w.hold["approach"], w.fail["approach"]
@@ -262,7 +263,7 @@ func (w *world) RouteTo(r decide.Route) {
 	w.did("route:" + r.String())
 }
 
-// newTestLoop runs a loop in a world until the test ends.
+// newTestLoop runs a loop with fake dependencies until the test ends.
 func newTestLoop(t *testing.T) (*world, *loop) {
 	w := newWorld()
 	l := newLoop(Options{
@@ -326,9 +327,9 @@ func TestNewDataIsComparedUnderLoad(t *testing.T) {
 	})
 }
 
-// New data is not promoted while another voter may have verified data. Without one, there is nothing
-// to compare it with.
-func TestOnlyVoterIsPromotedWithoutVerification(t *testing.T) {
+// A node with new data is not promoted while another voter may have verified data. If it is the
+// only voter, it is promoted, because there is nothing to compare its data with.
+func TestSoleVoterIsPromotedWithoutVerification(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, l := newTestLoop(t)
 		l.post(func() { l.data.distrust() })

@@ -8,19 +8,20 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Service is the last moment at which a master was known to accept writes. It is zero if none was
-// since this process started.
+// Service records the last moment at which a master was known to accept writes. It is zero if no
+// master has been known since this process started.
 type Service struct {
 	Master paxos.NodeID
 	Epoch  uint64
 	Until  time.Time
 }
 
-// outage tracks since when no member has accepted writes. Unlike a timeline, it spans elections.
+// outage tracks how long the cluster has accepted no writes. Unlike the timeline of a promotion, an
+// outage can span several elections.
 type outage struct {
 	active bool    // no master is known to accept writes now
-	own    Service // as this node observed it; only this is announced, so delays do not accumulate
-	latest Service // the latest of all members: this node may have been partitioned or restarted
+	own    Service // the last service that this node observed itself; only this is announced, so that message delays do not accumulate
+	latest Service // the last service that any member observed, since this node may have been partitioned or restarted
 	boot   string  // the master's boot ID, if the master is another member
 }
 
@@ -30,11 +31,11 @@ func (o *outage) served(master paxos.NodeID, epoch uint64, now time.Time) {
 	o.latest = o.own
 }
 
-// interrupted records that no master is accepting writes. If the outage is new, it went unnoticed
-// for the given time.
+// interrupted records that no master is accepting writes. If this starts a new outage, the outage
+// is backdated by the time for which it went unnoticed.
 func (o *outage) interrupted(unnoticed time.Duration, now time.Time) {
 	if !o.active && o.own.Master != 0 {
-		if now.Sub(o.own.Until) < 4*tickSteady { // the loop wakes on a change, unless this process was frozen
+		if now.Sub(o.own.Until) < 4*tickSteady { // the outage began just now, unless this process was frozen: the loop wakes on every change
 			o.own.Until = now
 		}
 		o.own.Until = o.own.Until.Add(-unnoticed)
@@ -69,8 +70,9 @@ func (o *outage) refresh(opt *Options, lead *leadership, gate decide.Gate, outsi
 		o.boot = leader.Boot
 		return
 	}
-	// A master that did not announce its demotion stopped responding one lease before it lost
-	// leadership. That holds even if it restarts and announces itself within that lease.
+	// If a master did not announce its demotion, assume that it stopped responding one lease period
+	// before it lost leadership. That holds even if it restarts and announces itself within that
+	// period.
 	last, _, _ := opt.Peers.Get(o.own.Master, now)
 	crashed := !o.active && o.boot != "" && last.Boot != o.boot
 	if crashed && lead.view.Leader == o.own.Master && lead.epoch.Newest == o.own.Epoch {
@@ -98,5 +100,6 @@ func (s *Snapshot) AnnouncedOutage(now time.Time) *peers.Outage {
 	return &peers.Outage{Master: own.Master, Epoch: own.Epoch, Duration: now.Sub(own.Until)}
 }
 
-// LastService returns the latest moment at which any member knows a master to have accepted writes.
+// LastService returns the last moment at which a master accepted writes, as far as any member
+// knows.
 func (s *Snapshot) LastService() Service { return s.outage.latest }

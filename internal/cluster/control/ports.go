@@ -23,10 +23,10 @@ type Consensus interface {
 	Chosen() paxos.Instance
 }
 
-// Journal is the loop's interface to the log's effective content.
+// Journal is the loop's interface to the content of the log, without void entries.
 type Journal interface {
-	// Position returns the instance through which the journal has read, and the newest epoch at
-	// that point with its node.
+	// Position returns the log position through which the journal has read, the newest epoch at
+	// that position, and the node that began that epoch.
 	Position() (paxos.Instance, uint64, paxos.NodeID)
 	// Executed returns the set of all transactions in the log that are not void.
 	Executed() *gtid.Set
@@ -37,8 +37,8 @@ type Journal interface {
 // Server is the local database server. Its methods block until they are done, except for Kill.
 type Server interface {
 	ServerUUID() gtid.UUID
-	// Init initializes the data directory. unverified means that it will be filled from other
-	// members and must then be compared with them.
+	// Init initializes the data directory. If unverified is true, the data will come from other
+	// members and must then be compared with theirs.
 	Init(ctx context.Context, unverified bool) error
 	// Start returns when the server responds. Unless Start fails, exited is called once when the
 	// process exits for any reason.
@@ -51,7 +51,8 @@ type Server interface {
 	StartReplica(ctx context.Context) error
 	StopReplica(ctx context.Context) error
 	// OwnPrepared makes the server take over the XA transactions that replication has prepared. It
-	// may restart a read-only server; exited is called only if that restart fails.
+	// may restart a read-only server. The exit callback passed to Start is called only if that
+	// restart fails.
 	OwnPrepared(ctx context.Context) error
 	MakeWritable(ctx context.Context) error
 	MakeReadOnly(ctx context.Context) error
@@ -73,19 +74,20 @@ type Observation struct {
 	ReplicaError string
 	// ReplicaErrno is the MySQL error number that has stopped the applier.
 	ReplicaErrno int
-	// Retrying is described at decide.Engine.
+	// Retrying means that replication has stopped at an imported transaction that may fail on every
+	// member; see decide.Engine.
 	Retrying bool
 }
 
 // Restorer rebuilds a node that cannot catch up from its log.
 type Restorer interface {
-	// FetchCopy clones another member's data into a directory next to the local data. It returns an
-	// instance after all transactions in the clone.
+	// FetchCopy clones another member's data into a directory next to the local data. It returns a
+	// log position after all transactions in the clone.
 	FetchCopy(ctx context.Context) (paxos.Instance, error)
 	// AdoptCopy replaces the data with the clone. keep means that the old data is kept for
 	// inspection.
 	AdoptCopy(ctx context.Context, keep bool) error
-	// SetAside replaces data that the server cannot run on with a new data directory.
+	// SetAside moves aside a data directory on which the server cannot run, and creates a new one.
 	SetAside(ctx context.Context) error
 	// RepositionLog repositions the log to start after the server's transactions. It reports false if no
 	// member's log continues from there, in which case the server needs a clone.
@@ -108,8 +110,8 @@ type Gate interface {
 	// Open admits clients for as long as this node leads in the given term.
 	Open(term paxos.Ballot)
 	Close(reason string)
-	// Pause is like Close, but keeps the sessions. The next call is Open, in the same epoch, or
-	// Close.
+	// Pause is like Close, but keeps the sessions. It must be followed either by Open in the same
+	// epoch, or by Close.
 	Pause(reason string)
 	// Drain makes each client wait once its transaction ends. done is called when no transaction is
 	// open.
@@ -125,7 +127,7 @@ type Gate interface {
 
 // Canaries detect stalls on this node.
 type Canaries interface {
-	// Judge returns the current problems. passed is the time since the previous call.
+	// Judge returns the current problems. Its argument is the time since the previous call.
 	Judge(passed time.Duration) []decide.Problem
 	// Limit returns how long an operation may stall.
 	Limit() time.Duration
@@ -133,14 +135,14 @@ type Canaries interface {
 
 // Findings are the results of consistency checks for this node's data. The methods return at once.
 type Findings interface {
-	// Differences returns why the data is known to differ from the master's, or "". master is
-	// whether another member is serving.
+	// Differences returns why the data is known to differ from the master's, or "". The argument is
+	// true if another member is serving as the master.
 	Differences(master bool) string
 	// Authoritative is called when this node has become the master despite differences.
 	Authoritative()
 }
 
-// Options holds the loop's dependencies. Those that may be nil are marked.
+// Options holds the loop's dependencies. Only the fields documented as such may be nil.
 type Options struct {
 	Self      paxos.NodeID
 	Consensus Consensus
@@ -159,13 +161,14 @@ type Options struct {
 	// when that is done. It reports false if the member is too far behind. If nil, the step is
 	// skipped.
 	Approach func(ctx context.Context, to paxos.NodeID) (near bool)
-	// Objection returns a reason to abandon a planned switchover now that the server is read-only, or
-	// the zero Problem. It must not block. Nil never objects.
+	// Objection is called during a planned switchover, once the server is read-only. It returns a
+	// reason to abandon the switchover, or the zero Problem. It must not block. May be nil.
 	Objection func(to paxos.NodeID) decide.Problem
 	// AwaitApplied returns when a member has applied the log through an instance.
 	AwaitApplied func(ctx context.Context, to paxos.NodeID, through paxos.Instance) error
-	// Heard returns an instance after everything that was chosen when the node started, once one is
-	// known. Errant transactions can be detected only after the journal has reached it.
+	// Heard returns a log position that covers everything chosen before the node started, or false
+	// if that position is not known yet. Errant transactions can be detected only after the journal
+	// has reached that position.
 	Heard func() (paxos.Instance, bool)
 	// DiskFull reports whether the log is waiting for disk space. May be nil.
 	DiskFull func() bool
@@ -181,8 +184,8 @@ type Options struct {
 	Rank func(paxos.NodeID) int
 	// Held reports whether an operator has pinned another member as the master. May be nil.
 	Held func() bool
-	// ReadOnly reports whether the cluster is in read-only mode, as far as the log has been read,
-	// or has no space for writes. May be nil.
+	// ReadOnly reports whether the cluster must refuse writes: either the log read so far has put
+	// it in read-only mode, or it has no space for writes. May be nil.
 	ReadOnly func() bool
 	// Outside returns the state of replication from an external server, as far as the log has been
 	// read. May be nil.

@@ -12,7 +12,7 @@ import (
 )
 
 // electionTimeout is how long a forced promotion stays pending while this node is not the leader.
-// It must not take effect much later, when a better member may have returned.
+// The promotion must not take effect much later, when a better member may have returned.
 const electionTimeout = 30 * time.Second
 
 const cannotApplyHint = "restart the old master, promote another member, or restore a backup"
@@ -24,9 +24,9 @@ type promotion struct {
 	answer   chan error // capacity 1
 }
 
-// Promote makes this node the master although it is ineligible, provided that no other member can be.
-// It returns why the node was ineligible. Without confirm, it changes nothing and returns a refusal
-// that says what is at stake. The promotion continues if ctx ends.
+// Promote makes this node the master although it is ineligible, provided that no other member can
+// become the master. It returns why the node was ineligible. If confirm is false, it changes
+// nothing and returns a refusal that explains the risk. The promotion continues even if ctx ends.
 func (c *Control) Promote(ctx context.Context, confirm bool) (risk string, err error) {
 	p := &promotion{answer: make(chan error, 1)}
 	if err := c.l.ask(ctx, func() { c.l.promote(p, confirm) }); err != nil {
@@ -82,7 +82,7 @@ func (l *loop) refusePromotion(v *decide.View, confirm bool) *api.Error {
 	return nil
 }
 
-// refreshPromotion withdraws an operator's decision that no longer applies.
+// refreshPromotion cancels a pending forced promotion that no longer applies.
 func (l *loop) refreshPromotion() {
 	p := l.requests.promotion
 	if p == nil || l.server.view.Dirty {
@@ -120,7 +120,8 @@ func (l *loop) endPromotion(err error) {
 
 func (p *requests) promote(to *promotion) { p.promotion = to }
 
-// accept records a forced promotion, which cancels a rebuild that a data difference has triggered.
+// accept records a forced promotion. If a data difference has triggered a rebuild, the rebuild is
+// canceled.
 func (d *data) accept() {
 	if d.accepted = true; d.differs {
 		d.unrepairable, d.gap = d.difference(), ""

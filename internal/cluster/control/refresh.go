@@ -45,8 +45,8 @@ func (m *members) hasHealthyPeer() bool {
 	return v.HasHealthyPeer()
 }
 
-// refresh updates the parts with all state that can be read without blocking. Results of blocking
-// operations arrive through post.
+// refresh updates the loop's state with everything that can be read without blocking. Results of
+// blocking operations arrive through the inbox.
 func (l *loop) refresh(now time.Time) {
 	passed := min(now.Sub(l.refreshedAt), 4*tickSteady) // this process may have been paused
 	l.now, l.refreshedAt = now, now
@@ -69,8 +69,8 @@ func (l *loop) refresh(now time.Time) {
 	l.requests.extendDrain(l.o.Gate.DrainProgress())
 }
 
-// refreshLead reads the current leader. A new term of this node discards the epoch of the previous
-// term.
+// refreshLead reads the current leader. When this node starts a new term, the epoch of its previous
+// term is discarded.
 func (l *loop) refreshLead() {
 	ld := l.o.Consensus.Leadership()
 	if ld.Term != l.lead.term {
@@ -93,8 +93,9 @@ func (l *loop) refreshLead() {
 func (l *loop) newTerm(ld paxos.Leadership) {
 	l.lead.begin(ld.Term, l.now)
 	l.server.hasApplied(false)
-	// Retry what failed in an earlier term before stepping down in this one. Otherwise two members
-	// with recorded failures would transfer leadership back and forth.
+	// Forget the failures of earlier terms, so that the failed actions are retried before this node
+	// steps down. Otherwise two members with recorded failures would transfer leadership back and
+	// forth.
 	l.work.resetBackoff()
 	if ld.Term.IsZero() {
 		l.report.time.drop()
@@ -118,13 +119,13 @@ func (l *loop) refreshEpoch() {
 	}
 }
 
-// waitApplied notifies the loop when the server has applied everything before this node's epoch.
-// That is the whole log: a newer epoch cannot go unnoticed, and values of older epochs are void
-// after it.
+// waitApplied notifies the loop when the server has applied everything before this node's epoch. It
+// suffices to wait for all transactions now in the log: a newer epoch cannot go unnoticed, and
+// values that older masters add after this epoch are void.
 func (l *loop) waitApplied() {
 	run, term, epoch, need := l.server.run, l.lead.term, l.lead.epoch.Own, l.o.Journal.Executed()
 	if l.server.view.State != decide.EngineRunning || l.lead.epoch.State != decide.EpochChosen || l.server.view.Applied {
-		return // called again when the server has started
+		return // waitApplied is called again when the server has started
 	}
 	go func() {
 		err := l.o.Server.WaitExecuted(l.ctx, need)

@@ -17,8 +17,8 @@ type Reporter struct {
 	Loss func(old paxos.NodeID) (events.Cause, string)
 	// Lease returns how long the members wait for an unresponsive leader.
 	Lease func() time.Duration
-	// Commit arranges for f to be called once, with the next committed transaction. A nil f cancels
-	// that.
+	// Commit registers f to be called once, with the GTID of the next committed transaction. A nil
+	// f cancels the registration.
 	Commit func(f func(gtid.GTID))
 	// SetMaster records that this node has become, or has ceased to be, the master of an epoch.
 	SetMaster func(epoch uint64, open bool)
@@ -32,7 +32,7 @@ type reports struct {
 	to   Reporter
 	time timeline
 
-	before  paxos.NodeID // the master of the epoch before this node's
+	before  paxos.NodeID // the master of the epoch that precedes this node's epoch
 	cause   events.Cause // why this node leads
 	reason  string
 	ended   events.Event // why the gate last closed; zero after it has reopened
@@ -65,8 +65,8 @@ func (r *reports) setPreviousMaster(master paxos.NodeID) { r.before = master }
 func (r *reports) leave(yes bool)                        { r.leaving = yes }
 
 // elected determines why this node has become the leader, and starts the promotion's timeline from
-// what is known of the previous leader. given means that the previous leader transferred
-// leadership, so the cluster did not wait for a lease to expire.
+// what is known about the previous leader. The parameter given is true if the previous leader
+// transferred leadership, so that the cluster did not wait for a lease to expire.
 func (r *reports) elected(given bool, d *leadership, now time.Time) {
 	began := now
 	switch {
@@ -90,8 +90,8 @@ func (r *reports) elected(given bool, d *leadership, now time.Time) {
 	r.time.mark(markElected, now)
 }
 
-// opened records that the gate has opened, and arranges to record the first commit. The outage
-// began at the end of the last service, which may be several elections ago.
+// opened records that the gate has opened, and arranges to record the first commit. The outage is
+// measured from when a master last accepted writes, which may be several elections ago.
 func (r *reports) opened(epoch uint64, last Service, now time.Time) {
 	took, phases := r.time.finish(now, epoch)
 	r.setMaster(epoch, true)
@@ -176,7 +176,7 @@ func endCause(v *decide.View, leaving bool, reason string) (events.Cause, string
 	return events.CauseHandedOver, reason
 }
 
-// unable records an event when this node becomes unable to be the master.
+// unable records an event when a health problem makes this node unfit to be the master.
 func (r *reports) unable(h *healthState, epoch uint64) {
 	names, reasons := h.unfit()
 	if names != r.unfit && names != "" {

@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func TestEndCause(t *testing.T) {
+func TestEndCauseExplainsWhyMasterSteppedDown(t *testing.T) {
 	serving := func() decide.View {
 		v := decide.View{Self: 1, Member: true, Role: paxos.Voter, Tail: decide.TailAttached}
 		v.Lead = decide.Lead{Leader: 1, Self: true, Lease: true}
@@ -37,7 +37,7 @@ func TestEndCause(t *testing.T) {
 	}
 }
 
-// The outage includes one lease only if the old master stopped responding, and not if it
+// The reported outage includes one lease period if the old master stopped responding, but not if it
 // transferred leadership.
 func TestOutageIncludesLeaseOnlyWithoutTransfer(t *testing.T) {
 	const lease, promotion = 900 * time.Millisecond, 50 * time.Millisecond

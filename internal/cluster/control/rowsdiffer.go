@@ -9,8 +9,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// rowsDiffer records that this node's rows differ from the master's and cannot be repaired. A
-// report about unverified data is ignored as stale, because verification has its own result.
+// rowsDiffer records that this node's rows differ from the master's and cannot be repaired. While
+// the data is unverified, the report is ignored as stale, because verification reports its own
+// result.
 func (l *loop) rowsDiffer(reason string) {
 	switch {
 	case l.clients.gate == decide.GateOpen:
@@ -21,8 +22,9 @@ func (l *loop) rowsDiffer(reason string) {
 	}
 }
 
-// skipped implements Control.Skipped. A server that has been made writable has applied the whole
-// log, so a report about it is stale. So is a report about a loss that an operator has accepted.
+// skipped implements Control.Skipped. It ignores the report as stale if the server has been made
+// writable, because such a server has applied the whole log. It also ignores the report if an
+// operator has accepted the data loss.
 func (l *loop) skipped(reason string) {
 	if l.server.view.Dirty || l.data.accepted || l.data.gap != "" {
 		return
@@ -32,8 +34,9 @@ func (l *loop) skipped(reason string) {
 	l.data.skip(reason)
 }
 
-// refreshRowsDiffer reads what checks have found. A node whose rows cannot be repaired is rebuilt
-// while there is a donor; otherwise it keeps replicating, in case an operator promotes it.
+// refreshRowsDiffer reads the results of consistency checks. A node whose rows cannot be repaired
+// is rebuilt if another member can be cloned. Otherwise it keeps replicating, in case an operator
+// promotes it.
 func (l *loop) refreshRowsDiffer() {
 	d := &l.data
 	if l.authoritative() {
@@ -51,8 +54,9 @@ func (l *loop) refreshRowsDiffer() {
 	}
 }
 
-// authoritative reports whether other members must now have this node's data: it is the master, or an
-// operator has made it the leader of a cluster that replicates from another server.
+// authoritative reports whether this node's data is the reference for the other members. That is
+// the case if it is the master, or if an operator has made it the leader of a cluster that
+// replicates from another server.
 func (l *loop) authoritative() bool {
 	return l.clients.gate == decide.GateOpen || l.data.accepted && l.lead.view.Self && l.outside.view == decide.OutsideFollowed
 }
@@ -94,7 +98,8 @@ func (d *data) found(findings string) { d.findings = findings }
 // distrustRows notes a difference that cannot be repaired.
 func (d *data) distrustRows(reason string) { d.unrepairable = reason }
 
-// auditCloneReason returns the reason for a clone that an unrepairable difference requires.
+// auditCloneReason returns the reason to report when a clone is needed because of an unrepairable
+// difference.
 func (d *data) auditCloneReason() string { return "a consistency check found that " + d.unrepairable }
 
 // postpone defers the replacement of the data.

@@ -15,19 +15,19 @@ import (
 
 const (
 	observeEvery   = 200 * time.Millisecond // the interval at which the server is polled
-	observeIdle    = 500 * time.Millisecond // the interval while it has applied the whole log
-	observeTimeout = 5 * time.Second        // bounds one poll
+	observeIdle    = 500 * time.Millisecond // the polling interval while the server has applied the whole log
+	observeTimeout = 5 * time.Second        // timeout for one poll
 	// healthyAfter is how long a server must run for its crash count to be reset.
 	healthyAfter = time.Minute
-	// maxDataFaults is how many consecutive crashes, without a healthy minute in between, mark the
-	// server's data as damaged.
+	// maxDataFaults is the number of consecutive crashes after which the server's data is
+	// considered damaged. A minute of healthy operation resets the count.
 	maxDataFaults = 4
 	// maxApplyFailures is how many consecutive times replication must stop on a data difference
 	// before the data is replaced.
 	maxApplyFailures = 5
 	// resumeTimeout is how long a server has to resume once its full disk has free space again.
-	// diskFullWindow is how long a stall is attributed to the full disk; it exceeds MySQL's own
-	// wait.
+	// diskFullWindow is how long afterward a stall is still attributed to the full disk. It is
+	// longer than MySQL's own retry interval.
 	resumeTimeout  = 3 * time.Second
 	diskFullWindow = 90 * time.Second
 )
@@ -39,9 +39,9 @@ type server struct {
 	run         int // generation of the process; results from older generations are dropped
 	waitUntil   time.Time
 	startedAt   time.Time
-	replicaAt   time.Time // when a broken replica may be started again
+	replicaAt   time.Time // when stopped replication may be restarted
 	replicaFail int
-	applyFails  bool // the last stop was an error of the applier
+	applyFails  bool // replication last stopped because of an applier error
 	faults      int  // consecutive crashes that may be due to damaged data
 
 	observing    bool
@@ -49,13 +49,13 @@ type server struct {
 	seenAt       time.Time
 	applied      appliedTracker
 	counted      paxos.Instance // the log position through which the backlog is counted
-	movedAt      time.Time      // when it was last seen to apply a transaction
-	backlogSince time.Time      // since when it has been replicating with a backlog
-	diskFullAt   time.Time      // when its data disk was last seen full
-	diskFullRun  int            // the process generation at that time
+	movedAt      time.Time      // when the server was last seen to apply a transaction
+	backlogSince time.Time      // since when the server has been replicating with a backlog
+	diskFullAt   time.Time      // when the data disk was last seen full
+	diskFullRun  int            // the process generation when the disk was last seen full
 }
 
-// prepare records the state changes that apply from the start of a slow action.
+// prepare records the state changes that take effect as soon as a slow action starts.
 func (s *server) prepare(k decide.Kind) {
 	switch k {
 	case decide.KindInitEngine:
@@ -97,7 +97,8 @@ func (s *server) succeeded(k decide.Kind, now time.Time) {
 	}
 }
 
-// failed reverts the changes of prepare. A failed start is handled as a crash.
+// failed reverts what server.prepare recorded for a slow action that has failed. A failed start is
+// handled as a crash.
 func (s *server) failed(k decide.Kind) {
 	switch k {
 	case decide.KindInitEngine:
@@ -105,7 +106,7 @@ func (s *server) failed(k decide.Kind) {
 	case decide.KindStopEngine:
 		s.view.State = decide.EngineRunning
 	case decide.KindMakeWritable, decide.KindFence:
-		s.view.Writable, s.view.Fenced = false, false // the statement may still take effect
+		s.view.Writable, s.view.Fenced = false, false // the mode is unknown, because the failed statement may still take effect
 	case decide.KindSetAside:
 		s.faults = 0 // the data is not known to be damaged, so retry the server first
 	}
@@ -134,7 +135,8 @@ func (s *server) killedAtStart() {
 	}
 }
 
-// crashed records an unexpected exit. refused is how long the supervisor delays the next start.
+// crashed records an unexpected exit. The parameter refused is how long the supervisor delays the
+// next start.
 func (s *server) crashed(reason string, refused time.Duration, now time.Time) {
 	s.view.State, s.view.Reason = decide.EngineCrashed, reason
 	s.view.Crashes++
@@ -151,15 +153,16 @@ func (s *server) replaced() {
 
 // harmless lists exit reasons that do not indicate damaged data: the server was killed, its start
 // timed out or was refused, its disk is full, or an option that is fixed at initialization has
-// changed. A new data directory would accept such an option, and then differ from the other
-// members'.
+// changed. In the last case, replacing the data would do harm: a new data directory would accept
+// the changed option, and then differ from the other members' data.
 var harmless = []string{
 	"signal: killed", "signal: terminated", "does not answer", "context canceled", "deadline exceeded", "replaced by another series",
 	"no space left on device", "disk is full", "disk full",
 	"different lower_case_table_names settings", "innodb_page_size start-up parameter",
 }
 
-// damagedHeader accompanies the page size error if the page size was read from a damaged file.
+// damagedHeader is text that appears with InnoDB's page size error if the page size was read from a
+// damaged file.
 const damagedHeader = "space id in fsp header"
 
 // countFault counts an exit that may be due to damaged data.
@@ -205,8 +208,9 @@ func (s *server) stuckAfterDiskFull(diskFull, silent bool, now time.Time) bool {
 	return lacks && now.Sub(s.diskFullAt) > resumeTimeout && now.Sub(s.movedAt) > resumeTimeout
 }
 
-// beginPoll reports whether a poll of the server is due and none is in flight, and if so marks one
-// as in flight. through is the end of the log.
+// beginPoll reports whether to poll the server now, and if so marks the poll as in flight. It
+// returns false if no poll is due, or if a poll is already in flight. The parameter through is the
+// end of the log.
 func (s *server) beginPoll(now time.Time, through paxos.Instance) bool {
 	pause := observeEvery
 	if s.counted == through && s.view.Behind == 0 && s.view.Replica != decide.ReplicaBroken {
@@ -225,8 +229,9 @@ func (s *server) endPoll(run int) bool {
 	return run == s.run && s.view.State == decide.EngineRunning
 }
 
-// recordProgress records the server's GTID set, and the end of the log at that time or later.
-// errant means that the log is complete enough to detect errant transactions.
+// recordProgress records the server's GTID set, and the end of the log as sampled at the same time
+// or later. The parameter errant is true if the log is complete enough to detect errant
+// transactions.
 func (s *server) recordProgress(o Observation, end logSample, errant bool) {
 	if s.seen.Executed == nil || !s.seen.Executed.Equal(o.Executed) {
 		s.movedAt = end.at
@@ -250,10 +255,10 @@ func (s *server) cannotApply() bool {
 func (s *server) reconcile(o Observation, now time.Time, log *slog.Logger) (differs bool) {
 	e := &s.view
 	if e.Writable && o.ReadOnly {
-		e.Writable = false // an abandoned SET of super_read_only took effect late
+		e.Writable = false // an abandoned statement that turns super_read_only on took effect late
 	}
 	if e.Fenced && !o.ReadOnly {
-		e.Fenced = false // the reverse
+		e.Fenced = false // an abandoned statement that turns super_read_only off took effect late
 	}
 	if e.Replica == decide.ReplicaOff {
 		return false
@@ -290,7 +295,7 @@ func (s *server) reconcile(o Observation, now time.Time, log *slog.Logger) (diff
 // hasApplied records whether the server has applied everything before this node's epoch.
 func (s *server) hasApplied(yes bool) { s.view.Applied = yes }
 
-// at returns the server's part of the view at the given time.
+// at returns the server's state at the given time, for decide.View.
 func (s *server) at(now time.Time) decide.Engine {
 	e := s.view
 	e.Wait, e.ReplicaWait = until(s.waitUntil, now), until(s.replicaAt, now)
@@ -299,8 +304,8 @@ func (s *server) at(now time.Time) decide.Engine {
 
 func until(t, now time.Time) time.Duration { return max(0, t.Sub(now)) }
 
-// backoff returns the delay after the nth consecutive failure: none after the first, then doubling
-// from 100 ms to 15 s.
+// backoff returns the delay after the nth consecutive failure. There is no delay after the first
+// failure. The delay then doubles from 100 ms up to 15 s.
 func backoff(n int) time.Duration {
 	if n <= 1 {
 		return 0

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// Crashes with other causes, such as a full disk, must not mark the data as damaged.
+// A crash that is not caused by the data, for example by a full disk, must not mark the data as
+// damaged.
 func TestExitReasonsThatIndicateDamagedData(t *testing.T) {
 	for reason, want := range map[string]bool{
 		"exit status 1: [ERROR] [MY-012960] [InnoDB] Cannot create redo log files":                                     true,

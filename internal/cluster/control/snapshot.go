@@ -49,7 +49,8 @@ type announcedState struct {
 	leader paxos.NodeID
 	epoch  uint64
 	state  api.State
-	// applied is zero during a catch-up, so that its end is announced immediately.
+	// applied is zero while the server has a backlog, so that catching up changes it and triggers
+	// an announcement.
 	applied paxos.Instance
 }
 
@@ -66,7 +67,8 @@ func (s *Snapshot) announcedState() announcedState {
 // Serves reports whether this node is the master and admits clients.
 func (s *Snapshot) Serves() bool { return s.View.Gate == decide.GateOpen }
 
-// InMode reports whether this node is serving and its server is in the given mode.
+// InMode reports whether this node is the serving master, and its server is read-only or writable
+// as specified.
 func (s *Snapshot) InMode(readOnly bool) bool {
 	v := &s.View
 	if !s.Serves() || v.ReadOnly != readOnly || v.Busy == decide.KindMakeWritable || v.Busy == decide.KindFence {

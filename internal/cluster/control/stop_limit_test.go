@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/decide"
 )
 
-func TestStopDeadlineDoesNotShortenTheShutdown(t *testing.T) {
+func TestStopDeadlineDoesNotInterruptServerShutdown(t *testing.T) {
 	var p requests
 	now := time.Now()
 	p.stop(now.Add(5 * time.Second))

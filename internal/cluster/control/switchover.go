@@ -14,7 +14,7 @@ import (
 
 // Timeouts of the switchover at shutdown.
 const (
-	DrainLimit = 2 * time.Second // after this, open transactions are aborted
+	DrainLimit = 2 * time.Second // how long open transactions may continue before they are aborted
 	stopGrace  = 2 * time.Second // extra time for the loop to act on the shutdown deadline itself
 )
 
@@ -23,8 +23,8 @@ var ErrStopped = errors.New("this node is shutting down")
 
 // requests holds the pending operator requests: a switchover, a forced promotion, and a shutdown.
 type requests struct {
-	switchover *switchover    // nil: none
-	promotion  *promotion     // nil: none
+	switchover *switchover    // nil if no switchover is requested
+	promotion  *promotion     // nil if no forced promotion is requested
 	quietAt    paxos.Instance // the log's end when the server became read-only for a switchover
 	stopping   bool
 	stopAt     time.Time
@@ -32,16 +32,16 @@ type requests struct {
 
 // switchover is a switchover request in progress.
 type switchover struct {
-	target     paxos.NodeID // zero: the best follower
+	target     paxos.NodeID // zero means the best follower
 	accepted   bool
 	deadline   time.Time
 	drain      time.Duration // how long transactions may stay open once the target has caught up
 	drainUntil time.Time     // zero until the target has caught up
-	drainLimit time.Time     // the latest drainUntil
+	drainLimit time.Time     // the limit up to which drainUntil may be extended
 	begun      time.Time
 	approach   context.CancelFunc // non-nil while the target is catching up
 	far        bool               // the target did not catch up in time
-	appliedBy  paxos.NodeID       // the target, once it has executed everything
+	appliedBy  paxos.NodeID       // set to the target once it has applied the whole log
 	answer     chan error         // capacity 1
 }
 
@@ -54,9 +54,9 @@ func (p *requests) accept(target paxos.NodeID) {
 	p.switchover.accepted, p.switchover.target, p.quietAt = true, target, 0
 }
 
-// begin lets the target apply most of its backlog while clients continue to write, so that they
-// need not wait for it. A target that has not caught up after half of the timeout is too far
-// behind.
+// begin lets the target apply most of its backlog while clients continue to write, so that clients
+// need not wait for the catch-up. A target that has not caught up after half of the timeout counts
+// as too far behind.
 func (s *switchover) begin(ctx context.Context, o *Options, loop inbox, now time.Time) {
 	if o.Approach == nil {
 		s.approached(false, now)
@@ -77,8 +77,8 @@ func (s *switchover) approached(far bool, now time.Time) {
 	s.drainLimit = now.Add(until(s.deadline, now) / 2)
 }
 
-// extendDrain postpones the end of a drain while sessions are still migrating, which takes seconds for
-// thousands of them. Half of the switchover's time remains for the later steps.
+// extendDrain postpones the drain deadline while sessions are still migrating, because thousands of
+// sessions take seconds to migrate. It leaves half of the switchover's time for the later steps.
 func (p *requests) extendDrain(progress time.Time) {
 	if s := p.switchover; s != nil && !s.drainUntil.IsZero() {
 		extension := min(progress.Add(s.drain/4).Sub(s.drainUntil), s.drainLimit.Sub(s.drainUntil))
@@ -102,7 +102,8 @@ func (p *requests) hasApplied(id paxos.NodeID, applied paxos.Instance, alive boo
 	return alive && p.quietAt != 0 && applied >= p.quietAt || p.switchover != nil && p.switchover.appliedBy == id
 }
 
-// at returns the switchover's part of the view at the given time, or nil if there is none.
+// at returns the switchover's state at the given time, for decide.View. It returns nil if no
+// switchover is requested.
 func (p *requests) at(now time.Time) *decide.Switchover {
 	s := p.switchover
 	if s == nil {
@@ -136,8 +137,9 @@ func (p *requests) timeout(k decide.Kind, now time.Time) time.Duration {
 	return limit
 }
 
-// Switchover makes a member the master, or the best one if to is 0, and returns when that has
-// finished. It is aborted after limit. Open transactions are aborted after drain.
+// Switchover makes the given member the master, and returns when the switchover has finished.
+// Member 0 means the best follower. The parameter limit is the timeout for the whole switchover,
+// and drain is how long open transactions may continue before they are aborted.
 func (c *Control) Switchover(ctx context.Context, to paxos.NodeID, limit, drain time.Duration) error {
 	l := c.l
 	answer := make(chan error, 1)
@@ -177,8 +179,8 @@ func (l *loop) endSwitchover(p decide.Problem) {
 	sw.answer <- api.Refused(p.Name, p.Reason, p.Hint)
 }
 
-// writesDrained records the end of the log now that writes have stopped, and asks the target of a
-// switchover to confirm when it has applied it.
+// writesDrained records the end of the log now that writes have stopped. It asks the target of a
+// switchover to confirm when it has applied the log through that position.
 func (l *loop) writesDrained() {
 	at := l.o.Consensus.Chosen()
 	l.requests.quiet(at)
@@ -198,15 +200,15 @@ func (l *loop) writesDrained() {
 		defer cancel()
 		if err := l.o.AwaitApplied(ctx, sw.target, at); err != nil {
 			l.log.Debug("target did not confirm the switchover", telemetry.KeyTo, uint64(sw.target), telemetry.KeyError, err)
-			return // its announcements carry the same information, only later
+			return // the target's periodic announcements carry the same information, only later
 		}
 		l.post(func() { sw.appliedBy = sw.target })
 	}()
 }
 
 // Stop shuts the node down: it transfers leadership if another member is able to lead, then stops
-// the server. It returns when Run is about to return, or after limit. A shutdown of the server that
-// has started by then is allowed to finish.
+// the server. It returns when Run is about to return, or when the time limit expires. If the server
+// is already shutting down by then, Stop lets it finish.
 func (c *Control) Stop(limit time.Duration) {
 	l := c.l
 	at := time.Now().Add(limit)
@@ -227,7 +229,7 @@ func (c *Control) Stop(limit time.Duration) {
 	l.post(func() {
 		l.requests.stop(at)
 		if l.work.busy == decide.KindFetchCopy {
-			l.work.abort() // a clone would delay the shutdown, and starts over anyway
+			l.work.abort() // a running clone would delay the shutdown, and must start over after a restart anyway
 		}
 	})
 	ended := func(within time.Duration) bool {
@@ -242,7 +244,7 @@ func (c *Control) Stop(limit time.Duration) {
 		return
 	}
 	if s := c.Last(); s != nil && s.View.Busy == decide.KindStopEngine && ended(actionTimeouts[decide.KindStopEngine]) {
-		return // a large buffer pool takes longer to flush
+		return // the server needed the extra time, for example to flush a large buffer pool
 	}
 	l.log.Error("shutdown timed out: killing mysqld", telemetry.KeyHint, "no data is lost; mysqld's error log shows what it was waiting for")
 }

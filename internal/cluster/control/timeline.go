@@ -12,9 +12,9 @@ import (
 const (
 	markDetected = "detected"      // the old leader's lease has expired on this node; omitted after a transfer
 	markElected  = "elected"       // this node leads
-	markReady    = "ready"         // it knows all previously chosen entries
-	markEpoch    = "epoch_chosen"  // its epoch value was read back from the log
-	markApplied  = "applied"       // the server has executed everything before it
+	markReady    = "ready"         // this node knows all previously chosen entries
+	markEpoch    = "epoch_chosen"  // this node's epoch entry was read back from the log
+	markApplied  = "applied"       // the server has executed everything before the epoch
 	markStopped  = "replica_off"   // replication is off
 	markAttached = "tail_attached" // the tail is attached
 	markWritable = "writable"      // the server accepts writes
@@ -32,7 +32,7 @@ type timeline struct {
 	seen  map[string]bool
 }
 
-// begin starts a new promotion at the time of its cause.
+// begin starts the timeline of a new promotion, at the time of the event that caused the promotion.
 func (t *timeline) begin(cause string, at time.Time) {
 	t.start, t.last = at, at
 	t.steps = append(t.steps[:0:0], slog.String(telemetry.KeyReason, cause))
@@ -50,7 +50,8 @@ func (t *timeline) mark(name string, now time.Time) {
 	t.last = now
 }
 
-// finish reports the promotion, once, and returns how long it and its phases took.
+// finish logs the completed promotion once, and returns its total duration and the duration of each
+// phase.
 func (t *timeline) finish(now time.Time, epoch uint64) (time.Duration, []events.Phase) {
 	if t.seen == nil {
 		return 0, nil

@@ -12,7 +12,7 @@ func TestTimelineReportsEachPhaseOnce(t *testing.T) {
 	var out bytes.Buffer
 	at := time.Unix(100, 0)
 	tl := timeline{log: slog.New(slog.NewTextHandler(&out, nil))}
-	tl.mark(markReady, at) // nothing has begun
+	tl.mark(markReady, at) // ignored, because no promotion has begun
 	tl.begin("the old leader is gone", at)
 	tl.mark(markElected, at.Add(time.Second))
 	tl.mark(markElected, at.Add(2*time.Second))

@@ -7,10 +7,10 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/decide"
 )
 
-// work tracks the slow action in progress and the last one that failed.
+// work tracks the slow action in progress, and the last slow action that failed.
 type work struct {
 	busy      decide.Kind
-	cancel    context.CancelFunc // nil when there is none
+	cancel    context.CancelFunc // nil if no action is in progress
 	steps     int                // incremented at each start and end of an action
 	failure   decide.Failure
 	failUntil time.Time
@@ -26,7 +26,8 @@ func (w *work) end() {
 	w.steps++
 }
 
-// abort cancels the action in progress. It stays in progress until finished is called.
+// abort cancels the action in progress. The action counts as in progress until loop.finished is
+// called.
 func (w *work) abort() {
 	if w.cancel != nil {
 		w.cancel()
@@ -53,7 +54,7 @@ func (w *work) failed(k decide.Kind, err error, now time.Time) {
 func (w *work) clearFailure() { w.failure = decide.Failure{} }
 func (w *work) resetBackoff() { w.failure, w.failUntil = decide.Failure{}, time.Time{} }
 
-// at returns the last failure's part of the view at the given time.
+// at returns the last failure, with its remaining backoff at the given time, for decide.View.
 func (w *work) at(now time.Time) decide.Failure {
 	f := w.failure
 	f.Wait = until(w.failUntil, now)
