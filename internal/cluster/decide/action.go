@@ -75,11 +75,12 @@ type (
 	// StopReplica stops replication. The replication configuration remains until the next
 	// StartReplica replaces it, because resetting it would only slow down a failover.
 	StopReplica struct{}
-	// ProposeEpoch proposes the epoch value of this term.
+	// ProposeEpoch proposes the log entry that begins this term's epoch.
 	ProposeEpoch struct{ Number uint64 }
-	// AttachTail attaches the semi-sync replica, announcing exactly the chosen set.
+	// AttachTail connects the tail to the server as its semi-sync replica. The tail presents
+	// exactly the chosen transactions as its GTID set.
 	AttachTail struct{ Epoch uint64 }
-	// DetachTail stops the tail, or cleans up after one that has failed.
+	// DetachTail stops the tail, or cleans up after a tail that has failed.
 	DetachTail struct{}
 	// MakeWritable clears super_read_only.
 	MakeWritable struct{}
@@ -101,7 +102,7 @@ type (
 		Reason string
 		Brief  bool
 	}
-	// Drain lets sessions finish their transactions and delays new ones.
+	// Drain lets sessions finish their open transactions, and delays new transactions.
 	Drain struct{}
 	// OpenReads admits sessions to the read-only port.
 	OpenReads struct{}

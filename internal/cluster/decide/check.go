@@ -21,7 +21,7 @@ func Check(v View, actions []Action) error {
 
 type checker struct {
 	v      *View
-	closed bool // the gate is closed at this point of the list
+	closed bool // the gate is closed after the actions checked so far
 	slow   bool
 	killed bool
 }

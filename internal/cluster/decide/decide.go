@@ -10,8 +10,8 @@ import (
 // Timeouts and thresholds of the decisions.
 const (
 	// LeaseGrace is how long a leader may be without a lease before its server is killed. The gate
-	// is closed throughout; the grace period only avoids a restart if the lease is renewed under
-	// the same ballot.
+	// is closed throughout. The grace period serves only to avoid a server restart if the lease is
+	// renewed under the same ballot.
 	LeaseGrace = time.Second
 	// MaxFailures is how many consecutive times a step of a promotion may fail before leadership is
 	// transferred to another member.
@@ -20,16 +20,17 @@ const (
 	// precede its epoch, before it looks for a member with a smaller backlog. It is longer than a
 	// leadership transfer takes.
 	CatchUpTimeout = time.Second
-	// MinBacklogAdvantage is by how many transactions a member's backlog must be smaller for
-	// leadership to be transferred to it, unless it has no backlog. A server applies about that
-	// many in a second.
+	// MinBacklogAdvantage is how many fewer transactions a member must have in its backlog than the
+	// leader for leadership to be transferred to it. The minimum does not apply to a member without
+	// a backlog. A server applies about this many transactions per second.
 	MinBacklogAdvantage = 2000
-	// applyRate is the assumed number of transactions per second with which a
-	// candidate catches up; maxDelay limits the delay derived from it.
+	// applyRate is the assumed number of transactions per second at which a candidate applies its
+	// backlog. A candidate's election delay is derived from it, up to maxDelay.
 	applyRate = 2000
 	maxDelay  = 3 * time.Second
 	delayStep = 50 * time.Millisecond
-	// rankDelay is added to the election delay for each member that is preferred as the master.
+	// rankDelay is added to a node's election delay once for each member that the operator prefers
+	// to it as the master.
 	rankDelay = 150 * time.Millisecond
 	// unverifiedDelay is added to the election delay of a candidate with unverified data.
 	unverifiedDelay = time.Second
@@ -40,7 +41,7 @@ type plan struct {
 	v       *View
 	actions []Action
 	slow    bool // a slow action is planned
-	closing bool // the gate is closed, or closed earlier in this plan
+	closing bool // the gate is already closed, or an earlier action in this plan closes it
 	opening bool // the gate is opened by this plan
 }
 
@@ -62,7 +63,8 @@ func Decide(v View) []Action {
 
 func (p *plan) do(a Action) { p.actions = append(p.actions, a) }
 
-// doSlow plans a slow action, unless one is in progress or this one is in backoff after a failure.
+// doSlow plans a slow action, unless another slow action is in progress or this action is in
+// backoff after a failure.
 func (p *plan) doSlow(a Action) {
 	f := p.v.Failed
 	if p.slow || p.v.Busy != "" || (f.Action == a.Kind() && f.Wait > 0) {
@@ -81,8 +83,8 @@ func (p *plan) closeGate(reason string) {
 	}
 }
 
-// kill closes the gate and then kills the server. That cancels the slow action in progress, and no
-// further one is planned for the dying server.
+// kill closes the gate and then kills the server. Killing cancels the slow action in progress, and
+// no further slow action is planned for the dying server.
 func (p *plan) kill(reason string) {
 	p.closeGate(reason)
 	p.slow = true
@@ -90,8 +92,8 @@ func (p *plan) kill(reason string) {
 	p.v.Engine.State = EngineStopping
 }
 
-// guard enforces safety: it closes the gate and kills a dirty server when required. It runs first
-// and depends on no other step.
+// guard enforces safety: when required, it closes the gate and kills a dirty server (a server that
+// may hold in-doubt transactions). It runs first and depends on no other step.
 func (p *plan) guard() {
 	v := p.v
 	if reason := v.closeReason(); reason != "" {
@@ -105,7 +107,8 @@ func (p *plan) guard() {
 	}
 }
 
-// normalize conservatively marks a writable or fenced server as dirty.
+// normalize conservatively marks a writable or fenced server as dirty, meaning that it may hold
+// in-doubt transactions.
 func (v *View) normalize() {
 	v.Engine.Dirty = v.Engine.Dirty || v.Engine.Writable || v.Engine.Fenced
 }
@@ -141,7 +144,7 @@ func (v *View) closeReason() string {
 	return ""
 }
 
-// killReason returns why a dirty server must be killed, or "".
+// killReason returns why a server that may hold in-doubt transactions must be killed, or "".
 func (v *View) killReason() string {
 	switch {
 	case !v.Lead.Self:
@@ -271,7 +274,7 @@ func (p *plan) engineUp() bool {
 	return false
 }
 
-// follow keeps the server a replica of the node's own log.
+// follow plans the steps that make the server replicate from the node's own log.
 func (p *plan) follow() {
 	v := p.v
 	if p.rebuild() {
@@ -321,7 +324,7 @@ func (p *plan) stop() {
 	switch {
 	case v.Engine.Dirty && v.StopLeft > 0:
 		p.doSlow(MakeReadOnly{})
-	case v.Engine.Dirty: // killed by the guard
+	case v.Engine.Dirty: // plan.guard kills the server
 	case v.Tail != TailOff:
 		p.doSlow(DetachTail{})
 	case v.StopLeft <= 0:
@@ -373,7 +376,7 @@ func (p *plan) candidacy() {
 			want.Delay = maxDelay // let other members be elected first
 		}
 		if v.Restore.Unproved && !v.Restore.Accepted {
-			want.Delay = maxDelay + unverifiedDelay // after deprioritized members, too
+			want.Delay = maxDelay + unverifiedDelay // wait even longer than deprioritized members
 		}
 	}
 	if want != v.Candidacy {

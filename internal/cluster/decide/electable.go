@@ -8,10 +8,12 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A member that has restarted takes no part in elections for one lease, because it may have granted
-// one that it no longer remembers. Transferring leadership during that time would stop writes.
+// A member that has restarted takes no part in elections for one lease period, because it may have
+// granted a lease that it no longer remembers. Transferring leadership during that time would stop
+// writes.
 
-// electableIn returns the time until a member and a majority take part in elections.
+// electableIn returns the time until the target can be elected, which requires both the target and
+// a majority of the voters to take part in elections.
 func (v *View) electableIn(target Peer) time.Duration {
 	voters, waits := 1, []time.Duration{0} // the leader itself
 	for _, p := range v.Peers {
@@ -29,13 +31,15 @@ func (v *View) electableIn(target Peer) time.Duration {
 // switchReserve is the time that must remain for a switchover itself after waiting for its target.
 const switchReserve = 3 * time.Second
 
-// electableInTime reports whether the requested switchover can wait for a member.
+// electableInTime reports whether the target becomes electable early enough for the requested
+// switchover to finish in time.
 func (v *View) electableInTime(target Peer) bool {
 	return v.electableIn(target) <= max(v.Switch.Left-switchReserve, 0)
 }
 
-// switchTarget chooses the target of a switchover that names none. It waits for a restarted member
-// only if that one is preferred, or if no other is ready.
+// switchTarget chooses the target of a switchover that does not specify a target. It chooses a
+// recently restarted member, which means waiting, only if that member is preferred or no other
+// member is ready.
 func (v *View) switchTarget() paxos.NodeID {
 	best, _ := v.peer(v.best())
 	if later, ok := v.peer(v.bestOf(v.electableInTime)); ok && (best.Barred > 0 || later.Rank < best.Rank) {

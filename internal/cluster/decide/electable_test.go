@@ -11,7 +11,7 @@ import (
 func TestSwitchoverWaitsForRestartedMembers(t *testing.T) {
 	const soon, late = time.Second, time.Minute
 	for name, c := range map[string]struct {
-		barred            []time.Duration // of members 2, 3, ...
+		barred            []time.Duration // Peer.Barred for members 2, 3, and so on
 		target, preferred paxos.NodeID
 		want              string
 	}{

@@ -7,15 +7,15 @@ import (
 )
 
 // Ineligible returns why this node must not be promoted, or "". An ineligible node still votes, and
-// sends its log to a candidate that lacks entries. A server that has been made writable is exempt,
-// because its data is authoritative, and so is one that an operator has chosen.
+// sends its log to a candidate that lacks entries. A node is never ineligible if its server has
+// been made writable, because its data is then authoritative, or if an operator has chosen it.
 func (v *View) Ineligible() string {
 	switch r := v.Restore; {
 	case v.Engine.Dirty || r.Accepted:
 		return ""
 	case r.Differs != "":
 		return r.Differs
-	case r.Unproved && v.Outside == OutsideNone && v.verifiedMayReturn(): // with an external source, a leader is not promoted
+	case r.Unproved && v.Outside == OutsideNone && v.verifiedMayReturn(): // with an external source, unverified data may lead, because the leader is not promoted
 		return "its data is new and has not been verified against a master, and a member with verified data may return"
 	}
 	return ""

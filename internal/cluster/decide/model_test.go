@@ -10,7 +10,7 @@ import (
 )
 
 // model simulates the control loop without I/O: it applies actions to the view only. Fast actions
-// take effect immediately, and a slow one when done is called.
+// take effect immediately. A slow action takes effect when model.done is called.
 type model struct{ v View }
 
 func (m *model) apply(a Action) {
@@ -116,7 +116,7 @@ func (m *model) fail(reason string) {
 	v.Failed.Times++
 	v.Failed.Wait, v.Failed.Reason = 100*time.Millisecond, reason
 	if v.Busy == KindMakeReadOnly || v.Busy == KindFence || v.Busy == KindMakeWritable {
-		v.Engine.Writable, v.Engine.Fenced = false, false // unknown; still dirty
+		v.Engine.Writable, v.Engine.Fenced = false, false // the mode is unknown, and the server stays dirty
 	}
 	v.Busy = ""
 }
@@ -144,7 +144,7 @@ func (m *model) set(key string, vals []string) error {
 		if v.Lead.Leader == v.Self && n != 0 {
 			v.Lead.Self, v.Lead.Ready, v.Lead.Lease = true, true, true
 		}
-		v.Epoch.State, v.Epoch.Own = EpochNone, 0 // another ballot
+		v.Epoch.State, v.Epoch.Own = EpochNone, 0 // a new ballot resets the epoch
 	case "wants":
 		v.Wants = map[string]paxos.Role{"voter": paxos.Voter, "witness": paxos.Witness, "learner": paxos.Learner}[val]
 	case "lease":
@@ -198,7 +198,7 @@ func (m *model) setMore(key, val string, n uint64, yes bool, d time.Duration) er
 		v.Restore.Need, v.Restore.Reason = map[string]Need{"place": NeedPlace, "copy": NeedCopy, "fresh": NeedFresh}[val], "it lacks what no log has"
 	case "outside": // the state of replication from an external server
 		now := map[string]Outside{"none": OutsideNone, "followed": OutsideFollowed, "leaves": OutsideCutover}[val]
-		if now == OutsideNone { // see package control
+		if now == OutsideNone { // the end of external replication ends the epoch, as in package control
 			v.Epoch.State, v.Engine.Applied = EpochSpent, false
 		}
 		v.Outside = now

@@ -15,7 +15,7 @@ const (
 )
 
 // Probation damps flapping: a member that was recently unable to lead is elected only if no other
-// member is. The zero value describes a member that has always been healthy.
+// member can be. The zero value describes a member that has always been healthy.
 type Probation struct {
 	// Times counts how often the member has recently become unhealthy.
 	Times int
@@ -25,9 +25,9 @@ type Probation struct {
 	forget time.Duration
 }
 
-// Note records whether the member is currently fit to lead. now is the reading of any monotonic
-// clock. Note returns the remaining probation: the full period while the member is unfit, and zero
-// once it is over.
+// Note records whether the member is currently fit to lead. The parameter now is the reading of any
+// monotonic clock. Note returns the remaining probation time: the full period while the member is
+// unfit, and zero once the probation is over.
 func (p *Probation) Note(now time.Duration, fit bool) time.Duration {
 	if fit {
 		p.unfit = false

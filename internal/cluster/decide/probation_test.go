@@ -16,7 +16,7 @@ func TestProbationDoublesAndResets(t *testing.T) {
 		if left := p.Note(now, false); left != want {
 			t.Fatalf("occurrence %d: probation of %v, not %v", p.Times, left, want)
 		}
-		now += time.Hour // while it is unfit the probation does not run
+		now += time.Hour // time spent unfit does not count toward the probation
 		if left := p.Note(now, false); left != want {
 			t.Fatalf("the probation elapses while the member is unfit: %v left", left)
 		}

@@ -2,7 +2,7 @@ package decide
 
 import "github.com/phxsql/phxsql/paxos"
 
-// lead plans the next step from leadership to an open gate.
+// lead plans a leader's next step toward becoming the master.
 func (p *plan) lead() {
 	v := p.v
 	if v.Lead.HandingOver != 0 {
@@ -37,7 +37,7 @@ func (p *plan) lead() {
 		return
 	}
 	if !v.current() || !v.Engine.Applied || v.Ineligible() != "" {
-		p.follow() // until everything before the epoch is executed, or another member can take over
+		p.follow() // keep replicating until everything before the epoch is executed, or another member can take over
 		return
 	}
 	p.promote()
@@ -81,8 +81,8 @@ func (p *plan) promote() {
 	}
 }
 
-// unfit returns why a leader should transfer leadership, or "". It remains the leader if no other
-// member is able to lead.
+// unfit returns why a leader should transfer leadership, or "". The node remains the leader if no
+// other member is able to lead.
 func (v *View) unfit() string {
 	switch {
 	case v.Engine.State != EngineRunning:
@@ -104,13 +104,14 @@ func (v *View) unfit() string {
 	return ""
 }
 
-// stepDown closes the gate, kills a dirty server, and transfers leadership to the best follower. It
-// reports false if there is none.
+// stepDown closes the gate, kills the server if it may hold in-doubt transactions, and transfers
+// leadership to the best follower. It returns false if no follower can take over.
 func (p *plan) stepDown(reason string) bool {
 	return p.stepDownTo(p.v.best(), reason)
 }
 
-// stepDownTo is like stepDown, with a given follower. It reports false if to is zero.
+// stepDownTo is like stepDown, but transfers leadership to the given follower. It returns false if
+// the follower's ID is zero.
 func (p *plan) stepDownTo(to paxos.NodeID, reason string) bool {
 	v := p.v
 	if to == 0 {
@@ -125,8 +126,8 @@ func (p *plan) stepDownTo(to paxos.NodeID, reason string) bool {
 	return true
 }
 
-// yieldIfBetter is like stepDown, for a leader that could continue. It transfers leadership only to
-// a member that is not deprioritized and has little lag.
+// yieldIfBetter is like stepDown, for a leader that is still able to serve. It transfers leadership
+// only to a member that is not deprioritized and has little lag.
 func (p *plan) yieldIfBetter(reason string) bool {
 	to, ok := p.v.peer(p.v.best())
 	if !ok || to.Wary || !to.nearlyCaughtUp() {
@@ -146,7 +147,7 @@ func (p *plan) switchover() {
 		target, refusal := v.validateSwitchover()
 		if refusal.Name != "" {
 			p.do(EndSwitchover{Problem: refusal})
-		} else if t, _ := v.peer(target); v.electableIn(t) == 0 { // until then, clients are unaffected
+		} else if t, _ := v.peer(target); v.electableIn(t) == 0 { // accept only once the target is electable, so that clients are unaffected while it waits
 			p.do(AcceptSwitchover{Target: target})
 		}
 		return
@@ -156,11 +157,13 @@ func (p *plan) switchover() {
 	}
 }
 
-// MaxSwitchBehind is how many transactions a target without low time lag (see Peer.Near) may be
-// behind when a switchover starts. It applies them while the master delays new ones.
+// MaxSwitchBehind is the largest backlog, in transactions, that a target may have when a switchover
+// starts. The limit does not apply if the target's time lag is low; see Peer.Near. The target
+// applies the backlog while the master delays new transactions.
 const MaxSwitchBehind = 5000
 
-// targetBehind rejects a target whose backlog would make clients wait too long.
+// targetBehind is the refusal for a switchover target whose backlog would make clients wait too
+// long.
 var targetBehind = Problem{Name: "target_behind", Reason: "the target has not executed enough of the log",
 	Hint: "wait until its replication lag in 'phxsql status' is low"}
 

@@ -158,8 +158,8 @@ func (m *model) advance() {
 	v.Failed.Wait = 0
 }
 
-// The invariants hold for any sequence of events. Once the events stop, the only able member of the
-// cluster serves.
+// The invariants hold for any sequence of events. Once the events stop, the node becomes the master
+// if it is the only member able to lead.
 func TestRandomScenarios(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := &model{v: View{Self: 1, Member: true, Role: paxos.Voter}}
@@ -193,9 +193,9 @@ func TestRandomScenarios(t *testing.T) {
 	})
 }
 
-// For any apply rates and any announcement delays, leadership is transferred to a member with a
-// smaller backlog only a few times, and never away from a server without a backlog.
-func TestBacklogTransfersTerminate(t *testing.T) {
+// Leadership transfers to members with a smaller backlog stop after a few steps, for any apply
+// rates and announcement delays. A leader without a backlog never transfers leadership.
+func TestLeadershipTransfersForBacklogTerminate(t *testing.T) {
 	const tick, most = 250 * time.Millisecond, 100_000
 	rapid.Check(t, func(t *rapid.T) {
 		backlog, announced, current := map[paxos.NodeID]uint64{}, map[paxos.NodeID]uint64{}, map[paxos.NodeID]bool{}

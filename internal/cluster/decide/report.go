@@ -16,7 +16,8 @@ const Rebuilding = "rebuilding"
 // RowsDiffer is the problem name for a member whose data is known to differ from the master's.
 const RowsDiffer = "rows_differ"
 
-// report emits all current problems. A node's problems are those of its latest decision.
+// report emits all current problems. Each decision's problems replace the problems of the previous
+// decision.
 func (p *plan) report() {
 	for _, h := range p.v.Health {
 		p.do(Report{Problem: h})

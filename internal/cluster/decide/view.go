@@ -25,7 +25,8 @@ type View struct {
 
 	// Outside is the state of replication from an external server, according to the log.
 	Outside Outside
-	// ReadOnly is set while the cluster is in read-only mode: its master serves, but is fenced.
+	// ReadOnly is set while the cluster is in read-only mode: the master serves clients, but has
+	// super_read_only set.
 	ReadOnly bool
 
 	Lead   Lead
@@ -84,7 +85,7 @@ type Lead struct {
 	HandingOver paxos.NodeID
 }
 
-// EpochState is the progress of the epoch value of this node's term.
+// EpochState is the progress of the log entry that begins the epoch of this node's term.
 type EpochState uint8
 
 // The states of an epoch. An epoch belongs to one term: a new ballot resets the state to EpochNone.
@@ -98,9 +99,9 @@ const (
 // Epoch describes this node's epoch and the newest epoch in the log.
 type Epoch struct {
 	State  EpochState
-	Own    uint64       // the number this node proposed, from EpochProposed on
-	Newest uint64       // newest epoch in the chosen log; zero: none
-	Node   paxos.NodeID // the node of the newest epoch
+	Own    uint64       // the epoch number that this node proposed; not set in state EpochNone
+	Newest uint64       // the newest epoch in the chosen log, or zero if there is none
+	Node   paxos.NodeID // the node that began the newest epoch
 }
 
 // EngineState is the lifecycle state of the server process.
@@ -124,7 +125,7 @@ type ReplicaState uint8
 const (
 	ReplicaOff ReplicaState = iota
 	ReplicaRunning
-	ReplicaBroken // configured, but a thread has stopped
+	ReplicaBroken // replication is configured, but one of its threads has stopped
 )
 
 // Engine is the known state of the server.
@@ -146,8 +147,8 @@ type Engine struct {
 
 	Writable bool // super_read_only is known to be off
 	// Fenced is set if the server is ready to serve as a read-only master: super_read_only is on,
-	// and statements that are still logged, such as FLUSH, wait for the log. The server is still
-	// dirty.
+	// and statements that are still logged, such as FLUSH, wait until they are chosen. A fenced
+	// server counts as Dirty.
 	Fenced bool
 	Events bool // scheduled events are on, or may be
 	// Dirty is set if the server may hold in-doubt transactions: it was made writable, and has not
@@ -162,7 +163,7 @@ type Engine struct {
 	// Lagging is how long this leader has waited for the server to apply the transactions that
 	// precede its epoch.
 	Lagging time.Duration
-	// Still is how long a replica with a backlog has applied nothing.
+	// Still is how long the server has applied nothing although it has a backlog.
 	Still time.Duration
 	// Stranded is set if the server's data disk was full and has free space again, but the server
 	// has not resumed applying its backlog.
@@ -193,7 +194,7 @@ const (
 type Rebuild struct {
 	Need   Need
 	Reason string
-	// Lasted is how long the node has had this need.
+	// Lasted is how long the node has needed this kind of rebuild.
 	Lasted time.Duration
 	// Ready is set when a complete clone of another member is waiting next to the server's data.
 	Ready bool
@@ -210,8 +211,8 @@ type Rebuild struct {
 
 func (r Rebuild) active() bool { return r.Need != NeedNothing || r.Ready }
 
-// SettledAfter is how long a need must last before a follower that could take over discards its
-// data. By then, the members know of each other's needs.
+// SettledAfter is how long a follower that could take over from the master waits before it discards
+// its data for a rebuild. By then, the members know which of them need a rebuild.
 const SettledAfter = 3 * time.Second
 
 // lastFollower reports whether this node needs a clone, but is the only follower that could take
@@ -230,7 +231,8 @@ func (v *View) lastFollower() bool {
 }
 
 // hasOnlyCopy reports whether this node is the leader and needs a clone, but no other member has
-// data. Its own data is then used, provided that it contains all chosen transactions.
+// data to clone. The node then keeps using its own data, provided that the data contains all chosen
+// transactions.
 func (v *View) hasOnlyCopy() bool {
 	return v.Lead.Self && v.Restore.Need == NeedCopy && !v.Restore.Ready && !v.HasHealthyPeer() && v.Ineligible() == ""
 }
@@ -273,7 +275,7 @@ type RouteKind uint8
 const (
 	RouteNone    RouteKind = iota // no master is known: sessions wait, then are refused
 	RouteLocal                    // to the local server
-	RouteRemote                   // to the read-write port of Node
+	RouteRemote                   // to the read-write port of the member in Route.Node
 	RouteOutside                  // to the external source server
 )
 
@@ -287,7 +289,7 @@ type Route struct {
 type Failure struct {
 	Action Kind
 	Times  int           // consecutive failures
-	Wait   time.Duration // until it may be retried
+	Wait   time.Duration // time until the action may be retried
 	Reason string
 }
 
@@ -295,33 +297,33 @@ type Failure struct {
 type Peer struct {
 	ID     paxos.NodeID
 	Role   paxos.Role
-	Alive  bool // it has announced itself recently
-	Able   bool // its server is healthy
-	Wary   bool // it is deprioritized: it leads only if no other member does
-	Gate   bool // its gate is open
+	Alive  bool // the peer has announced itself recently
+	Able   bool // the peer's server is healthy
+	Wary   bool // the peer is deprioritized: it leads only if no other member can
+	Gate   bool // the peer's gate is open
 	Rank   int  // see View.Rank
 	Behind uint64
-	// Near is set if its time lag is low, however many transactions it is behind. Under full load,
-	// that number is whatever is written during the lag.
+	// Near is set if the peer's lag in seconds is low, however many transactions it is behind.
+	// Under full load, even a short lag amounts to many transactions.
 	Near bool
-	// Current is set if Behind covers everything that precedes this node's epoch. Only then is
-	// Behind comparable with this node's backlog.
+	// Current is set if the peer's Behind count includes all transactions that precede this node's
+	// epoch. Only then is Behind comparable with this node's backlog.
 	Current bool
-	// Applied is set if it has applied everything in this node's log.
+	// Applied is set if the peer has applied everything in this node's log.
 	Applied bool
-	// Unproved is set if its data is new and has not been verified.
+	// Unproved is set if the peer's data is new and has not been verified.
 	Unproved bool
-	// Rebuilding is set if it needs a clone of another member.
+	// Rebuilding is set if the peer needs a clone of another member.
 	Rebuilding bool
-	// Declined is set if a recent leadership transfer to it has failed.
+	// Declined is set if a recent leadership transfer to the peer has failed.
 	Declined bool
-	// Barred is the time until it takes part in elections after a restart.
+	// Barred is the time until a restarted peer takes part in elections again.
 	Barred time.Duration
 }
 
 // Switchover is a planned change of master, requested from the current master.
 type Switchover struct {
-	Target   paxos.NodeID // zero: the best follower
+	Target   paxos.NodeID // zero means the best follower
 	Accepted bool
 	// Approaching is set while the target applies most of its backlog and clients continue to
 	// write. Far is set if the target did not catch up in time.
@@ -339,7 +341,7 @@ type Problem struct {
 	Hint   string
 	// Severe makes a node unable to lead.
 	Severe bool
-	// Wary deprioritizes a node: it leads only if no other member does. If Yield is also set, a
+	// Wary deprioritizes a node: it leads only if no other member can. If Yield is also set, a
 	// leader transfers leadership to a member that is not deprioritized.
 	Wary, Yield bool
 }
@@ -391,8 +393,8 @@ func (v *View) deprioritized() bool {
 	return slices.ContainsFunc(v.Health, func(h Problem) bool { return h.Wary })
 }
 
-// yields returns the first health problem that makes a leader transfer leadership to a healthy
-// member.
+// yields returns the first health problem for which a leader should transfer leadership to a
+// healthy member.
 func (v *View) yields() (Problem, bool) {
 	for _, h := range v.Health {
 		if h.Yield {
@@ -402,9 +404,10 @@ func (v *View) yields() (Problem, bool) {
 	return Problem{}, false
 }
 
-// best returns the follower that should take over, or zero. It must be alive and able to lead. The
-// order of preference is: not deprioritized, smallest backlog, lowest ID. A healthy follower that
-// can be elected immediately comes first.
+// best returns the follower that should take over, or zero. The follower must be alive and able to
+// lead. Healthy followers that can be elected immediately are considered first. Among the
+// candidates, the order of preference is: not deprioritized, the operator's rank if the lag is low,
+// smallest backlog, lowest ID.
 func (v *View) best() paxos.NodeID {
 	if ready := v.bestOf(func(p Peer) bool { return p.Barred == 0 && !p.Wary && p.nearlyCaughtUp() }); ready != 0 {
 		return ready
@@ -425,9 +428,11 @@ func (v *View) bestOf(suits func(Peer) bool) paxos.NodeID {
 	return best.ID
 }
 
-// lessLaggedPeer returns the best follower whose backlog is so much smaller that it would serve
-// sooner than this leader, once the leader has waited for CatchUpTimeout. Otherwise it returns
-// zero. The transfers terminate: backlogs only shrink while there is no master, and each transfer
+// lessLaggedPeer returns the best follower whose backlog is so much smaller than this leader's that
+// it could serve sooner. It returns zero if there is no such follower, or if the leader has not yet
+// waited for CatchUpTimeout.
+//
+// Leadership cannot move forever: backlogs only shrink while there is no master, and each transfer
 // goes to a member with at most a quarter of the leader's backlog.
 func (v *View) lessLaggedPeer() paxos.NodeID {
 	e := v.Engine
@@ -441,7 +446,7 @@ func (v *View) lessLaggedPeer() paxos.NodeID {
 	})
 }
 
-// before reports whether p is a better leader than another able follower.
+// before reports whether p is a better choice of leader than o. Both must be able to lead.
 func (p Peer) before(o Peer) bool {
 	switch {
 	case p.Wary != o.Wary:
