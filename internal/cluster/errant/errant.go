@@ -1,7 +1,7 @@
 // Package errant adds harmless errant transactions to the replicated log. These are statements such
-// as FLUSH STATUS, which change no data but consume a GTID of a read-only server. The log gets an
-// empty transaction for each, so that all servers have the same GTID set again. A transaction that
-// changes data is not harmless: its server has diverged.
+// as FLUSH STATUS, which change no data but still get a GTID on a read-only server. The log gets an
+// empty transaction for each such GTID, so that all servers have the same GTID set again. An errant
+// transaction that changes data is not harmless: its server has diverged.
 package errant
 
 import (
@@ -27,14 +27,15 @@ import (
 )
 
 const (
-	// fileName stores the harmless GTIDs that are not in the log yet. A server may keep them in
-	// gtid_executed after the binary log that shows their content is gone.
+	// fileName is the file that stores the harmless GTIDs that are not in the log yet. They must be
+	// stored because a server may keep a GTID in gtid_executed after the binary log that shows its
+	// content is gone.
 	fileName = "errant.gtid"
-	// call asks the master for empty transactions.
-	call = "errant" // request
+	// call is the RPC that asks the master to write empty transactions.
+	call = "errant" // takes a request, and returns nothing
 	// askEvery is the retry interval for requests to the master.
 	askEvery = time.Second
-	// maxAsked limits the GTIDs in one request. The rest is sent in the next one.
+	// maxAsked limits the GTIDs in one request. The remaining GTIDs are sent in later requests.
 	maxAsked = 1000
 )
 
@@ -53,8 +54,9 @@ type Options struct {
 	Server func() gtid.UUID
 	// Master reports whether the local server is the cluster's master.
 	Master func() bool
-	// Markers returns GTIDs that are harmless although they are not in the server's binary log: their
-	// changes belong to a transaction that is in the log. See package alter.
+	// Markers returns GTIDs that are harmless although they do not appear in the server's binary
+	// log. Their changes belong to another transaction, which is in the replicated log. See package
+	// alter.
 	Markers func() *gtid.Set
 	Logger  *slog.Logger
 }
@@ -65,7 +67,7 @@ type Keeper struct {
 	wake notify.Wakeup
 
 	mu  sync.Mutex // also held while the binary log is read
-	set *gtid.Set  // harmless, and not in the log
+	set *gtid.Set  // GTIDs that are harmless and not in the log yet
 }
 
 // New reads the stored GTID set, and registers the peer call.
@@ -87,7 +89,7 @@ func New(o Options) (*Keeper, error) {
 
 func (e *Keeper) path() string { return filepath.Join(e.o.Dir, fileName) }
 
-// Harmless returns the subset of the errant transactions in extra that change nothing. It is a
+// Harmless returns those of the given errant transactions that change no data. It is a
 // relay.ErrantFunc.
 func (e *Keeper) Harmless(ctx context.Context, extra *gtid.Set) *gtid.Set {
 	e.mu.Lock()
@@ -111,7 +113,7 @@ func (e *Keeper) Harmless(ctx context.Context, extra *gtid.Set) *gtid.Set {
 	return extra.Minus(extra.Minus(e.set))
 }
 
-// store replaces the set, writing it to disk first. mu is held.
+// store replaces the set of harmless GTIDs, writing it to disk first. The caller holds mu.
 func (e *Keeper) store(set *gtid.Set) {
 	if err := datadir.WriteFile(e.path(), []byte(set.String())); err != nil {
 		e.o.Logger.Warn("harmless errant transactions not recorded", telemetry.KeyError, err)
@@ -120,8 +122,8 @@ func (e *Keeper) store(set *gtid.Set) {
 	e.wake.Send()
 }
 
-// Started drops the GTIDs that the newly started server no longer has, because it will reuse them
-// for other transactions.
+// Started is called after the server has started. It forgets the harmless GTIDs that the server no
+// longer has, because the server will reuse them for other transactions.
 func (e *Keeper) Started(executed *gtid.Set) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -143,8 +145,9 @@ func (e *Keeper) missing() *gtid.Set {
 	return e.set
 }
 
-// Run asks the master to write empty transactions for the missing GTIDs, until ctx is canceled. If
-// this node is the master, its tail has already done that.
+// Run asks the master to write empty transactions for the harmless GTIDs that the log lacks, until
+// ctx is canceled. The master itself sends no request, because its tail has already added such
+// transactions to the log.
 func (e *Keeper) Run(ctx context.Context) {
 	t := retry.NewTicker(askEvery)
 	defer t.Stop()
@@ -194,7 +197,7 @@ func (e *Keeper) onRequest(ctx context.Context, _ paxos.NodeID, req request) (pe
 	return peers.Nothing{}, e.o.Binlog.ExecuteEmpty(ctx, set)
 }
 
-// Without removes the harmless errant transactions from held, the server's GTID set.
+// Without removes the harmless errant transactions from the given GTID set of the server, in place.
 func (e *Keeper) Without(ctx context.Context, held *gtid.Set) {
 	if !e.o.Journal.Contains(held) {
 		held.Subtract(e.Harmless(ctx, held.Minus(e.o.Journal.Executed())))
