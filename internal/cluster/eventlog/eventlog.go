@@ -1,10 +1,10 @@
-// Package eventlog replicates the events that package events defines: from this node to the
-// replicated log, and from there to every node's disk, so that all members report the same history.
-// It also keeps the contents of a master's removed binary log until the outcome of its transactions
-// is known.
+// Package eventlog replicates the cluster's history of events; see package events. Each event goes
+// from the node where it occurred to the replicated log, and from there to every node's disk, so
+// that all members report the same history. The package also keeps the contents of a master's
+// removed binary log until the outcome of its transactions is known.
 //
-// Events that occur while there is no leader are queued on disk. Nothing else depends on events:
-// one that cannot be written is reported and dropped.
+// Events that occur while there is no leader are queued on disk. Nothing else depends on events: an
+// event that cannot be written is reported and dropped.
 package eventlog
 
 import (
@@ -34,8 +34,8 @@ const (
 	// burstEvery. Excess events appear only in the node's own log file.
 	maxBurst   = 60
 	burstEvery = 2 * time.Second
-	// maxReceived bounds the queue of events to write to disk. The oldest is dropped, as it would
-	// be from the events.Buffer.
+	// maxReceived limits the queue of events to write to disk. When the queue is full, the oldest
+	// event is dropped; events.Buffer would not retain it anyway.
 	maxReceived = events.MaxRetained
 )
 
@@ -55,7 +55,7 @@ type Journal interface {
 // Options configures a Log.
 type Options struct {
 	Self    paxos.NodeID
-	Boot    string    // distinguishes this process from earlier ones of the same node
+	Boot    string    // distinguishes this process from earlier processes of the same node
 	Dir     string    // the node's data directory
 	Alive   time.Time // when the node's previous process was last alive; zero if unknown
 	Group   Group
@@ -78,13 +78,13 @@ type Log struct {
 	book     events.Buffer
 	received []receivedNotice // events from the log that are not on disk yet
 	local    []events.Event   // this node's events that are not on disk yet
-	writing  paxos.Instance   // the first instance that flush is writing, or 0
-	n        uint64           // number of events of this process
-	tokens   float64          // see maxBurst
+	writing  paxos.Instance   // log position of the first event that flush is writing, or 0
+	n        uint64           // number of events that this process has recorded
+	tokens   float64          // token bucket for the rate limit; see maxBurst
 	spent    time.Time        // when tokens was last refilled
 	dropped  uint64
-	present  masterState // of this process
-	past     masterState // of the previous process
+	present  masterState // the last epoch as master in this process
+	past     masterState // the last epoch as master in the node's previous process
 	machine  string
 	fetched  paxos.Instance // the log's first instance when older events were last fetched
 }
@@ -115,10 +115,11 @@ func Open(o Options) (*Log, error) {
 	return l, nil
 }
 
-// Notice receives a notice from the log. It is a journal.Listener.
+// Notice receives a notice, a log entry that carries something other than transactions, and queues
+// it if it is an event. It is a journal.Listener.
 func (l *Log) Notice(at paxos.Instance, kind entry.Kind, text []byte) {
 	if kind != entry.Event {
-		return // from a later release, or handled by the local server's replication source
+		return // other kinds are from a later release, or are handled by the local server's replication source
 	}
 	l.mu.Lock()
 	l.received = append(l.received, receivedNotice{at, text})
@@ -153,7 +154,7 @@ func (l *Log) Record(e events.Event) {
 
 // Saved returns the highest instance through which all events of the log are on disk.
 func (l *Log) Saved() paxos.Instance {
-	through := l.o.Journal.Through() // read before the queue, so that later entries do not matter
+	through := l.o.Journal.Through() // read the position before the queue, so that no event up to it can be missed
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.writing != 0 {
@@ -165,14 +166,15 @@ func (l *Log) Saved() paxos.Instance {
 	return through
 }
 
-// Newest returns the newest n events that this node knows, 0 for all.
+// Newest returns the newest n events that this node knows. If n is 0, it returns all events.
 func (l *Log) Newest(n int) []events.Event {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.book.Newest(n)
 }
 
-// Run stores and publishes events until ctx is canceled, then stores the remaining ones.
+// Run stores and publishes events until ctx is canceled. It then stores the events that are still
+// queued.
 func (l *Log) Run(ctx context.Context) {
 	t := retry.NewTicker(publishEvery)
 	defer t.Stop()
@@ -245,8 +247,9 @@ func (l *Log) store(list []events.Event) {
 	}
 }
 
-// Readable reports whether every member supports notices: either all have announced it, or the log
-// contains a notice, which an older release could not have read past.
+// Readable reports whether every member can read notice entries, which carry events, in the log.
+// That is known if all members have announced support. It is also known if the log already contains
+// a notice, because an older release could not have read past it.
 func (l *Log) Readable() bool {
 	l.mu.Lock()
 	known := l.book.LastInstance() != 0
@@ -290,8 +293,8 @@ func (l *Log) publish(ctx context.Context) {
 	// The events stay pending until they are read back from the log.
 }
 
-// fetch gets older events from the leader if the local log starts after them, as on a new node or
-// after the log was repositioned.
+// fetch gets from the leader the events that precede the start of the local log. A new node lacks
+// these events, as does a node whose log was repositioned.
 func (l *Log) fetch(ctx context.Context) {
 	first := l.o.Group.First()
 	l.mu.Lock()
@@ -321,9 +324,9 @@ func (l *Log) fetch(ctx context.Context) {
 	l.mu.Unlock()
 }
 
-// Verdict returns the latest event that reports that this node's rows differ. It reports false if
-// the node has since been rebuilt, or has been the master, whose rows are the ones that clients
-// have seen.
+// Verdict returns the latest event that says that this node's rows differ from the master's. It
+// returns false if the node has since been rebuilt. It also returns false if the node has since
+// been the master, because clients have then seen its rows.
 func (l *Log) Verdict() (events.Event, bool) {
 	var found events.Event
 	open := false

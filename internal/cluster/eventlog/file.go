@@ -17,9 +17,9 @@ import (
 // maxEventLines is the number of lines above which the events file is compacted.
 const maxEventLines = 4 * events.MaxRetained
 
-// eventsFile holds the newest events, one JSON object per line. An event from the log has an
-// instance. A later line overrides an earlier one with the same ID. A line torn by a crash is
-// skipped.
+// eventsFile holds the newest events, one JSON object per line. Events that were read from the log
+// include their log position. A later line overrides an earlier line with the same event ID. A line
+// torn by a crash is skipped.
 type eventsFile struct {
 	path  string
 	f     *os.File
@@ -51,8 +51,8 @@ func openEventsFile(path string) (*eventsFile, []events.Event, error) {
 	return e, list, err
 }
 
-// append adds events and makes them durable. all is the complete history including them, and is
-// used for compaction.
+// append writes new events to the file durably. The parameter all is the complete history,
+// including the new events; it replaces the file's content when the file is compacted.
 func (e *eventsFile) append(fresh, all []events.Event) error {
 	if e.lines+len(fresh) > maxEventLines {
 		return e.rewrite(all)
@@ -88,7 +88,7 @@ func (e *eventsFile) rewrite(all []events.Event) error {
 	return nil
 }
 
-func (e *eventsFile) close() { _ = e.f.Close() } // each append is synced
+func (e *eventsFile) close() { _ = e.f.Close() } // the error is ignored, because each append is already synced
 
 func encodeLines(b *bytes.Buffer, list []events.Event) error {
 	enc := json.NewEncoder(b)
@@ -100,12 +100,13 @@ func encodeLines(b *bytes.Buffer, list []events.Event) error {
 	return nil
 }
 
-// masterState records a node's last epoch as master, so that its next process can report how that
-// ended. It is written in the background, and nothing depends on it.
+// masterState records the last epoch in which a node was the master, so that the node can report
+// after a restart how that epoch ended. It is written in the background, and is used only for
+// reports.
 type masterState struct {
-	Format int    `json:"format"` // 1
+	Format int    `json:"format"` // file format version, currently 1
 	Epoch  uint64 `json:"epoch"`  // the last epoch in which the gate was open
-	Open   bool   `json:"open"`   // its gate was open
+	Open   bool   `json:"open"`   // the gate was still open when the file was written
 	// Machine is the kernel's boot ID, which changes at each boot.
 	Machine string `json:"machine"`
 
@@ -117,7 +118,7 @@ const masterStateFile = "mastery.json"
 func readMasterState(dir string) (masterState, error) {
 	m, _, err := datadir.Load[masterState](filepath.Join(dir, masterStateFile))
 	if errors.Is(err, datadir.ErrCorrupt) || err == nil && m.Format != 1 {
-		return masterState{}, nil // nothing depends on it
+		return masterState{}, nil // ignore a damaged file, which is used only for reports
 	}
 	return m, err
 }

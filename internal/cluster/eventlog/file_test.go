@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The file keeps what was written before a crash, and its size is bounded.
-func TestEventsFile(t *testing.T) {
+// The events file keeps what was written before a crash, and its size is bounded.
+func TestEventsFileSurvivesCrashAndStaysBounded(t *testing.T) {
 	path := filepath.Join(t.TempDir(), eventsFileName)
 	f, list, err := openEventsFile(path)
 	if err != nil || len(list) != 0 {

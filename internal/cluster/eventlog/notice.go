@@ -13,7 +13,7 @@ import (
 
 // The peer calls that carry events.
 const (
-	callNotice  = "notice"  // noticeRequest -> noticeAnswer: to the leader, puts a notice into the log
+	callNotice  = "notice"  // noticeRequest -> noticeAnswer: asks the leader to append a notice to the log
 	callHistory = "history" // nothing -> historyAnswer: the newest events that the node knows
 )
 

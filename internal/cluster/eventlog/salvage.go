@@ -20,12 +20,12 @@ type Salvage struct {
 	events  *Log
 	acked   func() semisync.Position // the position that the latest tail has acknowledged; zero if unknown
 	folder  discarded.Folder
-	waiting atomic.Bool // some kept binary logs are not checked yet
+	waiting atomic.Bool // some saved binary logs have not been checked yet
 	mu      sync.Mutex  // serializes the checks
 }
 
-// NewSalvage returns a Salvage that keeps binary logs in dir. Unchecked ones that are already there
-// are checked, too.
+// NewSalvage returns a Salvage that saves binary logs in dir. It also checks any unchecked binary
+// logs that are already there.
 func NewSalvage(l *Log, dir string, acked func() semisync.Position) *Salvage {
 	s := &Salvage{events: l, acked: acked, folder: discarded.Folder{Dir: dir}}
 	if waiting, err := s.folder.Pending(); err == nil && len(waiting) > 0 {
@@ -47,10 +47,11 @@ func (s *Salvage) Keep(file string) error {
 	return err
 }
 
-// Judge checks the kept binary logs. A transaction that a master wrote in its epoch is committed
-// only if it is in the log before the next epoch. Once that epoch is known, the outcome of all of
-// them is final. The check must happen before this server becomes the master again, because it
-// would reuse the GTIDs of the rolled-back transactions.
+// Judge determines which transactions in the saved binary logs were committed. A transaction that a
+// master wrote in its epoch is committed only if it is in the replicated log before the next epoch.
+// All outcomes are therefore final once the next epoch is known. The check must happen before this
+// server becomes the master again, because it would then reuse the GTIDs of the rolled-back
+// transactions.
 func (s *Salvage) Judge(newest uint64, through paxos.Instance, log, engine *gtid.Set) {
 	if !s.waiting.Load() || newest <= s.events.lastEpoch() {
 		return
@@ -65,7 +66,7 @@ func (s *Salvage) Judge(newest uint64, through paxos.Instance, log, engine *gtid
 		}
 		for _, p := range waiting {
 			if p.Epoch >= newest {
-				s.waiting.Store(true) // saved just now; its epoch has not ended yet
+				s.waiting.Store(true) // check this binary log later, because its epoch has not ended yet
 				continue
 			}
 			if err := s.judgeOne(p, through, discarded.Known{Log: log, Engine: engine}); err != nil {
