@@ -6,17 +6,18 @@ import (
 	"time"
 )
 
-// approachNear is the catch-up time at which a member counts as caught up. It is barely more than a
-// round trip.
+// approachNear is how quickly a member must apply its backlog to count as caught up. It is barely
+// more than a round trip.
 const approachNear = 20 * time.Millisecond
 
-// Approach lets a member catch up while clients continue to write, so that they need not wait for
-// it once writes stop. Until the member has caught up, writes are limited to half of its apply
-// rate. While that rate is unknown, they are limited to a quarter of the previous write rate.
-// executed must return when the member has applied what the log holds at the time of the call.
+// Approach lets a member catch up while clients continue to write, so that clients need not wait
+// for the member once writes stop. Until the member has caught up, writes are limited to half of
+// its apply rate. While that rate is unknown, writes are limited to a quarter of the previous write
+// rate. The function executed must block until the member has applied what the log holds at the
+// time of the call.
 //
 // Approach returns when the member has caught up or is unreachable, or when ctx is canceled. It
-// reports false if the member has not even applied what the log held at the start.
+// returns false if ctx ended before the member had applied what the log held at the start.
 func (in *Intake) Approach(ctx context.Context, executed func(context.Context) error) bool {
 	defer in.flow.pace.begin()()
 	speed := float64(in.inflow.rate.Load()) / 2 // bytes per second
@@ -45,7 +46,7 @@ func (in *Intake) Approach(ctx context.Context, executed func(context.Context) e
 // pace is a temporary rate limit. Delayed values proceed immediately when it ends.
 type pace struct {
 	rate atomic.Int64                  // bytes per second; 0 means no limit
-	end  atomic.Pointer[chan struct{}] // closed when the limit ends; nil if there is none
+	end  atomic.Pointer[chan struct{}] // closed when the limit ends; nil if no limit is active
 }
 
 func (p *pace) begin() (end func()) {
@@ -68,7 +69,7 @@ func (p *pace) over() <-chan struct{} {
 
 // inflow measures the incoming write rate.
 type inflow struct {
-	bytes atomic.Int64 // total
+	bytes atomic.Int64 // total bytes received
 	rate  atomic.Int64 // recent bytes per second
 
 	// The previous sample. Only the caller of sample accesses these fields.

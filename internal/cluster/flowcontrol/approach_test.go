@@ -19,7 +19,7 @@ type executor struct {
 	backlog float64
 	at      time.Time     // when backlog was last updated
 	last    time.Time     // when the last value arrived
-	longest time.Duration // between two values
+	longest time.Duration // the longest interval between two values
 }
 
 func (e *executor) Propose(data []byte, done func(paxos.Instance, error)) error {
@@ -89,9 +89,9 @@ func approached(t *testing.T, write, execute float64, limit time.Duration) (near
 	return near, took, behind, longest
 }
 
-// However far the write rate exceeds the next master's apply rate, that member catches up within a
-// small multiple of its initial lag, and clients continue to write.
-func TestApproach(t *testing.T) {
+// The next master catches up within a small multiple of its initial lag, even if the write rate far
+// exceeds its apply rate. Clients continue to write meanwhile.
+func TestApproachLetsNextMasterCatchUpUnderLoad(t *testing.T) {
 	const execute = 1e6
 	for _, write := range []float64{0.5e6, 1.1e6, 1.5e6, 2.5e6} {
 		synctest.Test(t, func(t *testing.T) {
@@ -118,8 +118,8 @@ func TestApproachResultOnTimeout(t *testing.T) {
 	})
 }
 
-// A delayed transaction proceeds as soon as Approach returns. Later ones are still subject to the
-// regular rate limit.
+// A delayed transaction proceeds as soon as Approach returns. Later transactions are still subject
+// to the regular rate limit.
 func TestApproachReleasesDelayedValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := &executor{speed: 1e6, at: time.Now()}

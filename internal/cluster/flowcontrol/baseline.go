@@ -3,7 +3,8 @@ package flowcontrol
 import "time"
 
 const (
-	// Commits may take a tenth longer than usual, plus the uncertainty of the measurement.
+	// Commit latency counts as normal up to a tenth above the baseline, plus baselineGrace for
+	// measurement noise.
 	baselineSlack = 10
 	baselineGrace = 300 * time.Microsecond
 	// baselineMemory is the smoothing factor of the baseline: a new measurement has the weight
@@ -11,8 +12,9 @@ const (
 	baselineMemory = 16
 )
 
-// Baseline is the usual commit latency without background work, such as a clone or a consistency
-// check. That work uses it to find out whether it slows down commits. Zero means unknown.
+// Baseline is the usual commit latency when no background work, such as a clone or a consistency
+// check, is running. Background work compares the current latency with it to detect whether commits
+// are being slowed down. Zero means unknown.
 type Baseline time.Duration
 
 // Learn adds a measurement that was taken without the background work.

@@ -13,37 +13,43 @@ import (
 )
 
 // A master writes with many threads, and a follower may apply more slowly. After a failover,
-// clients wait for the backlog of the best follower. Once that follower lags by flow.max_lag, the
-// master therefore limits its sustained write rate to the follower's apply rate, by slightly
-// delaying each transaction before it enters the log. A follower's lag is the time that it would
-// need to apply its backlog at its measured rate.
+// clients wait until the best follower has applied its backlog. Once that follower lags by
+// flow.max_lag, the master therefore limits its sustained write rate to the follower's apply rate.
+// It does so by slightly delaying each transaction before it enters the log. A follower's lag is
+// the time that it would need to apply its backlog at its measured rate.
 //
-// A member with new data has a larger backlog than the others, and does not count as the best
-// follower while it is far behind. Under sustained load it would never catch up, because the master
-// admits at least as much as a comparable follower can apply. The master therefore admits slightly
-// less than such a member applies, until it has caught up, unless that is less than half of the
-// best follower's apply rate.
+// A member with new data, such as a fresh clone, has a larger backlog than the other followers. It
+// does not count as the best follower while it is far behind. Under sustained load it would never
+// catch up, because the master admits at least as much as a comparable follower can apply. The
+// master therefore writes slightly more slowly than such a member applies, until the member has
+// caught up. The master does not do so if its write rate would fall below half of the best
+// follower's apply rate.
 
 const (
 	flowEvery = 200 * time.Millisecond // the interval at which the followers' progress is evaluated
 	// maxDelay is the longest delay of one log value. Commits therefore slow down but never stop:
 	// all waiting commits proceed with the next value.
 	maxDelay = 200 * time.Millisecond
-	// flowBurst is how far the master may run ahead of its rate limit.
+	// flowBurst is the burst allowance: after a pause, the master may write this much time's worth
+	// of data without a delay.
 	flowBurst = 20 * time.Millisecond
 	// minRate is the lowest rate limit, in bytes per second.
 	minRate = 64 << 10
 	// targetLagRatio is the fraction of the lag limit that the lag converges to under saturating
-	// load. Below unthrottledLagRatio of the limit, nothing is delayed.
+	// load. unthrottledLagRatio is the fraction of the lag limit below which nothing is delayed.
 	targetLagRatio, unthrottledLagRatio = 0.8, 0.1
 	// minRateFactor and maxRateFactor bound the rate limit, as multiples of the follower's apply
 	// rate.
 	minRateFactor, maxRateFactor = 0.5, 8
-	// These constants apply to a member with new data. arrivingLag is its lag limit, which is low
-	// enough for it to be verified and to get its role; see peers.NearLag. arrivingRateFactor
-	// replaces minRateFactor: a member that lags by L catches up after 5 L. arrivingStuck replaces
-	// flowStuck. Its rate is measured over arrivingWindow, because the position of a member that is
-	// far behind is known only in steps of a few megabytes.
+	// These constants apply to an arriving member: a member with new data that is catching up.
+	//
+	//   - arrivingLag is its lag limit, which is low enough for the member to be verified and to get
+	//     its role; see peers.NearLag.
+	//   - arrivingRateFactor replaces minRateFactor. At 0.8, catching up takes five times the lag.
+	//   - arrivingStuck replaces flowStuck.
+	//   - arrivingWindow is the period over which its apply rate is measured. The period is long
+	//     because the position of a member that is far behind is known only in steps of a few
+	//     megabytes.
 	arrivingLag        = peers.NearLag / 2
 	arrivingRateFactor = 0.8
 	arrivingStuck      = 30 * time.Second
@@ -51,11 +57,12 @@ const (
 	// flowStuck is how long a follower may apply nothing before it is ignored. Slower commits would
 	// not help a follower that is applying a huge transaction.
 	flowStuck = 4 * time.Second
-	// capacityTTL is how long a follower's measured capacity stays valid after it is no longer
-	// saturated.
+	// capacityTTL is how long a follower's measured maximum apply rate stays valid after the
+	// follower is no longer saturated.
 	capacityTTL = 10 * time.Second
-	// flowMarks is the number of marks per period of one lag limit, and flowPast is the number of
-	// such periods that are kept. A larger lag is capped at that horizon.
+	// flowMarks is how many samples of the log's end (marks) are taken in a period as long as the
+	// lag limit. flowPast is how many such periods are kept. A follower's lag is capped at the
+	// length of that history.
 	flowMarks, flowPast = 32, 12
 )
 
@@ -63,23 +70,24 @@ const (
 type mark struct {
 	at      time.Time
 	through paxos.Instance
-	bytes   int64 // cumulative size of the values through it, from an arbitrary origin
+	bytes   int64 // cumulative size of the values up to that log position, from an arbitrary origin
 }
 
 // follower is the tracked state of one follower.
 type follower struct {
 	progress
-	moved time.Time // when it last made progress, or had no backlog
+	moved time.Time // when the follower last made progress, or had no backlog
 	from  progress  // the start of the current rate measurement
-	rate  float64   // a lower bound of its apply rate, in bytes per second
-	// busy is when it was last saturated, so that rate was its capacity. The capacity of a follower
-	// that keeps up is unknown.
+	rate  float64   // a lower bound of the follower's apply rate, in bytes per second
+	// busy is when the follower was last saturated. Only then does the measured rate equal its
+	// capacity; the capacity of a follower that keeps up is unknown.
 	busy time.Time
 	lag  time.Duration
-	near bool // it has caught up at least once; until then it is ignored
+	near bool // the follower has caught up at least once; until then it is ignored
 }
 
-// capacityKnown reports whether rate is the follower's capacity, and not only a lower bound.
+// capacityKnown reports whether the measured apply rate is the follower's maximum, and not only a
+// lower bound.
 func (m *follower) capacityKnown() bool { return !m.busy.IsZero() && m.at.Sub(m.busy) < capacityTTL }
 
 // flow limits the master's write rate. It is safe for concurrent use.
@@ -88,14 +96,14 @@ type flow struct {
 	pace pace         // a second, temporary limit; see Intake.Approach
 
 	mu           sync.Mutex
-	newest       mark // its time is not set
+	newest       mark // the current end of the log; its time is not set
 	marks        []mark
 	dropped      bool // the first marks of the term have been dropped
 	followers    map[paxos.NodeID]*follower
-	ahead        time.Time     // when the admitted bytes will have been used up at the rate limit
-	lag          time.Duration // of the best follower
-	throttledFor paxos.NodeID  // the member with new data that determines the rate; 0 for the best follower
-	held         time.Time     // when such a member last determined the rate; zero if never
+	ahead        time.Time     // the time at which the bytes admitted so far will have been written at the rate limit
+	lag          time.Duration // the lag of the best follower
+	throttledFor paxos.NodeID  // the member with new data that determines the rate; 0 if the best follower determines it
+	held         time.Time     // when a member with new data last determined the rate; zero if never
 	waited       time.Duration // total delay
 }
 
@@ -106,7 +114,8 @@ func (f *flow) chosen(i paxos.Instance, n int) {
 	f.newest.through, f.newest.bytes = i, f.newest.bytes+int64(n)
 }
 
-// effectiveRate returns the lower of the two limits in bytes per second, or 0 if there is none.
+// effectiveRate returns the lower of the regular rate limit and the temporary limit, in bytes per
+// second. It returns 0 if neither is set.
 func (f *flow) effectiveRate() int64 {
 	rate, pace := f.rate.Load(), f.pace.rate.Load()
 	if rate == 0 || pace != 0 && pace < rate {
@@ -164,8 +173,9 @@ func (f *flow) update(now time.Time, limit time.Duration, list []progress) {
 	f.rate.Store(rate)
 }
 
-// allowedRate returns the write rate at which the follower's lag converges to targetLagRatio of
-// limit. It is at least slow times the follower's apply rate. 0 means no limit.
+// allowedRate returns the write rate at which the follower's lag converges to targetLagRatio of the
+// lag limit, or 0 for no limit. The parameter slow is the lowest allowed ratio of the write rate to
+// the follower's apply rate.
 func (m *follower) allowedRate(limit time.Duration, slow float64) int64 {
 	part := float64(m.lag) / float64(limit)
 	if part < unthrottledLagRatio || !m.capacityKnown() {
@@ -174,14 +184,15 @@ func (m *follower) allowedRate(limit time.Duration, slow float64) int64 {
 	return max(minRate, int64(m.rate*min(maxRateFactor, max(slow, targetLagRatio/part))))
 }
 
-// addMark adds a mark if one is due, and drops expired ones. mu is held.
+// addMark samples the end of the log if a sample is due, and drops expired samples. The caller
+// holds mu.
 func (f *flow) addMark(now time.Time, limit time.Duration) {
 	last := len(f.marks) - 1
 	m := mark{now, f.newest.through, f.newest.bytes}
 	switch {
 	case m.through == 0: // nothing was chosen yet
 	case last >= 0 && f.marks[last].through == m.through:
-		f.marks[last].at = now // nothing was written, so later values are newer than now
+		f.marks[last].at = now // the log has not grown, so advance the mark's time; idle time must not count as lag
 	case last < 0 || now.Sub(f.marks[last].at) >= limit/flowMarks:
 		f.marks = append(f.marks, m)
 	}
@@ -238,7 +249,7 @@ func (f *flow) updateFollower(m *follower, s progress, limit time.Duration) {
 		}
 		switch {
 		case !s.arriving && !began.After(f.held) && m.lag < time.Duration(targetLagRatio*float64(limit)):
-			m.rate = max(m.rate, rate) // its input was throttled for another member
+			m.rate = max(m.rate, rate) // do not lower the estimate, because writes were throttled for another member
 		case m.busy.Equal(s.at) && known:
 			m.rate += (rate - m.rate) / 2
 		case m.busy.Equal(s.at), rate > m.rate:
@@ -255,15 +266,16 @@ func (f *flow) updateFollower(m *follower, s progress, limit time.Duration) {
 	switch {
 	case backlog > 0 && m.capacityKnown():
 		m.lag = time.Duration(min(backlog/m.rate, float64(flowPast*limit)/float64(time.Second)) * float64(time.Second))
-	case backlog > 0: // assume that it applies at the original write rate
+	case backlog > 0: // the capacity is unknown, so assume that the follower applies as fast as the master wrote
 		m.lag = max(0, s.at.Sub(f.timeAt(s.applied)))
 	}
 	// Early in a term, a follower counts as caught up once it has applied anything from this term.
 	m.near = m.near || s.applied >= f.marks[0].through && (!f.dropped || m.lag <= limit)
 }
 
-// bytesAt returns the cumulative bytes through an instance. Before the first mark, it extrapolates
-// with the average size of the later instances. mu is held, and there is at least one mark.
+// bytesAt returns the cumulative size of the log through the given position. For a position before
+// the first mark, it extrapolates from the average size of later entries. The caller holds mu, and
+// there must be at least one mark.
 func (f *flow) bytesAt(i paxos.Instance) float64 {
 	if first, last := f.marks[0], f.marks[len(f.marks)-1]; i < first.through && first.through < last.through {
 		each := float64(last.bytes-first.bytes) / float64(last.through-first.through)
@@ -287,7 +299,8 @@ func (f *flow) timeAt(i paxos.Instance) time.Time {
 	return a.at.Add(time.Duration(min(1, float64(i-a.through)/float64(b.through-a.through)) * float64(b.at.Sub(a.at))))
 }
 
-// bytesBy returns the cumulative bytes at a given time. mu is held, and there is at least one mark.
+// bytesBy returns the cumulative size of the log at the given time. The caller holds mu, and there
+// must be at least one mark.
 func (f *flow) bytesBy(at time.Time) float64 {
 	k, _ := slices.BinarySearchFunc(f.marks, at, func(m mark, at time.Time) int { return m.at.Compare(at) })
 	a, b := f.around(k)

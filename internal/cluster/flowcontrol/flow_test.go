@@ -22,17 +22,17 @@ type flowRun struct {
 	demand float64 // bytes per second that clients would write
 	value  int     // bytes of one value
 	speed  map[paxos.NodeID]float64
-	// arriving is, for each member with new data, the granularity of its announced position in
-	// values.
+	// arriving lists the members with new data. Each member's announced position advances only in
+	// steps of the given number of log values.
 	arriving map[paxos.NodeID]int
 	late     int                        // the age of the announcements, in steps
-	was      map[paxos.NodeID][]float64 // applied, at each step
+	was      map[paxos.NodeID][]float64 // history of each member's applied position, one element per simulation step
 
 	free      time.Time // when the master can propose again
-	written   float64   // bytes
+	written   float64   // total bytes written
 	due       float64   // demand that was not proposed yet
 	count     paxos.Instance
-	applied   map[paxos.NodeID]float64 // values
+	applied   map[paxos.NodeID]float64 // number of values that each follower has applied
 	announced map[paxos.NodeID]progress
 	turned    time.Time
 	longest   time.Duration
@@ -48,7 +48,7 @@ const flowStep = 5 * time.Millisecond
 // run advances the simulation. Followers announce their progress once a second.
 func (r *flowRun) run(d time.Duration) {
 	for end := r.now.Add(d); r.now.Before(end); r.now = r.now.Add(flowStep) {
-		// Clients that wait do not write more meanwhile: at most one value is due.
+		// Waiting clients write nothing more, so at most one value of unmet demand carries over.
 		r.due = min(r.due, float64(r.value)) + r.demand*flowStep.Seconds()
 		for r.due >= float64(r.value) && !r.free.After(r.now) {
 			r.due -= float64(r.value)
@@ -103,7 +103,7 @@ func TestFlowBoundsLagOfBestFollower(t *testing.T) {
 	for _, limit := range []time.Duration{2 * time.Second, 5 * time.Second, 30 * time.Second} {
 		for _, times := range []float64{1.2, 3, 20} {
 			r := newFlowRun(limit)
-			r.speed[2], r.speed[3] = 4e6, 1e6 // the slower one does not matter
+			r.speed[2], r.speed[3] = 4e6, 1e6 // the slower follower does not affect the limit
 			r.demand = times * r.speed[2]
 			r.run(2*time.Minute + 10*limit) // apply the backlog from before the follower's first announcement
 			most := time.Duration(0)
@@ -127,7 +127,7 @@ func TestFlowBoundsLagOfBestFollower(t *testing.T) {
 }
 
 // Nothing is delayed while a follower keeps up, whatever the write rate.
-func TestFlowCostsNothingWhileFollowersKeepUp(t *testing.T) {
+func TestFlowDelaysNothingWhileFollowersKeepUp(t *testing.T) {
 	r := newFlowRun(5 * time.Second)
 	r.speed[2], r.speed[3] = 10e6, 2e6
 	r.demand = 9e6
@@ -162,8 +162,8 @@ func TestFlowTracksFollowerRate(t *testing.T) {
 	}
 }
 
-// Under sustained load, a member with new data catches up from the lag that a clone or a full
-// replay leaves, and stays caught up. Commits keep at least the guaranteed rate.
+// Under sustained load, a member with new data catches up from the lag that remains after a clone
+// or a full replay, and stays caught up. The write rate never drops below the guaranteed minimum.
 func TestFlowLetsNewDataCatchUp(t *testing.T) {
 	testenv.NotShort(t)
 	for name, c := range map[string]struct {
@@ -198,7 +198,7 @@ func TestFlowLetsNewDataCatchUp(t *testing.T) {
 			t.Errorf("%s: writes %.0f bytes in a second meanwhile", name, got)
 		}
 		r.arriving[4] = 1
-		for range 60 { // its rows are compared, and it gets its role
+		for range 60 { // the member stays caught up while its rows are verified and it gets its role
 			if r.run(time.Second); r.lag(4) > peers.NearLag {
 				t.Fatalf("%s: %v behind after it was near", name, r.lag(4))
 			}
@@ -209,23 +209,23 @@ func TestFlowLetsNewDataCatchUp(t *testing.T) {
 	}
 }
 
-// Commits are not delayed for a member with new data that is so slow that the write rate would drop
-// below half, or that makes no progress.
+// Commits are not delayed for a member with new data if it makes no progress, or if it is so slow
+// that the write rate would have to drop below half.
 func TestFlowDoesNotWaitForSlowNewData(t *testing.T) {
 	r := newFlowRun(5 * time.Second)
 	r.speed[2], r.demand = 6e6, 20e6
 	r.run(2 * time.Minute)
 	for _, speed := range []float64{1e6, 0} {
 		r.speed[4], r.arriving = speed, map[paxos.NodeID]int{4: 400}
-		r.run(arrivingStuck + 10*time.Second) // let the master observe it
+		r.run(arrivingStuck + 10*time.Second) // give the master time to notice the member's rate
 		if got := r.rate(2 * time.Minute); got < 0.9*r.speed[2] || r.f.throttledFor != 0 {
 			t.Errorf("new data at %.0f: writes %.0f bytes in a second, waits for %d", speed, got, r.f.throttledFor)
 		}
 	}
 }
 
-// The write rate stays at half of the best follower's capacity or more, even if a member with new
-// data keeps slowing down, and even if the follower's announcements are so stale that it appears
+// The write rate stays at or above half of the best follower's capacity. This holds even if a
+// member with new data keeps slowing down, and even if stale announcements make the follower appear
 // saturated.
 func TestFlowKeepsMinimumRateWhenNewMemberSlowsDown(t *testing.T) {
 	testenv.NotShort(t)
@@ -250,13 +250,13 @@ func TestFlowKeepsMinimumRateWhenNewMemberSlowsDown(t *testing.T) {
 	}
 }
 
-// The master does not throttle for a follower that slower commits would not help: one that is dead,
-// is stuck, or returns far behind. The follower counts again once it has caught up.
+// The master does not throttle for a follower that is dead, is stuck, or returns far behind,
+// because slower commits would not help it. The follower counts again once it has caught up.
 func TestFlowIgnoresDeadStuckAndDistantFollowers(t *testing.T) {
 	r := newFlowRun(5 * time.Second)
 	r.speed[2], r.demand = 4e6, 10e6
 	r.run(time.Minute)
-	delete(r.speed, 2) // it is dead
+	delete(r.speed, 2) // follower 2 dies
 	waited := func(d time.Duration) time.Duration {
 		before := r.f.waited
 		r.run(d)
@@ -266,7 +266,7 @@ func TestFlowIgnoresDeadStuckAndDistantFollowers(t *testing.T) {
 	if d := waited(5 * time.Minute); d > 0 {
 		t.Errorf("without any follower commits were held up for %v", d)
 	}
-	r.speed[2] = 100e6 // it is back, 5 minutes behind, and catches up
+	r.speed[2] = 100e6 // follower 2 returns, 5 minutes behind, and catches up
 	if d := waited(10 * time.Second); d > 0 {
 		t.Errorf("for one that is far away commits were held up for %v", d)
 	}
@@ -276,12 +276,12 @@ func TestFlowIgnoresDeadStuckAndDistantFollowers(t *testing.T) {
 	if r.f.rate.Load() == 0 {
 		t.Error("one that is back is not waited for")
 	}
-	r.speed[2] = 0 // a huge transaction
+	r.speed[2] = 0 // follower 2 is stuck in a huge transaction
 	r.run(flowStuck + 2*time.Second)
 	if d := waited(time.Minute); d > 0 {
 		t.Errorf("for one that is stuck commits were held up for %v", d)
 	}
-	r.speed[3], r.applied[3] = 20e6, float64(r.count) // another one keeps up
+	r.speed[3], r.applied[3] = 20e6, float64(r.count) // follower 3 keeps up
 	if d := waited(time.Minute); d > 0 {
 		t.Errorf("with one that keeps up commits were held up for %v", d)
 	}
@@ -303,16 +303,16 @@ func TestFlowLetsABurstThrough(t *testing.T) {
 	}
 }
 
-// A follower that returns far behind is ignored in a later term, too. Having applied this node's
-// earlier term does not make it caught up.
+// A follower that returns far behind is ignored in a later term, too. It does not count as caught
+// up merely because it has applied the transactions of this node's earlier term.
 func TestFlowIgnoresDistantFollowerInLaterTerm(t *testing.T) {
 	r := newFlowRun(5 * time.Second)
 	r.speed[2], r.demand = 10e6, 2e6
 	r.run(time.Minute)
 	r.f.reset()
-	r.count += 300_000 // by another master, while the follower was down
+	r.count += 300_000 // another master writes while the follower is down
 	r.speed[2], r.demand = 5e6, 0
-	r.run(time.Second) // it opens its gate
+	r.run(time.Second) // this node becomes the master again
 	r.demand = 20e6
 	if r.run(30 * time.Second); r.f.waited > 0 {
 		t.Errorf("for one that is far away commits were held up for %v", r.f.waited)
@@ -335,7 +335,7 @@ func TestFlowNeverStopsCommits(t *testing.T) {
 }
 
 // The master throttles for members that could be the next master. A member that is being verified
-// counts only if there is no other.
+// counts only if there is no other candidate.
 func TestProgressSelectsMasterCandidates(t *testing.T) {
 	now := time.Unix(1000, 0)
 	list := []paxos.Member{{ID: 1, Role: paxos.Voter}, {ID: 2, Role: paxos.Voter},
@@ -401,7 +401,7 @@ func TestProgressIncludesArrivingMembers(t *testing.T) {
 	}
 }
 
-// proposals is a log that chooses everything at once.
+// proposals is a fake log in which every proposed value is chosen immediately.
 type proposals struct{ n paxos.Instance }
 
 func (p *proposals) Propose(_ []byte, done func(paxos.Instance, error)) error {
@@ -410,8 +410,8 @@ func (p *proposals) Propose(_ []byte, done func(paxos.Instance, error)) error {
 	return nil
 }
 
-// A consistency check must be able to block commits under sustained load, so a value that waits at
-// the valve does not count as in flight.
+// Shut waits for values in flight, but not for values that it has blocked. Otherwise a consistency
+// check could never pause commits under sustained load.
 func TestShutWaitsForInFlightValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := make(slowLog, 3)
@@ -449,7 +449,7 @@ func (l slowLog) Propose(_ []byte, done func(paxos.Instance, error)) error {
 
 // Values are delayed before they enter the log, except while the master steps down or the node
 // stops.
-func TestThrottledProposals(t *testing.T) {
+func TestProposalsAreDelayedExceptDuringStepDownOrStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, end := context.WithCancel(t.Context())
 		open := true

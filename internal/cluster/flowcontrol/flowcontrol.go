@@ -41,7 +41,7 @@ type Options struct {
 // Intake admits the master's values to the log. It is safe for concurrent use.
 type Intake struct {
 	o       Options
-	end     context.Context // nothing is delayed after it is canceled
+	end     context.Context // values are no longer delayed once this context is canceled
 	flow    flow
 	valve   valve
 	commits meter
@@ -90,7 +90,7 @@ func (in *Intake) Shut(ctx context.Context) error { return in.valve.shut(ctx) }
 func (in *Intake) Open() { in.valve.open() }
 
 // CommitTime returns the 95th percentile of the time that values waited for a quorum in the last
-// second, or 0 if there were none.
+// second, or 0 if no value was chosen in that second.
 func (in *Intake) CommitTime() time.Duration { return in.commits.recent() }
 
 // Flow returns the current throttling state, or nil if there is no lag and nothing was ever

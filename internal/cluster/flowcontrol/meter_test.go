@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestCommitMeter(t *testing.T) {
+func TestMeterReports95thPercentileOfCommitLatency(t *testing.T) {
 	var m meter
 	m.rotate()
 	if m.recent() != 0 {

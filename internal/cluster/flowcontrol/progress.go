@@ -13,13 +13,13 @@ type progress struct {
 	id       paxos.NodeID
 	applied  paxos.Instance
 	at       time.Time // the time of the announcement
-	able     bool      // it could be the next master
-	arriving bool      // it has new data, or waits for its role
+	able     bool      // the follower could be the next master
+	arriving bool      // the follower has new data, or is waiting for its final role
 }
 
-// progressOf returns the progress of the other members that could be the next master, and of those
-// with new data. Members that are being verified count as candidates only if no member with
-// verified data does.
+// progressOf returns the progress of two kinds of members: candidates for the next master, and
+// members with new data. A member that is being verified counts as a candidate only if no member
+// with verified data is a candidate.
 func progressOf(p *peers.Table, list []paxos.Member, self paxos.NodeID, now time.Time) []progress {
 	var out []progress
 	var proving []int // indexes into out

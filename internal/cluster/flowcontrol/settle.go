@@ -18,10 +18,12 @@ const (
 	settleReopen = 10 * time.Millisecond
 )
 
-// ShutSettled shuts the intake at a point where the server has committed every admitted value. It
-// polls settled to determine that. A server commits a group of transactions only when all of them
-// are acknowledged, so an admitted transaction may wait for a blocked one. In that case, the intake
-// reopens briefly and is shut again. After an error, the intake is open.
+// ShutSettled blocks new values, like Shut, and waits until the server has committed every admitted
+// value. It polls the function settled to find out when that is.
+//
+// A server commits a group of transactions only when all of them are acknowledged, so an admitted
+// transaction may wait for a blocked transaction. In that case, the intake reopens briefly and is
+// shut again. After an error, the intake is open.
 func (in *Intake) ShutSettled(ctx context.Context, settled func(context.Context) (bool, error)) error {
 	for limit := settleFirstTimeout; ; limit *= 2 {
 		if err := in.Shut(ctx); err != nil {

@@ -27,7 +27,7 @@ func TestShutDoesNotSplitCommitGroup(t *testing.T) {
 		began := time.Now()
 		err := in.ShutSettled(t.Context(), func(context.Context) (bool, error) {
 			if polls++; polls == 1 {
-				go send() // the second one of the group comes too late
+				go send() // the group's second transaction arrives after the intake is shut
 			}
 			return acknowledged.Load() == 2, nil
 		})
@@ -50,7 +50,8 @@ func TestShutDoesNotSplitCommitGroup(t *testing.T) {
 	})
 }
 
-// Commits resume after a consistency check that has found no point at which the server is settled.
+// Commits resume if ShutSettled fails, which happens when the server never finishes committing the
+// admitted values.
 func TestShutSettledReopensAfterError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := New(t.Context(), Options{Log: new(proposals)})

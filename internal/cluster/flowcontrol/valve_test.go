@@ -6,7 +6,7 @@ import (
 )
 
 // No value is in flight when shut returns, and none is admitted before the valve opens.
-func TestValve(t *testing.T) {
+func TestShutValveDrainsAndBlocksValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var v valve
 		v.enter()
