@@ -22,9 +22,10 @@ type Commits interface {
 	PID() int
 }
 
-// WatchCommits detects commits that are stalled inside the server: sessions are waiting in their
-// commit, the server sends nothing, no value is in flight, and the server is not writing to disk as
-// it would for a large transaction. It runs until ctx is canceled.
+// WatchCommits detects commits that are stalled inside the server, until ctx is canceled. Commits
+// count as stalled if sessions are waiting to commit while nothing progresses: the server sends no
+// transactions, no log value is in flight, and the server is not writing to disk as it would for a
+// large transaction.
 func (c *Canaries) WatchCommits(ctx context.Context, of Commits, log *slog.Logger) {
 	var got, wrote uint64
 	for range retry.Every(ctx, commitEvery) {

@@ -25,7 +25,8 @@ import (
 const (
 	probeEvery  = time.Second
 	commitEvery = 500 * time.Millisecond
-	// minCommitBytes is the least that a server writes within commitEvery during a large commit.
+	// minCommitBytes is the minimum that a server writes to disk per commitEvery while it commits a
+	// large transaction.
 	minCommitBytes = 512 << 10
 )
 
@@ -76,7 +77,7 @@ func (w *watch) begin() (end func()) {
 	}
 }
 
-// oldest returns the number of the oldest operation in progress, or zero if there is none.
+// oldest returns the sequence number of the oldest operation in progress, or zero if there is none.
 func (w *watch) oldest() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -89,8 +90,8 @@ func (w *watch) oldest() uint64 {
 	return first
 }
 
-// age measures how long the oldest operation of a watch has been in progress. Time during which
-// this process was paused does not count.
+// age measures how long the oldest tracked operation has been in progress. Time during which this
+// process was paused does not count.
 type age struct {
 	of   uint64
 	time time.Duration
@@ -106,8 +107,8 @@ func (a *age) update(w *watch, passed time.Duration) time.Duration {
 	return a.time
 }
 
-// Judge returns the current problems. Only one goroutine may call it; passed is the time since the
-// previous call.
+// Judge returns the current health problems. Its argument is the time since the previous call. Only
+// one goroutine may call it.
 func (c *Canaries) Judge(passed time.Duration) []decide.Problem {
 	var ps []decide.Problem
 	stalled := func(name string, d time.Duration, what, hint string) {
@@ -131,9 +132,9 @@ func (c *Canaries) Judge(passed time.Duration) []decide.Problem {
 // FileName is the file that Probe writes. Its modification time shows when the node was last alive.
 const FileName = "canary"
 
-// Probe writes and syncs a small file in dir every second, and checks the free space of that disk
-// and of the log's, until ctx is canceled. It blocks if a disk stalls, so callers must not wait for
-// it.
+// Probe writes and syncs a small file in dir every second, until ctx is canceled. It also checks
+// the free space on that disk and on the log's disk. It blocks if a disk stalls, so callers must
+// not wait for it to return.
 func (c *Canaries) Probe(ctx context.Context, dir, log string) {
 	t := retry.NewTicker(probeEvery)
 	defer t.Stop()
