@@ -28,9 +28,10 @@ import (
 
 const (
 	timeZone = "time_zone"
-	// maxCached limits each cache of tables or sessions. At the limit it is emptied.
+	// maxCached limits the entries in each cache of tables or sessions. A full cache is emptied.
 	maxCached = 50_000
-	// verifyTimeout is how long the verification of assumed values may wait for the server.
+	// verifyTimeout limits the background check of session variables whose values had to be
+	// assumed; see Amender.session.
 	verifyTimeout = time.Minute
 )
 
@@ -42,14 +43,15 @@ var (
 	ddlVariables = append([]string{timeZone, sqladmin.ReadThreads}, sqladmin.DDLVariables...)
 )
 
-// Amender implements relay.Amender for one epoch. Only the tail's goroutine may call it.
+// Amender adds the inputs that MySQL does not log to the master's transactions. It implements
+// relay.Amender for one epoch. Only the tail's goroutine may call it.
 type Amender struct {
 	m *Master
-	// The keys of tables are those of tableKey.
+	// The maps of tables are keyed by the result of tableKey.
 	traits    map[string]traits
 	unwritten map[string]bool      // tables that were created in this epoch, and have never had a row
-	sessions  map[uint32]variables // as they were last read
-	conflicts map[uint32]uint64    // the server's count of lock conflicts at each session's last cascade
+	sessions  map[uint32]variables // each session's variables as last read, by connection ID
+	conflicts map[uint32]uint64    // the server's lock conflict count at each session's last foreign key cascade, by connection ID
 	key       []byte
 
 	mu      sync.Mutex
@@ -109,13 +111,15 @@ func (a *Amender) Amend(ctx context.Context, logged []byte, whole bool) (relay.A
 	return a.examine(ctx, amendment, logged, first, rest, whole)
 }
 
-// createsTable recognizes the second event of CREATE TABLE ... SELECT, whose table is locked until it commits.
+// createsTable reports whether an event is the CREATE TABLE statement that MySQL logs as the second
+// event of CREATE TABLE ... SELECT. The new table is locked until that transaction commits.
 func createsTable(event []byte) bool {
 	q, ok := queryevent.Parse(event)
 	return ok && q.DDL().Is(ddl.Create, ddl.Table)
 }
 
-// withSession returns the first event of DDL that numbers no rows, with the variables of its session.
+// withSession returns the event with its session's variables added. It is for the first event of
+// DDL that assigns no AUTO_INCREMENT values.
 func (a *Amender) withSession(ctx context.Context, event []byte) []byte {
 	values := maps.Clone(a.session(ctx, queryevent.Connection(event), ddlVariables, nil))
 	delete(values, sqladmin.ReadThreads)
@@ -130,8 +134,9 @@ func withValues(event []byte, values variables) []byte {
 	return queryevent.WithVariables(event, values)
 }
 
-// rows returns the BEGIN event with a time zone, or nil if the transaction needs none or has one.
-// Without one, a replica uses the zone of whichever transaction it has applied before.
+// rows returns the BEGIN event of a row-based transaction with the session's time zone added. It
+// returns nil if the transaction needs no time zone or already has one. If the zone were missing, a
+// replica would use the zone of the last transaction that it applied.
 func (a *Amender) rows(ctx context.Context, begin, rest []byte, whole bool) []byte {
 	var tables []table.Name
 	needed := !queryevent.HasTimeZone(begin) || a.m.wasRezoned(queryevent.Connection(begin))
@@ -159,7 +164,7 @@ func (a *Amender) rows(ctx context.Context, begin, rest []byte, whole bool) []by
 	return queryevent.WithTimeZone(begin, cmp.Or(a.session(ctx, queryevent.Connection(begin), rowVariables, tables)[timeZone], "SYSTEM"))
 }
 
-// traits are the properties of a table that its table map does not show.
+// traits are the properties of a table that its table map event in the binary log does not show.
 type traits struct {
 	zoned      bool // an expression depends on the time zone
 	fullText   bool
@@ -169,8 +174,8 @@ type traits struct {
 
 var descendingKey = regexp.MustCompile(`\n  (PRIMARY|UNIQUE) KEY .* DESC[,)]`)
 
-// traitsOf returns a table's traits. It assumes zoned and recursive if the definition cannot be
-// read now.
+// traitsOf returns a table's traits. If the definition cannot be read now, it conservatively
+// assumes that the table depends on the time zone and has a foreign key to itself.
 func (a *Amender) traitsOf(ctx context.Context, schema, name []byte) traits {
 	a.key = tableKey(a.key, schema, name)
 	t, known := a.traits[string(a.key)]
@@ -193,12 +198,13 @@ func (a *Amender) traitsOf(ctx context.Context, schema, name []byte) traits {
 	return t
 }
 
-// statement returns a statement with the variables of its session, or nil if they cannot matter.
-// Fills is set if row events follow, as for CREATE TABLE ... SELECT.
+// statement returns a statement's event with the variables of its session added, or nil if the
+// variables cannot affect the statement. The parameter fills is true if row events follow, as for
+// CREATE TABLE ... SELECT.
 func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]byte, error) {
 	q, _ := queryevent.Parse(event)
 	d := q.DDL()
-	if d.Kind == ddl.View && d.Verb != ddl.Drop { // its stored query embeds settings
+	if d.Kind == ddl.View && d.Verb != ddl.Drop { // a view's stored query embeds session settings
 		return a.withSession(ctx, event), nil
 	}
 	if d.Unknown {
@@ -247,8 +253,9 @@ func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]by
 	return withValues(event, values), nil
 }
 
-// checkDefinition refuses DDL that bypassed the Guard, if the session's value of a pinned variable
-// differs from the global value that followers use for later changes to those rows.
+// checkDefinition checks DDL at commit, in case it bypassed the proxy's Guard. It refuses a
+// definition that depends on a pinned variable (see pinned) if the session's value differs from the
+// global value. Followers use the global value when those rows change later.
 func (a *Amender) checkDefinition(ctx context.Context, event binlog.Event, text string) error {
 	server := a.m.o.Server
 	if event.Header().ServerID != server.ServerID() {
@@ -265,7 +272,7 @@ func (a *Amender) checkDefinition(ctx context.Context, event binlog.Event, text 
 			return differsFromGlobal(p.Name, session, global), errors.Join(err, failed)
 		})
 		switch {
-		case err != nil && a.m.tracks(queryevent.Connection(event)): // any other session has not set the variable
+		case err != nil && a.m.tracks(queryevent.Connection(event)): // an untracked session has not set the variable, so the error does not matter for it
 			return fmt.Errorf("the definition depends on %s, whose value in the session is unknown: %w", p.Name, err)
 		case err == nil && differs:
 			return fmt.Errorf("%s must have its global value for a definition that depends on it", p.Name)
@@ -274,9 +281,10 @@ func (a *Amender) checkDefinition(ctx context.Context, event binlog.Event, text 
 	return nil
 }
 
-// checkNumbering refuses a statement for which followers could compute other numbers.
+// checkNumbering refuses an ALTER TABLE for which followers could assign different AUTO_INCREMENT
+// values than the master.
 func (a *Amender) checkNumbering(ctx context.Context, name table.Name, n rewrite.Numbering, prepared, oneThread bool) error {
-	parallel := n.Adds && !n.Copies && !oneThread // such a rebuild numbers rows in the order in which its threads find them
+	parallel := n.Adds && !n.Copies && !oneThread // a parallel in-place rebuild numbers the rows in the order in which its threads find them
 	if prepared && !parallel {
 		return nil
 	}
@@ -291,15 +299,16 @@ func (a *Amender) checkNumbering(ctx context.Context, name table.Name, n rewrite
 
 const numberingHint = "send it as a separate statement, without LOCK TABLES and without TLS passthrough"
 
-// needs reports which inputs of a statement are not the same on all members.
+// needs reports what must be logged before an ALTER TABLE assigns AUTO_INCREMENT values, because it
+// can differ between members: the order of the rows, the table's counter, or both.
 func needs(n rewrite.Numbering, l sqladmin.Layout) (order, counter bool) {
 	numbers := l.Exists && (n.Adds || !strings.EqualFold(n.Column, l.AutoIncrement))
 	return numbers && !l.Keyed, numbers && l.AutoIncrement != ""
 }
 
 // session returns the variables of a connection whose commit is waiting. If they cannot be read, it
-// assumes the last known values, and reports the tables as suspect unless it can confirm those
-// values afterward.
+// returns the last known values and checks them in the background. Unless that check confirms the
+// values, the given tables are scheduled for a consistency check.
 func (a *Amender) session(ctx context.Context, connection uint32, names []string, tables []table.Name) variables {
 	server := a.m.o.Server
 	read := func(ctx context.Context) (variables, error) {

@@ -16,21 +16,23 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 )
 
-// A table starts to depend on a pinned variable when its DDL commits, but commands may have been admitted
-// before that, and wait for its lock. So the DDL is announced first: new commands are checked against it,
-// and those that are running with another value are interrupted.
+// A table starts to depend on a pinned variable (see pinned) when its DDL commits. By then, other
+// commands may already have been admitted, and be waiting for the table's lock. The DDL is
+// therefore announced before it commits. New commands are checked against the announcement, and
+// running commands that have a non-global value of the variable are interrupted.
 
 const (
 	// announceTTL is how long an announcement lasts if its statement does not reach the log.
 	announceTTL = 30 * time.Second
-	// interruptTimeout bounds the delay of a commit by commands that do not end.
+	// interruptTimeout limits how long a DDL commit waits for interrupted commands to end.
 	interruptTimeout = 2 * time.Second
 )
 
-// announcement is DDL that the server may not have committed yet.
+// announcement records DDL that makes a table depend on pinned variables, and that the server may
+// not have committed yet.
 type announcement struct {
 	affects [len(pinned)]bool
-	gtid    gtid.GTID // zero until it is in the log
+	gtid    gtid.GTID // zero until the statement is in the log
 	at      time.Time
 }
 
@@ -38,14 +40,15 @@ func (a announcement) expired() bool {
 	return a.gtid == gtid.GTID{} && time.Since(a.at) > announceTTL
 }
 
-// running is a command of a session that has changed a pinned variable.
+// running is a command in progress, in a session that has changed a pinned variable.
 type running struct {
 	connection uint32
 	text       string
 	assigned   map[string]string
 }
 
-// track lists a command as running until the result is called, or its session ends.
+// track lists a command as running until the returned function is called, or until the command's
+// session ends.
 func (m *Master) track(ctx context.Context, c *proxy.GuardedCommand, s script) (done func()) {
 	r, cache := &running{c.Connection, c.Text, s.assigned}, &m.dependents
 	cache.mu.Lock()
@@ -76,8 +79,8 @@ func (m *Master) tracks(connection uint32) bool {
 	return false
 }
 
-// allAnnounced returns the tables of all pending announcements, after removing those whose
-// statements have been executed.
+// allAnnounced returns the tables of all pending DDL announcements. It first removes the
+// announcements whose statements the server has executed.
 func (m *Master) allAnnounced(ctx context.Context) (announced dependents, err error) {
 	c := &m.dependents
 	c.mu.Lock()
@@ -93,7 +96,8 @@ func (m *Master) allAnnounced(ctx context.Context) (announced dependents, err er
 	return announced, err
 }
 
-// announced returns the tables of the announcements that affect a variable, like an element of dependents.
+// announced returns the tables that announced DDL makes dependent on the given pinned variable. The
+// result has the format of one map in dependents.
 func (c *dependentsCache) announced(variable int) map[string]string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -106,9 +110,9 @@ func (c *dependentsCache) announced(variable int) map[string]string {
 	return names
 }
 
-// announce records a DDL statement. If it defines an expression with a pinned variable, the
-// returned function interrupts the commands that could open its table with another value. Otherwise
-// the result is nil.
+// announce records a DDL statement that defines an expression that depends on a pinned variable.
+// The returned function interrupts the commands that could open the statement's table with a
+// non-global value of that variable. For any other statement, announce returns nil.
 func (m *Master) announce(q queryevent.Query, g gtid.GTID) (interrupt func(context.Context)) {
 	if !mayDepend(q.Text) {
 		return nil
@@ -143,8 +147,8 @@ func (m *Master) announce(q queryevent.Query, g gtid.GTID) (interrupt func(conte
 	}
 }
 
-// conflicts reports whether a running command may open the table with another value of a pinned
-// variable. It reports true if the session's values cannot be read.
+// conflicts reports whether a running command may open the table with a non-global value of a
+// pinned variable. It returns true if the session's values cannot be read.
 func (m *Master) conflicts(ctx context.Context, r *running, name table.Name, a announcement) bool {
 	if !containsAny(r.text, strings.ToLower(name.Name)) {
 		return false
@@ -178,7 +182,8 @@ func (m *Master) conflicts(ctx context.Context, r *running, name table.Name, a a
 	return differs || err != nil
 }
 
-// interrupt repeats KILL QUERY, because the command may not have reached the server yet.
+// interrupt sends KILL QUERY until a command has ended. One attempt is not enough, because the
+// command may not have reached the server yet.
 func (m *Master) interrupt(ctx context.Context, r *running, name table.Name) {
 	c := &m.dependents
 	for backoff := (retry.Backoff{Min: time.Millisecond, Max: 50 * time.Millisecond}); ; {

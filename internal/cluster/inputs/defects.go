@@ -17,12 +17,13 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
-// This file finds two defects of MySQL that make the master's tables differ from its binary log.
+// This file detects two defects of MySQL that make the master's tables differ from its binary log.
 //
-// Since 9.6, a foreign key action drops the error of a deadlock. InnoDB has rolled the transaction back,
-// but a statement with autocommit continues, and all its rows are logged. The transaction then has fewer
-// undo log records than the log requires. If it has none, the log gets an empty transaction. Otherwise it
-// is refused.
+// Since MySQL 9.6, a foreign key action discards a deadlock error. InnoDB has rolled the
+// transaction back, but a statement with autocommit continues, and all its rows are written to the
+// binary log. The transaction then has fewer undo log records than its row events imply. If it has
+// no undo log records at all, an empty transaction is logged in its place. Otherwise the
+// transaction is refused.
 //
 // The other defect is described at rowevent.Writes.Unindexed. It can only be reported.
 
@@ -34,14 +35,14 @@ var errDeadlock = wire.Error{
 	Message: "Deadlock found when trying to get lock; try restarting transaction (phxsql: in a foreign key action; the connection is closed)",
 }
 
-// examination is the search for those defects in one transaction.
+// examination checks one transaction for the two defects of MySQL that this file detects.
 type examination struct {
 	a        *Amender
-	begin    []byte       // its first event
-	tables   []table.Name // set if a deadlock may have been dropped
+	begin    []byte       // the transaction's first event
+	tables   []table.Name // the transaction's tables; set only if MySQL may have discarded a deadlock error
 	writes   *rowevent.Writes
 	failed   error // why the events could not be decoded
-	received bool  // parts of it have been proposed
+	received bool  // parts of the transaction have already been proposed
 }
 
 // examine checks a row-based transaction for known defects of MySQL, and adds its corrections to
@@ -89,7 +90,8 @@ func mappedTables(events []byte) (tables []table.Name) {
 	return tables
 }
 
-// mayHaveDeadlocked reports false if there has been no lock conflict since the session's previous cascade.
+// mayHaveDeadlocked reports whether the server has had a lock conflict since the session's previous
+// foreign key cascade. If not, this transaction cannot have deadlocked.
 func (a *Amender) mayHaveDeadlocked(ctx context.Context, begin []byte) bool {
 	server, connection := a.m.o.Server, queryevent.Connection(begin)
 	count, err := sqladmin.Inspect(ctx, server, server.LockConflicts)
@@ -104,8 +106,8 @@ func (a *Amender) mayHaveDeadlocked(ctx context.Context, begin []byte) bool {
 	return count != previous
 }
 
-// updatesFullText reports whether events update rows and use a table with a FULLTEXT index. For the
-// beginning of a transaction, it reports whether they may.
+// updatesFullText reports whether the events update rows and use a table with a FULLTEXT index. If
+// the events are only the beginning of a transaction, it assumes that updates may follow.
 func (a *Amender) updatesFullText(ctx context.Context, events []byte, whole bool) bool {
 	fullText, updates := false, false
 	for event := range binlog.LeadingEvents(events) {
@@ -124,7 +126,9 @@ func (e *examination) write(part []byte) {
 	}
 }
 
-// finish reports whether InnoDB has rolled back all changes. It returns an error if it has kept some.
+// finish checks for a discarded deadlock error once all events have been seen. It returns true if
+// InnoDB has rolled back all of the transaction's changes, and an error if InnoDB has kept only
+// some.
 func (e *examination) finish(ctx context.Context) (empty bool, err error) {
 	o, connection := &e.a.m.o, queryevent.Connection(e.begin)
 	e.writes.Close()
@@ -148,7 +152,8 @@ func (e *examination) finish(ctx context.Context) (empty bool, err error) {
 		return false, fmt.Errorf("a statement on %v continued after a deadlock in a foreign key action (hint: %s)", e.tables[0], deadlockHint)
 	}
 	o.Logger.Info("deadlock in a foreign key action reported", telemetry.KeyName, e.tables[0].String())
-	// A stored program or a text of several statements would continue.
+	// Close the connection, because a stored program or a multi-statement command would otherwise
+	// keep running.
 	_, _ = sqladmin.Inspect(ctx, o.Server, func(ctx context.Context) (bool, error) { return true, o.Server.Disconnect(ctx, connection) })
 	return true, nil
 }

@@ -17,10 +17,11 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 )
 
-// maxNotes limits the texts that are remembered for a session. At the limit the oldest is forgotten.
+// maxNotes limits the statement texts that are remembered for a session. At the limit, the oldest
+// text is forgotten.
 const maxNotes = 16
 
-// plainVerbs begin the statements that cannot execute DDL.
+// plainVerbs lists the first keywords of statements that cannot execute DDL.
 var plainVerbs = []string{"select", "insert", "update", "delete", "begin", "commit", "rollback", "start", "replace", "with", "show"}
 
 // Concerns implements proxy.Guard.
@@ -29,7 +30,8 @@ func (m *Master) Concerns(text []byte) bool {
 	verb := slices.IndexFunc(plainVerbs, func(v string) bool { return len(text) >= len(v) && strings.EqualFold(string(text[:len(v)]), v) })
 	if verb >= 0 {
 		if end := bytes.IndexByte(text, ';'); end < 0 || end == len(text)-1 {
-			// SELECT ... INTO @v can build a statement, and a hint can set a variable.
+			// Even a plain statement can matter: SELECT ... INTO @v can build the text of a
+			// prepared statement, and an optimizer hint can set a variable.
 			return verb == 0 && bytes.IndexByte(text, '@') >= 0 && mentionsNumbering(text) || bytes.Contains(text, []byte("/*+")) && mentionsPinned(text)
 		}
 	}
@@ -113,7 +115,8 @@ func refusal(message string) *wire.Error {
 	return &wire.Error{Code: notSupported, State: "42000", Message: "phxsql: " + message}
 }
 
-// hiddenText is a text from which EXECUTE or CALL may run an ALTER that numbers rows.
+// hiddenText is SQL text that EXECUTE or CALL may run indirectly, and that may contain an ALTER
+// TABLE that assigns AUTO_INCREMENT values.
 type hiddenText struct{ schema, text string }
 
 func (m *Master) hiddenTexts(ctx context.Context, c *proxy.GuardedCommand, s script) (texts []hiddenText, err error) {
@@ -146,7 +149,8 @@ func (m *Master) calledWithDDL(ctx context.Context, s script) ([]sqladmin.Object
 	return slices.DeleteFunc(slices.Clone(procedures), func(p sqladmin.ObjectText) bool { return !slices.Contains(s.calls, strings.ToLower(p.Name)) }), err
 }
 
-// startWatch starts a watch for a command, and returns once the existing tables are held.
+// startWatch starts to monitor a command that may assign AUTO_INCREMENT values; see watch. It
+// returns once locks have been requested on the affected tables that already exist.
 func (m *Master) startWatch(ctx context.Context, c *proxy.GuardedCommand, s script, hidden []hiddenText) (done func(), err error) {
 	w := &watch{m: m, connection: c.Connection, holds: map[table.Name]*sqladmin.TableHold{}, created: make(chan newTable), prepared: map[string]bool{}}
 	if err := m.findTables(ctx, w, s, hidden); err != nil {
@@ -165,7 +169,8 @@ func (m *Master) startWatch(ctx context.Context, c *proxy.GuardedCommand, s scri
 	if !m.o.Server.Enabled() {
 		return func() {}, nil
 	}
-	// The proxy cannot add ALGORITHM=COPY to a hidden statement.
+	// Prevent a parallel rebuild by allowing only one read thread. The proxy cannot add
+	// ALGORITHM=COPY to a statement that EXECUTE or CALL runs.
 	if len(hidden) > 0 {
 		if _, err := c.Query("SET SESSION " + sqladmin.ReadThreads + " = 1"); err != nil {
 			return nil, err
@@ -193,7 +198,8 @@ func (m *Master) startWatch(ctx context.Context, c *proxy.GuardedCommand, s scri
 	}, nil
 }
 
-// findTables lists the tables that the command names and, if it may use others, those without a key.
+// findTables determines the tables that the watch must lock. These are the tables that the command
+// names. If the command may also alter other tables, tables without a key are added.
 func (m *Master) findTables(ctx context.Context, w *watch, s script, hidden []hiddenText) error {
 	current, _, err := m.o.Server.Activity(ctx, w.connection)
 	if err != nil {
@@ -202,7 +208,7 @@ func (m *Master) findTables(ctx context.Context, w *watch, s script, hidden []hi
 	var names []table.Name
 	for _, n := range s.numbered {
 		names = append(names, table.Name{Schema: cmp.Or(n.Schema, current), Name: n.Table})
-		w.anyTable = w.anyTable || !charset.IsASCII(n.Table) // it is in the client's character set
+		w.anyTable = w.anyTable || !charset.IsASCII(n.Table) // a non-ASCII name is unreliable, because it is in the client's character set
 	}
 	schemas := []string{current}
 	for _, h := range hidden {
@@ -233,7 +239,8 @@ func (m *Master) findTables(ctx context.Context, w *watch, s script, hidden []hi
 	return nil
 }
 
-// admitNumbering refuses a single ALTER TABLE if it is known in advance that its inputs cannot be
+// admitNumbering checks a single ALTER TABLE that assigns AUTO_INCREMENT values. It refuses the
+// statement if it is already clear that the row order or counter that followers need cannot be
 // logged.
 func (m *Master) admitNumbering(ctx context.Context, c *proxy.GuardedCommand, w *watch, n rewrite.Numbering) error {
 	server, t := m.o.Server, w.wanted[0]
@@ -265,5 +272,6 @@ func (m *Master) admitNumbering(ctx context.Context, c *proxy.GuardedCommand, w 
 	return refusal(fmt.Sprintf("followers cannot number the rows of %v as the master does: %s", t, obstacle))
 }
 
-// ansi reads double quotes as identifiers. Their text is searched for statements, too.
+// ansi is the SQL mode in which commands are tokenized. It treats double-quoted text as an
+// identifier, but such text is still searched for statements, like a string.
 var ansi = sqltext.Mode{ANSIQuotes: true}

@@ -26,20 +26,21 @@ type Options struct {
 // Master holds the state that the tail and the sessions of a master share. It is safe for concurrent use.
 type Master struct {
 	o             Options
-	scratchPrefix string // of this process
+	scratchPrefix string // name prefix of this process's scratch tables
 	dependents    dependentsCache
-	preparing     chan struct{} // see serializeXA
+	preparing     chan struct{} // semaphore for XA PREPARE; see serializeXA
 
 	mu         sync.Mutex
-	watches    map[uint32]*watch      // by connection
-	scratches  map[string]target      // by name
-	rezoned    map[uint32]bool        // see wasRezoned
-	created    uint64                 // counts scratch tables
-	procedures *[]sqladmin.ObjectText // those that may number rows; nil if they must be read again
-	changes    uint64                 // counts the statements that have made procedures outdated
+	watches    map[uint32]*watch      // the commands being monitored, by connection ID
+	scratches  map[string]target      // the real table behind each scratch table, by scratch table name
+	rezoned    map[uint32]bool        // connections that may have changed their time zone within a transaction
+	created    uint64                 // number of scratch tables created
+	procedures *[]sqladmin.ObjectText // cached procedures that may execute DDL; nil if they must be read again
+	changes    uint64                 // number of times that the cached procedures have been invalidated
 }
 
-// target is the table for which a scratch table stands, and the command that needs it.
+// target identifies the real table that a scratch table stands in for, and the command that is
+// altering the real table.
 type target struct {
 	table table.Name
 	watch *watch
@@ -54,7 +55,8 @@ func New(o Options) *Master {
 	}
 }
 
-// NewAmender returns the amender for the tail of one epoch, which ends with ctx or with the server.
+// NewAmender returns the Amender for the tail of one epoch. The Amender is valid until ctx ends or
+// the server stops.
 func (m *Master) NewAmender(ctx context.Context) *Amender {
 	m.forgetProcedures()
 	a := &Amender{

@@ -17,16 +17,19 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// pinned lists the variables that must have their global value in a session that uses a table whose
-// expressions depend on them.
+// pinned lists the pinned variables: session variables that affect expressions but cannot be logged
+// with row changes. A session must have the global value of such a variable to use a table whose
+// expressions depend on it.
 var pinned = table.PinnedVariables
 
-// differsFromGlobal compares the value that a session has or assigns with the global one.
+// differsFromGlobal reports whether a session's current or assigned value of a variable differs
+// from the global value.
 func differsFromGlobal(name string, session, global variables) bool {
 	return session[name] != "default" && !strings.EqualFold(session[name], global[name])
 }
 
-// affectedBy reports for each variable whether a text defines an expression that depends on it.
+// affectedBy reports, for each pinned variable, whether SQL text defines an expression that depends
+// on that variable.
 func affectedBy(text string) *[len(pinned)]bool {
 	var affects [len(pinned)]bool
 	expressions := expressionsOf(text)
@@ -40,24 +43,27 @@ func mentionsPinned[T string | []byte](text T) bool {
 	return containsAny(text, pinned[0].Name, pinned[1].Name, pinned[2].Name)
 }
 
-// dependents has one map for each pinned variable. A key is the qualifiedKey of an object that
-// opens a table that depends on the variable, and its value is that table.
+// dependents lists the objects that depend on each pinned variable, in one map per variable. Each
+// key names an object (see qualifiedKey) whose use opens a table that depends on the variable. The
+// value is the name of that table.
 type dependents [len(pinned)]map[string]string
 
 func (d *dependents) any() bool {
 	return slices.ContainsFunc(d[:], func(names map[string]string) bool { return len(names) > 0 })
 }
 
-// dependentsCache holds the dependents until DDL may have changed them. It is safe for concurrent use.
+// dependentsCache caches the objects that depend on pinned variables, until DDL may have changed
+// them. It is safe for concurrent use.
 type dependentsCache struct {
 	mu      sync.Mutex
-	current *dependents // nil if they must be read again
-	after   gtid.GTID   // the newest statement that has made them outdated
+	current *dependents // nil if the dependent objects must be read again
+	after   gtid.GTID   // the newest statement that invalidated the cache
 	pending map[table.Name]announcement
 	running map[*running]bool
 }
 
-// mayDepend reports false if a text has no expression that depends on a pinned variable.
+// mayDepend is a quick filter. If it returns false, the text has no expression that depends on a
+// pinned variable.
 func mayDepend(text string) bool { return containsAny(text, "/", "aes_", "name", "%") }
 
 // Observe receives each statement of the log, before any server commits it. It does not block.
@@ -104,8 +110,8 @@ func (m *Master) readDependents(ctx context.Context) (*dependents, error) {
 	return current, nil
 }
 
-// findDependents reads the dependents from the server. If virtual is set, it includes virtual
-// columns without an index.
+// findDependents reads from the server which objects depend on pinned variables. If virtual is
+// true, it also considers virtual columns without an index.
 func findDependents(ctx context.Context, server *sqladmin.Inspector, virtual bool) (*dependents, error) {
 	expressions, err := server.StoredExpressions(ctx, virtual)
 	if err != nil {
@@ -142,7 +148,9 @@ func findDependents(ctx context.Context, server *sqladmin.Inspector, virtual boo
 
 func qualifiedKey(schema, name string) string { return strings.ToLower(schema + "\x00" + name) }
 
-// dependentIn returns the table that a text may open in a default schema, or "".
+// dependentIn searches SQL text for the objects in names, which is one map of a dependents value.
+// It returns the dependent table that the text may open, or "". Unqualified names are resolved in
+// the given schema.
 func dependentIn(text, schema string, names map[string]string) string {
 	lexer := sqltext.NewLexer(text, ansi)
 	var previous, earlier sqltext.Token
@@ -163,13 +171,16 @@ func dependentIn(text, schema string, names map[string]string) string {
 	return ""
 }
 
-// admitPinned refuses a command that would use or define a dependent table while a pinned variable
-// differs from its global value. The caller calls done when the command has ended or is refused.
+// admitPinned refuses a command that would use or define a table that depends on a pinned variable,
+// if the session's value differs from the global value. The caller calls done when the command has
+// ended or is refused.
 func (m *Master) admitPinned(ctx context.Context, c *proxy.GuardedCommand, s script) (done func(), err error) {
 	if !c.Session.Watched || s.onlySets {
 		return nil, m.checkPinned(ctx, c, s, func(int) string { return "" })
 	}
-	// Announcements are read after the command is listed, and before the dependents that replace them.
+	// The order matters, so that no concurrent DDL is missed. First list the command as running,
+	// then read the DDL announcements, and then the dependent objects, which take over from an
+	// announcement once its DDL has committed.
 	done = m.track(ctx, c, s)
 	announced, err := m.allAnnounced(ctx)
 	var d *dependents
@@ -192,8 +203,9 @@ func (m *Master) admitPinned(ctx context.Context, c *proxy.GuardedCommand, s scr
 	})
 }
 
-// checkPinned refuses a command that depends on a pinned variable with a non-global value. uses
-// returns, for each variable, a dependent table that the command uses.
+// checkPinned refuses a command that depends on a pinned variable with a non-global value. Given
+// the index of a variable, the function uses returns a table that the command uses and that depends
+// on the variable, or "".
 func (m *Master) checkPinned(ctx context.Context, c *proxy.GuardedCommand, s script, uses func(variable int) string) error {
 	for i, p := range pinned {
 		table := "the table that it defines"

@@ -13,14 +13,17 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
-// A table cannot be written while an ALTER TABLE has locked it, and writes would fire its triggers. So the
-// master writes to a scratch table that only it has, and the tail redirects the events to the real table.
+// The row order and AUTO_INCREMENT counter of a table are logged by writing to a scratch table,
+// which exists only on the master. The tail redirects the resulting events to the real table. The
+// real table cannot be written directly: ALTER TABLE has locked it, and writes would fire its
+// triggers.
 
 func isScratch(schema, name string) bool {
 	return schema == sqladmin.ScratchSchema && strings.HasPrefix(name, sqladmin.ScratchPrefix)
 }
 
-// logInputs logs the counter or the order of a table that is held. Logging the order ends the hold.
+// logInputs logs the AUTO_INCREMENT counter, the row order, or both, for a table that the node has
+// locked. Logging the row order releases the lock.
 func (m *Master) logInputs(ctx context.Context, t target, hold *sqladmin.TableHold, layout sqladmin.Layout, order, counter bool) error {
 	if err := m.o.Server.DropScratchTables(ctx, m.scratchPrefix); err != nil {
 		return fmt.Errorf("drop old scratch tables: %w", err)
@@ -41,7 +44,7 @@ func (m *Master) logInputs(ctx context.Context, t target, hold *sqladmin.TableHo
 	if order && err == nil {
 		err = scratch.LogRows(ctx)
 	}
-	if err == nil { // after a failure, a commit can still be in flight to the tail
+	if err == nil { // keep the entry after a failure, because a commit may still be on its way to the tail
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		delete(m.scratches, name)
@@ -59,21 +62,23 @@ func (m *Master) targetOf(scratch string) (target, error) {
 	return t, nil
 }
 
-// redirectRows amends the transaction of sqladmin.Scratch.LogRows.
+// redirectRows rewrites the transaction from sqladmin.Scratch.LogRows so that it applies to the
+// real table instead of the scratch table.
 func (m *Master) redirectRows(scratch rowevent.MapHead, events []byte) (relay.Amendment, error) {
 	t, err := m.targetOf(string(scratch.Name))
 	if err != nil {
 		return relay.Amendment{}, err
 	}
-	// The ALTER can commit as soon as this transaction has committed, even before this
-	// transaction's session gets the result.
+	// Mark the table's inputs as logged now. The ALTER can commit as soon as this transaction has
+	// committed, even before LogRows returns.
 	t.watch.setPrepared(t.table, true)
 	r, growth := rowevent.NewReinsertion(scratch, t.table.Schema, t.table.Name)
 	events, err = r.Rewrite(events)
 	return relay.Amendment{Events: events, Growth: growth, Rest: r.Rewrite}, err
 }
 
-// redirectCounter amends the statement of sqladmin.Scratch.LogCounter.
+// redirectCounter rewrites the statement from sqladmin.Scratch.LogCounter so that it applies to the
+// real table instead of the scratch table.
 func (m *Master) redirectCounter(event []byte, text, scratch string) ([]byte, error) {
 	t, err := m.targetOf(scratch)
 	if err != nil {

@@ -12,7 +12,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// containsAny reports whether a text contains one of the words, which are in lowercase, in any case.
+// containsAny reports whether a text contains any of the words, ignoring case. The words must be in
+// lowercase.
 func containsAny[T string | []byte](text T, words ...string) bool {
 	lower := strings.ToLower(string(text))
 	return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(lower, w) })
@@ -24,19 +25,19 @@ func mentionsNumbering[T string | []byte](text T) bool {
 
 // script summarizes the text of a command, which can hold several statements.
 type script struct {
-	numbered         []rewrite.Numbering // with the schema of any earlier USE
-	single           bool                // it is one statement
-	onlySets         bool                // all of them are SET statements without a subquery
-	executes         bool                // it has an EXECUTE
-	calls            []string            // names of procedures, in lowercase
+	numbered         []rewrite.Numbering // statements that assign AUTO_INCREMENT values, qualified by any earlier USE
+	single           bool                // the command is a single statement
+	onlySets         bool                // all statements are SET statements without a subquery
+	executes         bool                // the command contains an EXECUTE
+	calls            []string            // names of the called procedures, in lowercase
 	definesProcedure bool
 	setsInsertID     bool
-	indexes          bool              // it defines an index
-	zone             string            // the time zone that it sets, in lowercase
-	quotesNumbering  bool              // a string in it may become part of a statement that numbers rows
-	assigned         map[string]string // the pinned variables that it sets, and their values in lowercase
-	quotedDDL        []string          // strings in it that define an expression with a pinned variable
-	expressions      []sqltext.Tokens  // that it defines for stored generated columns, indexes or constraints
+	indexes          bool              // the command defines an index
+	zone             string            // the time zone that the command sets, in lowercase
+	quotesNumbering  bool              // a string literal may become part of a statement that assigns AUTO_INCREMENT values
+	assigned         map[string]string // the pinned variables that the command sets, and their values in lowercase
+	quotedDDL        []string          // string literals with DDL whose expressions depend on a pinned variable
+	expressions      []sqltext.Tokens  // expressions defined for stored generated columns, indexes or constraints
 }
 
 var setVar = regexp.MustCompile(`set_var\s*\(\s*(\w+)\s*=\s*['"]?([\w-]*)`)
@@ -54,7 +55,7 @@ func readScript(text string) script {
 			}
 		}
 	}
-	inProgram := false // the statements that follow may belong to a body
+	inProgram := false // true once the statements may belong to the body of a stored program
 	for _, t := range statements {
 		switch d := ddl.Parse(t); {
 		case t.DefinesProgram():
@@ -84,7 +85,8 @@ func readScript(text string) script {
 	return s
 }
 
-// quotedDDL returns the strings in a statement that define an expression with a pinned variable.
+// quotedDDL returns the string literals of a statement that contain DDL with an expression that
+// depends on a pinned variable.
 func quotedDDL(t sqltext.Tokens) (texts []string) {
 	for _, k := range t {
 		if isQuoted(k) && mayDepend(k.Text) && containsAny(k.Text, "create", "alter") && slices.Contains(affectedBy(k.Value())[:], true) {
@@ -94,7 +96,8 @@ func quotedDDL(t sqltext.Tokens) (texts []string) {
 	return texts
 }
 
-// expressionsOf returns the stored expressions that the statements in some texts define.
+// expressionsOf returns the expressions that SQL texts define for stored generated columns, indexes
+// and constraints.
 func expressionsOf(texts ...string) (expressions []sqltext.Tokens) {
 	for _, text := range texts {
 		expressions = append(expressions, readScript(text).expressions...)
@@ -102,8 +105,8 @@ func expressionsOf(texts ...string) (expressions []sqltext.Tokens) {
 	return expressions
 }
 
-// definitionsIn returns the DDL in the body of a procedure. Its statements can follow keywords such as
-// BEGIN and THEN, or appear in string literals.
+// definitionsIn returns the DDL statements in the body of a procedure. They can follow keywords
+// such as BEGIN and THEN, or appear in string literals.
 func definitionsIn(body string) (texts []string) {
 	for _, t := range statementsOf(body) {
 		if at := t.Find(0, "create", "alter"); at >= 0 {
@@ -190,8 +193,9 @@ func definesIndex(t sqltext.Tokens) bool {
 	return false
 }
 
-// storedExpressions returns the clauses of a definition that have a stored generated column, a functional
-// index or a CHECK constraint. If it has an index or a constraint, that includes all generated columns.
+// storedExpressions returns the clauses of a DDL statement that define a stored generated column, a
+// functional index or a CHECK constraint. If the statement defines any index or constraint, virtual
+// generated columns are included too.
 func storedExpressions(t sqltext.Tokens) (list []sqltext.Tokens) {
 	indexes := definesIndex(t)
 	for i := range t {

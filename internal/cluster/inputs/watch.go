@@ -19,33 +19,38 @@ import (
 )
 
 const (
-	// maxHeld limits the tables that are held for one command at a time. Each takes a connection. A
-	// statement that numbers the rows of a further table is refused when it commits.
+	// maxHeld limits how many tables are locked for one command at a time, because each lock takes
+	// a connection. A statement that assigns AUTO_INCREMENT values in a further table is refused
+	// when it commits.
 	maxHeld = 32
-	// holdTimeout is how long a commit waits until a watch holds the table that it creates.
+	// holdTimeout is how long the commit of DDL waits for the command's watch to lock the newly
+	// created table.
 	holdTimeout = time.Second
-	// idleTimeout ends a watch whose connection executes nothing, in case its response was lost.
+	// idleTimeout is how long a connection may be idle before its watch ends. This covers the case
+	// that the command's response was lost.
 	idleTimeout = 5 * time.Second
 )
 
-// errDocumentID refuses a table whose rows followers could not insert again.
+// errDocumentID is the refusal for a table whose row order cannot be logged, because followers
+// could not insert its rows again.
 var errDocumentID = errors.New("the table has a column FTS_DOC_ID and no key; add a primary key first")
 
-// watch monitors one command that may number rows. It locks the affected tables, so that no such
-// ALTER commits undetected, and lets all other DDL proceed.
+// watch monitors one command that may assign AUTO_INCREMENT values with ALTER TABLE. It locks the
+// affected tables, so that such a statement cannot commit undetected. It lets all other DDL
+// proceed.
 type watch struct {
 	m          *Master
 	connection uint32
-	wanted     []table.Name // tables that are not held yet; like holds, used only by run
+	wanted     []table.Name // tables that are not locked yet; only watch.run uses this field and holds
 	holds      map[table.Name]*sqladmin.TableHold
-	anyTable   bool // the command does not name all tables
+	anyTable   bool // the command may alter tables that it does not name
 	created    chan newTable
 
 	mu       sync.Mutex
-	prepared map[string]bool // tables whose inputs are in the log, for the ALTER that runs now
+	prepared map[string]bool // tables whose row order and counter have been logged for the running ALTER
 }
 
-// newTable asks a watch to hold a table on which its command is about to commit DDL.
+// newTable asks a watch to lock a table on which the watched command is about to commit DDL.
 type newTable struct {
 	name table.Name
 	held chan struct{}
@@ -53,7 +58,8 @@ type newTable struct {
 
 func foldedName(t table.Name) string { return strings.ToLower(t.Quoted()) }
 
-// setPrepared records whether a table's inputs are in the log, and returns the previous value.
+// setPrepared records whether a table's row order and counter have been logged, and returns the
+// previous value.
 func (w *watch) setPrepared(t table.Name, prepared bool) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -68,8 +74,8 @@ func (w *watch) isPrepared(t table.Name) bool {
 	return w.prepared[foldedName(t)]
 }
 
-// commits is called by the tail for DDL of the command, and reports whether its inputs are in the log.
-// The watch can be nil.
+// commits tells the watch that its command is about to commit DDL on a table, and reports whether
+// the table's row order and counter have been logged. The tail calls it. The receiver may be nil.
 func (w *watch) commits(ctx context.Context, t table.Name) (prepared bool) {
 	if w == nil {
 		return false
@@ -88,7 +94,7 @@ func (w *watch) commits(ctx context.Context, t table.Name) (prepared bool) {
 	return w.setPrepared(t, false)
 }
 
-// hold requests the locks on the wanted tables. Those that do not exist yet stay wanted.
+// hold requests locks on the tables in w.wanted. Tables that do not exist yet stay in that list.
 func (w *watch) hold(ctx context.Context) error {
 	var missing []table.Name
 	for _, t := range w.wanted {
@@ -144,12 +150,13 @@ func (w *watch) run(ctx context.Context) {
 	}
 }
 
-// follow holds the tables that DDL on t can make available to later statements of the command.
+// follow locks the tables that DDL on t may have created or renamed, because later statements of
+// the command can alter them.
 func (w *watch) follow(ctx context.Context, t table.Name) {
 	if h := w.holds[t]; h != nil && h.Failed() || h == nil && w.anyTable {
 		w.wanted = append(w.wanted, t)
 	} else if h != nil && !w.anyTable && len(w.wanted) > 0 && len(w.holds) == maxHeld {
-		h.Close() // a long script works through its tables in order
+		h.Close() // free a slot: a long script alters its tables in order, so it is done with this table
 		delete(w.holds, t)
 		w.wanted = append(w.wanted, t)
 	}
@@ -158,10 +165,12 @@ func (w *watch) follow(ctx context.Context, t table.Name) {
 	}
 }
 
-// step logs the inputs of an ALTER that is ready for that, and yields the lock to any other waiter.
+// step checks one locked table. If an ALTER is waiting to assign AUTO_INCREMENT values in it, step
+// logs the row order and counter. If any other statement is waiting for the lock, step lets it
+// proceed.
 func (w *watch) step(ctx context.Context, t table.Name) error {
 	server, hold := w.m.o.Server, w.holds[t]
-	if !hold.Granted() { // from here on, no DDL on the table can commit
+	if !hold.Granted() { // once the lock is granted, no DDL on the table can commit
 		return nil
 	}
 	c, err := server.TableLocks(ctx, t, w.connection)
@@ -191,7 +200,8 @@ func (w *watch) step(ctx context.Context, t table.Name) error {
 	return nil
 }
 
-// numberingOn reads a statement from the process list, which does not show its sql_mode.
+// numberingOn reports whether a statement assigns AUTO_INCREMENT values in table t. The statement
+// comes from the process list, so its sql_mode is unknown.
 func numberingOn(t table.Name, statement string) (rewrite.Numbering, bool) {
 	n, ok := rewrite.NumberingOf(statement, sqltext.Mode{ANSIQuotes: true})
 	return n, ok && (strings.EqualFold(n.Table, t.Name) || !charset.IsASCII(t.Name))
@@ -219,13 +229,14 @@ func (w *watch) prepare(ctx context.Context, t table.Name, n rewrite.Numbering) 
 		}
 		w.m.o.Logger.Info("row order and counter logged", telemetry.KeyName, t.String(), telemetry.KeyDuration, time.Since(began))
 	}
-	if !order { // otherwise the tail has done that
+	if !order { // if the row order was logged, the tail has already marked the table
 		w.setPrepared(t, true)
 	}
 	return nil
 }
 
-// renew replaces a hold by one that queues behind the requests that wait for it.
+// renew lets waiting statements proceed. It replaces the lock on a table with a new lock request,
+// which queues behind them.
 func (w *watch) renew(ctx context.Context, t table.Name) error {
 	next, err := w.m.o.Server.Hold(ctx, t)
 	if err != nil && !wire.IsServerError(err) {
@@ -239,7 +250,8 @@ func (w *watch) renew(ctx context.Context, t table.Name) error {
 	return nil
 }
 
-// abort ends the command's statement, which cannot commit while the table is held.
+// abort interrupts the command's current statement. The statement cannot have committed, because
+// the table is still locked.
 func (w *watch) abort(ctx context.Context, t table.Name, cause error) error {
 	if ctx.Err() != nil {
 		return cause

@@ -14,16 +14,19 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 )
 
-// A new master must have all undecided XA transactions prepared at once. A replica cannot reach that state
-// if one of them updates or deletes rows of a table without a key, and
+// A new master must have all undecided XA transactions prepared at the same time. A replica cannot
+// reach that state if one of those transactions updates or deletes rows of a table without a key,
+// in either of these cases:
 //
-//   - it would search a SPATIAL index: that cannot be made visible again while the transaction is prepared, or
-//   - an earlier one has written the table: its scan would wait for that transaction's row locks.
+//   - The replica would search a SPATIAL index. The index must be hidden for that, and cannot be
+//     made visible again while the transaction is prepared.
+//   - An earlier prepared transaction has written the table. The replica's table scan would wait
+//     for that transaction's row locks.
 
 const keyHint = " (hint: roll the transaction back, and add a primary key or use XA COMMIT ... ONE PHASE)"
 
-// admitXA refuses an XA PREPARE that a replica could not reproduce, as described above. done can be
-// nil.
+// admitXA refuses an XA PREPARE that a replica could not reproduce because the transaction changes
+// a table without a key. The returned function can be nil.
 func (m *Master) admitXA(ctx context.Context, c *proxy.GuardedCommand) (done func(), err error) {
 	if !containsAny(c.Text, "prepare") {
 		return nil, nil
@@ -50,7 +53,7 @@ func (m *Master) admitXA(ctx context.Context, c *proxy.GuardedCommand) (done fun
 		if !keyless {
 			continue
 		}
-		if alone && done == nil { // other statements could wait for the locks of a transaction that waits here
+		if alone && done == nil { // serialize only pure XA commands: other statements could wait for the locks of a transaction that is queued here
 			if release, err = m.serializeXA(ctx); err != nil {
 				return nil, err
 			}
@@ -68,7 +71,8 @@ func (m *Master) admitXA(ctx context.Context, c *proxy.GuardedCommand) (done fun
 	return nil, err
 }
 
-// serializeXA keeps two transactions from passing the check before either is prepared.
+// serializeXA lets one transaction at a time pass from the check in admitXA to XA PREPARE.
+// Otherwise two conflicting transactions could both pass the check before either is prepared.
 func (m *Master) serializeXA(ctx context.Context) (release func(), err error) {
 	select {
 	case m.preparing <- struct{}{}:
@@ -83,8 +87,9 @@ func (m *Master) serializeXA(ctx context.Context) (release func(), err error) {
 	}, nil
 }
 
-// checkKeyless checks a table without a key that the transaction has written, or in which the
-// command will change rows.
+// checkKeyless refuses an XA PREPARE if followers could not prepare the transaction's changes to a
+// table without a key. The transaction has already written the table, or the current command will
+// change its rows.
 func (m *Master) checkKeyless(ctx context.Context, connection uint32, name table.Name, written, scans bool) error {
 	server, ownLocks := m.o.Server, 0
 	if written {
@@ -109,9 +114,9 @@ func (m *Master) checkKeyless(ctx context.Context, connection uint32, name table
 	return nil
 }
 
-// readXA finds an XA PREPARE in a text. changed lists the targets of the single-table UPDATE and
-// DELETE statements that precede it within its transaction. alone is set if the text has only XA
-// statements.
+// readXA reports whether SQL text contains an XA PREPARE. The result changed lists the tables of
+// the single-table UPDATE and DELETE statements that precede the XA PREPARE in its transaction. The
+// result alone is true if the text has only XA statements.
 func readXA(text string) (changed []table.Name, prepares, alone bool) {
 	var pending []table.Name
 	var schema string

@@ -8,10 +8,10 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 )
 
-// admitZone checks a command that may change the time zone. The log has one zone for each
+// admitZone checks a command that may change the session's time zone. The log has only one zone per
 // transaction, so the change is refused once the transaction has written to a table that depends on
-// the zone. After other writes, it is allowed, but the zone that MySQL may have logged for them is
-// then out of date.
+// the zone. After writes to other tables, the change is allowed. The connection is then marked,
+// because the zone that MySQL may have logged for those writes is out of date.
 func (m *Master) admitZone(ctx context.Context, c *proxy.GuardedCommand, s script) error {
 	if s.zone == "" || !m.o.Server.Enabled() {
 		return nil
@@ -25,7 +25,7 @@ func (m *Master) admitZone(ctx context.Context, c *proxy.GuardedCommand, s scrip
 	}
 	for _, t := range written {
 		definition, err := m.o.Server.CreateStatement(ctx, t)
-		if _, depends := table.ZoneDependence(definition); err != nil || !depends { // a view has another result
+		if _, depends := table.ZoneDependence(definition); err != nil || !depends { // an error is ignored, because t may be a view
 			continue
 		}
 		same, err := c.Query(fmt.Sprintf("SELECT 1 FROM DUAL WHERE LOWER(@@SESSION.time_zone) = CONVERT(X'%x' USING utf8mb4) LIMIT 1", s.zone))
