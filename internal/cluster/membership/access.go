@@ -18,8 +18,8 @@ import (
 )
 
 // Admin API tokens are stored in the log like join tokens, but under a separate key prefix, so that
-// no release confuses the two. Each member validates them against the part of the log that it has
-// read.
+// no release mistakes one kind for the other. Each member validates tokens against the part of the
+// log that it has read.
 
 // AccessKey is the settings key prefix for admin API tokens. The token ID follows it.
 const AccessKey journal.Prefix[tokenRecord] = "access."

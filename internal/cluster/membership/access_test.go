@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
-// access adds an admin API token whose name is its secret.
+// access adds an admin API token. The secret also serves as the token's name.
 func (s *testSettings) access(t *testing.T, secret, role string, made, expires time.Time) string {
 	t.Helper()
 	r := tokenRecord{Hash: hashToken(secret), Name: secret, Role: role, Made: made, Expires: expires}
@@ -21,7 +21,7 @@ func (s *testSettings) access(t *testing.T, secret, role string, made, expires t
 
 // An admin API token is reusable until it is revoked or expires. It cannot be used to join, and a
 // join token grants no API access.
-func TestAccessTokens(t *testing.T) {
+func TestAdminTokenIsValidUntilRevokedOrExpired(t *testing.T) {
 	now := time.Now()
 	var s testSettings
 	s.access(t, "prometheus", "look", now, time.Time{})
@@ -60,8 +60,8 @@ func TestAccessTokens(t *testing.T) {
 	}
 }
 
-// Malformed tokens and those of other clusters are rejected before the lookup.
-func TestBearerRefusesOtherTokens(t *testing.T) {
+// Malformed tokens and tokens of other clusters are rejected before they are looked up.
+func TestBearerRejectsMalformedAndForeignTokens(t *testing.T) {
 	secret, err := identity.NewSecret([]byte(strings.Repeat("x", identity.MinSecret)))
 	if err != nil {
 		t.Fatal(err)

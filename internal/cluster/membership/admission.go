@@ -24,7 +24,7 @@ import (
 const RetiredKey journal.Key[string] = "members.retired"
 
 // idSet is a set of current or former member IDs. An ID is never reused, because the logs of other
-// members may contain promises made by its first owner.
+// members may contain Paxos promises made by the ID's first owner.
 type idSet map[paxos.NodeID]bool
 
 func idsOf(ms paxos.Members, s *journal.Settings) idSet {
@@ -46,7 +46,8 @@ func retired(s *journal.Settings) idSet {
 	return used
 }
 
-// UsedIDs returns the IDs of former members, and those of all nodes with a recorded key.
+// UsedIDs returns the IDs of former members, and the IDs of all nodes whose key is recorded in the
+// log.
 func UsedIDs(s *journal.Settings) (former, registered []paxos.NodeID) {
 	t := trustOf(s)
 	return slices.Sorted(maps.Keys(t.former)), slices.Sorted(maps.Keys(t.keys))
@@ -60,7 +61,7 @@ func (u idSet) text() string {
 	return strings.Join(list, ",")
 }
 
-// free lists, for use in hints, the first IDs above all known ones.
+// free returns the first few IDs above the highest used ID, as text for a hint.
 func (u idSet) free() string {
 	next := paxos.NodeID(1)
 	for id := range u {
@@ -76,14 +77,15 @@ func (u idSet) taken(why string) *api.Error {
 // newcomer describes a node that has passed the admission checks.
 type newcomer struct {
 	used    idSet
-	replace paxos.NodeID // the member that it replaces, or 0
+	replace paxos.NodeID // the member that the new node replaces, or 0
 	// dead is set if the new node has taken over the replaced member's address. That member is then
 	// unreachable, so it is removed immediately.
 	dead bool
 }
 
-// Admit returns an error if the node cannot join. A member that is replaced right after it failed
-// still appears alive, so Admit waits until that member has timed out or is clearly running.
+// Admit returns an error if the node cannot join. If the node replaces a member that has only just
+// failed, that member still appears alive. Admit then waits until the member has timed out or is
+// clearly running.
 func (s *Service) Admit(ctx context.Context, req api.AddRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, peers.AliveFor+time.Second)
 	defer cancel()
@@ -186,8 +188,9 @@ func replaced(ms paxos.Members, s *journal.Settings, who string) (paxos.NodeID, 
 	return 0, api.BadRequest("ambiguous_member", fmt.Sprintf("several members have the name %q", who), "specify the member by its ID")
 }
 
-// retire records that the members' IDs must not be reused and that they know the cluster secret. If
-// this fails, the member is still removed, and Keys.RunRegistration records it later.
+// retire records in the log that the given members have left: their IDs must not be reused, and the
+// cluster secret is now known outside the cluster. If this fails, the members are still removed,
+// and Keys.RunRegistration records it later.
 func (s *Service) retire(ctx context.Context, gone ...paxos.NodeID) bool {
 	_, err := s.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		used := retired(now)

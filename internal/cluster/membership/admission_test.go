@@ -12,7 +12,7 @@ import (
 
 // A node that cannot join is rejected immediately, with a hint that lists free IDs. A replacement
 // may reuse the address of the dead member.
-func TestAdmission(t *testing.T) {
+func TestAdmissionChecksIDAndAddressOfNewNode(t *testing.T) {
 	ms := paxos.Members{Cluster: "c", List: []paxos.Member{
 		{ID: 1, Role: paxos.Voter, Addr: "db1:3308", Name: "a"}, {ID: 2, Role: paxos.Voter, Addr: "db2:3308", Name: "b"},
 		{ID: 5, Role: paxos.Voter, Addr: "db5:3308", Name: "b"},
@@ -32,7 +32,7 @@ func TestAdmission(t *testing.T) {
 		{api.AddRequest{ID: 8, Peer: "db2:3308", Replace: "2"}, "", true},
 		{api.AddRequest{ID: 8, Peer: "db8:3308", Replace: "a"}, "", false},
 		{api.AddRequest{ID: 8, Peer: "db2:3308", Replace: "b"}, "ambiguous_member", false},
-		{api.AddRequest{ID: 8, Peer: "db8:3308", Replace: "3"}, "", false}, // it has left already
+		{api.AddRequest{ID: 8, Peer: "db8:3308", Replace: "3"}, "", false}, // the replaced member has already left
 		{api.AddRequest{ID: 8, Peer: "db8:3308", Replace: "4"}, "unknown_member", false},
 		{api.AddRequest{ID: 5, Peer: "db5:3308", Replace: "5"}, "bad_replace", false},
 	} {

@@ -16,9 +16,9 @@ import (
 const bindingFileName = "address.json"
 
 // Binding ties a data directory to the address that its member advertises, so that a copy of the
-// directory is not that member.
+// directory on another machine cannot act as that member.
 type Binding struct {
-	Format int    `json:"format"` // 1
+	Format int    `json:"format"` // file format version, currently 1
 	Peer   string `json:"peer"`
 	// Moves is the number of times that an operator has moved the member; see paxos.Member.
 	Moves uint64 `json:"moves,omitempty"`
@@ -41,12 +41,14 @@ func (b Binding) Write(dir string) error {
 	return datadir.Save(filepath.Join(dir, bindingFileName), b)
 }
 
-// Foreign returns the address to which the data of member self belongs, if a node that advertises peer
-// is not that member; otherwise "". Without a binding, the address in the membership is used.
+// Foreign checks whether a data directory is being used at the wrong address. The parameter self is
+// the directory's member, and peer is the address that the node advertises. Foreign returns the
+// address to which the directory belongs, or "" if peer is acceptable. If there is no binding, it
+// uses the member's address in the membership.
 func (b Binding) Foreign(ms paxos.Members, self paxos.NodeID, peer string) string {
 	m, _ := ms.Find(self)
 	own := cmp.Or(b.Peer, m.Addr)
-	// The port of a single member can change, because nobody connects to it.
+	// In a cluster with a single member, the port may change, because no other node connects to it.
 	same := func(addr string) bool {
 		return strings.EqualFold(addr, peer) || len(ms.List) == 1 && strings.EqualFold(hostOf(addr), hostOf(peer))
 	}
@@ -57,13 +59,16 @@ func (b Binding) Foreign(ms paxos.Members, self paxos.NodeID, peer string) strin
 }
 
 func hostOf(addr string) string {
-	host, _, _ := net.SplitHostPort(addr) // validated when it was configured or admitted
+	host, _, _ := net.SplitHostPort(addr) // the address was validated when it was configured or admitted
 	return host
 }
 
-// Bind refuses the data directory of a member that advertised another address, and records the present
-// one. A directory of an earlier release has no binding. It is checked only with automatic membership:
-// otherwise the membership may have another name for the same machine.
+// Bind ties a data directory to the address that the node advertises now. It fails if the directory
+// belongs to a member at another address.
+//
+// A directory from an earlier release has no binding. Such a directory is checked against the
+// membership only if membership is automatic, because a manually configured membership may use
+// another name for the same machine.
 func Bind(dir string, ms paxos.Members, self paxos.NodeID, peer string, automatic bool) (Binding, error) {
 	b, err := ReadBinding(dir)
 	if err != nil || b.Peer == peer {
@@ -78,7 +83,8 @@ func Bind(dir string, ms paxos.Members, self paxos.NodeID, peer string, automati
 	return b, b.Write(dir)
 }
 
-// ForeignHint says what to do with the data directory of member self at own, which is found at peer.
+// ForeignHint returns the operator's hint for a data directory that is used at the wrong address.
+// The directory belongs to member self at the address own, but was found at the address peer.
 func ForeignHint(ms paxos.Members, self paxos.NodeID, own, peer string) string {
 	for _, m := range ms.List {
 		if m.ID != self && strings.EqualFold(m.Addr, peer) {

@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func TestBind(t *testing.T) {
+func TestBindRejectsDataDirectoryAtAnotherAddress(t *testing.T) {
 	one := paxos.Members{Cluster: "X", List: []paxos.Member{{ID: 1, Addr: "db1:3308"}}}
 	two := paxos.Members{Cluster: "X", List: []paxos.Member{{ID: 1, Addr: "db1:3308"}, {ID: 2, Addr: "db2:3308"}}}
 	for name, c := range map[string]struct {
@@ -62,7 +62,7 @@ func TestOldDiskOfMovedMemberIsRejected(t *testing.T) {
 	for h, refused := range map[transport.Hello]bool{
 		{Peer: "new:3308", Moves: 1}:   false,
 		{Peer: "newer:3308", Moves: 2}: false,
-		{}:                             false, // an earlier release
+		{}:                             false, // a node of an earlier release sends no address
 		{Peer: "old:3308"}:             true,
 		{Peer: "other:3308", Moves: 1}: true,
 	} {

@@ -30,7 +30,7 @@ const (
 type promoteRequest struct {
 	ID      paxos.NodeID `json:"id"`
 	Role    string       `json:"role"`
-	Replace paxos.NodeID `json:"replace,omitempty"` // removed in the same change
+	Replace paxos.NodeID `json:"replace,omitempty"` // the member to remove in the same membership change
 }
 
 type removeRequest struct {
@@ -63,7 +63,8 @@ func (s *Service) RemoveMember(ctx context.Context, who string, force bool) (api
 	return res, s.o.Peers.CallLeader(ctx, callRemove, removeRequest{id, force}, &res)
 }
 
-// transferLeadershipFrom makes another member the master and leader if member id is the leader.
+// transferLeadershipFrom moves the master role and leadership away from the given member, if that
+// member is the leader.
 func (s *Service) transferLeadershipFrom(ctx context.Context, id paxos.NodeID) error {
 	if s.o.Group.Leader().Leader != id {
 		return nil
@@ -155,8 +156,8 @@ func (s *Service) invite(ctx context.Context, ms paxos.Members, req api.AddReque
 	return ans, nil
 }
 
-// onPromote assigns a member its final role. The member calls it when it considers itself caught
-// up.
+// onPromote assigns a joining member its final role. The member sends this request when it
+// considers itself caught up.
 func (s *Service) onPromote(ctx context.Context, _ paxos.NodeID, req promoteRequest) (peers.Nothing, error) {
 	if req.Replace == s.o.Self {
 		if err := s.o.Members.GiveWay(ctx, s.o.Self); err != nil {
@@ -245,8 +246,8 @@ func (s *Service) checkMajority(ctx context.Context, list []paxos.Member, force 
 	return nil
 }
 
-// changeMembers proposes the member list that edit derives from the current one, and returns when
-// it is chosen. It runs only on the leader, one change at a time.
+// changeMembers applies the function edit to the current member list, proposes the result, and
+// returns when it is chosen. It runs only on the leader, one change at a time.
 func (s *Service) changeMembers(ctx context.Context, edit func(paxos.Members) ([]paxos.Member, error)) (api.MembersResult, error) {
 	s.changing.Lock()
 	defer s.changing.Unlock()

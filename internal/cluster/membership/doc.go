@@ -1,7 +1,7 @@
 // Package membership manages the members of the cluster. It creates a cluster from blank nodes,
 // admits, promotes and removes members, joins this node to its cluster, and manages tokens.
 //
-// Each change is a log entry, and the leader proposes one at a time. Every step before that can be
+// Each change is a log entry, and the leader proposes one at a time. Every earlier step can be
 // interrupted and repeated.
 //
 // Invariants:

@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-func TestTokensAfterTenYears(t *testing.T) {
+func TestAdminTokenWithoutExpiryStaysValidUnlessRevoked(t *testing.T) {
 	now := time.Now()
 	for want, r := range map[string]tokenRecord{
 		api.TokenValid:   {Role: "look"},

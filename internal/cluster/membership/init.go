@@ -108,9 +108,9 @@ func (s *Service) finishInit(ctx context.Context, ms paxos.Members, members []ap
 	return s.firstUser(ctx, req, res)
 }
 
-// resumeInit resumes an init that was interrupted after the membership was written, because the
-// cluster is unusable without a client account. The request must list the same members. The master
-// rejects it if any client account exists.
+// resumeInit resumes an init that was interrupted after the membership was written. This must be
+// possible because the cluster is unusable until its first client account exists. The request must
+// list the same members. The master rejects the request if any client account exists.
 func (s *Service) resumeInit(ctx context.Context, ms paxos.Members, members []api.InitMember, req api.InitRequest) (api.InitResult, error) {
 	same := req.User != "" && len(members) == len(ms.List)
 	for i := 0; same && i < len(members); i++ {
@@ -249,7 +249,7 @@ func transportPeers(members []api.InitMember) []transport.Peer {
 	return ps
 }
 
-// waitMaster returns when some member's gate is open.
+// waitMaster waits until some member is the master and admits clients.
 func (s *Service) waitMaster(ctx context.Context) error {
 	t := time.NewTicker(20 * time.Millisecond)
 	defer t.Stop()

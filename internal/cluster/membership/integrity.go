@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// disconnectDelay gives the other side time to detect a conflict before the connections are
-	// closed.
+	// disconnectDelay is how long a node waits before it disconnects from a member with a
+	// conflicting log. It gives that member time to detect the conflict too.
 	disconnectDelay = 500 * time.Millisecond
 	// conflictPollInterval is the interval at which the transport's errors are searched for
 	// conflicts.
@@ -44,8 +44,9 @@ func conflictWith(v host.View, id paxos.NodeID) error {
 	return nil
 }
 
-// Fenced returns an error if the members that do not conflict with this node are not a quorum. The node
-// must not run then: its data is all that is left of its history.
+// Fenced returns an error if the members whose logs agree with this node's log do not form a
+// quorum. The node must then stop running, because its data is the only remaining copy of its
+// history.
 func (r *Roster) Fenced() error {
 	v := r.o.Group.Leader()
 	votes := 0
@@ -60,7 +61,8 @@ func (r *Roster) Fenced() error {
 	return hint.Add(fmt.Errorf("this node is fenced: %w", conflictError(v.Integrity.Conflicts[0])), peers.ConflictHint)
 }
 
-// Problems reports that this node has lost state, and the members whose history differs from its own.
+// Problems returns a problem if this node has lost Paxos state, and a problem for each member whose
+// log conflicts with this node's log.
 func (r *Roster) Problems() []api.Problem {
 	var ps []api.Problem
 	in := r.o.Group.Leader().Integrity
@@ -77,8 +79,8 @@ func (r *Roster) Problems() []api.Problem {
 	return ps
 }
 
-// WatchIntegrity logs the findings about lost state and conflicts, and disconnects from conflicting
-// members, until ctx ends. It returns the error of Fenced.
+// WatchIntegrity logs lost Paxos state and conflicting logs, and disconnects from conflicting
+// members. It runs until ctx ends, or until Roster.Fenced returns an error, which it then returns.
 func (r *Roster) WatchIntegrity(ctx context.Context) error {
 	var was replica.Integrity
 	refusals := time.NewTicker(conflictPollInterval)
@@ -114,8 +116,8 @@ func (r *Roster) WatchIntegrity(ctx context.Context) error {
 	}
 }
 
-// noteRefusals records conflicts that a peer detected and rejected the connection for, before it
-// could send its own history.
+// noteRefusals records log conflicts that only the peer has detected. Such a peer rejects the
+// connection before it sends its own history, so the conflict shows only in the transport's error.
 func (r *Roster) noteRefusals() {
 	v := r.o.Group.Leader()
 	for _, p := range r.o.Transport.Status().Peers {

@@ -35,14 +35,14 @@ type KeysOptions struct {
 	SecretFile string
 	Group      Group
 	Peers      *peers.Peers
-	// Settings and Change are as in TokenOptions.
+	// Settings and Change read and change the settings in the log; see TokenOptions.
 	Settings journal.WatchFunc
 	Change   journal.ChangeFunc
 	Logger   *slog.Logger
 }
 
-// Keys distinguishes current members from former ones, which also know the cluster secret. It is
-// safe for concurrent use.
+// Keys uses per-node keys to tell current members from former members, because both know the
+// cluster secret. It is safe for concurrent use.
 type Keys struct {
 	o KeysOptions
 
@@ -52,15 +52,16 @@ type Keys struct {
 	change api.Problem // why the secret rotation is blocked
 
 	storing sync.Mutex
-	stored  string // content of the file
+	stored  string // the content last written to the trust file
 }
 
-// trustFileName caches the trust settings across restarts. After a restart the log is replayed from
-// an earlier position, and a removed member must not be admitted during the replay.
+// trustFileName is the file that caches the trust settings across restarts. The cache is needed
+// because a restart replays the log from an earlier position, and a removed member must not be
+// admitted during the replay.
 const trustFileName = "trust.json"
 
 type trustFile struct {
-	Format    int               `json:"format"` // 1
+	Format    int               `json:"format"` // file format version, currently 1
 	Log       string            `json:"log"`    // identity of the log
 	Settings  *journal.Settings `json:"settings"`
 	Presented string            `json:"shows,omitempty"` // fingerprint of the cluster secret that the node last presented
@@ -74,7 +75,7 @@ func readTrust(dir string) (trustFile, error) {
 		return f, fmt.Errorf("read the keys of the members: %w", err)
 	}
 	if f.Format != 1 {
-		f = trustFile{} // rebuilt from the log
+		f = trustFile{} // the content is rebuilt from the log
 	}
 	return f, nil
 }
@@ -93,8 +94,8 @@ func NewKeys(o KeysOptions) (*Keys, error) {
 	return k, nil
 }
 
-// current returns the trust state in effect. It ignores settings from the log that are older than
-// those cached before the restart.
+// current returns the trust state in effect. It ignores settings from the log while they are older
+// than the settings cached before the restart.
 func (k *Keys) current() *trust {
 	s, _ := k.o.Settings()
 	k.mu.Lock()
@@ -141,7 +142,7 @@ func (k *Keys) store() bool {
 // text returns the content of the trust file.
 func (k *Keys) text() string {
 	k.mu.Lock()
-	read := k.read // immutable
+	read := k.read // the settings are immutable, so they can be used without the lock
 	k.mu.Unlock()
 	s := &journal.Settings{Values: map[string]journal.Setting{}}
 	for name, v := range read.Values {
@@ -152,13 +153,13 @@ func (k *Keys) text() string {
 	}
 	b, err := json.Marshal(trustFile{1, k.o.Log, s, k.o.Secret.Fingerprint()})
 	if err != nil {
-		panic(fmt.Sprintf("membership: encode keys: %v", err)) // only strings and numbers
+		panic(fmt.Sprintf("membership: encode keys: %v", err)) // unreachable: the file has only strings and numbers
 	}
 	return string(b)
 }
 
 // Admit rejects a node that claims to be a member and cannot prove it. Non-members are not checked:
-// they were invited, and their key may differ from that of an earlier attempt.
+// they were invited, and their key may have changed since an earlier attempt to join.
 func (k *Keys) Admit(h transport.Hello) error {
 	_, member := k.o.Group.Leader().Members.Find(h.Node)
 	if !member || h.TLS == nil || k.current().proves(h.Node, identity.ProofOf(h.TLS)) {
@@ -236,8 +237,8 @@ func (k *Keys) acceptedSecrets() []string {
 // Secrets returns the fingerprints of the secrets that this node uses; see api.MemberStatus.
 func (k *Keys) Secrets() []string { return fingerprintsOf(k.o.Secret).list() }
 
-// ProofFor returns the key with which this node proves its membership to member id, for the purpose
-// named by label. Both sides can derive it.
+// ProofFor returns the key with which this node proves its membership to the given member. The
+// label names the key's purpose. Both nodes can derive the key.
 func (k *Keys) ProofFor(id paxos.NodeID, label string) []byte {
 	t := k.current()
 	if t.isCompromised(k.o.Secret.Fingerprint()) {

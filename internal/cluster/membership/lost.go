@@ -9,17 +9,18 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// lostFileName holds the IDs of members that were lost while the cluster had no quorum to record
-// it; see package quorumloss.
+// lostFileName is the file that lists the members that were lost while the cluster had no quorum to
+// record their removal; see package quorumloss.
 const lostFileName = "lost-members.json"
 
-// WriteLost stores the IDs of lost members in a stopped node's data directory. The node retires
-// them once it is the leader.
+// WriteLost stores the IDs of lost members in a stopped node's data directory. Once the node is the
+// leader, it records them in the log as former members.
 func WriteLost(dir string, ids []paxos.NodeID) error {
 	return datadir.Save(filepath.Join(dir, lostFileName), ids)
 }
 
-// retireLost retires the IDs stored by WriteLost. It reports whether it is done.
+// retireLost records the IDs stored by WriteLost in the log as former members. It returns false if
+// it must be called again.
 func (s *Service) retireLost(ctx context.Context) bool {
 	path := filepath.Join(s.o.PendingJoin.dir, lostFileName)
 	lost, found, err := datadir.Load[[]paxos.NodeID](path)

@@ -10,17 +10,19 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// After an operator has moved a member, it announces its new address and a higher move count in its
-// handshake. The other members connect to that address immediately, and the leader commits it. From
-// then on the member's former data directory is rejected.
+// After an operator has moved a member to another host, the member announces its new address and a
+// higher move count in its handshake. The other members connect to that address immediately, and
+// the leader commits the address to the log. From then on, the member's former data directory is
+// rejected.
 
-// move is the address that a member has after a number of moves.
+// move is a member's address, together with the number of times that the member has been moved.
 type move struct {
 	addr  string
 	moves uint64
 }
 
-// latest returns a member with the newest address that it has announced. The caller holds mu.
+// latest returns m, updated with the newest address that the member has announced. The caller holds
+// mu.
 func (r *Roster) latest(m paxos.Member) paxos.Member {
 	if to := r.moved[m.ID]; to.moves > m.Moves {
 		m.Addr, m.Moves = to.addr, to.moves
@@ -28,8 +30,8 @@ func (r *Roster) latest(m paxos.Member) paxos.Member {
 	return m
 }
 
-// checkAddress rejects a node that runs on a member's old data directory, or on a second copy that
-// was also moved.
+// checkAddress rejects a node that runs on a moved member's old data directory. It also rejects a
+// second copy of the directory that was moved to a different address.
 func checkAddress(m paxos.Member, h transport.Hello) error {
 	if h.Peer != "" && (h.Moves < m.Moves || h.Moves == m.Moves && m.Moves > 0 && h.Peer != m.Addr) {
 		return fmt.Errorf("member %d has moved to %s, but this node is at %s: %w", m.ID, m.Addr, h.Peer, transport.ErrDuplicateNode)
@@ -51,8 +53,9 @@ func (r *Roster) NoteMove(h transport.Hello) {
 	}
 }
 
-// Suggest names an address at which a member may be. It is used only until this node's own move is
-// committed: members that have moved together know none of each other's addresses.
+// Suggest records a possible address of another member. It is needed because members that have
+// moved together do not know each other's new addresses. The address is used only until this node's
+// own move is committed.
 func (r *Roster) Suggest(id paxos.NodeID, addr string) {
 	r.mu.Lock()
 	changed := r.suggested[id] != addr
@@ -63,7 +66,8 @@ func (r *Roster) Suggest(id paxos.NodeID, addr string) {
 	}
 }
 
-// relocate updates the members' addresses to those that should be dialed. The caller holds mu.
+// relocate replaces each member's address in the list with the address to dial, if the member has
+// moved. The caller holds mu.
 func (r *Roster) relocate(list []paxos.Member) {
 	moving := slices.ContainsFunc(list, func(m paxos.Member) bool { return m.ID == r.o.Self && m.Moves < r.o.Binding.Moves })
 	for i, m := range list {
@@ -74,7 +78,8 @@ func (r *Roster) relocate(list []paxos.Member) {
 	}
 }
 
-// pendingMove returns a member whose move is not committed, before and after it.
+// pendingMove finds a member whose move is not committed yet, and returns its entries from before
+// and after the move.
 func (r *Roster) pendingMove(ms paxos.Members) (from, to paxos.Member, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -17,7 +17,7 @@ import (
 // Join is a node's request to join a cluster. It is stored in the data directory until the join is
 // complete, so that an interrupted join resumes after a restart.
 type Join struct {
-	Format int `json:"format"` // 1
+	Format int `json:"format"` // file format version, currently 1
 	// Seeds are admin addresses of members. It is empty if a member initiated the join.
 	Seeds []string `json:"seeds,omitempty"`
 	// Role is voter, witness or learner.
@@ -66,7 +66,7 @@ type PendingJoin struct {
 	dir string
 
 	mu      sync.Mutex
-	join    *Join // nil: none
+	join    *Join // nil if no join is pending
 	problem api.Problem
 }
 
@@ -125,7 +125,7 @@ func (w *PendingJoin) complete() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.join = nil
-	_ = datadir.Remove(filepath.Join(w.dir, joinFileName)) // a leftover file is found to be complete after the next start
+	_ = datadir.Remove(filepath.Join(w.dir, joinFileName)) // a leftover file is harmless: the next start finds that the join is complete
 }
 
 func (w *PendingJoin) setProblem(p api.Problem) {

@@ -10,8 +10,7 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// A node that has made no Paxos promise may change its ID and join a cluster. A node that has made
-// one may do neither.
+// A node may change its ID and join a cluster only if it has never made a Paxos promise.
 func TestBlankNodeMayChangeID(t *testing.T) {
 	var cfg config.Config
 	cfg.Node.ID, cfg.Node.DataDir = 3, t.TempDir()

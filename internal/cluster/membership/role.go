@@ -45,7 +45,8 @@ func (s *Service) onRole(ctx context.Context, _ paxos.NodeID, req roleRequest) (
 	})
 }
 
-// withRole returns the member list after a role change. self is the leader.
+// withRole returns the member list after a role change. The parameter self is this node, which is
+// the leader.
 func withRole(list []paxos.Member, req roleRequest, self paxos.NodeID) ([]paxos.Member, error) {
 	list = slices.Clone(list)
 	k := slices.IndexFunc(list, func(m paxos.Member) bool { return m.ID == req.ID })

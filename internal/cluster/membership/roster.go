@@ -38,7 +38,7 @@ type RosterOptions struct {
 	Group       Group
 	Transport   Transport
 	PendingJoin *PendingJoin
-	Refused     func(id paxos.NodeID) // see host.Host
+	Refused     func(id paxos.NodeID) // records a log conflict that a peer has detected; see host.Host
 	Logger      *slog.Logger
 }
 
@@ -49,7 +49,7 @@ type Roster struct {
 
 	mu        sync.Mutex
 	invited   map[paxos.NodeID]string // addresses of invited nodes
-	moved     map[paxos.NodeID]move   // addresses announced by other nodes, and this node's own
+	moved     map[paxos.NodeID]move   // new addresses that other nodes have announced, and this node's own address
 	suggested map[paxos.NodeID]string // see Suggest
 }
 
@@ -66,10 +66,10 @@ func (r *Roster) Hello() transport.Hello {
 	return transport.Hello{Cluster: r.Cluster(), Log: r.o.Log, Peer: r.o.Binding.Peer, Moves: r.o.Binding.Moves}
 }
 
-// Admit decides whether to accept a peer connection. A blank node is waiting for an invitation, and
-// accepts any node that has the cluster secret. A member accepts invited nodes, and other members
-// that still have the log with which they joined, even if they have not yet learned of their
-// membership.
+// Admit decides whether to accept a peer connection. A blank node is waiting for an invitation, so
+// it accepts any node that has the cluster secret. A member accepts invited nodes. It also accepts
+// other members that still have the log with which they joined, even if they do not know yet that
+// they are members.
 func (r *Roster) Admit(h transport.Hello) error {
 	w, joins := r.o.PendingJoin.Get()
 	r.mu.Lock()
@@ -95,8 +95,8 @@ func (r *Roster) Admit(h transport.Hello) error {
 	return checkAddress(r.latest(m), h)
 }
 
-// checkHello implements the membership checks of Admit. guest is set if this node has invited the
-// peer, and joins if this node is itself joining.
+// checkHello implements the membership checks of Admit. The parameter guest is true if this node
+// has invited the peer, and joins is true if this node is itself joining.
 func checkHello(ms paxos.Members, guest, joins bool, h transport.Hello) error {
 	if ms.Blank() || guest && (h.Cluster == "" || h.Cluster == ms.Cluster) {
 		return nil
@@ -106,7 +106,7 @@ func checkHello(ms paxos.Members, guest, joins bool, h transport.Hello) error {
 	}
 	m, ok := ms.Find(h.Node)
 	if !ok && joins {
-		return nil // the current membership is later in the log
+		return nil // the peer may be in a later membership that this node has not read yet
 	}
 	if !ok {
 		return fmt.Errorf("cluster %s has no member %d: %w", ms.Cluster, h.Node, transport.ErrNotMember)
@@ -145,7 +145,7 @@ func (r *Roster) Known() []paxos.Member {
 // none.
 func (r *Roster) Cluster() string {
 	if w, _ := r.o.PendingJoin.Get(); w.Cluster != "" {
-		return w.Cluster // the log of a cluster may begin in an earlier one: see package quorumloss
+		return w.Cluster // prefer the invitation, because the log may begin in an earlier cluster; see package quorumloss
 	}
 	return r.o.Group.Leader().Members.Cluster
 }

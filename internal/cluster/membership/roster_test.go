@@ -9,7 +9,7 @@ import (
 )
 
 // The cluster secret alone is not sufficient for a peer to be admitted.
-func TestCheckHello(t *testing.T) {
+func TestClusterSecretAloneDoesNotAdmitPeer(t *testing.T) {
 	ms := paxos.Members{Cluster: "A", List: []paxos.Member{{ID: 1, Log: "one"}, {ID: 2, Log: "two"}}}
 	hello := func(node paxos.NodeID, cluster, log string) transport.Hello {
 		return transport.Hello{Node: node, Cluster: cluster, Log: log}

@@ -31,8 +31,8 @@ const (
 	rotationPeerTimeout = 30 * time.Second
 )
 
-// fingerprints identifies the secrets that a node uses: the one that it presents, and optionally a
-// second one that it also accepts.
+// fingerprints identifies the cluster secrets that a node uses: the secret that it presents to
+// peers, and optionally a second secret that it also accepts.
 type fingerprints struct{ presented, secondary string }
 
 func fingerprintsOf(s *identity.Secret) fingerprints {
@@ -54,9 +54,10 @@ func (n fingerprints) list() []string {
 var errOtherSecret = &api.Error{Problem: api.Problem{Name: "other_secret", Reason: "the secret file differs from the secret that this node uses",
 	Hint: "restore the old secret next to it, with " + identity.SecondSuffix + " appended to the file name; or restart all nodes with the new secret"}}
 
-// nextRotationStep returns the next step from the node's current secrets toward those in its files,
-// or an error that says why it must wait. others lists the secrets of each running member, the
-// presented one first. The list is empty for an older release.
+// nextRotationStep returns the secrets that the node should use next, on the way from its current
+// secrets to the secrets in its files. It returns an error that explains why, if the node must
+// wait. The parameter others lists the secrets of each running member, with the presented secret
+// first. A member of an older release has an empty list.
 func nextRotationStep(now, files fingerprints, others map[paxos.NodeID][]string) (fingerprints, error) {
 	all := func(what string, good func(list []string) bool) error {
 		for id, list := range others {
@@ -94,17 +95,17 @@ func (k *Keys) FollowSecret(ctx context.Context, changed func()) {
 	for range retry.Every(ctx, secretPollInterval) {
 		files, err := identity.LoadSecret(k.o.SecretFile)
 		if err != nil {
-			continue // the files may be being replaced; config check also reports this error
+			continue // the operator may be replacing the files; the configuration check also reports this error
 		}
 		found := fingerprintsOf(files)
-		if found != seen { // only one of the two files may have been replaced so far
+		if found != seen { // wait one more poll, because only one of the two files may have been replaced so far
 			seen = found
 			continue
 		}
 		now := fingerprintsOf(k.o.Secret)
 		to, err := nextRotationStep(now, found, k.others())
 		if k.o.Group.Leader().Members.Blank() {
-			to, err = found, nil // no other node depends on this one yet
+			to, err = found, nil // switch at once, because the node is not in a cluster yet
 		}
 		k.setProblem(err)
 		if err != nil || to == now {
@@ -129,8 +130,8 @@ func RestoreActiveSecret(dir string, s *identity.Secret) error {
 	return err
 }
 
-// others returns the secrets that the other members use. It omits members that have been down for
-// long; they load their current files when they start.
+// others returns the secrets that the other members use. It omits members that have been down for a
+// long time, because they load their current secret files when they start.
 func (k *Keys) others() map[paxos.NodeID][]string {
 	by := map[paxos.NodeID][]string{}
 	for _, m := range k.o.Group.Leader().Members.List {
@@ -163,7 +164,8 @@ func (k *Keys) setProblem(err error) {
 	k.change = p
 }
 
-// Problem reports why the secret rotation is blocked. It returns false if it is not.
+// Problem reports why the secret rotation is blocked. It returns false if the rotation is not
+// blocked.
 func (k *Keys) Problem() (api.Problem, bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

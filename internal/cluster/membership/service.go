@@ -16,11 +16,11 @@ import (
 // State describes the node's local data.
 type State struct {
 	State api.State
-	Empty bool // its server holds no transactions
+	Empty bool // the node's server holds no transactions
 	Whole bool // neither the log nor the data needs a rebuild
 	// Near is set if the replication lag is at most peers.NearLag.
 	Near bool
-	// Proved is set if the data has been verified to match that of the other members.
+	// Proved is set if the data has been verified against the other members' data.
 	Proved bool
 }
 
@@ -32,14 +32,15 @@ type Node interface {
 	// Distrust marks the node's data as new and unverified, so that it is compared with another
 	// member's.
 	Distrust()
-	// HasClients reports whether the server has client accounts. CreateUser creates one.
+	// HasClients reports whether the server has client accounts. CreateUser creates a client
+	// account.
 	HasClients(ctx context.Context) (bool, error)
 	CreateUser(ctx context.Context, name, password string) error
 }
 
 // Members provides the operations on other members that a membership change requires.
 type Members interface {
-	// GiveWay makes member id, the master, switch over to another member.
+	// GiveWay makes the given member, which is the master, switch over to another member.
 	GiveWay(ctx context.Context, id paxos.NodeID) error
 	// AwaitApplied waits until a member has applied the log up to and including an instance.
 	AwaitApplied(ctx context.Context, id paxos.NodeID, through paxos.Instance) error
@@ -49,8 +50,8 @@ type Members interface {
 type Options struct {
 	Self        paxos.NodeID
 	Name        string // display name of this node
-	Peer        string // its peer address
-	Engine      string // its MySQL version
+	Peer        string // this node's peer address
+	Engine      string // this node's MySQL version
 	Credentials *identity.Credentials
 	Group       Group
 	Transport   Transport
@@ -60,12 +61,13 @@ type Options struct {
 	Peers       *peers.Peers
 	Node        Node
 	Members     Members
-	// Settings and Change are as in TokenOptions.
+	// Settings and Change read and change the settings in the log; see TokenOptions.
 	Settings journal.WatchFunc
 	Change   journal.ChangeFunc
 	Stopped  <-chan struct{} // closed when this node has stopped
 	Logger   *slog.Logger
-	// AdmitEngine refuses the MySQL release of a new member that stores data.
+	// AdmitEngine returns an error if a new member that stores data must not join with the given
+	// MySQL release.
 	AdmitEngine func(release string) error
 	// Moving is called on the leader before it commits a member's move to another host.
 	Moving func(ctx context.Context, from, to string) error
@@ -75,8 +77,8 @@ type Options struct {
 // cluster. It is safe for concurrent use.
 type Service struct {
 	o        Options
-	changing sync.Mutex // one change of the membership at a time
-	founding sync.Mutex // one init at a time
+	changing sync.Mutex // serializes membership changes
+	founding sync.Mutex // serializes attempts to create a cluster
 	asked    time.Time  // time of the last join request; used only by RunJoin
 }
 

@@ -15,18 +15,18 @@ import (
 )
 
 // Join tokens are stored in the log, as settings that cannot be set in a configuration file. All
-// members therefore know the same tokens, and any member can list and revoke them. The use of a
-// token is chosen before the cluster secret is released. The stored record can verify a token, but
-// cannot be used as one.
+// members therefore know the same tokens, and any member can list and revoke them. A token is
+// marked as used in the log before the cluster secret is released for it. The stored record can
+// verify a token, but cannot itself be used as a token.
 
 // The limits of join tokens.
 const (
 	tokenLifetime = time.Hour
 	maxLifetime   = 7 * 24 * time.Hour
 	maxTokens     = 100 // maximum number of valid tokens
-	// tokenRetention is how long a token's record is kept after it ends, to explain why the token
-	// is rejected. maxSpent limits the records of used, revoked and expired tokens; the newest are
-	// kept.
+	// tokenRetention is how long a token's record is kept after the token becomes invalid, so that
+	// a rejection can be explained. maxSpent limits the records of used, revoked and expired
+	// tokens; the newest are kept.
 	tokenRetention = 7 * 24 * time.Hour
 	maxSpent       = 100
 )
@@ -52,12 +52,12 @@ const TokenKey journal.Prefix[tokenRecord] = "token."
 // tokenRecord is the stored form of a token. It is sufficient to verify the token, but not to use
 // it.
 type tokenRecord struct {
-	Hash    string    `json:"hash"`           // SHA-256 of the token's secret; the first characters are its id
-	Role    string    `json:"role,omitempty"` // the role that it grants; empty means any
+	Hash    string    `json:"hash"`           // SHA-256 of the token's secret; the first characters are the token's ID
+	Role    string    `json:"role,omitempty"` // the role that the token grants; empty means any role
 	Name    string    `json:"name,omitempty"` // admin API tokens only
 	Made    time.Time `json:"made"`
 	By      string    `json:"by,omitempty"`
-	Expires time.Time `json:"expires,omitzero"` // zero: never
+	Expires time.Time `json:"expires,omitzero"` // zero if the token never expires
 	Used    time.Time `json:"used,omitzero"`
 	Revoked time.Time `json:"revoked,omitzero"`
 }
@@ -127,7 +127,7 @@ func (r tokenRecord) info(now time.Time) api.TokenInfo {
 	return t
 }
 
-// set returns c with the record added.
+// set adds the record to the settings change c, and returns the change.
 func (r tokenRecord) set(c entry.Change) (entry.Change, error) {
 	err := r.prefix().Key(tokenID(r.Hash)).Set(&c, r)
 	return c, err

@@ -140,10 +140,10 @@ func (t *TokenService) Redeem(ctx context.Context, req api.RedeemRequest) (api.R
 }
 
 // redemption is the form of api.RedeemRequest that is sent between members. Older releases read
-// only Token.
+// only the Token field.
 type redemption struct {
 	Token string             `json:"token"`
-	Node  paxos.NodeID       `json:"node,omitempty"` // the joining node; Key is its key
+	Node  paxos.NodeID       `json:"node,omitempty"` // ID of the joining node; Key is that node's public key
 	Key   identity.PublicKey `json:"key,omitempty"`
 }
 
@@ -160,8 +160,9 @@ func (t *TokenService) admit(ctx context.Context, token identity.Token, node *ap
 	return t.o.Admit(ctx, *node)
 }
 
-// markRepeated replaces the warning that someone else may have used a token, if the node that presents it
-// has been admitted.
+// markRepeated rewrites the error for an already used token if the node that presents the token has
+// been admitted. The node is then merely repeating its request, so the usual warning that someone
+// else may have used the token does not apply.
 func markRepeated(err error, s *journal.Settings, node paxos.NodeID, key identity.PublicKey) error {
 	if refusal, ok := errors.AsType[*api.Error](err); !ok || refusal.Name != "token_used" || !key.Valid() || trustOf(s).keys[node] != key {
 		return err

@@ -12,10 +12,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Any holder of the cluster secret can create a certificate for any node. That is sufficient while
-// only members hold it. Once a member is removed, the log records the secrets that it knows as
-// compromised. A node that presents a compromised secret must also authenticate with its own key,
-// which is registered in the log.
+// Any holder of the cluster secret can create a certificate for any node. That is safe as long as
+// only members hold the secret. Once a member is removed, the log marks the secrets that the member
+// knows as compromised. A node that presents a compromised secret must also authenticate with its
+// own key, which is registered in the log.
 //
 // Enforcement starts only when the log has the keys of all members. Members of an older release
 // have no key, and an upgrade must not lock them out.
@@ -34,8 +34,8 @@ const maxCompromised = 100
 
 // compromisedSecrets lists the secrets that former members know.
 type compromisedSecrets struct {
-	Secrets []string       `json:"secrets"` // their fingerprints, the oldest first
-	Former  []paxos.NodeID `json:"former"`  // the former members that Secrets covers, ascending
+	Secrets []string       `json:"secrets"` // fingerprints of the secrets, oldest first
+	Former  []paxos.NodeID `json:"former"`  // the former members whose secrets have been recorded, in ascending order
 }
 
 func nodeKeyName(id paxos.NodeID) string { return string(NodeKey.Key(fmt.Sprint(id))) }
@@ -45,8 +45,8 @@ func isTrust(name string) bool {
 	return name == string(CompromisedKey) || name == string(RetiredKey) || NodeKey.Matches(name)
 }
 
-// markCompromised adds to c the update that marks secrets as compromised, if former contains a
-// member that is not yet covered.
+// markCompromised marks the given secrets as compromised, by adding an update to the settings
+// change c. It does so only if a former member's secrets have not been recorded yet.
 func (t *trust) markCompromised(now *journal.Settings, c *entry.Change, ms paxos.Members, former idSet, secrets []string) error {
 	r := CompromisedKey.Get(now)
 	changed := false
@@ -111,8 +111,8 @@ func (t *trust) mayUseAPI(ms paxos.Members, id paxos.NodeID, by identity.Proof) 
 	return key.Proves(by) && (member || !t.former[id])
 }
 
-// missing returns the change that records the announced keys and the former members that the log
-// still lacks.
+// missing returns the settings change that records what the log still lacks: keys that members have
+// announced, and the secrets that former members know.
 func (t *trust) missing(now *journal.Settings, ms paxos.Members, announced map[paxos.NodeID]identity.PublicKey, secrets []string) (entry.Change, error) {
 	var c entry.Change
 	for id, key := range announced {
@@ -122,8 +122,8 @@ func (t *trust) missing(now *journal.Settings, ms paxos.Members, announced map[p
 	return c, err
 }
 
-// register adds a node's key to c, unless it is already registered or the node runs an older
-// release and has none.
+// register adds a node's key to the settings change c. It does nothing if the key is already
+// registered, or if the node runs an older release and has no key.
 func (t *trust) register(c *entry.Change, id paxos.NodeID, key identity.PublicKey) {
 	if key.Valid() && t.keys[id] != key {
 		c.Assign(nodeKeyName(id), string(key))

@@ -50,8 +50,8 @@ func (s *testSettings) recordMissing(t *testing.T, ms paxos.Members, keys map[pa
 	return len(c.Set) > 0
 }
 
-// Checks which combinations of cluster secret and node key are accepted over the life of a cluster.
-// Node 3 is removed and keeps its data directory.
+// Only the expected combinations of cluster secret and node key are accepted at each stage in the
+// life of a cluster. Node 3 is removed, but keeps its data directory.
 func TestAuthenticationAfterMemberRemoval(t *testing.T) {
 	var s testSettings
 	members := paxos.Members{Cluster: "A", List: []paxos.Member{{ID: 1}, {ID: 2}, {ID: 3}}}
@@ -77,12 +77,12 @@ func TestAuthenticationAfterMemberRemoval(t *testing.T) {
 	marked := trustOf(&s.Settings).markCompromised(&s.Settings, &c, members, idSet{3: true}, []string{"old"})
 	s.apply(t, c, marked)
 	check("after node 3 has left", "a member", 1, proofOf(1, "old"), yes)
-	check("after node 3 has left", "it", 3, proofOf(3, "old"), accepted{peer: true}) // an earlier check rejects its ID
+	check("after node 3 has left", "it", 3, proofOf(3, "old"), accepted{peer: true}) // accepted here, but an earlier check rejects the non-member's ID
 	for as := paxos.NodeID(1); as < 3; as++ {
 		check("after node 3 has left", "it", as, proofOf(3, "old"), no)
 		check("after node 3 has left", "who has the secret", as, proofOf(9, "old"), no)
 	}
-	check("after node 3 has left", "it", 4, proofOf(3, "old"), accepted{peer: true}) // the same
+	check("after node 3 has left", "it", 4, proofOf(3, "old"), accepted{peer: true}) // an earlier check rejects this ID too
 	s.recordMissing(t, members, announcedKeys(t, 4), "old")
 	check("after node 3 has left", "a machine with a token", 4, proofOf(4, "old"), yes)
 	check("after node 3 has left", "it", 4, proofOf(3, "old"), no)
@@ -93,8 +93,8 @@ func TestAuthenticationAfterMemberRemoval(t *testing.T) {
 	check("after the secret has changed", "node 3", 1, proofOf(3, "old"), no)
 }
 
-// A cluster of an earlier release, with former members and without keys, is upgraded node by node.
-// No member is locked out at any point.
+// A cluster of an earlier release is upgraded node by node. It has former members, and no node keys
+// yet. No member is locked out at any point.
 func TestRollingUpgradeLocksOutNoMember(t *testing.T) {
 	var s testSettings
 	s.apply(t, entry.Change{Set: map[string]string{string(RetiredKey): "4,7"}}, nil)
