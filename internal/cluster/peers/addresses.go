@@ -15,7 +15,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// connected returns the IP addresses of the nodes that this one is connected to.
+// connected returns the IP addresses of the nodes that this node is connected to.
 func (p *Peers) connected() map[paxos.NodeID]string {
 	ips := map[paxos.NodeID]string{}
 	for _, s := range p.o.Transport.Status().Peers {
@@ -26,7 +26,8 @@ func (p *Peers) connected() map[paxos.NodeID]string {
 	return ips
 }
 
-// Locate returns the IP address at which another member is connected to a node, or "".
+// Locate returns the IP address of a node, as announced by another member that is connected to it.
+// It returns "" if no member is.
 func (p *Peers) Locate(id paxos.NodeID) string {
 	for _, a := range p.All(AliveFor) {
 		if ip := a.Connected[id]; ip != "" {
@@ -57,7 +58,8 @@ func sameHost(a, b string) bool {
 const (
 	addressCheckEvery = 5 * time.Second
 	addressDialLimit  = 2 * time.Second
-	// addressGrace outlasts the usual DNS cache, which keeps an old address for 30 seconds.
+	// addressGrace is how long an address must be unreachable before it is reported. It is longer
+	// than the 30 seconds for which a DNS cache usually keeps an old address.
 	addressGrace = 45 * time.Second
 )
 
@@ -66,7 +68,7 @@ const (
 type AddressCheck struct {
 	peers    *Peers
 	dial     func(ctx context.Context, network, addr string) (net.Conn, error)
-	verified map[paxos.NodeID]string // the boot ID whose read-write port has responded; used only by Run
+	verified map[paxos.NodeID]string // each member's boot ID when its read-write port last responded; used only by Run
 
 	mu     sync.Mutex
 	failed map[paxos.NodeID]addressFailure
@@ -77,7 +79,7 @@ type addressFailure struct {
 	reason string
 }
 
-// NewAddressCheck returns a check that does nothing before Run.
+// NewAddressCheck returns an AddressCheck. Call Run to start it.
 func NewAddressCheck(p *Peers) *AddressCheck {
 	return &AddressCheck{peers: p, dial: (&net.Dialer{Timeout: addressDialLimit}).DialContext, verified: map[paxos.NodeID]string{}}
 }
@@ -101,9 +103,10 @@ func (c *AddressCheck) Run(ctx context.Context) {
 	}
 }
 
-// check dials a read-write port only if the peer connection does not already prove that its host is
-// reachable, and only until that succeeds, because the server counts each attempt as an aborted
-// connection.
+// check returns why a member's advertised address is unreachable, or "". It dials the read-write
+// port as rarely as possible, because the server counts each attempt as an aborted connection. It
+// does not dial if the peer connection already proves that the host is reachable, or if an earlier
+// attempt has succeeded.
 func (c *AddressCheck) check(ctx context.Context, s transport.PeerStatus) string {
 	a, alive := c.peers.Alive(s.ID)
 	rw := a.Member.RWAddr

@@ -24,7 +24,7 @@ func (l oneLink) Status() transport.Status {
 	return transport.Status{Peers: []transport.PeerStatus{l.status}}
 }
 
-func TestAdvertisedAddresses(t *testing.T) {
+func TestUnreachableAdvertisedAddressesAreReported(t *testing.T) {
 	direct := transport.PeerStatus{ID: 2, Addr: "db2:3308", Connected: true, IP: "192.0.2.2"}
 	indirect := direct
 	indirect.Indirect = true

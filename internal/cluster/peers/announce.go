@@ -34,15 +34,15 @@ type Announcement struct {
 	Boot string `json:"boot"`
 	Seq  uint64 `json:"seq"`
 	Able bool   `json:"able"`
-	Wary bool   `json:"wary,omitempty"` // deprioritized: it leads only if no other member does
-	// Unverified says that the sender's data is new, and Repairing that it is out of service until its
-	// rows have been repaired. Older releases omit both.
+	Wary bool   `json:"wary,omitempty"` // the sender is deprioritized: it leads only if no other member can
+	// Unverified is set if the sender's data is new and not verified yet. Repairing is set if the
+	// sender is out of service until its rows have been repaired. Older releases omit both.
 	Unverified bool `json:"unverified,omitempty"`
 	Repairing  bool `json:"repairing,omitempty"`
 	// Barred is the time until the sender takes part in elections. Older releases omit it.
 	Barred *time.Duration `json:"barred_ns,omitempty"`
-	// Outage is set while the sender knows of no member that accepts writes, if it knew of one
-	// before. Older releases omit it.
+	// Outage is set if the sender has known a master before, but now knows of no member that
+	// accepts writes. Older releases omit it.
 	Outage *Outage `json:"outage,omitempty"`
 	// Counted is the instance through which the sender's backlog is counted, or 0 if unknown.
 	Counted paxos.Instance `json:"counted,omitempty"`
@@ -58,12 +58,13 @@ type Announcement struct {
 	// Leases is set if the sender can change the lease duration at run time.
 	Leases bool `json:"leases,omitempty"`
 	// AnyOption is set if the sender accepts any mysqld option as a cluster setting, and not only
-	// those that members must have in common.
+	// the options that must be equal on all members.
 	AnyOption bool `json:"any_option,omitempty"`
-	// Pauses is set if the sender does not take over while failover is paused.
+	// Pauses is set if the sender supports pausing failover: it does not take over while failover
+	// is paused.
 	Pauses bool `json:"pauses,omitempty"`
-	// Follows is set if the sender knows that no member accepts writes while the cluster replicates
-	// from an external server.
+	// Follows is set if the sender supports replication from an external server, during which no
+	// member accepts writes.
 	Follows bool `json:"follows,omitempty"`
 	// Closes is set if the sender obeys the cluster settings that restrict access:
 	// admin.open_metrics and mysqld's require_secure_transport.
@@ -76,14 +77,15 @@ type Announcement struct {
 	Readers      []api.KeptReader `json:"readers,omitempty"`
 	// TellsPlace is set if the sender reports the log position to members that forward sessions.
 	TellsPlace bool `json:"tells_place,omitempty"`
-	// DrainNotices says that the sender supports version 4 of the hop header.
+	// DrainNotices is set if the sender supports version 4 of the hop header, which precedes a
+	// session that one member forwards to another.
 	DrainNotices bool `json:"drain_notices,omitempty"`
 	// Filters says that the sender applies the include and exclude filter of an import.
 	Filters bool `json:"filters,omitempty"`
 	// ReadOnlyMode says that the sender obeys the cluster's read-only mode.
 	ReadOnlyMode bool `json:"read_only_mode,omitempty"`
-	// RetentionPeriods says that the sender supports log.keep_for and the schedule and long-term
-	// retention of backups. BackupMember says that backup.member names it.
+	// RetentionPeriods is set if the sender supports log.keep_for, backup schedules and long-term
+	// retention of backups. BackupMember is set if the setting backup.member names the sender.
 	RetentionPeriods bool `json:"retention_periods,omitempty"`
 	BackupMember     bool `json:"backup_member,omitempty"`
 	// Connected are the nodes that the sender is connected to, with their IP addresses. Older
@@ -124,8 +126,8 @@ func decodeAnnouncement(b []byte) (Announcement, error) {
 	return a, nil
 }
 
-// Announce sends this node's status to the others until ctx is canceled: about once a second, and
-// immediately when moved signals a change.
+// Announce sends this node's status to the other nodes until ctx is canceled. It sends about once a
+// second, and immediately when the channel signals a change.
 func (p *Peers) Announce(ctx context.Context, moved <-chan struct{}) {
 	t := retry.NewTicker(announceEvery)
 	defer t.Stop()
@@ -171,7 +173,7 @@ func (p *Peers) HandleApp(from paxos.NodeID, payload []byte) {
 		return
 	}
 	if a.Cluster != p.o.Cluster() {
-		return // from before an init
+		return // the announcement is for another cluster, as can happen before an init
 	}
 	old, _, known := p.Get(from, time.Now())
 	if p.Put(from, a, time.Now()) && (!known || old.Able != a.Able || old.Wary != a.Wary || old.Member.Master != a.Member.Master ||

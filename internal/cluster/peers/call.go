@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// refusal carries an api.Error over a call, name and hint included.
+// refusal is the RPC encoding of an api.Error, including its name and hint.
 type refusal struct {
 	Refused *api.Error `json:"refused,omitempty"`
 	Status  int        `json:"status,omitempty"`
@@ -21,9 +21,9 @@ type refusal struct {
 // Nothing is an empty request or response.
 type Nothing struct{}
 
-// Call invokes a method on another node, or locally if to is this node. Payloads are JSON because
-// they are small and infrequent. A refusal is returned as the *api.Error that the node responded
-// with.
+// Call invokes a method on the given node, which may be this node. Payloads are JSON because they
+// are small and infrequent. If the node refuses the request, Call returns the *api.Error that the
+// node responded with.
 func (p *Peers) Call(ctx context.Context, to paxos.NodeID, method string, req, res any) error {
 	payload, err := json.Marshal(req)
 	if err != nil {

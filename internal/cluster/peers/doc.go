@@ -5,7 +5,7 @@
 //
 // Invariants:
 //
-//   - An announcement never replaces a later one from the same process.
+//   - An announcement never replaces a later announcement from the same process.
 //   - A refusal reaches the caller with its name, hint and status.
 //   - A call that gets no response has an unknown outcome, and is never reported as executed or as
 //     not executed.

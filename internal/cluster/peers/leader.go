@@ -24,26 +24,28 @@ const (
 // These error names mean that the request was not executed, because no leader was ready.
 const noLeader, leaderMoved, noMaster = "no_leader", "leader_moved", "no_master"
 
-// LeaderMoved returns the refusal of a node that is no longer the leader.
+// LeaderMoved returns the error with which a node refuses a request after it has lost leadership.
 func LeaderMoved() *api.Error {
 	return api.Unavailable(leaderMoved, "the leader has changed", "try again")
 }
 
-// NotMaster returns the refusal of a request that only the master can serve.
+// NotMaster returns the error with which other nodes refuse a request that only the master can
+// serve.
 func NotMaster() *api.Error {
 	return api.Unavailable("not_master", "this node is not the master", "retry when 'phxsql status' shows a master")
 }
 
-// CallLeader calls a method on the leader; see retryUntilLeader.
+// CallLeader calls a method on the leader, and waits briefly if there is no leader; see
+// retryUntilLeader.
 func (p *Peers) CallLeader(ctx context.Context, method string, req, res any) error {
 	return retryUntilLeader(ctx, func() error { return p.callLeaderNow(ctx, method, req, res) })
 }
 
-// CallMaster calls a method on the master; see retryUntilLeader. It does nothing if the member
-// unless is already the master.
+// CallMaster calls a method on the master, and waits briefly if there is no master; see
+// retryUntilLeader. It skips the call if the master is the member given in the parameter unless.
 func (p *Peers) CallMaster(ctx context.Context, unless paxos.NodeID, method string, req, res any) error {
 	return retryUntilLeader(ctx, func() error {
-		master := p.Master() // from its last announcement; it may have failed since
+		master := p.Master() // based on announcements, so the master may have failed since
 		switch {
 		case master == 0 || !p.Reaches(master):
 			return api.Unavailable(noMaster, "no member currently accepts writes", "see the problems in 'phxsql status'")
@@ -55,7 +57,7 @@ func (p *Peers) CallMaster(ctx context.Context, unless paxos.NodeID, method stri
 }
 
 // AskMaster calls a method on the current master. Unlike CallMaster, it fails immediately if there
-// is none, because a user is waiting.
+// is no master, because a user is waiting.
 func (p *Peers) AskMaster(ctx context.Context, method string, req, res any) error {
 	master := p.Master()
 	if master == 0 {

@@ -18,7 +18,7 @@ import (
 func TestRequestsWaitForALeader(t *testing.T) {
 	lost := errors.New("connection lost")
 	for name, c := range map[string]struct {
-		answers []error // the last one repeats
+		answers []error // the results of successive attempts; the last result repeats
 		limit   time.Duration
 		asked   int
 		took    time.Duration
@@ -56,8 +56,8 @@ func TestRequestsWaitForALeader(t *testing.T) {
 	}
 }
 
-// If the leader is lost during a call, the outcome is unknown. An error that it responded with is
-// returned unchanged.
+// If the leader is lost during a call, the outcome is unknown. An error that the leader responded
+// with is returned unchanged.
 func TestLostLeaderMeansUnknownOutcome(t *testing.T) {
 	refused, failed := api.Refused("leads", "", ""), &transport.CallError{Peer: 2, Text: "disk full"}
 	for _, err := range []error{nil, refused, fmt.Errorf("ask: %w", failed)} {

@@ -28,7 +28,7 @@ type Group interface {
 // started.
 type Options struct {
 	Self      paxos.NodeID
-	Boot      string // distinguishes this process from earlier ones of the same node
+	Boot      string // distinguishes this process from earlier processes of the same node
 	Transport Transport
 	Group     Group
 	// Known returns all nodes that this node communicates with: members and joining nodes.
@@ -67,7 +67,7 @@ func (p *Peers) Alive(id paxos.NodeID) (Announcement, bool) {
 	return a, ok && age < AliveFor
 }
 
-// Master returns the node that clients may write to, as far as this one knows, or zero.
+// Master returns the node that clients may write to, as far as this node knows, or zero.
 func (p *Peers) Master() paxos.NodeID {
 	if p.o.Serves() {
 		return p.o.Self
@@ -84,7 +84,7 @@ func (p *Peers) Master() paxos.NodeID {
 func (p *Peers) Reaches(id paxos.NodeID) bool { return id == p.o.Self || p.link(id).Connected }
 
 // Disconnected reports whether there is no connection with a node in either direction. That is true
-// as soon as its process exits, while its last announcement is still recent.
+// as soon as the node's process exits, even though its last announcement is still recent.
 func (p *Peers) Disconnected(id paxos.NodeID) bool {
 	s := p.link(id)
 	return !s.Connected && !s.Accepted

@@ -17,15 +17,15 @@ import (
 // because it has lost its Paxos promises.
 const lostLogHint = "restore its original data directory, or replace it with a machine that has a new node.id: phxsql join --replace"
 
-// duplicateHint is shown on both machines. Neither knows whether it is the copy, which may have
-// connected first.
+// duplicateHint is the hint for two machines that run with the same node ID. Both machines show it:
+// neither knows whether it is the original, because the copy may have connected first.
 const duplicateHint = "two machines run with this node.id: keep the one at the member's address in 'phxsql member list'; " +
 	"stop the other, and fork it or let it join with a new ID and an empty data directory"
 
 // ConflictHint is the hint for members whose logs have different histories.
 const ConflictHint = "both histories are kept; delete no data directory before you have chosen one: see docs/operating/snapshots.md"
 
-// refusalHints maps the persistent reasons for which nodes refuse each other to a hint for the
+// refusalHints maps each permanent reason for a rejected peer connection to a hint for the
 // operator.
 var refusalHints = map[string]string{
 	transport.Reason(transport.ErrWrongLog):           lostLogHint,
@@ -37,11 +37,11 @@ var refusalHints = map[string]string{
 	transport.Reason(transport.ErrDuplicateNode):      duplicateHint,
 }
 
-// refusedFor is how long a refusal is reported.
+// refusedFor is how long a rejected connection is reported as a problem.
 const refusedFor = 30 * time.Second
 
-// Refused lists recent refusals between this node and others, in either direction, except those of
-// its own connections to members.
+// Refused returns a problem for each recently rejected connection between this node and another, in
+// either direction. It omits this node's own outgoing connections to members; see Unreachable.
 func (p *Peers) Refused() []api.Problem {
 	var ps []api.Problem
 	for _, r := range p.o.Transport.Status().Refused {
@@ -91,7 +91,8 @@ func (p *Peers) Expelled() bool {
 	})
 }
 
-// Loss returns the apparent cause of the loss of a leader, based on the transport's state.
+// Loss returns the apparent reason why the previous leader was lost, based on the transport's
+// state.
 func (p *Peers) Loss(old paxos.NodeID) (events.Cause, string) {
 	for _, s := range p.o.Transport.Status().Peers {
 		if s.ID != old {

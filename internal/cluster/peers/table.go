@@ -16,14 +16,14 @@ type Table struct {
 type tableEntry struct {
 	Announcement
 	at    time.Time
-	first time.Time // when the first announcement of this process arrived
+	first time.Time // when the first announcement from the sender's current process arrived
 }
 
 // NewTable returns an empty table.
 func NewTable() *Table { return &Table{by: map[paxos.NodeID]tableEntry{}} }
 
-// Put stores an announcement received at now. It drops the announcement and reports false if a
-// later one from the same process has already arrived.
+// Put stores an announcement with the time at which it was received. It drops the announcement and
+// returns false if a later announcement from the same process has already arrived.
 func (t *Table) Put(from paxos.NodeID, a Announcement, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -41,8 +41,9 @@ func (t *Table) Put(from paxos.NodeID, a Announcement, now time.Time) bool {
 // barredMargin covers the drift between two clocks since the last announcement.
 const barredMargin = 50 * time.Millisecond
 
-// Barred returns the time until a node takes part in elections after a restart. For a release that
-// does not announce it, that is assumed to be one lease after its first announcement.
+// Barred returns the time until a restarted node takes part in elections again. If the node's
+// release does not announce that time, Barred assumes one lease period from the node's first
+// announcement.
 func (t *Table) Barred(id paxos.NodeID, lease time.Duration, now time.Time) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()

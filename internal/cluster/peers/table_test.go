@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-func TestBarredIsAnnouncedOrEstimated(t *testing.T) {
+func TestElectionWaitAfterRestartIsAnnouncedOrEstimated(t *testing.T) {
 	const lease = 10 * time.Second
 	table, now := NewTable(), time.Unix(0, 0)
 	for i, c := range []struct {
 		boot      string
 		announced *time.Duration
-		want      time.Duration // one second later
+		want      time.Duration // the expected result one second after the announcement
 	}{
 		{"old", nil, 9*time.Second + barredMargin},
 		{"old", nil, 8*time.Second + barredMargin},
