@@ -11,22 +11,24 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// activeFor is how long a reader counts as active after it was last seen. Announcements are sent
-// once a second, and those of a failed member remain in use for a while.
+// activeFor is how long a reader counts as active after it was last seen. It allows for the
+// interval of one second between announcements, and for a failed member's last announcement staying
+// in use for a while.
 const activeFor = 10 * time.Second
 
 // positions maps the names of the registered readers to their positions. Its owner merges local
 // observations and other members' announcements into it, in any order.
 type positions map[string]api.KeptReader
 
-// newer orders two records of one reader: first by connection, because a client may go back to an
-// older position when it reconnects, then by position.
+// newer reports whether a is a newer record of a reader than b. It compares the connections first
+// and the positions second, because a client may go back to an older position when it reconnects.
 func newer(a, b api.KeptReader) bool {
 	return cmp.Or(cmp.Compare(a.Connection, b.Connection), cmp.Compare(a.Through, b.Through), a.Seen.Compare(b.Seen)) > 0
 }
 
-// setRegistered updates the set of registered readers, given the instance at which each was
-// registered. It drops all others, and the old position of a reader that was registered again.
+// setRegistered updates the set of registered readers, given the log position at which each was
+// registered. It drops readers that are no longer registered, and resets the position of a reader
+// that was registered again.
 func (p positions) setRegistered(names map[string]paxos.Instance) {
 	maps.DeleteFunc(p, func(name string, r api.KeptReader) bool { return names[name] != r.Kept })
 	for name, since := range names {
@@ -45,9 +47,9 @@ func (p positions) merge(list []api.KeptReader) {
 	}
 }
 
-// observe merges the positions of the readers connected to this member. A connection counts only if
-// there is no newer one, because a dead connection may linger on another member. connections holds
-// the sequence numbers of the connections seen before.
+// observe merges the positions of the readers connected to this member. Only a reader's newest
+// connection counts, because a dead connection may linger on another member. The map connections
+// holds the sequence numbers assigned to the connections seen before.
 func (p positions) observe(self paxos.NodeID, now time.Time, live []binlogserver.Reader, connections map[connection]int64) {
 	for name, old := range p {
 		for _, r := range live {

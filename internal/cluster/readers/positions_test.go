@@ -42,8 +42,9 @@ func reads(id uint32, through paxos.Instance) binlogserver.Reader {
 	return binlogserver.Reader{Connection: id, Account: "cdc@%", Name: "server-7", Since: noon, Through: through}
 }
 
-// A reader is tracked from member to member. Its newest connection counts, even if it starts at an
-// earlier position. A connection that a dead client has left behind does not.
+// A reader's position is tracked as it moves from member to member. Its newest connection counts,
+// even if that connection starts at an earlier position. A connection that a dead client has left
+// behind is ignored.
 func TestPositionFollowsNewestConnection(t *testing.T) {
 	a, b, c := newMember(1, "cdc"), newMember(2, "cdc"), newMember(3, "cdc")
 	want := func(what string, through paxos.Instance) {
@@ -58,7 +59,7 @@ func TestPositionFollowsNewestConnection(t *testing.T) {
 	a.see(0, reads(4, 100))
 	a.tell(b, c)
 	want("at the first member", 100)
-	b.see(time.Second, reads(9, 80)) // a different clock, and an earlier position
+	b.see(time.Second, reads(9, 80)) // the reader reconnects at an earlier position, to a member with a different clock
 	a.see(2*time.Second, reads(4, 100))
 	a.tell(b, c)
 	b.tell(a, c)
@@ -76,7 +77,7 @@ func TestPositionFollowsNewestConnection(t *testing.T) {
 	want("the other one has gone", 101)
 }
 
-func TestNameMatchesReaderAccountOrUser(t *testing.T) {
+func TestReaderIsMatchedByNameAccountOrUser(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		r    binlogserver.Reader

@@ -27,14 +27,15 @@ import (
 const readerKeys journal.Prefix[string] = "reader."
 
 const (
-	callKeep   = "reader_keep"   // asks the leader: api.ReaderRequest -> api.KeptReader
-	callForget = "reader_forget" // the same
+	callKeep   = "reader_keep"   // api.ReaderRequest -> api.KeptReader: asks the leader to register a reader
+	callForget = "reader_forget" // api.ReaderRequest -> api.KeptReader: asks the leader to unregister a reader
 
 	pollInterval = 2 * time.Second
 	// saveEvery is how often changed positions are written to disk.
 	saveEvery = 20 * time.Second
 	fileName  = "readers.json"
-	// knownAfter is how long after its start a node may still lack announcements from some members.
+	// knownAfter is how long a node waits after its start before it judges whether readers are
+	// lost. Until then, it may lack announcements from some members.
 	knownAfter = time.Minute
 	// maxKept limits the number of registered readers.
 	maxKept = 64
@@ -50,7 +51,8 @@ type Options struct {
 	Live    func() []binlogserver.Reader // returns the readers connected to this node
 	Peers   *peers.Peers
 	Change  journal.ChangeFunc
-	// Master reports whether this node is the master, which reports lost readers.
+	// Master reports whether this node is the master. Only the master reports readers whose
+	// position has been trimmed from the log.
 	Master func() bool
 	Record func(events.Event)
 	Logger *slog.Logger
@@ -69,7 +71,8 @@ type Kept struct {
 	changed     bool
 }
 
-// New returns a Kept with the positions that this node last stored, and registers the peer calls.
+// New returns a tracker that starts from the reader positions that this node last stored, and
+// registers the peer calls.
 func New(o Options) *Kept {
 	k := &Kept{o: o, began: time.Now(), positions: positions{}, connections: map[connection]int64{}, lost: map[string]bool{}}
 	stored, _, err := datadir.Load[positions](filepath.Join(o.Dir, fileName))
@@ -110,8 +113,9 @@ func (k *Kept) poll(now time.Time) {
 	k.detectLost(first, now.Sub(k.began) > knownAfter)
 }
 
-// detectLost marks the readers whose position precedes first, the oldest instance that any member
-// has. A reader that was lost before this node started is not reported again. mu is held.
+// detectLost marks a reader as lost if no member still has the log entries that it needs next. The
+// parameter first is the oldest log position that any member has. A reader that was lost before
+// this node started is not reported again. The caller holds mu.
 func (k *Kept) detectLost(first paxos.Instance, known bool) {
 	maps.DeleteFunc(k.lost, func(name string, _ bool) bool { _, ok := k.positions[name]; return !ok })
 	if !known {
@@ -178,16 +182,17 @@ func (k *Kept) save(now time.Time) error {
 	return datadir.Save(filepath.Join(k.o.Dir, fileName), current)
 }
 
-// Known returns the positions that this node announces.
+// Known returns the reader positions that this node knows, for its announcements.
 func (k *Kept) Known() []api.KeptReader {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return slices.SortedFunc(maps.Values(k.positions), func(a, b api.KeptReader) int { return cmp.Compare(a.Name, b.Name) })
 }
 
-// Needs returns, for each registered reader, the instance through which it needs no entries.
-// Clients checkpoint their position only occasionally, so the margin bytes before the last position
-// sent are needed, too. Lost readers are omitted.
+// Needs returns, for each registered reader, the log position through which the log may be trimmed.
+// That position is margin bytes before the last position sent to the reader, because clients
+// checkpoint their position only occasionally. Readers whose position has already been trimmed are
+// omitted.
 func (k *Kept) Needs(margin uint64) map[string]paxos.Instance {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -220,7 +225,8 @@ func (k *Kept) List() []api.KeptReader {
 	return list
 }
 
-// Problems reports lost readers. Only the master reports them.
+// Problems reports the readers whose position has been trimmed from the log. Only the master
+// reports them.
 func (k *Kept) Problems() []api.Problem {
 	if !k.o.Master() {
 		return nil
@@ -266,7 +272,8 @@ func (k *Kept) onKeep(ctx context.Context, _ paxos.NodeID, req api.ReaderRequest
 	return k.lookup(req.Name), err
 }
 
-// checkOthers rejects a registration while a member runs a release that would ignore it.
+// checkOthers returns an error if another member runs an older release that would ignore a reader's
+// registration.
 func (k *Kept) checkOthers() error {
 	for _, m := range k.o.Members() {
 		if an, alive := k.o.Peers.Alive(m.ID); alive && m.ID != k.o.Self && !an.KeepsReaders {
