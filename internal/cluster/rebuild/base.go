@@ -16,11 +16,11 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// baseFile is the stored form of journal.Base, the journal's starting state once the log has been
-// trimmed. It is written before the log is trimmed to it.
+// baseFile is the stored form of journal.Base, the journal's state at the start of a trimmed log.
+// The file is written before the log is trimmed to that position.
 type baseFile struct {
-	Format   int             `json:"format"` // 1
-	Log      string          `json:"log"`    // identity of the log that it belongs to
+	Format   int             `json:"format"` // file format version, currently 1
+	Log      string          `json:"log"`    // identity of the log that the file belongs to
 	Next     paxos.Instance  `json:"next"`
 	Executed string          `json:"executed"`
 	Epoch    baseEpoch       `json:"epoch"`
@@ -81,14 +81,15 @@ func (f *baseFile) base() (journal.Base, error) {
 	}, nil
 }
 
-// BaseStore stores the journal's base in the node's data directory.
+// BaseStore stores the journal's base, its state at the start of a trimmed log, in the node's data
+// directory.
 type BaseStore struct {
 	Dir   string
 	Log   *wal.Log
 	Group wal.Group
 }
 
-// Write makes a base durable.
+// Write stores a journal base durably.
 func (s BaseStore) Write(b journal.Base) error {
 	return datadir.Save(filepath.Join(s.Dir, baseFileName), toBaseFile(b, s.Log.Identity()))
 }
@@ -125,8 +126,8 @@ func (s BaseStore) read() (journal.Base, error) {
 	return b, err
 }
 
-// Recover reads the base before the group starts. A base beyond the end of the log means that the
-// installation of a snapshot was interrupted; Recover completes it.
+// Recover reads the journal's base before the Paxos group starts. A base beyond the end of the log
+// means that the installation of a snapshot was interrupted; Recover completes the installation.
 func (s BaseStore) Recover() (journal.Base, error) {
 	b, err := s.read()
 	if err != nil || b.Next <= 1 {

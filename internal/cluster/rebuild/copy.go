@@ -23,10 +23,11 @@ import (
 
 const (
 	logGapInterval = 500 * time.Millisecond // interval between checks for log progress
-	logGapChecks   = 4                      // consecutive checks that must find entries missing on all members
+	logGapChecks   = 4                      // consecutive checks that must find that no member has the needed entries
 )
 
-// callLocate (locateRequest -> location) asks a member at which log position a server can resume.
+// callLocate (locateRequest -> location) asks a member for the log position from which a server
+// with a given GTID set can resume replication.
 const callLocate = "locate"
 
 // cloneProgress tracks the clone that this node is receiving. It is safe for concurrent use.
@@ -68,8 +69,8 @@ func (c *cloneProgress) from() paxos.NodeID {
 	return c.donor.Node
 }
 
-// minBytesForEstimate is how much must arrive before the rate is meaningful, because a clone starts
-// by listing files.
+// minBytesForEstimate is how many bytes must arrive before the transfer rate is used to estimate
+// the remaining time. The early rate is misleading, because a clone starts by listing files.
 const minBytesForEstimate = 256 << 20
 
 // status returns the progress for display, or nil if no clone is in progress.
@@ -115,7 +116,7 @@ func (s *Rebuilder) FetchCopy(ctx context.Context) (paxos.Instance, error) {
 	}
 	if err != nil {
 		s.clone.set(copyNone, o)
-		if !errors.Is(err, mysqld.ErrDonorBusy) { // the donor is busy with another member
+		if !errors.Is(err, mysqld.ErrDonorBusy) { // a donor that is busy with another member has not failed
 			s.donors.failed(o.Node, time.Now())
 		}
 		return 0, fmt.Errorf("clone member %d: %w", o.Node, err)
@@ -145,7 +146,8 @@ func (s *Rebuilder) replaceData(replace func() error) error {
 	return nil
 }
 
-// Restored deletes the replaced data, unless it is kept for inspection.
+// Restored is called when the new data has been verified. It deletes the replaced data, unless that
+// data is kept for inspection.
 func (s *Rebuilder) Restored() {
 	s.clone.set(copyNone, offer{})
 	if err := s.o.Server.Data.Prove(); err != nil {
@@ -202,7 +204,7 @@ func (s *Rebuilder) pipeDonor(ctx context.Context, c net.Conn, o offer) error {
 // CopyStream opens a connection to the local mysqld for another member's clone.
 func (s *Rebuilder) CopyStream(ctx context.Context) (net.Conn, error) {
 	return s.account.use(ctx, func() (net.Conn, error) {
-		if s.o.Node.Altering(ctx) { // no ALTER TABLE starts while the account is unlocked
+		if s.o.Node.Altering(ctx) { // checking once is enough, because no ALTER TABLE starts while the account is unlocked
 			return nil, fmt.Errorf("copy data: %w", sqladmin.ErrBusy)
 		}
 		if err := s.o.Server.Copies.PrepareDonor(ctx); err != nil {
@@ -218,7 +220,7 @@ func (s *Rebuilder) CopyStream(ctx context.Context) (net.Conn, error) {
 }
 
 // locateRequest asks for the log position at which a server with the given executed GTID set can
-// resume. With Any, the caller has no data and accepts any position.
+// resume. If Any is set, the caller has no data and accepts any position.
 type locateRequest struct {
 	Executed string `json:"executed,omitempty"`
 	Any      bool   `json:"any,omitempty"`
@@ -230,7 +232,7 @@ type location struct {
 	Refusal string         `json:"refusal,omitempty"`
 }
 
-// onLocate answers from the local journal.
+// onLocate answers a locateRequest from the local journal.
 func (s *Rebuilder) onLocate(_ context.Context, _ paxos.NodeID, req locateRequest) (location, error) {
 	ans := location{Chosen: s.o.Group.Chosen()}
 	base := s.o.Journal.Newest()
@@ -280,7 +282,7 @@ func (s *Rebuilder) RepositionLog(ctx context.Context) (bool, error) {
 	return true, s.installBase(ctx, best)
 }
 
-// installBase makes the log begin at a base.
+// installBase repositions the log so that it begins at the given journal base.
 func (s *Rebuilder) installBase(ctx context.Context, f *baseFile) error {
 	base, err := f.base()
 	if err != nil {

@@ -23,10 +23,10 @@ const (
 	// lockAfter is how long the account stays unlocked after a clone. An interrupted clone resumes
 	// automatically within this time.
 	lockAfter = 2 * time.Minute
-	// abandonedAfter is how long all connections of a clone may be silent before the donor closes them.
-	// mysqld would wait for a frozen recipient until wait_timeout, and serve no other clone meanwhile.
-	// The limit cannot apply to each connection: the one for acknowledgments is silent while files are
-	// transferred.
+	// abandonedAfter is how long all connections of a clone may be silent before the donor closes
+	// them. Otherwise mysqld would wait for a frozen recipient until wait_timeout, and serve no
+	// other clone meanwhile. The limit cannot apply to each connection separately, because the
+	// connection for acknowledgments is silent while files are transferred.
 	abandonedAfter = 30 * time.Minute
 	// lockCheckInterval is the interval between checks of whether to lock the account.
 	lockCheckInterval = 5 * time.Second
@@ -37,12 +37,13 @@ type account struct {
 	server copyAccount
 	keep   func() (release func(), ok bool) // prevents a change of the server's role
 
-	mu      sync.Mutex   // held while the account changes
-	streams atomic.Int32 // changed with mu held
+	mu      sync.Mutex   // held while the account is locked or unlocked
+	streams atomic.Int32 // number of open clone connections; changed with mu held
 	last    time.Time    // when the last connection began or ended
 	open    map[*stream]bool
-	// sent counts the bytes that the server has sent on all connections. closeAbandoned last saw it
-	// change, to seen, at the time progressed.
+	// sent counts the bytes that the server has sent on all connections. seen is the value of sent
+	// at the last check by closeAbandoned, and progressed is when a check last found that it had
+	// changed.
 	sent       atomic.Int64
 	seen       int64
 	progressed time.Time
@@ -54,7 +55,8 @@ type copyAccount interface {
 	AllowCopies(ctx context.Context, on bool) error
 }
 
-// use unlocks the account and dials. The account stays unlocked until the connection is closed.
+// use unlocks the clone account and opens a connection with dial. The account stays unlocked until
+// the connection is closed.
 func (a *account) use(ctx context.Context, dial func() (net.Conn, error)) (net.Conn, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -76,8 +78,8 @@ func (a *account) use(ctx context.Context, dial func() (net.Conn, error)) (net.C
 	return s, nil
 }
 
-// closeAbandoned closes all connections if the server has sent nothing on any of them for
-// abandonedAfter. It returns their number.
+// closeAbandoned closes all clone connections if the server has sent nothing on any of them for
+// abandonedAfter. It returns the number of connections closed.
 func (a *account) closeAbandoned() int {
 	a.mu.Lock()
 	if sent := a.sent.Load(); sent != a.seen {

@@ -14,7 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 )
 
-// fakeAccount rejects changes before the time from.
+// fakeAccount is a clone account that rejects changes until the time in its field from.
 type fakeAccount struct {
 	open bool
 	from time.Time
@@ -59,7 +59,7 @@ func TestCloneAccountIsLockedWhenIdle(t *testing.T) {
 		}
 		time.Sleep(2 * lockAfter)
 		conns[0].Close()
-		conns[0].Close() // counts once
+		conns[0].Close() // closing a connection twice counts only once
 		time.Sleep(2 * lockAfter)
 		if lock(); !server.open {
 			t.Error("locked during a copy")
@@ -100,7 +100,7 @@ func TestDonorEndsSilentClone(t *testing.T) {
 			return mysqld
 		}
 		data := connect()
-		connect() // for acknowledgments
+		connect() // the connection for acknowledgments, which stays silent
 		for range 3 {
 			time.Sleep(abandonedAfter * 2 / 3)
 			if n := a.closeAbandoned(); n != 0 {

@@ -23,8 +23,8 @@ const callOffer = "copy_offer"
 // offer describes a node's availability as a donor.
 type offer struct {
 	Node     paxos.NodeID `json:"node"`
-	Refusal  string       `json:"refusal,omitempty"` // why it cannot be a donor; the fields below Lacks may then be empty
-	Lacks    bool         `json:"lacks,omitempty"`   // it needs a clone itself
+	Refusal  string       `json:"refusal,omitempty"` // why the node cannot be a donor; the fields after Lacks may then be empty
+	Lacks    bool         `json:"lacks,omitempty"`   // the node needs a clone itself
 	Master   bool         `json:"master"`
 	Behind   uint64       `json:"behind"`
 	Bytes    int64        `json:"bytes"`
@@ -58,8 +58,8 @@ func (s *Rebuilder) onOffer(ctx context.Context, _ paxos.NodeID, _ peers.Nothing
 	return o, nil
 }
 
-// donors tracks failed clones per donor, and the current search for one. It is safe for concurrent
-// use.
+// donors tracks the failed clones from each donor, and the current search for a donor. It is safe
+// for concurrent use.
 type donors struct {
 	mu    sync.Mutex
 	tried map[paxos.NodeID]donorFailures
@@ -67,7 +67,8 @@ type donors struct {
 	last  time.Time // latest attempt of the current search
 }
 
-// donorFailures holds the number of recent failed clones from one donor, and the time of the last.
+// donorFailures holds the number of recent failed clones from one donor, and the time of the last
+// failure.
 type donorFailures struct {
 	times int
 	at    time.Time
@@ -81,8 +82,8 @@ const (
 	maxDonorFailures = 3
 	// masterAfter is how long to wait for an unavailable follower before cloning the master.
 	masterAfter = 30 * time.Second
-	// searchExpiry is the idle time after which a new search starts. It is longer than the pause
-	// between two attempts.
+	// searchExpiry is how long after the last attempt a search for a donor counts as ended. It is
+	// longer than the pause between two attempts.
 	searchExpiry = time.Minute
 	// donorTimeout is how long a donor can be unresponsive before the clone is aborted.
 	donorTimeout      = 15 * time.Second
@@ -93,8 +94,8 @@ const (
 	donorPollInterval = 500 * time.Millisecond
 )
 
-// failed records a clone that did not complete. refused records one that failed verification, which
-// excludes its donor for a while if there is another.
+// failed records a clone that did not complete. refused records a clone that failed verification,
+// which excludes its donor for a while if another donor is available.
 func (d *donors) failed(id paxos.NodeID, now time.Time)  { d.count(id, 1, now) }
 func (d *donors) refused(id paxos.NodeID, now time.Time) { d.count(id, maxDonorFailures, now) }
 
@@ -115,8 +116,8 @@ func (d *donors) recentFailures(id paxos.NodeID, now time.Time) int {
 	return 0
 }
 
-// endSearch ends the search. Failures are retained, because a completed clone can still fail
-// verification.
+// endSearch ends the search for a donor. The failure counts are retained, because a completed clone
+// can still fail verification.
 func (d *donors) endSearch() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -178,7 +179,7 @@ func (s *Rebuilder) pendingDonor(master offer, offers []offer, failures map[paxo
 			continue
 		}
 		if slices.ContainsFunc(offers, func(o offer) bool { return o.Node == m.ID && o.Lacks }) {
-			continue // two nodes that wait for each other would leave the master with the only copy of the data
+			continue // do not wait for a node that needs a clone too: both would wait, leaving the master with the only copy of the data
 		}
 		an, alive := s.o.Peers.Alive(m.ID)
 		if alive && an.Member.Rebuild == nil && install.Series(an.Member.Engine.Version) == install.Series(master.Version) {
@@ -188,8 +189,9 @@ func (s *Rebuilder) pendingDonor(master offer, offers []offer, failures map[paxo
 	return 0
 }
 
-// chooseDonor prefers a follower: first the one with the fewest failures, then the one with the
-// least lag. It chooses the master only if no follower is available or all have failed repeatedly.
+// chooseDonor selects the best offer. It prefers the follower with the fewest failed clones, and
+// then the follower with the least lag. It chooses the master only if no follower is available, or
+// if all followers have failed repeatedly.
 func chooseDonor(offers []offer, version string, failures map[paxos.NodeID]int) (offer, error) {
 	var best offer
 	var why []string
@@ -211,7 +213,7 @@ func chooseDonor(offers []offer, version string, failures map[paxos.NodeID]int) 
 	return best, nil
 }
 
-// before reports whether an offer is better than another one.
+// before reports whether o is a better offer than b.
 func (o offer) before(b offer, failures map[paxos.NodeID]int) bool {
 	mine, other := failures[o.Node], failures[b.Node]
 	switch out := mine >= maxDonorFailures; {
@@ -225,8 +227,8 @@ func (o offer) before(b offer, failures map[paxos.NodeID]int) bool {
 	return o.Behind < b.Behind
 }
 
-// watchDonor aborts a clone when its donor is down, because MySQL would try to resume it for
-// minutes. If only the connection is lost, MySQL resumes the clone.
+// watchDonor aborts a clone when its donor is down, because MySQL would keep trying to resume the
+// clone for minutes. If only the connection is lost, watchDonor lets MySQL resume the clone.
 func (s *Rebuilder) watchDonor(ctx context.Context, id paxos.NodeID, giveUp context.CancelCauseFunc) {
 	heard := time.Now()
 	for range retry.Every(ctx, donorPingInterval) {

@@ -14,7 +14,8 @@ import (
 // the clone.
 const (
 	paceInterval = time.Second
-	// paceBurst is how far a clone may run ahead of its rate.
+	// paceBurst is the burst allowance: after a pause, a clone may send this much time's worth of
+	// data at once.
 	paceBurst = 50 * time.Millisecond
 	// paceInitial, paceStep and paceMin are divisors of copy.rate. They give the initial rate, the
 	// increment while commits are fast, and the minimum rate, which ensures that every clone
@@ -29,7 +30,7 @@ type pacer struct {
 	maxRate  int64 // bytes per second
 	rate     int64
 	baseline flowcontrol.Baseline
-	ahead    time.Time // when the bytes admitted so far are due at the current rate
+	ahead    time.Time // the time at which the bytes admitted so far will have been sent at the current rate
 	active   int       // clones in progress
 }
 
@@ -87,7 +88,7 @@ func (p *pacer) adapt(commit time.Duration) {
 	p.rate = min(p.maxRate, p.rate+p.maxRate/paceStep)
 }
 
-// wait accounts for n bytes and returns how long to delay them.
+// wait counts n bytes against the rate limit, and returns how long the caller must delay them.
 func (p *pacer) wait(n int, now time.Time) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -117,7 +118,7 @@ func (c *paced) Read(b []byte) (int, error) {
 		return n, err
 	}
 	if d := c.p.wait(n, time.Now()); d > 0 {
-		_ = retry.Sleep(c.ctx, d) // the clone detects cancellation itself
+		_ = retry.Sleep(c.ctx, d) // the error is ignored, because the clone detects cancellation itself
 	}
 	return n, err
 }

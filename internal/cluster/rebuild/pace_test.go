@@ -6,7 +6,7 @@ import (
 )
 
 // A clone runs at its rate limit, slows down while commit latency is elevated, and never stops.
-func TestPacer(t *testing.T) {
+func TestCloneRateAdaptsToCommitLatency(t *testing.T) {
 	p := newPacer(64 << 20)
 	for range 100 {
 		p.learn(2 * time.Millisecond)
@@ -36,8 +36,8 @@ func TestPacer(t *testing.T) {
 	p.end()
 }
 
-// A new limit applies immediately, and the rate restarts at a quarter of it.
-func TestPacerLimitChange(t *testing.T) {
+// A new limit applies immediately, and the rate restarts at a quarter of the new limit.
+func TestNewRateLimitAppliesImmediately(t *testing.T) {
 	p := newPacer(1600)
 	p.begin()
 	for range paceStep {

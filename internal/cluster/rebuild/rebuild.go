@@ -30,12 +30,12 @@ type State struct {
 	State   api.State
 	Behind  uint64 // transactions that the server lacks
 	Whole   bool   // neither the log nor the data needs a rebuild
-	Witness bool   // the node has no data, or will have none
+	Witness bool   // the node is a witness, or is joining as a witness
 	Runs    bool   // the server is running
 	// Executed is the server's executed GTID set, or nil if it is unknown.
 	Executed *gtid.Set
 	// Data is the data generation, which increases whenever the data is replaced. Results for an
-	// older generation do not apply to a newer one.
+	// older generation do not apply to the current data.
 	Data int
 	// Unverified is set if the data is new and has not yet been compared with the master's.
 	// Followed is set once it has caught up with the log. FromLog is set if it started empty and is
@@ -47,18 +47,19 @@ type State struct {
 type Node interface {
 	// Altering reports whether a concurrent ALTER TABLE prevents cloning.
 	Altering(ctx context.Context) bool
-	// State returns false while the state is unknown.
+	// State returns the state of the node's data, or false if the state is not known yet.
 	State() (State, bool)
 	// Replaced is called after the server's data has been replaced.
 	Replaced()
 	// Lacks reports that all other members have trimmed the entries that this node needs next.
 	// Their logs start at oldest.
 	Lacks(oldest paxos.Instance)
-	// PreferCopy reports that cloning is faster than replaying the log into this data generation.
+	// PreferCopy tells the node that cloning is faster than replaying the log. The report applies
+	// only to the given data generation.
 	PreferCopy(data int, reason string)
-	// Verified reports that the data matches the master's, and how that was established. Refuse
-	// reports where it differs. Unverifiable reports why verification is blocked, or "" if it is
-	// not.
+	// Verified tells the node that its data matches the master's, and how that was established.
+	// Refuse tells it where the data differs. Unverifiable tells it why verification is blocked; an
+	// empty reason means that verification is running.
 	Verified(data int, how string)
 	Refuse(data int, where string, master paxos.NodeID)
 	Unverifiable(reason string)
@@ -79,8 +80,8 @@ type Options struct {
 	Verification VerificationFile
 	Peers        *peers.Peers
 	Node         Node
-	// Compare asks the master to compare the next rows of this node with its own, starting at a
-	// cursor; see consistency.Auditor.
+	// Compare asks the master to compare this node's next rows with the master's rows, starting at
+	// a cursor; see consistency.Auditor.
 	Compare func(ctx context.Context, master paxos.NodeID, from *consistency.Cursor) (consistency.ProveAnswer, error)
 	// CommitTime returns this node's commit latency if it is the master, or 0 if it is unknown.
 	CommitTime func() time.Duration
@@ -121,8 +122,8 @@ func (s *Rebuilder) Run(ctx context.Context) {
 	wg.Wait()
 }
 
-// SetRate sets the combined limit for outgoing clones in bytes per second, including those in
-// progress.
+// SetRate sets the combined limit for outgoing clones, in bytes per second. It also applies to
+// clones in progress.
 func (s *Rebuilder) SetRate(maxRate int64) { s.pacer.limit(maxRate) }
 
 // Progress returns the progress of the current rebuild for display, or nil if there is none.

@@ -20,7 +20,8 @@ import (
 // donor's rate, and this node's replay rate, which is assumed until it has been measured. Verified
 // data is never replaced with a clone just to save time.
 
-// callDistance asks a member: distanceRequest -> distanceAnswer.
+// callDistance (distanceRequest -> distanceAnswer) asks a member how many bytes of the log a server
+// has yet to apply.
 const callDistance = "distance"
 
 type distanceRequest struct {
@@ -28,10 +29,10 @@ type distanceRequest struct {
 }
 
 type distanceAnswer struct {
-	// Bytes is the size of the log after the server's executed set. It is valid only if Whole is
-	// set.
+	// Bytes is the size of the part of the log that the server has not executed. It is valid only
+	// if Whole is set.
 	Bytes int64 `json:"bytes"`
-	Whole bool  `json:"whole"` // the log has not been trimmed past that position
+	Whole bool  `json:"whole"` // the log still has all transactions that the server lacks
 }
 
 func (s *Rebuilder) onDistance(_ context.Context, _ paxos.NodeID, req distanceRequest) (distanceAnswer, error) {
@@ -50,8 +51,8 @@ const (
 	// rateKnownAfter is how long the replay must run before its measured rate is used.
 	rateKnownAfter = 5 * time.Second
 	// cloneOverhead is the fixed cost of a clone: swapping the data and restarting the server. To
-	// justify the load on the donor, a clone must be cloneMinSpeedup times as fast as the replay,
-	// and save cloneMinSaving in addition.
+	// justify the load on the donor, a clone is chosen only if the replay would take
+	// cloneMinSpeedup times as long as the clone, plus cloneMinSaving.
 	cloneOverhead   = 10 * time.Second
 	cloneMinSpeedup = 2
 	cloneMinSaving  = 30 * time.Second
@@ -63,8 +64,8 @@ type choice struct {
 	data, rate  int64
 }
 
-// times estimates the duration of each method. It allows for a clone starting below its maximum
-// rate.
+// times estimates how long replaying the log and cloning would each take. The estimate for the
+// clone includes a margin, because a clone starts below its maximum rate.
 func (c choice) times() (byLog, byCopy time.Duration) {
 	span := func(n, rate int64) time.Duration {
 		return time.Duration(float64(n) / float64(max(1, rate)) * float64(time.Second))
@@ -92,16 +93,16 @@ type replayProgress struct {
 	mu        sync.Mutex
 	data      int       // data generation; see State.Data
 	since     time.Time // time of the first measurement; zero if there is none
-	from      int64     // applied byte offset at that time, from an arbitrary origin
-	done      int64     // bytes applied since then
+	from      int64     // applied byte offset at the first measurement, from an arbitrary origin
+	done      int64     // bytes applied since the first measurement
 	left      int64     // bytes left to apply; grows as the log does
-	seen      time.Time // when left was measured
+	seen      time.Time // time of the latest measurement
 	evaluated time.Time // when cloning was last considered
 	why       string
 }
 
-// note records the bytes left to apply and the applied offset, which must always have the same
-// origin. It reports whether it is time to reconsider cloning.
+// note records a measurement: the bytes left to apply, and the byte offset applied so far. All
+// offsets must have the same origin. It reports whether it is time to reconsider cloning.
 func (f *replayProgress) note(data int, left, passed int64, now time.Time) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -126,7 +127,8 @@ func (f *replayProgress) rate() int64 {
 	return int64(float64(f.done) / took.Seconds())
 }
 
-// choose compares replay with a clone from o, and reports whether the clone is faster.
+// choose compares the replay with a clone from the offered donor, and reports whether the clone is
+// faster.
 func (f *replayProgress) choose(o offer, assumedRate int64) (choice, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -144,8 +146,8 @@ func (f *replayProgress) reset() {
 	f.since = time.Time{}
 }
 
-// status adds the reason for the choice to c. If c is nil, it returns the replay progress in the
-// same form.
+// status returns the clone progress c, with the reason for choosing between replay and clone added.
+// If c is nil, it returns the progress of the replay instead.
 func (f *replayProgress) status(c *api.RebuildProgress) *api.RebuildProgress {
 	f.mu.Lock()
 	defer f.mu.Unlock()

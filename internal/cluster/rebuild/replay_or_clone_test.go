@@ -12,7 +12,7 @@ const (
 )
 
 // The log is replayed unless that takes much longer than a clone.
-func TestReplayOrCloneChoice(t *testing.T) {
+func TestReplayIsChosenUnlessCloneIsMuchFaster(t *testing.T) {
 	for _, c := range []struct {
 		way  choice
 		copy bool

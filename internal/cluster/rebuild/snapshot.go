@@ -16,13 +16,15 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// snapshotFileName holds a snapshotFile, compressed with gzip, whose checksum protects it.
+// snapshotFileName is the file that holds a snapshotFile. It is compressed with gzip, whose
+// checksum detects corruption.
 const snapshotFileName = "journal-index.json.gz"
 
-// snapshotFile is a journal.Snapshot. It is a cache: without it, a start reads the whole log.
+// snapshotFile is the stored form of a journal.Snapshot. It is only a cache: without it, the node
+// reads the whole log at startup.
 type snapshotFile struct {
-	Format      int                  `json:"format"` // 1
-	Log         string               `json:"log"`    // identity of the log that it belongs to
+	Format      int                  `json:"format"` // file format version, currently 1
+	Log         string               `json:"log"`    // identity of the log that the file belongs to
 	Checkpoints []snapshotCheckpoint `json:"checkpoints"`
 	Before      string               `json:"before"`
 	Empty       string               `json:"empty"`
@@ -35,7 +37,8 @@ type snapshotCheckpoint struct {
 	baseFile
 	Bytes     uint64         `json:"bytes"`
 	Undecided paxos.Instance `json:"undecided,omitempty"`
-	// SameSettings replaces settings that are those of the previous checkpoint.
+	// SameSettings means that the settings are omitted, because they equal the previous
+	// checkpoint's settings.
 	SameSettings bool `json:"same_settings,omitempty"`
 }
 
@@ -88,7 +91,7 @@ func (s BaseStore) readSnapshot() (*journal.Snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, err := io.ReadAll(io.LimitReader(r, maxBaseFile)) // the decoder refuses a truncated text
+	text, err := io.ReadAll(io.LimitReader(r, maxBaseFile)) // if the limit truncates the text, JSON decoding fails
 	if err != nil {
 		return nil, err
 	}

@@ -34,7 +34,7 @@ type verifier struct {
 	began  time.Time // zero if not started
 	stored time.Time
 	verification
-	tables, tablesTotal int // from the latest response
+	tables, tablesTotal int // completed and total tables, from the master's latest response
 
 	refused   int       // consecutive clones that failed verification
 	notBefore time.Time // earliest start of the next clone
@@ -61,7 +61,8 @@ func (p *verifier) cursor() *consistency.Cursor {
 	return p.From
 }
 
-// note records the result of a round. It returns the progress, and whether it is time to store it.
+// note records the result of a verification round. It returns the progress so far, and whether that
+// progress should be saved now.
 func (p *verifier) note(ans consistency.ProveAnswer) (v verification, store bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -74,7 +75,7 @@ func (p *verifier) note(ans consistency.ProveAnswer) (v verification, store bool
 	return p.verification, store
 }
 
-// refuse records a clone that failed verification, and sets the backoff for the next one.
+// refuse records a clone that failed verification, and sets the backoff before the next clone.
 func (p *verifier) refuse(now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -84,7 +85,7 @@ func (p *verifier) refuse(now time.Time) {
 	}
 }
 
-// wait returns an error while the backoff is in effect.
+// wait returns an error while the backoff after rejected clones is in effect. It does not block.
 func (p *verifier) wait(now time.Time) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -167,8 +168,8 @@ func (s *Rebuilder) referenceMember() paxos.NodeID {
 	return 0
 }
 
-// beginVerification starts verifying data that this process has not yet compared, from the stored
-// position if there is one.
+// beginVerification starts the verification of a data generation, unless this process has already
+// started it. It resumes from the stored position if there is one.
 func (s *Rebuilder) beginVerification(ctx context.Context, data int) error {
 	if s.verifier.continues(data) {
 		return nil
@@ -198,7 +199,7 @@ func (s *Rebuilder) verifyStep(ctx context.Context, data int) (more bool, err er
 	if err != nil {
 		return false, err
 	}
-	if ans.Next == nil { // the data is verified or refused
+	if ans.Next == nil { // the verification has ended, with success or with a difference
 		if err := s.o.Verification.remove(); err != nil {
 			return false, err
 		}

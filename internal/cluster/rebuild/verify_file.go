@@ -13,7 +13,8 @@ const verificationSaveInterval = 5 * time.Second
 
 // verification is the progress of the comparison of new data with the master's.
 type verification struct {
-	// Server identifies the data: every clone and every new data directory gets another server_uuid.
+	// Server is the server_uuid, which identifies the data: every clone and every new data
+	// directory gets a new server_uuid.
 	Server  string              `json:"server_uuid"`
 	From    *consistency.Cursor `json:"from"`
 	Rows    uint64              `json:"rows"`
@@ -25,7 +26,8 @@ type verification struct {
 // VerificationFile is the path of the file with which a verification resumes after a restart.
 type VerificationFile string
 
-// read returns the stored progress of a server's data. If there is none, all rows are compared.
+// read returns the stored verification progress for the given server_uuid. If none is stored, the
+// result starts the verification from the beginning.
 func (f VerificationFile) read(server string) verification {
 	v, _, err := datadir.Load[verification](string(f))
 	if err != nil || v.Server != server {

@@ -40,8 +40,8 @@ func TestVerificationResumes(t *testing.T) {
 	}
 }
 
-// A stored position is valid only for the data directory in which it was reached.
-func TestVerificationFile(t *testing.T) {
+// A stored verification position is valid only for the data directory that was being verified.
+func TestStoredVerificationAppliesOnlyToSameData(t *testing.T) {
 	file := VerificationFile(filepath.Join(t.TempDir(), "verification.json"))
 	want := verification{Server: "a", From: &consistency.Cursor{Table: consistency.Table{Schema: "s", Name: "b"}}, Rows: 7}
 	if err := errors.Join(file.remove(), file.write(want)); err != nil {
