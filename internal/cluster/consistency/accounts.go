@@ -32,7 +32,7 @@ import (
 //     creator's session, which the other members do not know. No member is authoritative, so the
 //     difference is only reported.
 
-// The names of the rules for accounts; see source.
+// The names of the rules that select the account data to compare; see the type source.
 const (
 	accountRule = "accounts/1"
 	revokeRule  = "partial_revokes/1"

@@ -181,7 +181,8 @@ func (l *alteredTables) awaited() bool {
 	return l.waiters > 0
 }
 
-// unverified describes a table in which a member may have different values, or returns "".
+// unverified describes an altered table in which the given member may have different values than
+// the master. It returns "" if there is no such table.
 func (l *alteredTables) unverified(node paxos.NodeID) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

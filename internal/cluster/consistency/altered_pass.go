@@ -172,7 +172,7 @@ func (a *Auditor) advance(ctx context.Context, t *alteredTable, c *comparison) (
 	var urgent bool
 	a.altered.update(t, func() bool {
 		wanted, urgent, t.due = without(without(others, t.agreed), c.failed), t.urgent, time.Now().Add(alteredAfter)
-		return len(wanted) > 0 || time.Since(c.failure) < alteredMemberTimeout // keep the entry until a failed member has learned of its failure
+		return len(wanted) > 0 || time.Since(c.failure) < alteredMemberTimeout // keep the entry until a failed member has learned that it must be rebuilt
 	})
 	wanted = slices.DeleteFunc(wanted, func(n paxos.NodeID) bool { return !a.alive(n) })
 	c.members = intersect(c.members, wanted)

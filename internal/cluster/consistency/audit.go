@@ -88,8 +88,8 @@ type Chunk struct {
 	Checksum table.Checksum `json:"checksum,omitempty"`
 }
 
-// extended reports whether the chunk uses fields or rules that earlier releases misread. Only members that
-// have announced support take part in a round with such a chunk.
+// extended reports whether the chunk uses fields or rules that earlier releases would misread. Only
+// members that have announced support for them take part in a round with such a chunk.
 func (p Chunk) extended() bool {
 	return p.Rule == indexRule || p.Rule == objectRule || p.Secondary || p.Large || descends(p.After) || descends(p.Through)
 }
@@ -190,7 +190,7 @@ func (s Sum) same(master Sum) bool {
 // keyChanged is the reason for an unknown checksum when the table lacks the chunk's key.
 const keyChanged = "its key has changed"
 
-// Why explains why a chunk's checksum is unknown, or returns "" if it is known.
+// Why returns the reason that a chunk's checksum is unknown, or "" if the checksum is known.
 func (s Sum) Why(p Chunk) string {
 	if p.Rule != "" && p.Rule != indexRule && s.Unknown == keyChanged || strings.HasPrefix(s.Unknown, unknownRule) {
 		return "its release of phxsql does not support this comparison"

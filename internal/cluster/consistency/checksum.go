@@ -23,7 +23,7 @@ type extent struct {
 	filter   table.Filter
 	checksum string // the expression for a row's checksum
 	shape    uint32
-	computed string // see Sum
+	computed string // checksum of the column expressions; see Sum.Computed
 }
 
 // extentOf reads the table definition for a chunk of ordinary rows (one without a rule). If the

@@ -61,7 +61,8 @@ func (p *pass) requireIdle(chunks []Chunk, results []Result) error {
 	return nil
 }
 
-// note records the results of the first or the second round of a step.
+// note records the results of a step's first comparison, or of its second comparison of the chunks
+// that differed.
 func (s *stepResult) note(chunks []Chunk, results []Result, second bool) {
 	var present []paxos.NodeID
 	var most uint64
@@ -87,7 +88,8 @@ func (s *stepResult) exclude(node paxos.NodeID, why string) {
 	s.agreed, s.gap = slices.DeleteFunc(s.agreed, func(n paxos.NodeID) bool { return n == node }), why
 }
 
-// noteGaps records the members that took part in a round, and each missing checksum.
+// noteGaps records which members took part in a round, and reports each chunk for which a member
+// returned no checksum.
 func (p *pass) noteGaps(chunks []Chunk, results []Result) {
 	p.rounds++
 	for _, r := range results {

@@ -92,7 +92,8 @@ func (e *Eligibility) withdraw(ctx context.Context, list ...finding) error {
 	return e.a.o.Enforce(ctx)
 }
 
-// Distrust records durably that any table may differ.
+// Distrust durably records that any table of this member may differ from the master's, and takes
+// the member out of service.
 func (e *Eligibility) Distrust(ctx context.Context, reason string) error {
 	return e.withdraw(ctx, finding{Table: allTables, Reason: reason})
 }

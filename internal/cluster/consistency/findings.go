@@ -9,14 +9,15 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 )
 
-// allTables stands for every table, when it is not known which of them hold the differing rows.
+// allTables is the placeholder for "every table". It is used when it is not known which tables hold
+// the differing rows.
 var allTables = Table{}
 
 // maxFindings limits how many differing tables are listed by name. Further tables are recorded as
 // allTables.
 const maxFindings = 1000
 
-// finding is a table that differs between members.
+// finding records a table that differs between members.
 type finding struct {
 	Table
 	Reason string `json:"reason"` // shown in the status, so it must not contain key values of rows

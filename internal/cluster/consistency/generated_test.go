@@ -92,8 +92,8 @@ func TestRepairOfRandomlyGeneratedTables(t *testing.T) {
 	}, 85, 142, 449)
 }
 
-// A member that has only surplus rows is repaired, and both checksum versions preserve JSON types.
-// An older member receives JSON as plain text.
+// A member whose only difference is extra rows is repaired, and both checksum versions preserve
+// JSON types. A member of an older release receives JSON as plain text.
 func TestRepairWithEachChecksumVersion(t *testing.T) {
 	t.Parallel()
 	conn, master := loggingServer(t)

@@ -37,7 +37,8 @@ type IndexSum struct {
 	Omitted string `json:"omitted,omitempty"`
 }
 
-// errUnsearchable means that a search would scan the table for each key, or has no defined result.
+// errUnsearchable means that an index cannot be checked, because a search would scan the table for
+// each key or would have no defined result.
 var errUnsearchable = errors.New("the server cannot search it for the keys of the rows")
 
 // search holds the keys that one index was searched for, and what was found. Any format will do if

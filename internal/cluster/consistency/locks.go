@@ -24,7 +24,8 @@ import (
 // minimum is a full second.
 const lockPoll = 50 * time.Millisecond
 
-// The transient reasons for an unknown checksum. Members exchange these texts.
+// The reasons for an unknown checksum that a retry can fix. Members send these exact texts to each
+// other.
 const (
 	tableLocked  = "another statement holds or waits for a lock on the table"
 	tableChanged = "DDL changed the table during the check"
@@ -51,9 +52,9 @@ func unknownSum(refused *mysql.MySQLError) Sum {
 // reader is a session that reads tables without delaying other sessions.
 type reader struct {
 	Session
-	server       Database // nil if the server has no other users
+	server       Database // the server, for opening extra sessions; nil if it has no other users
 	id           uint64   // connection ID
-	instrumented bool     // performance_schema.metadata_locks is filled
+	instrumented bool     // performance_schema.metadata_locks is populated
 	snapshot     bool
 	definition   table.Definition // definition of the table that was read last
 }
@@ -120,7 +121,8 @@ func (r *reader) abort(ctx context.Context) error {
 		return err
 	}
 	defer end()
-	// The ID may belong to another session if the server has restarted.
+	// Check the session before killing it: if the server has restarted, the connection ID may
+	// belong to another session.
 	var running bool
 	err = queryValue(ctx, conn, &running, `SELECT EXISTS (SELECT 1 FROM information_schema.processlist
 		WHERE id = ? AND id <> CONNECTION_ID() AND user = SUBSTRING_INDEX(USER(), '@', 1) AND info LIKE 'SELECT %COUNT(*)%')`, r.id)

@@ -55,7 +55,7 @@ type localRound struct {
 	ddl    recentDDL // DDL logged since the round was announced
 }
 
-// begin starts the round. It returns false if the round had already started.
+// begin marks the round as started. It returns false if the round had already started.
 func (t *localRound) begin() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -96,7 +96,8 @@ func (a *Auditor) onPrepare(_ context.Context, _ paxos.NodeID, req request) (rea
 	return ready{Able: true, Explained: explained, Checksum: table.LatestChecksum, Extended: true}, nil
 }
 
-// arm registers an announced round, which fails if it does not arrive in time.
+// arm registers a round that the master has announced. The round fails if it does not appear in the
+// log in time.
 func (m *roundTracker) arm(ctx context.Context, req request) *localRound {
 	t := &localRound{id: req.ID, done: make(chan struct{})}
 	t.ctx, t.end = context.WithTimeout(ctx, roundLimit(req.Large))
@@ -134,7 +135,8 @@ func (m *roundTracker) of(id string) *localRound {
 }
 
 // Hold is called when the local replica has been sent exactly the transactions before a round's log
-// position. It returns when the snapshot is taken, the rows are repaired, or neither is possible.
+// position. Replication stays paused until Hold returns, which it does once the snapshot is taken,
+// the rows are repaired, or neither is possible.
 func (a *Auditor) Hold(ctx context.Context, text []byte) {
 	r, err := DecodeRound(text)
 	if err != nil {

@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// maxOverwritten limits the size of all files of overwritten rows. At the limit, files older than
-	// keepOverwritten are deleted. If that is not enough, the repair fails, and the member is rebuilt,
-	// which keeps its whole data directory.
+	// maxOverwritten limits the total size of the files of overwritten rows. At the limit, files
+	// older than keepOverwritten are deleted. If that is not enough, the repair fails and the
+	// member is rebuilt. A rebuild keeps the whole old data directory.
 	maxOverwritten  = 1 << 30
 	keepOverwritten = 30 * 24 * time.Hour
 )
@@ -36,8 +36,8 @@ type overwritten struct {
 	limit int64
 
 	writing sync.Mutex
-	mu      sync.Mutex // is not held during I/O
-	path    string     // empty: the next write begins a file
+	mu      sync.Mutex // guards path, and is not held during I/O
+	path    string     // the current file; if empty, the next write starts a new file
 }
 
 // file returns the path of the current file, or "".

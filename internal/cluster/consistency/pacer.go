@@ -21,7 +21,8 @@ const (
 	paceIdle = 3 * roundTime
 	// paceLag is the replication lag at which a check slows down.
 	paceLag = time.Second
-	// firstWork is the work per round until the members' speed is known; see roundBuilder.
+	// firstWork is the work limit per round until the members' speed is known. One unit of work is
+	// about one row read; see rowBytes.
 	firstWork = 100_000
 )
 
@@ -42,7 +43,7 @@ type pacer struct {
 func (p *pacer) adapt(now time.Time, commit time.Duration, lagging bool, maxRate int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if commit > 0 && p.rate == 0 { // a lasting change of the workload becomes the new baseline
+	if commit > 0 && p.rate == 0 { // measure while the rate is not raised, so that a lasting change of the workload becomes the new baseline
 		p.baseline.Learn(commit)
 	}
 	switch {

@@ -45,14 +45,14 @@ type pass struct {
 	found    map[paxos.NodeID]*Verdict
 	failures int
 	only     paxos.NodeID // the member whose new data is being verified; 0 means all verified members
-	rechecks paxos.NodeID // the member that has requested a step of its recheck
+	rechecks paxos.NodeID // the member whose differing table is being compared again; 0 if this is not a recheck
 	accept   []string     // see api.AuditRequest.AcceptMaster
 	yielded  []Table      // differing tables in which the master's rows are authoritative, as reported in the latest round; see ready.Explained
 	rate     int          // rows per second that each member reads
 	// noRetry makes a step fail instead of retrying a round. It is set if the caller repeats the
 	// step itself.
 	noRetry bool
-	stored  bool // the members have a checkpoint of this run
+	stored  bool // the members have stored a checkpoint of this pass
 	last    stepResult
 }
 
@@ -68,7 +68,7 @@ type stepResult struct {
 	agreed    []paxos.NodeID // the members that were compared in all chunks, and need no further repair
 	gap       string         // why a member is missing from the agreed list, if known
 	rows      uint64         // the largest number of rows that a member read
-	unmatched []Chunk        // see pass.unmatched
+	unmatched []Chunk        // chunks whose indexes could not be compared; see pass.unmatched
 }
 
 func (a *Auditor) newPass(n uint64) *pass {
@@ -159,7 +159,7 @@ func (p *pass) run(ctx context.Context, from *checkpoint) error {
 	defer p.a.progress.Store(nil)
 	for stored := time.Now(); err == nil && !p.done(); {
 		p.a.progress.Store(p.progress(total))
-		if p.a.altered.awaited() { // a switchover is waiting for other rounds
+		if p.a.altered.awaited() { // yield to the comparison of altered tables, for which a switchover is waiting
 			err = retry.Sleep(ctx, passPause)
 			continue
 		}

@@ -94,7 +94,7 @@ func TestOnlyUnknownChunksAreRetried(t *testing.T) {
 }
 
 // A round starts only once, and fails if the log does not reach its position.
-func TestRoundFailsIfPositionNotReached(t *testing.T) {
+func TestRoundFailsIfItsLogPositionIsNotReached(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var m roundTracker
 		local := m.arm(t.Context(), request{ID: "x"})

@@ -136,8 +136,9 @@ func (a *Auditor) onProve(ctx context.Context, from paxos.NodeID, req ProveReque
 	return ans, nil
 }
 
-// A table list is reused for listReuse times as long as it took to build. Listing many tables for
-// each step would make a verification quadratic.
+// listReuse determines how long the list of tables is cached, as a multiple of the time that it
+// took to build. Listing all tables for each step would make the verification time quadratic in the
+// number of tables.
 const listReuse = 20
 
 // tableList is a recent list of all tables. It is never changed.
@@ -166,7 +167,7 @@ func (p *pass) listToVerify(ctx context.Context, from *Cursor) error {
 // next one.
 func (p *pass) seek(from Cursor) {
 	next, found := slices.BinarySearchFunc(p.tables, from.Table, Table.Compare)
-	p.ruled, p.next, p.from = nil, next, Cursor{} // accounts precede all tables, so they are done
+	p.ruled, p.next, p.from = nil, next, Cursor{} // accounts and definitions are compared before all tables, so they are already done
 	if found {
 		p.from = from
 	}

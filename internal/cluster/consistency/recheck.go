@@ -110,7 +110,8 @@ func (e *Eligibility) recheckStep(ctx context.Context, r *recheck) (done bool, e
 	return ans.Next == nil || r.Table != allTables && ans.Next.Table != r.Table, nil
 }
 
-// rechecked removes a finding, unless its table has differed again since the recheck began.
+// rechecked clears a recorded difference after its recheck, unless the table has differed again
+// since the recheck began.
 func (e *Eligibility) rechecked(f finding) {
 	same := func(now finding) bool { return now.Table == f.Table && now.version == f.version }
 	if len(e.findings.remove(same)) == 0 || len(e.findings.where(differs)) > 0 {
@@ -261,7 +262,8 @@ func (c *claims) update(p *pass, began Table, pause time.Duration, now time.Time
 	}
 }
 
-// current returns the table of the next step, and whether a part of it has been compared.
+// current returns the table of the next step, and whether a part of that table has already been
+// compared.
 func (p *pass) current() (t Table, within bool) {
 	if p.next >= len(p.tables) {
 		return Table{}, false
@@ -269,7 +271,8 @@ func (p *pass) current() (t Table, within bool) {
 	return p.tables[p.next], p.from.After != nil
 }
 
-// reportFailed reports the members that have needed a rebuild for failedReportDelay.
+// reportFailed reports the members that have been known to need a rebuild for longer than
+// failedReportDelay.
 func (p *pass) reportFailed(now time.Time) {
 	for node, v := range p.found {
 		if v.Failed != "" && now.Sub(v.failedAt) > failedReportDelay {

@@ -7,7 +7,7 @@ import (
 
 // A recording keeps the checksums of ordinary rounds, up to its size limit. It ignores second
 // comparisons and repairs.
-func TestRecordingKeepsOnlyFirstComparisons(t *testing.T) {
+func TestRecordingIgnoresRepeatedComparisonsAndRepairs(t *testing.T) {
 	r := &Recording{rounds: map[string]recorded{}}
 	chunks := []Chunk{{Table: Table{"shop", "orders"}}}
 	sums := []Sum{{Rows: 3}}

@@ -61,7 +61,7 @@ func (r *repair) keepRows(ctx context.Context, sums []uint64, rows []table.Row) 
 	return verb, r.guards.Keep(text)
 }
 
-// comment returns a line for the file of overwritten rows.
+// comment formats text as a SQL comment line for the file of overwritten rows.
 func (r *repair) comment(text string) []byte {
 	line := fmt.Sprintf("%s %v: %s", time.Now().UTC().Format(time.RFC3339), r.chunk.Table, text)
 	return []byte("\n-- " + strings.NewReplacer("\n", " ", "\r", " ").Replace(line) + "\n")
@@ -124,8 +124,8 @@ func matching(stored []table.Column, columns []int, rows []table.Row) string {
 	return "(" + strings.Join(names, ",") + ") IN (" + strings.Join(tuples, ",") + ")"
 }
 
-// uniqueIndexes returns the parts of each unique index as positions among the stored columns. A part
-// that is not a whole stored column is -1.
+// uniqueIndexes returns the key parts of each unique index, as positions in the list of stored
+// columns. The position is -1 for a key part that is not a whole stored column.
 func (r *repair) uniqueIndexes(ctx context.Context) (indexes [][]int, err error) {
 	keys, err := table.Keys(ctx, r.s, r.local.Name)
 	stored := r.local.Stored()

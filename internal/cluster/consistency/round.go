@@ -106,7 +106,7 @@ func (a *Auditor) withData() []paxos.NodeID {
 // participants are the other members that expect a round.
 type participants struct {
 	ready map[paxos.NodeID]ready
-	why   string // why a member is missing from the participants, if one is
+	why   string // why one of the other members does not take part
 }
 
 // extended reports whether all participants can read every kind of chunk.
@@ -119,8 +119,8 @@ func (p participants) extended() bool {
 	return true
 }
 
-// toRead returns the members that can read the chunks, and the newest checksum version that they all
-// support.
+// toRead returns the members whose release can read the given chunks, and the newest checksum
+// version that all of them support.
 func (p participants) toRead(chunks []Chunk) (members []paxos.NodeID, checksum table.Checksum) {
 	checksum = table.LatestChecksum
 	for id, is := range p.ready {
@@ -154,8 +154,8 @@ func (a *Auditor) prepareRound(ctx context.Context, req request, only paxos.Node
 	return able
 }
 
-// appendRound appends a round to the log at exactly this server's position. It waits for in-flight
-// transactions, and blocks new ones until the local snapshot is taken.
+// appendRound appends a round to the log, at exactly the position that this server has executed. It
+// waits for in-flight transactions, and blocks new transactions until the local snapshot is taken.
 func (a *Auditor) appendRound(ctx context.Context, own *localRound, r *Round) error {
 	ctx, cancel := context.WithTimeout(ctx, holdCommits)
 	defer cancel()

@@ -17,14 +17,14 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// noKey is the placeholder key of a chunk with a rule. A member whose release has no rules looks
-// for a column of that name, finds none, and reports an unknown checksum.
+// noKey is the placeholder key column of a chunk with a rule. A member whose release does not
+// support rules looks for a column of that name, does not find it, and reports an unknown checksum.
 const noKey = "(rule)"
 
 // Limits for chunks with a rule.
 const (
-	maxNamesBytes = 512 << 10 // size of the names in a result; further differences are reported without names
-	nameOverhead  = 50        // bytes of a Named in addition to its name
+	maxNamesBytes = 512 << 10 // total size of the object names in a result; further differences are reported without names
+	nameOverhead  = 50        // encoded size of a Named value, excluding its name
 	maxShownNames = 5         // names shown to the user
 )
 
@@ -75,7 +75,7 @@ func (p Chunk) Advisory() bool {
 	return ok && s.advisory
 }
 
-// Line is a row selected by a rule.
+// Line is one row of a system table, in the normalized form that is compared.
 type Line struct {
 	Name string // name of the account or object that the row describes
 	Text string // the row's values as text
@@ -167,14 +167,14 @@ func (l Line) sum() uint64 {
 	return binary.LittleEndian.Uint64(h[:])
 }
 
-// Named is the checksum of all lines with one name.
+// Named is the combined checksum of all rows that describe one account or object.
 type Named struct {
 	Name string `json:"name"`
 	Sum  uint64 `json:"sum,string"` // sum of the line checksums, modulo 2^64
 }
 
-// Prefixes of the reasons for an unknown checksum that a retry cannot fix. Members exchange these
-// texts.
+// Prefixes of the reasons for an unknown checksum that a retry cannot fix. Members send these exact
+// texts to each other.
 const (
 	unknownRule  = "it knows no rule "
 	otherVersion = "its server has version "

@@ -41,8 +41,9 @@ func run(t *testing.T, conn *sql.Conn, query string) {
 	}
 }
 
-// tables are created identically in two schemas. Each has its definition, the query that fills it,
-// and a statement that changes one row of the copy.
+// tables lists the test tables, which are created identically in two schemas. Each entry has the
+// definition, the query that fills the table, and a statement that changes one row of the second
+// copy.
 var tables = []struct{ create, insert, change string }{
 	{"t1 (id BIGINT PRIMARY KEY, v VARCHAR(20))", "SELECT i * 1000003 - 9000000000000000000, i FROM n", "UPDATE t1 SET v = NULL ORDER BY id LIMIT 1"},
 	{"t2 (id BIGINT UNSIGNED PRIMARY KEY, f FLOAT, d DOUBLE)", "SELECT 18446744073709551615 - i, i / 3, i / 7 FROM n",
@@ -114,8 +115,8 @@ func TestChunkChecksumsOnRealServer(t *testing.T) {
 	t.Run("RulesInASnapshot", func(t *testing.T) { rulesUseSnapshot(t, conn, other) })
 }
 
-// changes lists statements, each with the system tables that it changes and the objects that are
-// reported.
+// changes lists test statements, each with the system tables that it changes and the objects that
+// the comparison must report.
 var changes = []struct{ sql, table, who string }{
 	{"CREATE USER u@'10.%' IDENTIFIED BY 'x'", "user", "'u'@'10.%'"},
 	{"ALTER USER u@'10.%' IDENTIFIED BY 'y' RETAIN CURRENT PASSWORD", "user", "'u'@'10.%'"},
@@ -256,7 +257,8 @@ func rulesDetectChanges(t *testing.T, conn *sql.Conn) {
 	unknownToOthers(t, conn, chunks)
 }
 
-// Rules read from the snapshot regardless of later statements, and do not block those statements.
+// rulesUseSnapshot checks that accounts and definitions are read from the snapshot, unaffected by
+// later statements, and that reading them does not block those statements.
 func rulesUseSnapshot(t *testing.T, conn, other *sql.Conn) {
 	for _, q := range []string{"CREATE DATABASE three", "CREATE TABLE three.t (v INT)",
 		"CREATE TRIGGER three.g BEFORE INSERT ON three.t FOR EACH ROW SET NEW.v = 1",
