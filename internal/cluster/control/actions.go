@@ -45,7 +45,7 @@ func (l *loop) execute(a decide.Action) {
 			l.o.Gate.Close(a.Reason)
 		}
 		l.clients.pause(a.Brief, l.lead.epoch.Own)
-		view := l.view() // the gate is still open in this view
+		view := l.view() // take the view before the gate is marked as closed
 		l.report.closes(&view, l.tail.explain(a.Reason), l.health.stalled())
 		l.log.Info("gate closed", telemetry.KeyReason, a.Reason)
 		l.clients.set(decide.GateClosed)
@@ -102,7 +102,7 @@ func (l *loop) kill(reason string) {
 	l.work.abort()
 }
 
-// serverGone resets the state of a server that has exited or is about to.
+// serverGone resets the state of a server that has exited or is about to exit.
 func (l *loop) serverGone() {
 	l.clients.endPause(l.o.Gate, "mysqld has exited")
 	if l.tail.view == decide.TailAttached {
@@ -282,7 +282,7 @@ func (l *loop) finished(k decide.Kind, run int, err error) {
 	l.succeeded(k)
 }
 
-// marks maps a slow action to the promotion phase that its success completes.
+// marks maps each slow action to the promotion milestone that is reached when the action succeeds.
 var marks = map[decide.Kind]string{
 	decide.KindStopReplica: markStopped, decide.KindAttachTail: markAttached, decide.KindMakeWritable: markWritable,
 	decide.KindFence: markWritable,

@@ -39,13 +39,15 @@ type tailState struct {
 
 func (r *tailState) begin() { r.run, r.failure = r.run+1, "" }
 
-// attached records that the current tail is attached, and reports whether it is still running.
+// attached records that the current tail has attached, and reports whether that tail is still
+// running.
 func (r *tailState) attached() bool {
 	r.view = decide.TailAttached
 	return r.ended != r.run
 }
 
-// ends records that a tail has ended unexpectedly, and reports whether it was attached.
+// ends records that the tail of generation n has stopped unexpectedly, and reports whether it was
+// the attached tail.
 func (r *tailState) ends(n int, err error) bool {
 	if n != r.run {
 		return false

@@ -120,7 +120,8 @@ func (d *data) fallBackToLog() bool {
 // fetch records that a clone is starting. errant means that the server has errant transactions.
 func (d *data) fetch(errant bool) { d.keep = errant || d.difference() != "" }
 
-// fetched records that the clone is complete. All of its transactions precede the given instance.
+// fetched records that the clone is complete. All of its transactions precede the given log
+// position.
 func (d *data) fetched(at paxos.Instance) { d.copied, d.cloneEnd = true, max(d.cloneEnd, at) }
 
 // blocked records why the data cannot be compared; empty means that the comparison is running.

@@ -36,8 +36,8 @@ func (d *leadership) begin(term paxos.Ballot, now time.Time) {
 	d.epoch.State, d.epoch.Own, d.view.HandingOver = decide.EpochNone, 0, 0
 }
 
-// update records the current leader. ready and lease describe this node, and apply only if it is
-// the leader.
+// update records the current leader. The parameters ready and lease describe this node, and apply
+// only if it is the leader.
 func (d *leadership) update(ld paxos.Leadership, ready, lease bool, now time.Time) {
 	self := !ld.Term.IsZero()
 	had, followed := d.view.Lease, d.view.Leader != 0 && !d.view.Self
@@ -106,7 +106,7 @@ func (d *leadership) endEpoch() {
 	}
 }
 
-// offer records a leadership transfer and its deadline.
+// offer records that a leadership transfer has started, and its deadline.
 func (d *leadership) offer(to paxos.NodeID, until time.Time) {
 	d.view.HandingOver, d.transferDeadline = to, until
 }

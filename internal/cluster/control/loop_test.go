@@ -296,8 +296,8 @@ func expect(t *testing.T, w *world, want string) {
 	}
 }
 
-// New data is compared even if it always lacks the newest transactions, once the server has applied
-// what the log held at the start. Data that is far behind is not compared.
+// New data is compared once the server has applied what the log held at the start, even if it
+// always lacks the newest transactions. Data that is far behind is not compared.
 func TestNewDataIsComparedUnderLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, l := newTestLoop(t)

@@ -34,7 +34,7 @@ func TestOutageBeginsWhenAMasterLastAcceptedWrites(t *testing.T) {
 	}
 }
 
-// A gate that opens without an election ends an outage, too.
+// An outage is also recorded if the gate reopens without an election.
 func TestEveryOutageIsRecorded(t *testing.T) {
 	var last events.Event
 	r := reports{time: timeline{log: slog.New(slog.DiscardHandler)},

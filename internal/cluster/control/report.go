@@ -121,8 +121,8 @@ func (r *reports) opened(epoch uint64, last Service, now time.Time) {
 	})
 }
 
-// closes records that the gate is closing, and why. v is the view in which it is still open.
-// stalled is how long the server had been unresponsive.
+// closes records that the gate is closing, and why. The view v is from just before the gate closed.
+// The parameter stalled is how long the server had been unresponsive.
 func (r *reports) closes(v *decide.View, reason string, stalled time.Duration) {
 	if v.Gate == decide.GateClosed {
 		return
@@ -185,7 +185,8 @@ func (r *reports) unable(h *healthState, epoch uint64) {
 	r.unfit = names
 }
 
-// judge calls Reporter.Judge. engine is the server's GTID set, or nil if unknown.
+// judge calls Reporter.Judge. The parameter engine is the server's GTID set, or nil if it is
+// unknown.
 func (r *reports) judge(j Journal, engine *gtid.Set) {
 	if r.to.Judge == nil {
 		return

@@ -112,7 +112,7 @@ func (s *server) failed(k decide.Kind) {
 	}
 }
 
-// gone resets the state of a server that has exited or is about to.
+// gone resets the state of a server that has exited or is about to exit.
 func (s *server) gone() {
 	s.run++
 	e := &s.view
@@ -122,7 +122,7 @@ func (s *server) gone() {
 
 func (s *server) killed() { s.view.State = decide.EngineStopping }
 
-// ended records a requested exit.
+// ended records that the server has exited as requested.
 func (s *server) ended(reason string) {
 	s.view.State, s.view.Reason = decide.EngineStopped, reason
 }
@@ -193,8 +193,8 @@ func (s *server) refresh(diskFull, silent bool, now time.Time) {
 	}
 }
 
-// stuckAfterDiskFull reports whether the server was running when its data disk was full, and is not
-// applying its backlog although there is free space again. A MySQL thread that finds the disk full
+// stuckAfterDiskFull reports whether the server is still not applying its backlog after its full
+// data disk has regained free space. This happens because a MySQL thread that finds the disk full
 // retries only after a minute (MY_WAIT_FOR_USER_TO_FIX_PANIC in mysys).
 func (s *server) stuckAfterDiskFull(diskFull, silent bool, now time.Time) bool {
 	if diskFull {

@@ -77,7 +77,7 @@ func (s *Snapshot) InMode(readOnly bool) bool {
 	return readOnly && v.Engine.Fenced || !readOnly && v.Engine.Writable
 }
 
-// Whole reports whether this node needs no rebuild of its log or its data.
+// Whole reports whether this node's log and data are both intact, so that neither needs a rebuild.
 func (s *Snapshot) Whole() bool {
 	return s.View.Restore.Need == decide.NeedNothing && !s.View.Restore.Ready
 }

@@ -129,7 +129,7 @@ func (p *requests) stopped(busy decide.Kind, server decide.EngineState) bool {
 func (p *requests) timeout(k decide.Kind, now time.Time) time.Duration {
 	limit := actionTimeouts[k]
 	switch {
-	case p.stopping && k != decide.KindStopEngine: // see Control.Stop
+	case p.stopping && k != decide.KindStopEngine: // the shutdown deadline does not apply to stopping the server; see Control.Stop
 		return min(limit, max(time.Second, until(p.stopAt, now)))
 	case k == decide.KindMakeReadOnly && p.switchover != nil:
 		return min(limit, max(100*time.Millisecond, until(p.switchover.deadline, now)))

@@ -39,7 +39,8 @@ func (t *timeline) begin(cause string, at time.Time) {
 	t.took, t.seen = nil, map[string]bool{}
 }
 
-// mark ends the phase that leads to a milestone. Repeated marks with the same name are ignored.
+// mark records that a milestone was reached, which ends the current phase. Repeated marks with the
+// same name are ignored.
 func (t *timeline) mark(name string, now time.Time) {
 	if t.seen == nil || t.seen[name] {
 		return
