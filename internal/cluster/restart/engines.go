@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// ownEngine returns the MySQL release that this node runs, and the one that it would run after a
-// restart.
+// ownEngine returns the MySQL release that this node runs now, and the release that it would run
+// after a restart.
 func (r *Restarter) ownEngine(ctx context.Context) api.MemberEngine {
 	e := api.MemberEngine{Member: r.o.Self, Running: r.o.Runs}
 	if e.Running == "" {

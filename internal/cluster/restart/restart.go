@@ -19,10 +19,10 @@ import (
 
 // The peer calls of a rolling restart.
 const (
-	callRestart     = "member_restart" // restartRequest: to the leader, which restarts one member at a time
-	callRestartSelf = "restart_self"   // nothing -> nothing: to the member
-	callNextEngine  = "next_engine"    // nothing -> api.MemberEngine: of the called member
-	callAllowSeries = "allow_series"   // api.SeriesRequest -> nothing: to the member
+	callRestart     = "member_restart" // takes a restartRequest; sent to the leader, which restarts one member at a time
+	callRestartSelf = "restart_self"   // tells a member to restart itself; no argument or result
+	callNextEngine  = "next_engine"    // returns the called member's api.MemberEngine; no argument
+	callAllowSeries = "allow_series"   // takes an api.SeriesRequest; sent to the member that may upgrade
 )
 
 type restartRequest struct {
@@ -30,9 +30,11 @@ type restartRequest struct {
 }
 
 const (
-	// restartDelay lets the response be sent before the node shuts down.
+	// restartDelay is the wait between accepting a restart request and shutting down, so that the
+	// response can be sent first.
 	restartDelay = 100 * time.Millisecond
-	// restartTimeout is how long a member that does not come back blocks the restart of others.
+	// restartTimeout is how long the leader waits for a restarted member to return before it allows
+	// other members to restart.
 	restartTimeout = 2 * time.Minute
 )
 
@@ -48,12 +50,13 @@ type Options struct {
 	Peers *peers.Peers
 	// Find looks up a member by name or ID.
 	Find func(who string) (paxos.NodeID, error)
-	// Serves reports whether clients may write on this node, in which case it refuses to restart.
+	// Serves reports whether clients may write on this node. The node refuses to restart while they
+	// may.
 	Serves func() bool
 	// Check verifies that the node could restart with the executable and the configuration that are
 	// now on disk. If it is nil, the node cannot restart itself.
 	Check func(ctx context.Context) error
-	// Runs is the MySQL release that this node runs, or empty if it needs none.
+	// Runs is the MySQL release that this node runs, or empty if the node does not use MySQL.
 	Runs string
 	// Config returns the configuration that the node would restart with.
 	Config func() (config.Config, error)
@@ -67,7 +70,7 @@ type Restarter struct {
 	requested chan struct{} // closed when this node must restart
 	once      sync.Once
 
-	mu         sync.Mutex // held while the leader decides
+	mu         sync.Mutex // held while the leader decides whether a member may restart
 	restarting paxos.NodeID
 	boot       string // the boot ID of the process that was told to restart
 	until      time.Time
@@ -125,7 +128,8 @@ func (r *Restarter) onRestart(ctx context.Context, _ paxos.NodeID, req restartRe
 	return peers.Nothing{}, nil
 }
 
-// isBack reports whether a member is alive with a boot ID other than the given one.
+// isBack reports whether a member has restarted: it is alive, and its boot ID differs from the
+// given ID.
 func (r *Restarter) isBack(id paxos.NodeID, boot string) bool {
 	said, alive := r.o.Peers.Alive(id)
 	return alive && said.Boot != boot

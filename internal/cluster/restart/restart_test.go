@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 )
 
-// A restarted member is back when a new process announces itself under its ID.
+// A member counts as restarted when a new process announces itself with the member's ID.
 func TestIsBack(t *testing.T) {
 	r := &Restarter{o: Options{Peers: &peers.Peers{Table: peers.NewTable()}}}
 	if r.isBack(2, "old") {
