@@ -6,31 +6,32 @@ import (
 
 // Sizes in bytes.
 const (
-	// The automatic limit is a quarter of the volume. Its maximum bounds the time for which a
-	// returning member replays the log instead of cloning.
+	// maxAutoLimit caps the automatic size limit of the log, which is otherwise a quarter of the
+	// volume. The cap bounds the time that a returning member spends replaying the log instead of
+	// cloning.
 	maxAutoLimit = 32 << 30
-	// unknownLimit applies if the size of the volume is unknown.
+	// unknownLimit is the size limit of the log if the size of the volume is unknown.
 	unknownLimit = 8 << 30
-	// The log leaves a tenth of the volume free, within these bounds. That space absorbs the writes
-	// between two purges.
+	// minReserve and maxReserve bound the space that the log leaves free, which is otherwise a
+	// tenth of the volume. That space absorbs the writes between two purges.
 	minReserve, maxReserve = 256 << 20, 2 << 30
 	// segment is the unit in which the log frees space.
 	segment = 64 << 20
 )
 
-// usage describes the log's volume in bytes.
+// usage describes the space on the volume that holds the log. All sizes are in bytes.
 type usage struct {
-	size, free int64 // of the volume; 0 if unknown
-	data       int64 // of mysqld
-	log        int64 // on disk
-	values     int64 // in the log, without the overhead of its records
+	size, free int64 // total and free space of the volume; 0 if unknown
+	data       int64 // size of mysqld's data
+	log        int64 // size of the log on disk
+	values     int64 // total size of the values in the log, without record overhead
 }
 
-// budget is the space that the configuration and the volume allow the log.
+// budget is how much space the log may use, given the configuration and the volume.
 type budget struct {
-	limit int64 // bytes on disk, above which lagging members and readers lose their entries
-	// keep is the amount that is always retained, and history is the most that log.keep_for
-	// retains. Both are bytes of values.
+	limit int64 // size on disk above which entries are purged even if lagging members or readers need them
+	// keep is how much of the log is always retained. history is the maximum that log.keep_for may
+	// retain. Both count the bytes of the values, without record overhead.
 	keep, history int64
 	// urgent means that the log must be purged as often as possible.
 	urgent bool
@@ -68,7 +69,8 @@ func configuredLimit(c config.Log, volume int64) int64 {
 	return limit
 }
 
-// inValues converts bytes on disk to bytes of values. The oldest segment may be mostly purged.
+// inValues estimates how many bytes of log values fit in the given disk space, allowing for record
+// overhead. The estimate ignores one segment, because the oldest segment may be mostly purged.
 func (u usage) inValues(disk int64) int64 {
 	if used := u.log - segment; used > u.values {
 		return int64(float64(disk) * float64(u.values) / float64(used))

@@ -36,7 +36,7 @@ func TestBudget(t *testing.T) {
 	}
 }
 
-// A log that grows to its limit leaves space free, whatever is configured.
+// With any configuration, a log that grows to its limit still leaves free space on the volume.
 func TestLimitFitsVolume(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		u := usage{size: rapid.Int64Range(gib, 1000*gib).Draw(t, "size")}

@@ -1,5 +1,5 @@
-// Package retention trims the entries that are no longer needed from the log, and reports what
-// retains it when it grows large.
+// Package retention trims entries that are no longer needed from the log. When the log grows large,
+// it reports what prevents trimming.
 package retention
 
 import (
@@ -43,13 +43,14 @@ const (
 
 // Retention determines which part of the log is still needed, and trims the rest.
 //
-// The log is trimmed through the position that is durable in the servers of all members, less
-// log.keep and log.keep_for; see budget. An executed transaction is not necessarily durable: only
-// those executed before the server's last forced flush count. Registered readers and backups also
-// retain the log.
+// The log is trimmed through the position that is durable in the mysqld of every member, except for
+// the entries that log.keep and log.keep_for retain; see budget. An executed transaction counts as
+// durable only if it was executed before the server's last forced flush. Entries that registered
+// readers or backups need are also retained.
 //
-// Above log.limit, the log is trimmed through the position that is durable on a majority of members
-// with verified data, but never past what the local server or a clone in progress still needs.
+// If the log exceeds log.limit, it is trimmed through the position that is durable on a majority of
+// members with verified data. Even then, entries that the local server or a clone in progress needs
+// are retained.
 type Retention struct {
 	o Options
 
@@ -62,15 +63,16 @@ type Retention struct {
 	extent     atomic.Pointer[extent]
 
 	space     space
-	exhausted atomic.Bool                    // of space
-	lacking   atomic.Pointer[[]paxos.NodeID] // see lackingSpace
+	exhausted atomic.Bool                    // the log cannot be purged and is about to fill its volume
+	lacking   atomic.Pointer[[]paxos.NodeID] // members whose lack of space blocks writes; see lackingSpace
 
 	ages     *journal.Ages
 	dataSize int64
 	measured time.Time // when dataSize was read
 }
 
-// extent is the effective limit of the log in bytes, and the time of its first commit.
+// extent holds the log's effective size limit in bytes, and the commit time of its oldest
+// transaction.
 type extent struct {
 	limit int64
 	since time.Time
@@ -79,7 +81,7 @@ type extent struct {
 // Options configures a Retention.
 type Options struct {
 	Self    paxos.NodeID
-	Dir     string // of the log
+	Dir     string // directory of the log
 	Group   *host.Group
 	Journal *journal.Journal
 	Server  *mysqld.Server
@@ -92,14 +94,14 @@ type Options struct {
 	// Archived returns the position through which the log is backed up. Later entries are retained,
 	// up to log.limit.
 	Archived func() paxos.Instance
-	// Readers returns, for each registered binary log reader, the instance through which it needs
-	// no entries, allowing for margin bytes before its position. Later entries are retained, up to
-	// log.limit.
+	// Readers returns, for each registered binary log reader, the last log position that may be
+	// trimmed. The margin is the number of bytes to keep before the reader's own position. Later
+	// entries are retained, up to log.limit.
 	Readers func(margin uint64) map[string]paxos.Instance
 	Logger  *slog.Logger
 }
 
-// New returns the retention of a node's log.
+// New returns the Retention that trims a node's log.
 func New(o Options) *Retention { return &Retention{o: o, ages: journal.NewAges(o.Journal)} }
 
 // Extent returns the effective limit in bytes, and the commit time of the oldest retained
@@ -111,10 +113,11 @@ func (r *Retention) Extent() (limit int64, since time.Time) {
 	return 0, time.Time{}
 }
 
-// Held returns the instance through which the local server's data is durable.
+// Held returns the log position through which the local server's data is durable.
 func (r *Retention) Held() paxos.Instance { return paxos.Instance(r.durable.Load()) }
 
-// Forget resets Held after the server's data has been replaced.
+// Forget resets the position that Held returns. It is called after the server's data has been
+// replaced.
 func (r *Retention) Forget() { r.durable.Store(0) }
 
 // holders lists the members and readers that prevent trimming.
@@ -157,7 +160,8 @@ func (r *Retention) Run(ctx context.Context) {
 	}
 }
 
-// measure reads the volume's size each time, so that a resize takes effect immediately.
+// measure returns the current space usage. It reads the volume's size on every call, so that a
+// resize takes effect immediately.
 func (r *Retention) measure() usage {
 	u := usage{log: r.o.WAL.Size(), values: int64(r.ages.Bytes())}
 	u.size, u.free = datadir.Volume(r.o.Dir)
@@ -170,7 +174,7 @@ func (r *Retention) measure() usage {
 	return u
 }
 
-// expired returns the instance through which log.keep_for does not retain the log.
+// expired returns the last log position that log.keep_for allows to be trimmed.
 func (r *Retention) expired(b budget) paxos.Instance {
 	chosen, period := r.o.Group.Chosen(), r.o.Limits().Period()
 	if period == 0 {
@@ -190,12 +194,13 @@ func (r *Retention) expired(b budget) paxos.Instance {
 }
 
 func (r *Retention) publishExtent(b budget) {
-	since, _ := r.ages.Oldest() // unknown if the log cannot be read, which the host reports
+	since, _ := r.ages.Oldest() // the time is unknown if the log cannot be read; package host reports that error
 	r.extent.Store(&extent{b.limit, since})
 }
 
-// purgeBinlogs limits the master's own binary logs, which expire only by age. They repeat the log,
-// and nothing reads a closed one: all its transactions have been acknowledged.
+// purgeBinlogs limits the size of the master's own binary logs, which mysqld expires only by age.
+// They duplicate the replicated log. Nothing reads a closed binary log, because all its
+// transactions have been acknowledged.
 func (r *Retention) purgeBinlogs(ctx context.Context, b budget) {
 	size := b.limit / 4
 	if s := r.o.Loop.Last(); s == nil || !s.Serves() || r.o.WAL.Size() <= min(size, b.keep) {
@@ -206,7 +211,8 @@ func (r *Retention) purgeBinlogs(ctx context.Context, b budget) {
 	}
 }
 
-// storeSnapshot lets the next start skip the older part of the log, once the events in it are saved.
+// storeSnapshot stores a snapshot of the journal, so that the node's next start can skip the older
+// part of the log. It does so only after the events in that part have been saved.
 func (r *Retention) storeSnapshot() {
 	s := r.o.Journal.Snapshots.ToStore()
 	if s == r.stored || s.Next()-1 > r.o.Saved() {
@@ -247,7 +253,7 @@ func (r *Retention) updateDurable(ctx context.Context, flushAfter time.Duration)
 		r.flushedSet, held = set, r.o.Journal.Held(set)
 	}
 	r.flushed = time.Now()
-	if _, err := r.o.WAL.Sync(); err != nil { // the record that it is chosen may not be durable yet
+	if _, err := r.o.WAL.Sync(); err != nil { // the record that marks this position as chosen may not be durable yet
 		return
 	}
 	r.durable.Store(uint64(held))
@@ -282,15 +288,16 @@ func (r *Retention) trim(u usage, b budget) {
 	}
 	r.o.WAL.TrimBelow(r.o.Bases.Group, uint64(base.Next))
 	if _, err := r.o.WAL.Sync(); err != nil {
-		return // the host reports the error
+		return // package host reports the sync error
 	}
 	r.o.Journal.Forget(base.Next)
 	r.o.Logger.Info("log trimmed", telemetry.KeyInstance, uint64(base.Next), telemetry.KeyBytes, r.o.WAL.Size())
 }
 
-// alarmed reports whether the log is near its limit and needs attention: more could be trimmed if
-// members did not need it, and nothing can be trimmed now. The alarm lasts until the log is smaller
-// or nothing retains it; small trims do not clear it.
+// alarmed reports whether to raise the alarm for a log that is near its limit. The alarm starts
+// when members still need entries that could otherwise be trimmed, and nothing can be trimmed now.
+// It lasts until the log is well below its limit or no such entries remain; small trims do not
+// clear it.
 func alarmed(was bool, size, limit int64, more, now bool) bool {
 	return more && size > limit/4*3 && (was || !now)
 }
@@ -299,14 +306,14 @@ func alarmed(was bool, size, limit int64, more, now bool) bool {
 type memberPosition struct {
 	id      paxos.NodeID
 	self    bool
-	engine  bool // it votes and has a server
-	witness bool // it votes and has no server
-	copying bool // it is alive and is being cloned, so it needs the later entries
-	// unverified is set if its data does not count as a reliable copy yet.
+	engine  bool // the member votes and has a mysqld
+	witness bool // the member votes and has no mysqld
+	copying bool // the member is alive and is receiving a clone, so it needs the later entries
+	// unverified is set if the member's data does not count as a reliable copy yet.
 	unverified bool
 	held       paxos.Instance
 
-	alive, exhausted bool // see space
+	alive, exhausted bool // whether the member is up, and whether it is out of disk space; see the type space
 }
 
 func (r *Retention) memberPositions() []memberPosition {
@@ -372,8 +379,8 @@ func cmpInstance(x, y paxos.Instance) int {
 	return 0
 }
 
-// heldBy returns the members and readers that need entries before most, the position to which the
-// log could otherwise be trimmed.
+// heldBy returns the members and readers that prevent trimming. The last parameter is the position
+// to which the log could be trimmed without them.
 func heldBy(hs []memberPosition, readers map[string]paxos.Instance, most paxos.Instance) *holders {
 	var by holders
 	for _, h := range hs {
@@ -390,7 +397,7 @@ func heldBy(hs []memberPosition, readers map[string]paxos.Instance, most paxos.I
 	return &by
 }
 
-// large returns the problem of a log that is near its limit and cannot be trimmed.
+// large returns the problem to report when the log is near its limit and cannot be trimmed.
 func (r *Retention) large(l api.Log) api.Problem {
 	p := api.Problem{Name: "log_large", Reason: fmt.Sprintf("the log size is %v, and its limit is %v", config.Size(l.Bytes), config.Size(l.Limit>>20<<20))}
 	if len(l.RetainedFor) > 0 || len(l.RetainedForReaders) == 0 {

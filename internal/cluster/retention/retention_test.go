@@ -7,8 +7,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A log over its limit is trimmed only through what is durable on a majority of all voters, on the
-// local server, and on members that are being cloned.
+// When the log exceeds its limit, an entry is trimmed only if it is durable on a majority of all
+// voters, on the local server, and on every member that is receiving a clone.
 func TestForcedTrimKeepsAMajorityOfCopies(t *testing.T) {
 	data := func(held paxos.Instance) memberPosition { return memberPosition{engine: true, held: held} }
 	unverified := func(held paxos.Instance) memberPosition {
@@ -38,7 +38,7 @@ func TestForcedTrimKeepsAMajorityOfCopies(t *testing.T) {
 	}
 }
 
-// The alarm of a log that is nearly full comes before the limit, and does not flap.
+// The alarm for a large log is raised before the log reaches its limit, and does not flap.
 func TestLargeLogAlarmIsEarlyAndStable(t *testing.T) {
 	for _, c := range []struct {
 		what      string

@@ -9,16 +9,17 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A log that holds the only safe copy of its entries is not purged at its limit; see
-// forcedTrimPosition. The master refuses writes before the log fills the volumes that the quorum
-// needs. A full volume would also block the remedies: XA COMMIT, a membership change, and the purge
-// itself.
+// If the log holds the only safe copy of some entries, they are not purged even when the log
+// exceeds its limit; see forcedTrimPosition. Instead, the master refuses writes before the log
+// fills the volumes of the members that the quorum needs. It must act early, because a full volume
+// would also block the remedies: XA COMMIT, a membership change, and the purge itself.
 
-// fillsDisk is the problem by which members tell the master that their space is exhausted.
+// fillsDisk is the name of the problem that a member reports to tell the master that it is running
+// out of disk space.
 const fillsDisk = "log_fills_disk"
 
-// stuckAfter is how long a log must have gone without a purge to count as stuck. It exceeds the time
-// that healthy members take to flush and to announce that.
+// stuckAfter is how long a log must go without a purge to count as stuck. It is longer than healthy
+// members need to flush their data and announce their new durable position.
 const stuckAfter = 10 * time.Second
 
 // space tracks whether a log that cannot be purged is about to fill its volume.
@@ -27,8 +28,8 @@ type space struct {
 	exhausted bool
 }
 
-// note records the outcome of an attempt to purge. retained means that the log has expired entries.
-// A purge that frees too little does not clear exhaustion.
+// note records the outcome of an attempt to purge the log. The parameter retained is true if the
+// log has expired entries. If a purge frees too little, the space still counts as exhausted.
 func (s *space) note(now time.Time, u usage, limit int64, retained, purged bool) {
 	if purged || !retained {
 		s.moved = now
@@ -42,8 +43,9 @@ func (s *space) note(now time.Time, u usage, limit int64, retained, purged bool)
 	}
 }
 
-// lackingSpace returns the exhausted members if the others cannot commit without them. Otherwise
-// writes continue: the volume of a minority must not stop the cluster.
+// lackingSpace returns the members that are out of disk space, but only if the remaining members
+// cannot commit without them. Otherwise it returns nil and writes continue, because full volumes on
+// a minority must not stop the cluster.
 func lackingSpace(hs []memberPosition) (ids []paxos.NodeID) {
 	votes, able, engines := 0, 0, 0
 	for _, h := range hs {
@@ -66,7 +68,8 @@ func lackingSpace(hs []memberPosition) (ids []paxos.NodeID) {
 	return ids
 }
 
-// publishSpace makes the findings of a purge visible to other goroutines.
+// publishSpace publishes, for other goroutines, whether this node is out of space and which members
+// block writes for lack of space.
 func (r *Retention) publishSpace(hs []memberPosition) {
 	r.exhausted.Store(r.space.exhausted)
 	for i := range hs {
@@ -87,7 +90,8 @@ func (r *Retention) RefusesWrites() bool {
 	return ids != nil && len(*ids) > 0
 }
 
-// Problems reports a log that is near its limit and cannot be purged, and the consequences.
+// Problems reports a log that is near its limit and cannot be purged, and any resulting lack of
+// space or refusal of writes.
 func (r *Retention) Problems(l api.Log, master bool) (ps []api.Problem) {
 	if r.full.Load() {
 		ps = append(ps, r.large(l))

@@ -36,7 +36,8 @@ func TestSpaceIsExhaustedOnlyByAStuckLog(t *testing.T) {
 }
 
 func TestWritesAreRefusedOnlyWithoutAQuorumThatHasSpace(t *testing.T) {
-	// d is a data node, w a witness and l a learner; upper case is exhausted, and - a data node that is down.
+	// Each character is a member: d is a data node, w is a witness, l is a learner, and "-" is a
+	// data node that is down. Upper case means that the member is out of disk space.
 	for members, want := range map[string][]paxos.NodeID{
 		"d": nil, "D": {1}, "Ddd": nil, "DDd": {1, 2}, "Dd-": {1}, "d--": nil, "d-W": {3}, "D-w": {1}, "Ddw": nil, "dL": nil, "Dww": {1},
 	} {
