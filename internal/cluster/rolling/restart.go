@@ -24,8 +24,9 @@ const (
 	// switchTries is the number of switchover attempts. A target that lags slightly too much may
 	// qualify a moment later.
 	switchTries = 5
-	// restartedTries, one per second, outlast the longest lease, during which the members that were
-	// just restarted cannot be elected.
+	// restartedTries is the number of switchover attempts, one per second, after members have just
+	// restarted. Restarted members cannot be elected for one lease duration, so the attempts must
+	// outlast the longest lease.
 	restartedTries = 65
 )
 
@@ -36,7 +37,7 @@ type Restarted struct {
 	Took api.Seconds  `json:"took_seconds"`
 }
 
-// Result lists the completed restarts, even if a later one has failed.
+// Result lists the restarts that completed. It is filled in even if a later restart fails.
 type Result struct {
 	Restarted []Restarted  `json:"restarted"`
 	Master    paxos.NodeID `json:"master"`
@@ -65,7 +66,7 @@ func Restart(ctx context.Context, c *api.Client, o Options) (Result, error) {
 type restarter struct {
 	Options
 	client *api.Client
-	only   map[paxos.NodeID]bool   // nil: all members
+	only   map[paxos.NodeID]bool   // the members to restart; nil means all members
 	series map[paxos.NodeID]string // the later MySQL series that a member upgrades to
 }
 
@@ -109,8 +110,8 @@ func (r *restarter) run(ctx context.Context) (res Result, err error) {
 	return res, nil
 }
 
-// restartOrder puts the master last. It refuses an unhealthy cluster, in which a restart could
-// cause a loss of quorum.
+// restartOrder returns the members in the order in which to restart them, the master last. It fails
+// if the cluster is unhealthy, because a restart could then cause a loss of quorum.
 func restartOrder(st api.Status) ([]api.MemberStatus, error) {
 	var bad []string
 	var todo []api.MemberStatus
@@ -144,7 +145,7 @@ func isReady(m api.MemberStatus) bool {
 	switch m.State {
 	case api.StateFollower:
 		return m.Alive && m.LagTransactions <= maxLag
-	case api.StateWitness, api.StateMaster: // it may have been elected
+	case api.StateWitness, api.StateMaster: // the restarted member may have been elected master
 		return m.Alive
 	}
 	return false

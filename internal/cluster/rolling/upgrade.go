@@ -11,7 +11,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Upgrade restarts the members whose machines have a newer MySQL release than the one they run.
+// Upgrade restarts each member whose machine has a newer MySQL release installed than the member is
+// running.
 type Upgrade struct {
 	Options
 	First     string // name or ID of the only member to upgrade; empty for all
@@ -39,7 +40,7 @@ func (u *Upgrade) Run(ctx context.Context, c *api.Client) error {
 	r := restarter{Options: u.Options, client: c, only: map[paxos.NodeID]bool{}, series: map[paxos.NodeID]string{}}
 	for _, e := range todo {
 		r.only[e.Member] = true
-		if e.Latest != "" && install.NewerSeries(e.Next, e.Running) { // older releases need no permission
+		if e.Latest != "" && install.NewerSeries(e.Next, e.Running) { // older PhxSQL releases change the series without being given permission
 			r.series[e.Member] = install.Series(e.Next)
 		}
 		fmt.Fprintf(u.Out, "%s: MySQL %s -> %s\n", st.NameOf(e.Member), e.Running, e.Next)
@@ -50,7 +51,7 @@ func (u *Upgrade) Run(ctx context.Context, c *api.Client) error {
 
 // plan returns the members to restart.
 func (u *Upgrade) plan(st api.Status, engines []api.MemberEngine) ([]api.MemberEngine, error) {
-	engines = slices.DeleteFunc(slices.Clone(engines), func(e api.MemberEngine) bool { return e.Running == "" && e.Problem == "" }) // witnesses
+	engines = slices.DeleteFunc(slices.Clone(engines), func(e api.MemberEngine) bool { return e.Running == "" && e.Problem == "" }) // drop witnesses, which run no MySQL
 	if u.First != "" {
 		engines = slices.DeleteFunc(engines, func(e api.MemberEngine) bool {
 			return u.First != fmt.Sprint(e.Member) && u.First != st.NameOf(e.Member)
@@ -103,8 +104,8 @@ func (u *Upgrade) plan(st api.Status, engines []api.MemberEngine) ([]api.MemberE
 	return slices.DeleteFunc(engines, func(e api.MemberEngine) bool { return e.Running == e.Next }), nil
 }
 
-// selectLatest makes a later series the target where one is installed. Without --new-series, patch
-// releases come first.
+// selectLatest sets each member's upgrade target to a later MySQL series, if one is installed.
+// Without --new-series, it changes nothing while any member has a patch upgrade pending.
 func (u *Upgrade) selectLatest(engines []api.MemberEngine) {
 	if !u.NewSeries && slices.ContainsFunc(engines, func(e api.MemberEngine) bool { return e.Next != e.Running }) {
 		return
@@ -116,7 +117,8 @@ func (u *Upgrade) selectLatest(engines []api.MemberEngine) {
 	}
 }
 
-// refuseNewSeries keeps a plain restart from making an upgrade that cannot be undone.
+// refuseNewSeries returns an error if a plain restart would upgrade a member to a later MySQL
+// series, because that cannot be undone.
 func refuseNewSeries(engines []api.MemberEngine) error {
 	for _, e := range engines {
 		if install.NewerSeries(e.Next, e.Running) {
