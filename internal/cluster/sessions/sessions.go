@@ -19,9 +19,9 @@ import (
 
 // The peer calls about client sessions.
 const (
-	callSessions   = "client_sessions"    // nothing -> []api.Session: those of the called node's server
-	callEndSession = "client_session_end" // api.EndSessionRequest -> api.EndSessionResult
-	callKnown      = "client_known"       // uint32 -> []proxy.Client: see proxy.Proxy.Known
+	callSessions   = "client_sessions"    // returns the sessions on the called node's server as []api.Session
+	callEndSession = "client_session_end" // takes an api.EndSessionRequest and returns an api.EndSessionResult
+	callKnown      = "client_known"       // takes a uint32 and returns []proxy.Client; see proxy.Proxy.Known
 )
 
 // Clients serves the admin API calls about the cluster's client sessions. It is safe for concurrent
@@ -48,11 +48,11 @@ func New(self paxos.NodeID, p *proxy.Proxy, db *mysqld.Server, others *peers.Pee
 	return c
 }
 
-// Killer returns the handler of clients' KILL statements, which finds the target session on any
-// member.
+// Killer returns the handler for KILL statements from clients. The handler finds the target session
+// on any member.
 func Killer(others *peers.Peers) *proxy.Killer {
 	return &proxy.Killer{Others: func(ctx context.Context, number uint32) []proxy.Client {
-		lists, _ := peers.AskOthers[[]proxy.Client](ctx, others, callKnown, number) // a member that does not respond has no clients, or runs an earlier release
+		lists, _ := peers.AskOthers[[]proxy.Client](ctx, others, callKnown, number) // errors are ignored: a member that does not respond has no clients, or runs an earlier release
 		return slices.Concat(lists...)
 	}}
 }
@@ -71,7 +71,7 @@ func (c *Clients) localSessions(ctx context.Context) ([]api.Session, error) {
 	for _, x := range clients {
 		p, ok := processes[x.Connection]
 		if !ok {
-			continue // it has ended since
+			continue // the session has ended since the proxy listed it
 		}
 		all = append(all, Describe(c.self, x.Connection, x, p))
 	}
