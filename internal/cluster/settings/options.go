@@ -24,12 +24,12 @@ import (
 // all members agree on. Configuration files can therefore be changed one member at a time, and
 // nothing changes for clients until the last member has the new value.
 
-// CommonKey is the setting with the options of mysqld that all members have in common.
+// CommonKey is the key of the setting that holds the mysqld options shared by all members.
 const CommonKey journal.Key[config.Common] = "engine.common"
 
 const (
 	optionsEvery = time.Second
-	applyTimeout = 5 * time.Second // for changing the variables of the running server
+	applyTimeout = 5 * time.Second // time limit for changing the variables of the running server
 	// restartStagger is how long a server keeps running when changed options require a restart. The
 	// restarts are staggered: the second member waits twice as long, and so on.
 	restartStagger = 5 * time.Second
@@ -77,13 +77,14 @@ func (k optionKeeper) apply(ctx context.Context) (left []string, restart bool, e
 	return k.o.Server.Options.Apply(ctx)
 }
 
-// follows reports whether this node is an idle follower, so that its server may be restarted.
+// follows reports whether this node is an idle follower, in which case its server may be restarted.
 func (k optionKeeper) follows() bool {
 	s := k.loop.Last()
 	return s.State() == api.StateFollower && s.View.Busy == "" && !s.View.Lead.Self
 }
 
-// restartDelay returns how long this node waits for the members before it to restart.
+// restartDelay returns how long this node waits before it restarts its server, so that the members
+// earlier in the member list restart first.
 func (k optionKeeper) restartDelay() time.Duration {
 	turn := slices.IndexFunc(k.o.Group.Leader().Members.List, func(m paxos.Member) bool { return m.ID == k.o.Self })
 	return restartStagger * time.Duration(max(turn, 0)+1)
@@ -101,7 +102,8 @@ func (k optionKeeper) agree(ctx context.Context) error {
 	if want == nil {
 		return nil
 	}
-	// Options that prevent mysqld from starting must not reach the other members.
+	// Validate the options first: if they prevent mysqld from starting, they must not reach the
+	// other members.
 	if err := k.validate(ctx, want, sharedValues(now)); err != nil {
 		return err
 	}
@@ -121,9 +123,9 @@ func (sh *Shared) validate(ctx context.Context, common config.Common, values map
 	return nil
 }
 
-// announcedOptions returns the local options of the members that have a server, this node's first.
-// It returns nil if a live member runs a release that does not announce them. complete reports
-// whether all of those members are up.
+// announcedOptions returns the locally configured options of each member that has a mysqld,
+// starting with this node. It returns nil if a live member runs a release that does not announce
+// its options. The result complete is true if all members with a mysqld are up.
 func (k optionKeeper) announcedOptions() (all []config.Common, complete bool) {
 	all, complete = []config.Common{k.o.Own()}, true
 	now := time.Now()
@@ -144,8 +146,8 @@ func (k optionKeeper) announcedOptions() (all []config.Common, complete bool) {
 	return all, complete
 }
 
-// agreed returns the new common options, or nil if they do not change. Initially they are those of
-// the master, which is the first element of all.
+// agreed returns the new common options, or nil if they do not change. If the cluster has no common
+// options yet, it returns the master's options, which are all[0].
 func agreed(now config.Common, all []config.Common, complete bool) config.Common {
 	want := all[0]
 	if now == nil {

@@ -16,24 +16,25 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A pause disables failover for a limited time: no other member stands for election. It expires
-// automatically. The log cannot be changed without a leader, so to end a pause early, every
-// reachable member first disregards it, which lets them elect a leader.
+// A pause disables failover for a limited time: no member other than the master stands for
+// election. The pause is stored in the log and expires automatically. Ending it early means
+// changing the log, which requires a leader. Every reachable member is therefore first told to
+// disregard the pause, so that a leader can be elected.
 
-// pauseKey is the settings key of the pause.
+// pauseKey is the key of the setting that stores a failover pause.
 const pauseKey journal.Key[pause] = "switchover.pause"
 
-// maxPause bounds a pause. If the master fails during it, the cluster accepts no writes until it
-// ends.
+// maxPause is the longest allowed failover pause. If the master fails during a pause, the cluster
+// accepts no writes until the pause ends.
 const maxPause = 4 * time.Hour
 
 const (
-	callPause  = "pause"  // asks the leader: api.PauseRequest -> api.PauseResult
-	callHeard  = "heard"  // waits until a member has read the log through an instance: paxos.Instance -> bool
-	callResume = "resume" // tells a member to disregard the pause at an instance: paxos.Instance -> bool
+	callPause  = "pause"  // sent to the leader; takes an api.PauseRequest and returns an api.PauseResult
+	callHeard  = "heard"  // waits until a member has read the log through the given paxos.Instance; returns a bool
+	callResume = "resume" // tells a member to disregard the pause stored at the given paxos.Instance; returns a bool
 )
 
-// pause is the value stored in the log.
+// pause describes a failover pause, as it is stored in the log.
 type pause struct {
 	Master paxos.NodeID `json:"master"`
 	Until  time.Time    `json:"until"`
@@ -48,8 +49,8 @@ func pauseOf(s *journal.Settings, now time.Time) (p pause, at paxos.Instance, ok
 	return p, pauseKey.ChangedAt(s), now.Before(p.Until) && p.Until.Sub(now) <= maxPause
 }
 
-// Held reports whether a pause keeps another member the master, so that this node must not take
-// over.
+// Held reports whether this node must not take over, because failover is paused and another member
+// is the master.
 func (sh *Shared) Held() bool {
 	_, held := sh.heldBy()
 	return held
@@ -78,13 +79,14 @@ func (sh *Shared) Pause(ctx context.Context, req api.PauseRequest) (api.PauseRes
 		s, _ := sh.o.Journal.Settings()
 		if _, at, ok := pauseOf(s, time.Now()); ok {
 			_, _ = sh.onResume(ctx, sh.o.Self, at)
-			peers.AskOthers[bool](ctx, sh.o.Peers, callResume, at) // unreachable members learn it from the log
+			peers.AskOthers[bool](ctx, sh.o.Peers, callResume, at) // unreachable members learn from the log that the pause has ended
 		}
 	}
 	var res api.PauseResult
 	for until := time.Now().Add(changeTimeout); ; {
 		err := sh.o.Peers.CallLeader(ctx, callPause, req, &res)
-		// After the end of a pause the members may elect a leader first.
+		// A request that ends a pause is retried while the leader is unavailable, because the
+		// members may first have to elect a leader.
 		var named *api.Error
 		if req.For != 0 || !errors.As(err, &named) || named.Status != http.StatusServiceUnavailable || !time.Now().Before(until) {
 			return res, err
@@ -129,14 +131,14 @@ func (sh *Shared) onPause(ctx context.Context, _ paxos.NodeID, req api.PauseRequ
 		return pauseKey.Change(req.By, pause{res.Master, res.Until})
 	})
 	if err == nil && length != 0 {
-		// Members learn of a chosen value with a delay, and would take over if the master failed
-		// before that.
+		// Wait until the other members have read the pause from the log. They learn of a chosen
+		// value with a delay, and would still take over if the master failed during that delay.
 		peers.AskOthers[bool](ctx, sh.o.Peers, callHeard, pauseKey.ChangedAt(s))
 	}
 	return res, err
 }
 
-// pauseProblem reports why this node does not take over.
+// pauseProblem returns a problem if a failover pause prevents this node from taking over.
 func (sh *Shared) pauseProblem() []api.Problem {
 	p, held := sh.heldBy()
 	if !held {

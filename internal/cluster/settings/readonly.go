@@ -22,7 +22,8 @@ func (sh *Shared) ReadOnly() bool {
 	return ReadOnlyKey.IsSet(s)
 }
 
-// ChangeReadOnly stores the mode in the log. It works only on the leader.
+// ChangeReadOnly turns the cluster's read-only mode on or off by storing it in the log. It works
+// only on the leader.
 func (sh *Shared) ChangeReadOnly(ctx context.Context, on bool, by string) error {
 	_, err := sh.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		c := entry.Change{By: by}
@@ -40,8 +41,8 @@ func (sh *Shared) ChangeReadOnly(ctx context.Context, on bool, by string) error 
 	return err
 }
 
-// checkReadOnly refuses the mode unless every member that could become the master is known to obey
-// it. A member that is down is judged by its last announcement.
+// checkReadOnly returns an error unless every member that could become the master is known to
+// support read-only mode. For a member that is down, its last announcement is used.
 func (sh *Shared) checkReadOnly() error {
 	for _, m := range sh.o.Group.Leader().Members.List {
 		if m.ID == sh.o.Self || m.Role == paxos.Witness {

@@ -6,8 +6,8 @@ import (
 )
 
 // Resolve returns the effective configuration of a node, given its file and the settings in the
-// log. An error lists the settings that conflict with the file; the others still apply. A nil s
-// means no settings.
+// log. If some settings conflict with the file, the error lists them, and the remaining settings
+// still apply. A nil s means that there are no settings.
 func Resolve(file config.Config, s *journal.Settings) (config.Config, error) {
 	if s == nil {
 		s = &journal.Settings{}

@@ -30,7 +30,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callSettings asks the leader for a change: settingsRequest -> api.SettingsResult.
+// callSettings is the peer call that asks the leader to change settings. It takes a settingsRequest
+// and returns an api.SettingsResult.
 const callSettings = "settings"
 
 // leaseKey is the setting for the lease duration. Changing it requires support from all members.
@@ -59,7 +60,8 @@ type Options struct {
 	Witness bool            // this node has no server
 	// Check rejects values that this node's server cannot work with.
 	Check func(ctx context.Context, set map[string]string) error
-	// Describe renders, by key, values that the history must not show as they are stored.
+	// Describe holds formatting functions, by settings key. The settings history shows their output
+	// in place of the stored value.
 	Describe map[string]func(value string) string
 	Logger   *slog.Logger
 }
@@ -67,14 +69,15 @@ type Options struct {
 // Shared holds the cluster-wide settings as known to this node. It is safe for concurrent use.
 type Shared struct {
 	o        Options
-	changing sync.Mutex // one change at a time, on the leader
+	changing sync.Mutex // serializes changes on the leader
 	now      atomic.Pointer[effective]
 	// resumedAt is the log position of the last pause that an operator has ended; see Pause.
 	resumedAt atomic.Uint64
 	unapplied atomic.Pointer[[]string] // the common options that the running server does not use yet
 }
 
-// effective is a resolved configuration with the settings that it is based on. It is immutable.
+// effective holds a node's effective configuration, and the cluster settings from which it was
+// computed. It is immutable.
 type effective struct {
 	config.Config
 	log *journal.Settings
@@ -136,8 +139,8 @@ func (sh *Shared) reload() <-chan struct{} {
 	return changed
 }
 
-// sharedValues returns the values of the keys that this release knows. A newer release may have set
-// others.
+// sharedValues returns the cluster settings whose keys this release knows. It omits unknown keys,
+// which a newer release may have set.
 func sharedValues(s *journal.Settings) map[string]string {
 	values := map[string]string{}
 	for key, v := range s.Values {
@@ -148,8 +151,8 @@ func sharedValues(s *journal.Settings) map[string]string {
 	return values
 }
 
-// reconciled adjusts conflicting values, some of which come from the log and some from this node's
-// file.
+// reconciled returns the configuration with conflicting values adjusted. Conflicts can arise
+// because some values come from the log and others from this node's file.
 func reconciled(c config.Config) config.Config {
 	if c.Log.Limit != 0 {
 		c.Log.Keep = min(c.Log.Keep, c.Log.Limit/2)
@@ -192,8 +195,8 @@ func (sh *Shared) Settings(context.Context) (api.SettingsResult, error) {
 	return res, nil
 }
 
-// behindSettings returns the members that are not known to have applied the settings at an
-// instance.
+// behindSettings returns the members that are not known to have applied the settings change at the
+// given log position.
 func (sh *Shared) behindSettings(at paxos.Instance) []paxos.NodeID {
 	ids := []paxos.NodeID{}
 	for _, m := range sh.o.Group.Leader().Members.List {
@@ -208,7 +211,7 @@ func (sh *Shared) behindSettings(at paxos.Instance) []paxos.NodeID {
 	return ids
 }
 
-// SettingsHistory returns the newest changes, oldest first.
+// SettingsHistory returns the most recent changes of settings, in chronological order.
 func (sh *Shared) SettingsHistory(context.Context) (api.SettingsHistory, error) {
 	s, _ := sh.o.Journal.Settings()
 	res := api.SettingsHistory{Changes: []api.SettingsChange{}}
@@ -296,7 +299,7 @@ func settingsChange(file *config.Config, now *journal.Settings, req api.Settings
 			return c, api.BadRequest("bad_setting", key+" is both set and unset", "")
 		}
 		if !config.IsShared(key) {
-			values[key] = "" // refused below
+			values[key] = "" // this key is not a cluster setting, and is rejected below
 			continue
 		}
 		delete(values, key)
@@ -312,7 +315,7 @@ func settingsChange(file *config.Config, now *journal.Settings, req api.Settings
 		return c, api.BadRequest("bad_setting", err.Error(), "nothing was changed")
 	}
 	for key := range req.Set {
-		v := overlaid.SharedValue(key) // the canonical form
+		v := overlaid.SharedValue(key) // the value in its canonical form
 		if old, set := now.Values[key]; !set || old.Value != v {
 			c.Assign(key, v)
 		}
@@ -351,7 +354,7 @@ func (sh *Shared) Change(ctx context.Context, change func(now *journal.Settings)
 	if !slices.ContainsFunc(now.History, func(h journal.SettingsChange) bool { return h.Instance == at }) {
 		return nil, api.Refused("other_change", "a concurrent settings change took precedence", "check 'phxsql config show' and retry")
 	}
-	sh.reload() // so that this node's responses reflect the change; Run does the rest
+	sh.reload() // reload now, so that this node's responses reflect the change; Run applies it
 	return now, nil
 }
 
@@ -391,8 +394,8 @@ func (sh *Shared) checkReaders() error {
 	return sh.refuseOld("cannot read settings", func(an peers.Announcement) bool { return an.Member.SettingsAt != nil })
 }
 
-// checkLeases rejects a change of the lease while a member would ignore it. Leases would stay safe,
-// but would not have the configured duration.
+// checkLeases rejects a change of the lease duration if any member would ignore it. Leases would
+// still be safe in that case, but would not have the configured duration.
 func (sh *Shared) checkLeases(req api.SettingsRequest) error {
 	if _, set := req.Set[leaseKey]; !set && !slices.Contains(req.Unset, leaseKey) {
 		return nil
@@ -400,15 +403,17 @@ func (sh *Shared) checkLeases(req api.SettingsRequest) error {
 	return sh.refuseOld("cannot change leases at run time", func(an peers.Announcement) bool { return an.Leases })
 }
 
-// accessRestrictionKeys are the keys that restrict access. A member that does not know them would
-// silently stay open.
+// accessRestrictionKeys are the settings that restrict access. A member whose release does not know
+// them would silently keep allowing access.
 var accessRestrictionKeys = []string{"admin.open_metrics", "engine.options.require_secure_transport"}
 
-// retentionKeys are ignored by earlier releases, which would then delete what they retain.
+// retentionKeys are settings that control how long backups and the log are kept. Earlier releases
+// ignore them, and would delete data that should be kept.
 var retentionKeys = []string{"backup.keep_daily", "backup.keep_weekly", "backup.keep_monthly", "backup.member", "backup.time", "log.keep_for"}
 
-// checkRetention refuses retentionKeys and an automatic log.limit while a member runs such a release.
-// It also refuses a backup.member that does not exist.
+// checkRetention rejects a change that sets any of retentionKeys, or an automatic log.limit, while
+// a member runs a release that does not support them. It also rejects a backup.member that does not
+// exist.
 func (sh *Shared) checkRetention(req api.SettingsRequest) error {
 	name := req.Set["backup.member"]
 	if name != "" && !slices.ContainsFunc(sh.o.Group.Leader().Members.List, func(m paxos.Member) bool {

@@ -17,12 +17,12 @@ const zonesKey journal.Key[string] = "engine.time_zones"
 const (
 	zonesEvery   = time.Second     // how often the node checks whether it has become the master
 	zonesRecheck = time.Hour       // how often a master checks its machine for newer time zone data
-	zonesTimeout = 2 * time.Minute // for filling the tables, commit included
+	zonesTimeout = 2 * time.Minute // time limit for loading the time zone tables, including the commit
 )
 
-// zoneKeeper loads the time zone tables while this node is the master: in a new cluster, in one
-// created by an older release, and when the machine has newer data. Clients are served in the
-// meantime.
+// zoneKeeper loads the time zone tables while this node is the master. It loads them in a new
+// cluster, in a cluster created by an older release, and when the machine has newer time zone data.
+// Clients are served during the load.
 type zoneKeeper struct {
 	*Shared
 	loop *control.Control
@@ -63,8 +63,8 @@ func (k zoneKeeper) fill(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// Record the release first. If that failed after the load, the tables would be reloaded over
-	// and over.
+	// Record the release of the time zone data before loading the tables. In the opposite order, a
+	// failure to record it would cause the tables to be reloaded over and over.
 	if _, err := zonesKey.Store(ctx, k.Change, "", release); err != nil {
 		return err
 	}
