@@ -71,8 +71,9 @@ func (o *Options) existingConfig() (found bool, err error) {
 	return true, err
 }
 
-// renumberConfig sets the new node ID in the existing configuration, if that belongs to the member
-// that this node replaces on the same machine. It reports whether it changed the file.
+// renumberConfig writes the new node ID into the existing configuration file, if this node replaces
+// a member on the same machine and the file belongs to that member. It reports whether it changed
+// the file.
 func (s *setup) renumberConfig() (bool, error) {
 	c, err := config.Load(s.Join.Config)
 	if err != nil || s.Join.Replace == 0 || c.Node.ID != paxos.NodeID(s.Join.Replace) {
@@ -116,7 +117,8 @@ func localNames() map[string]bool {
 	return names
 }
 
-// findSelfAmong returns the member that has one of the names, or 0 if none or several do.
+// findSelfAmong returns the ID of the member whose host is among the given names. It returns 0
+// unless exactly one member matches.
 func findSelfAmong(members []api.InitMember, names map[string]bool) paxos.NodeID {
 	var found paxos.NodeID
 	for _, m := range members {

@@ -18,8 +18,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// findSpecifiedEngine fails before anything is written if MySQL cannot be found or downloaded. A
-// joining node that specifies no installation defers this until it knows the cluster's series.
+// findSpecifiedEngine finds or downloads MySQL early, so that setup can fail before it writes
+// anything. A joining node that specifies no installation defers this step until it knows the
+// cluster's MySQL series.
 func (s *setup) findSpecifiedEngine(ctx context.Context) error {
 	if s.members == nil && (s.Join.Role == "witness" || s.Engine+s.Series+s.Tarball == "") {
 		return nil
@@ -27,7 +28,8 @@ func (s *setup) findSpecifiedEngine(ctx context.Context) error {
 	return s.findEngine(ctx, s.Series)
 }
 
-// chooseSeries records the series of a new node, which must be the cluster's if it joins one.
+// chooseSeries records the MySQL series of a new node. A node that joins a cluster must use the
+// cluster's series.
 func (s *setup) chooseSeries(ctx context.Context) error {
 	c, err := config.Load(s.Join.Config)
 	switch {
@@ -73,7 +75,7 @@ func (s *setup) findEngine(ctx context.Context, series string) error {
 	err := cmd.Run()
 	var exit *exec.ExitError
 	switch {
-	case errors.As(err, &exit): // it has printed the reason
+	case errors.As(err, &exit): // the command has already printed the reason
 		return hint.Add(fmt.Errorf("no suitable MySQL installation is available to user %s", s.User),
 			"see above, or specify an installation that this user can run: --engine DIR")
 	case errors.Is(err, fs.ErrPermission):

@@ -23,19 +23,20 @@ type Join struct {
 	Config    string   // path of the node's configuration file
 	Seeds     []string // admin addresses of members
 	Token     string
-	TokenFile string // "-" is standard input
+	TokenFile string // file that contains the join token; "-" means standard input
 	Role      string
-	RoleSet   bool   // the user has chosen Role, so it must match the token's
+	RoleSet   bool   // the user has set Role explicitly, so it must match the token's role
 	Replace   uint64 // ID of the member that the node replaces, or 0
 	By        string // the user's name, for the members' action logs
 }
 
-// Prepare makes the node join the cluster when it starts, and returns its configuration. It may
-// change Role to that of the token. A root process continues as the service user, if there is one.
+// Prepare sets up the node to join the cluster at its next start, and returns the node's
+// configuration. It may change Role to the role in the join token. If the process runs as root and
+// a service user exists, the process switches to that user.
 func (o *Join) Prepare(ctx context.Context) (config.Config, error) {
 	cfg, err := o.prepareNode(ctx)
 	service := ServiceOwner(o.Config, cfg.Node.DataDir)
-	if cfg.Node.DataDir != "" && service.NeedsSwitch() { // also after an error: some files may exist
+	if cfg.Node.DataDir != "" && service.NeedsSwitch() { // do this even after an error, because some files may have been created
 		err = errors.Join(err, service.ChownNodeFiles(&cfg))
 	}
 	if err != nil {
@@ -125,9 +126,9 @@ func (o *Join) redeem(ctx context.Context, cfg config.Config) error {
 	return secretFile.Store(secret)
 }
 
-// registerKey presents the token for a node that already has the secret. This is required if a
-// former member also has the secret. An unusable token is not an error, because the command may be
-// repeated.
+// registerKey registers the node's key by presenting the join token, for a node that already has
+// the cluster secret. Registration is required if a former member also knows the secret. An
+// unusable token is not an error, because the user may be repeating the command.
 func (o *Join) registerKey(ctx context.Context, cfg config.Config) error {
 	text, err := o.readToken()
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 // seedTimeout is how long the seeds may take to report the cluster's MySQL series.
 const seedTimeout = 5 * time.Second
 
-// clusterSeries returns the MySQL series that the members run, the earliest first. It returns none
-// if the seeds do not respond; the leader checks the series again when it admits the node.
+// clusterSeries returns the MySQL series that the members run, the earliest first. The list is
+// empty if the seeds do not respond; the leader checks the series again when it admits the node.
 func (o *Join) clusterSeries(ctx context.Context, cfg *config.Config) []string {
 	cred, err := cfg.CommandCredentials()
 	if err != nil {
@@ -38,8 +38,8 @@ func (o *Join) clusterSeries(ctx context.Context, cfg *config.Config) []string {
 	return list
 }
 
-// matchSeries makes the node use an installation of the cluster's series, and refuses a machine
-// that has only others.
+// matchSeries makes the node use a MySQL installation of the cluster's series. It fails if the
+// machine has only installations of other series.
 func (o *Join) matchSeries(ctx context.Context, cfg *config.Config) error {
 	if o.Role == "witness" {
 		return nil

@@ -38,7 +38,7 @@ func (s *setup) checkMachine(ctx context.Context) error {
 		if !errors.As(err, &exit) {
 			return fmt.Errorf("check configuration: %w", err)
 		}
-		_, _ = s.Err.Write(out) // with the hints of that command
+		_, _ = s.Err.Write(out) // the output includes the command's own hints
 		return &CheckError{exit.ExitCode()}
 	}
 	s.checkSpace(c.Node.DataDir, c.Log.Limit)

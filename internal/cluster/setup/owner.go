@@ -13,7 +13,8 @@ import (
 )
 
 // Files that root creates in a node's data directory would prevent the service from starting.
-// Commands that write there either switch to the service user, or give the files to it.
+// Commands that write there therefore either switch to the service user, or make that user the
+// owner of the files.
 
 // Owner is a system user and its group.
 type Owner struct{ uid, gid int }
@@ -31,23 +32,24 @@ func ownerFrom(u *user.User) (Owner, error) {
 	return Owner{uid, gid}, errors.Join(badUser, badGroup)
 }
 
-// ServiceOwner returns the user that runs a node: the owner of its data directory. If that
-// directory is missing or belongs to root, it is the user named after the configuration file's
-// group, which setup assigns. The default is root.
+// ServiceOwner returns the user that runs a node, which is normally the owner of the data
+// directory. If that directory is missing or belongs to root, it returns the user with the same
+// name as the configuration file's group; setup assigns that group. If there is no such user, it
+// returns root.
 func ServiceOwner(configFile, dataDir string) Owner {
 	if o := FileOwner(dataDir); o.uid != 0 {
 		return o
 	}
 	file := FileOwner(configFile)
 	group, err := user.LookupGroupId(strconv.Itoa(file.gid))
-	if err != nil || file.uid != 0 { // setup writes only files that belong to root
+	if err != nil || file.uid != 0 { // a file that root does not own was not written by setup
 		return Owner{}
 	}
 	u, err := user.Lookup(group.Name)
 	if err != nil {
 		return Owner{}
 	}
-	o, _ := ownerFrom(u) // Linux has numeric IDs
+	o, _ := ownerFrom(u) // cannot fail: user and group IDs are numeric on Linux
 	return o
 }
 

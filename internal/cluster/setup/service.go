@@ -36,7 +36,7 @@ func (s *setup) startService(ctx context.Context) error {
 	if err := s.writeUnit(); err != nil {
 		return err
 	}
-	start := "restart" // a node outside a cluster must read what was just prepared
+	start := "restart" // a node that is not a member yet must restart to read the files just prepared
 	if s.isMember {
 		start = "start"
 	}
@@ -49,8 +49,8 @@ func (s *setup) startService(ctx context.Context) error {
 	return nil
 }
 
-// writeUnit writes the drop-in for the data directory. It also writes a unit file, unless the
-// packaged one is installed and fits.
+// writeUnit writes the systemd drop-in file for the data directory. It also writes a unit file,
+// unless the packaged unit file is installed and already has the required contents.
 func (s *setup) writeUnit() error {
 	c, err := config.Load(s.Join.Config)
 	if err != nil {
@@ -76,8 +76,8 @@ func (s *setup) writeUnit() error {
 	return nil
 }
 
-// dataDirSettings returns the drop-in that makes the service wait for the disk of a data directory,
-// and exempts the directory from the sandbox.
+// dataDirSettings returns the text of a systemd drop-in file. It makes the service wait until the
+// data directory is mounted, and exempts that directory from the service's sandbox.
 func dataDirSettings(dir string) string {
 	text := fmt.Sprintf(`# Written by 'phxsql setup' for node.data_dir.
 [Unit]

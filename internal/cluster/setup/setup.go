@@ -22,8 +22,8 @@ type Options struct {
 	Join       Join   // Config is always set; the other fields apply when joining an existing cluster
 	User       string // the system user that runs the node
 	Members    string // the members of a new cluster; see ParseMembers
-	ID         uint64 // 0: the position of this machine in Members
-	SecretFile string // "-" is standard input
+	ID         uint64 // this node's ID; if 0, this machine's position in Members is used
+	SecretFile string // file that contains the cluster secret; "-" means standard input
 	Engine     string // directory of a MySQL installation
 	Series     string
 	Tarball    string
@@ -33,7 +33,7 @@ type Options struct {
 
 	// Prompt asks the user for a missing value. It is nil if there is no terminal.
 	Prompt   func(question string) string
-	Out, Err io.Writer // for progress and for warnings
+	Out, Err io.Writer // Out receives progress messages, and Err receives warnings
 }
 
 // Run sets up this machine as a node. It must be called as root.
@@ -116,7 +116,7 @@ func (o *Options) ask(question string) string {
 	return o.Prompt(question)
 }
 
-// askNumber returns 0 unless the answer is a number.
+// askNumber prompts the user for a number. It returns 0 if the answer is not a number.
 func (o *Options) askNumber(question string) uint64 {
 	var n uint64
 	if _, err := fmt.Sscan(o.ask(question), &n); err != nil {

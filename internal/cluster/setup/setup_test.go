@@ -150,8 +150,8 @@ func TestSetupKeepsAConfiguration(t *testing.T) {
 	}
 }
 
-// With the packages, the data directory is also the service user's home directory. The node must
-// accept it although setup has downloaded MySQL into it.
+// When PhxSQL is installed from a package, the data directory is also the service user's home
+// directory. The node must accept this directory even though setup has downloaded MySQL into it.
 func TestSetupClaimsTheDataDirectory(t *testing.T) {
 	for entry, ours := range map[string]bool{"": true, ".cache": true, "lost+found": true, "ibdata1": false} {
 		dir := t.TempDir()
@@ -205,7 +205,7 @@ func TestJoinTakesTheTokensRole(t *testing.T) {
 		role  string
 		named bool
 		token string
-		want  string // empty: refused
+		want  string // the expected role; empty if the join must be refused
 	}{
 		{"voter", false, "", "voter"}, {"voter", false, "witness", "witness"}, {"learner", true, "", "learner"},
 		{"witness", true, "witness", "witness"}, {"voter", true, "witness", ""},

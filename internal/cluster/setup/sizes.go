@@ -11,14 +11,17 @@ import (
 
 const (
 	sizeStep config.Size = 128 << 20
-	// maxRedoLog limits the time of crash recovery, which grows with the redo log.
+	// maxRedoLog caps the size of the redo log, because crash recovery takes longer with a larger
+	// redo log.
 	maxRedoLog config.Size = 2 << 30
 )
 
-// machine holds the resources from which setup derives sizes. A value is 0 if it is unknown.
+// machine holds the memory and free disk space from which setup derives the sizes of the buffer
+// pool and the redo log. A value is 0 if it is unknown.
 type machine struct{ memory, freeDisk config.Size }
 
-// measureMachine returns the memory, and the free space where a directory is or will be created.
+// measureMachine returns the machine's memory size, and the free space on the file system that
+// holds the directory. The directory need not exist yet.
 func measureMachine(dir string) (m machine) {
 	m.memory = config.Size(proc.Memory())
 	var st unix.Statfs_t
@@ -32,10 +35,11 @@ func measureMachine(dir string) (m machine) {
 	return m
 }
 
-// bufferPool is half of the memory.
+// bufferPool returns the size of the InnoDB buffer pool: half of the machine's memory.
 func (m machine) bufferPool() config.Size { return max(m.memory/2/sizeStep, 1) * sizeStep }
 
-// redoLog is an eighth of the buffer pool if the disk allows. It is 0 where MySQL's default is enough.
+// redoLog returns the size of the redo log: an eighth of the buffer pool, if the free disk space
+// allows. It returns 0 if MySQL's default size is enough.
 func (m machine) redoLog(bufferPool config.Size) config.Size {
 	return min(bufferPool/8, m.freeDisk/32, maxRedoLog) / sizeStep * sizeStep
 }

@@ -24,11 +24,11 @@ import (
 // setup prepares this machine as a node, step by step. Each step preserves what already exists.
 type setup struct {
 	*Options
-	members     []api.InitMember // of a new cluster; else nil
+	members     []api.InitMember // the members of a new cluster; nil when joining an existing cluster
 	program     string           // the path of this executable
 	home        string           // the service user's home directory
 	Owner                        // the service user's IDs
-	foundSeries string           // the series of the engine, once it is found
+	foundSeries string           // the MySQL series, set once the installation is found
 	isMember    bool             // the node is in a cluster already
 }
 
@@ -46,7 +46,8 @@ func (s *setup) findSelf(context.Context) error {
 	return err
 }
 
-// makeUser looks up the service user, or creates it as the packages do.
+// makeUser looks up the service user. If the user is missing, it creates the user in the same way
+// as the installation packages.
 func (s *setup) makeUser(ctx context.Context) error {
 	u, err := user.Lookup(s.User)
 	if _, ok := errors.AsType[user.UnknownUserError](err); ok {
