@@ -15,15 +15,18 @@ import (
 )
 
 const (
-	// chunkBytes keeps a response within the transport's limit for calls.
+	// chunkBytes is the most snapshot data in one response. It keeps the response within the
+	// transport's size limit for calls.
 	chunkBytes = 1 << 20
-	// maxEncoded limits a snapshot, compressed or not. It allows for base64 and for names.
+	// maxEncoded limits the size of a snapshot, both compressed and uncompressed. It leaves room
+	// for base64 encoding and for names.
 	maxEncoded   = 2 * (sqladmin.MaxPageSetBytes + sqladmin.MaxRangeBytes)
 	fetchTimeout = time.Minute
 )
 
-// snapshot is a working set as two compressed JSON documents: the pages and the key ranges. Earlier
-// releases write and read only the first. Equal sets have the same version.
+// snapshot is the working set of a buffer pool, encoded as two compressed JSON documents: the
+// cached pages and their key ranges. Earlier releases write and read only the pages. Equal working
+// sets have the same version.
 type snapshot struct {
 	version string
 	data    []byte
@@ -54,7 +57,8 @@ func (s *snapshot) decode() (set sqladmin.WorkingSet, err error) {
 	return set, nil
 }
 
-// Request asks for a chunk of the master's snapshot, unless the snapshot's version is Known.
+// Request asks for a chunk of the master's snapshot. No data is returned if the snapshot's version
+// equals the field Known.
 type Request struct {
 	Known  string `json:"known"`
 	Offset uint   `json:"offset"`
@@ -77,7 +81,8 @@ func (w *Warmer) Answer(req Request) Chunk {
 	return Chunk{Version: s.version, Data: rest[:min(len(rest), chunkBytes)], Last: len(rest) <= chunkBytes}
 }
 
-// fetch returns the master's snapshot, or nil if it has no new one or replaces it meanwhile.
+// fetch returns the master's snapshot. It returns nil if the master has no new snapshot, or
+// replaces the snapshot during the transfer.
 func (w *Warmer) fetch(ctx context.Context) (*snapshot, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()

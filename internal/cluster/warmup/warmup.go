@@ -1,11 +1,12 @@
 // Package warmup keeps the buffer pools of followers and restarted servers warm.
 //
-// Replication brings only the pages that are written into a follower's memory. So that a new master
-// can also serve the previous one's reads at full speed, the master periodically lists its cached
-// pages, and the voters load their own pages with the same keys. A wrong page costs one read.
+// Replication brings only modified pages into a follower's buffer pool, but a new master should
+// also serve the previous master's reads at full speed. The master therefore periodically lists its
+// cached pages, and each voter loads the local pages that hold the same keys. Loading a wrong page
+// only wastes one disk read.
 //
-// Every server is left with a list that it loads after a restart. Nothing here affects data, and
-// every failure only delays the next attempt.
+// Every server also keeps a list of pages that it loads after a restart. Nothing in this package
+// affects data, and a failure only delays the next attempt.
 package warmup
 
 import (
@@ -22,12 +23,12 @@ import (
 const (
 	// period is the shortest interval between two refreshes.
 	period = 5 * time.Second
-	// restFactor is the pause after a refresh, as a multiple of its duration. It limits the cost for
-	// any size of buffer pool and any speed of disk.
+	// restFactor is the length of the pause after a refresh, as a multiple of the time that the
+	// refresh took. It bounds the overhead, whatever the buffer pool size and disk speed.
 	restFactor = 20
-	// fillingPercent is the growth of the buffer pool during a load above which the pause is
-	// skipped. Those reads are not repeated, and the master may still have been filling its own
-	// pool when it made the list.
+	// fillingPercent is a threshold: if loading pages grows the buffer pool by more than this
+	// percentage, the pause after the refresh is skipped. Reads that fill the pool happen only
+	// once, and the master may still have been filling its own pool when it listed its pages.
 	fillingPercent = 1
 )
 
@@ -56,10 +57,10 @@ type Options struct {
 // Warmer refreshes one node's list of pages.
 type Warmer struct {
 	o     Options
-	saved atomic.Pointer[snapshot] // of the local pool; nil while this node follows the master's
+	saved atomic.Pointer[snapshot] // snapshot of the local pool; nil while this node loads the master's snapshots
 
-	latest   sqladmin.PageSet // of the last save; nil before the first
-	turnover uint64           // of the local pool at that time
+	latest   sqladmin.PageSet // the pages listed by the last save; nil before the first save
+	turnover uint64           // the local pool's turnover counter at the last save
 	settled  bool             // no page entered the pool between the last two saves
 	loaded   string           // version of the master's snapshot that was loaded last
 	filling  bool             // the last refresh made the local pool grow
@@ -68,11 +69,11 @@ type Warmer struct {
 // New returns a Warmer that does nothing until Run.
 func New(o Options) *Warmer { return &Warmer{o: o} }
 
-// Run refreshes the list until ctx ends. It blocks while the disk hangs.
+// Run refreshes the list of pages until ctx ends. If the disk hangs, Run blocks too.
 func (w *Warmer) Run(ctx context.Context) {
 	var restUntil time.Time
 	for range retry.Every(ctx, period) {
-		now := time.Now() // a tick can be as old as the previous refresh
+		now := time.Now() // do not use the tick's time, which can be as old as the previous refresh
 		if now.Before(restUntil) || !w.o.Running() {
 			continue
 		}
@@ -99,8 +100,9 @@ func (w *Warmer) refresh(ctx context.Context) error {
 	return w.save(ctx)
 }
 
-// save offers followers the pages that are in two successive lists. With data larger than the buffer
-// pool, the others are soon evicted, and loading them would only keep the followers' disks busy.
+// save lists the cached pages, and offers followers the pages that were also in the previous list.
+// If the data is larger than the buffer pool, pages that appear in only one list are soon evicted,
+// so loading them would only keep the followers' disks busy.
 func (w *Warmer) save(ctx context.Context) error {
 	turnover, err := w.o.Pool.Turnover(ctx)
 	if err != nil || w.settled && turnover == w.turnover {

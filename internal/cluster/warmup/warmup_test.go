@@ -18,12 +18,13 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// fakePool counts the operations of a Warmer. mysqld's tests cover the real pool.
+// fakePool is a Pool that counts the calls from a Warmer. The tests of package mysqld cover the
+// real pool.
 type fakePool struct {
 	mu           sync.Mutex
 	pages        sqladmin.PageSet
 	turnover     uint64
-	size, growth uint64 // growth is added by each load
+	size, growth uint64 // each load increases size by growth
 	unavailable  bool
 	loadTime     time.Duration
 	saves, loads int
