@@ -14,23 +14,24 @@ import (
 // ErrNotBlank is returned by Bootstrap if the member already has a membership.
 var ErrNotBlank = errors.New("this member already belongs to a group")
 
-// Bootstrap writes the first membership into the log of a running member that has none. The member
-// then campaigns and gets the membership chosen. Call it on one member only. It resets the
-// candidacy, so call SetCandidacy again afterward.
+// Bootstrap writes the first membership into the log of a running member that has no membership
+// yet. The member then campaigns and gets the membership chosen. Call Bootstrap on one member only.
+// It resets the values set by SetCandidacy, so call SetCandidacy again afterward.
 func (g *Group) Bootstrap(ctx context.Context, ms paxos.Members) error {
 	refused, err := runInTurn(ctx, g, "bootstrap", func(*paxos.Core) error { return g.bootstrap(ms) })
 	return cmp.Or(err, refused)
 }
 
-// Install makes the member continue after instance through, whose effects the application has
-// restored from a snapshot. The restored state must be durable before the call. Install resets the
-// candidacy, so call SetCandidacy again afterward.
+// Install tells the member that the application has restored a snapshot, so that the log continues
+// after the last instance that the snapshot covers. The restored state must be durable before the
+// call. Install resets the values set by SetCandidacy, so call SetCandidacy again afterward.
 func (g *Group) Install(ctx context.Context, through paxos.Instance, ms paxos.Members) error {
 	refused, err := runInTurn(ctx, g, "install snapshot in", func(*paxos.Core) error { return g.install(through, ms) })
 	return cmp.Or(err, refused)
 }
 
-// install runs during a turn, which blocks the group until the log is synced.
+// install implements Install. It runs within a turn of the event loop, and so blocks the group
+// until the log is synced.
 func (g *Group) install(through paxos.Instance, ms paxos.Members) error {
 	r, answers, err := g.rep.Install(g.host.opt.Log, g.cfg, through, ms, g.host.opt.Clock())
 	if err != nil {
@@ -47,9 +48,10 @@ func (g *Group) install(through paxos.Instance, ms paxos.Members) error {
 	return nil
 }
 
-// bootstrap runs during a turn. The new replica starts from the log, like that of a new process.
-// It needs no sync here: all that it appends later follows the membership in the log, so no
-// message that depends on it can be sent before the membership is durable.
+// bootstrap implements Bootstrap within a turn of the event loop. It opens a new replica from the
+// log, as a new process would. No sync is needed here: every later record follows the membership in
+// the log, so no message that depends on the membership can be sent before the membership is
+// durable.
 func (g *Group) bootstrap(ms paxos.Members) error {
 	if c := g.rep.Core(); !c.Members().Blank() || c.Chosen() != 0 {
 		return fmt.Errorf("bootstrap group %d: %w", g.id, ErrNotBlank)

@@ -12,8 +12,9 @@ import (
 // Boottime reads CLOCK_BOOTTIME, which keeps running while the machine is suspended, so that a
 // lease also expires during a suspend.
 //
-// It is called for every response to a client. The system call never blocks, so it bypasses the Go
-// scheduler; package socket explains the cost that this avoids.
+// Boottime is called for every response to a client, so it must be cheap. The system call never
+// blocks, and is therefore made without notifying the Go scheduler; package socket explains the
+// cost that this avoids.
 func Boottime() paxos.Time {
 	var ts unix.Timespec
 	if _, _, errno := syscall.RawSyscall(unix.SYS_CLOCK_GETTIME, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&ts)), 0); errno != 0 {

@@ -51,7 +51,7 @@ func TestGrantIsNotBackdated(t *testing.T) {
 	var mu sync.Mutex
 	var once func()
 	plain := func() paxos.Time { return paxos.Time(now.Load()) }
-	clock := func() paxos.Time { // the clock that turns read
+	clock := func() paxos.Time { // the clock that the event loop reads
 		at := paxos.Time(now.Load())
 		mu.Lock()
 		f := once

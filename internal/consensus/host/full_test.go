@@ -89,7 +89,8 @@ func TestFullDiskRejectsProposalsAndRecovers(t *testing.T) {
 	}
 }
 
-// slowLog is a log whose syncs, once it is armed, block until the test supplies their result.
+// slowLog is a log that a test can make block in Sync. Each sync then waits until the test supplies
+// its result.
 type slowLog struct {
 	*wal.Log
 	armed      atomic.Bool

@@ -18,8 +18,8 @@ import (
 // Propose blocks.
 const maxQueued = 32 << 20
 
-// maxValue is the size of the largest value. A record of the log also holds the entry's header, and
-// a failure to append one would stop the host.
+// maxValue is the size of the largest value that may be proposed. The value and its entry header
+// must fit in one log record, because a failed append would stop the host.
 var maxValue = min(paxos.MaxEntryData, wal.MaxPayload-len(paxos.AppendEntryHeader(nil, &paxos.Entry{})))
 
 // Group is a running member of one group. Its methods may be called from any goroutine, but a
@@ -31,12 +31,12 @@ type Group struct {
 	rep  *replica.Replica // guarded by turnMu
 
 	signal     notify.Wakeup
-	turnMu     sync.Mutex   // held during a turn
-	stopped    bool         // no more turns; guarded by turnMu
+	turnMu     sync.Mutex   // held during each turn (one iteration of the event loop)
+	stopped    bool         // the group runs no more turns; guarded by turnMu
 	kept       int64        // this group's share of Host.memory; guarded by turnMu
 	batch      []proposal   // proposals of the current turn; guarded by turnMu
 	hasWork    atomic.Bool  // input has arrived since the last turn began
-	awaitsSync atomic.Bool  // messages wait for a sync of the log
+	awaitsSync atomic.Bool  // some messages cannot be sent until the log is synced
 	due        atomic.Int64 // time of the next tick
 
 	inbox  inbox
@@ -44,15 +44,15 @@ type Group struct {
 	reads  reads
 
 	view   atomic.Pointer[View]
-	lease  atomic.Int64 // when this member's own lease ends, 0 for none
-	barred atomic.Int64 // see paxos.Core.BarredUntil
+	lease  atomic.Int64 // when this member's own lease ends; 0 if it has no lease
+	barred atomic.Int64 // until when this member may not take part in elections; see paxos.Core.BarredUntil
 	chosen atomic.Uint64
 
 	chosenAdvanced notify.Broadcast
 	viewChanged    notify.Broadcast
 	entryRepaired  notify.Broadcast
 
-	advanced func(paxos.Instance) // nil, or called when chosen has advanced
+	advanced func(paxos.Instance) // if not nil, called whenever the newest chosen instance advances
 }
 
 // View is the leadership and the membership of a group, as this member knows them.
@@ -70,7 +70,7 @@ type Status struct {
 	View
 	Chosen   paxos.Instance
 	Heard    paxos.Instance // newest instance that a leader has announced as chosen
-	Lacking  paxos.Instance // nonzero if this member needs a snapshot: the oldest instance that the others have not trimmed
+	Lacking  paxos.Instance // the oldest instance that other members still have, if this member needs a snapshot; otherwise 0
 	Promised paxos.Ballot
 	Lease    time.Duration // remaining time of this member's own lease
 	Length   time.Duration // duration of the leases that this member grants
@@ -104,13 +104,14 @@ func (g *Group) command(ev paxos.Event) {
 	g.wake()
 }
 
-// Propose queues a value and runs a turn, so that the value is sent without waking another
-// goroutine. It blocks while maxQueued bytes are queued, including when a full disk keeps the queue
-// from draining. The group retains data, which must not be modified.
+// Propose queues a value and runs a turn of the event loop itself, so that the value is sent
+// without waking another goroutine. It blocks while maxQueued bytes are queued, including when a
+// full disk keeps the queue from draining. The group retains the data slice, which must not be
+// modified.
 //
-// If Propose returns an error, done is not called. Otherwise it is called once, in proposal order,
-// during a turn of the group, possibly before Propose returns. The caller must therefore not hold a
-// lock that any Done callback of this group acquires.
+// If Propose returns an error, the done callback is not called. Otherwise the callback is called
+// once, in proposal order, during a turn of the group, possibly before Propose returns. The caller
+// must therefore not hold a lock that any Done callback of this group acquires.
 func (g *Group) Propose(data []byte, done func(paxos.Instance, error)) error {
 	return g.propose(proposal{data, done}, true)
 }
@@ -128,15 +129,16 @@ func (g *Group) propose(p proposal, waitForDisk bool) error {
 	if err := g.inbox.propose(p, waitForDisk); err != nil {
 		return err
 	}
-	// Yield to other goroutines that are ready to propose. The turn then batches all their values
-	// without any delay for a batch to fill.
+	// Yield to other goroutines that are ready to propose. The next turn of the event loop then
+	// batches all their values, without waiting for a batch to fill.
 	runtime.Gosched()
 	g.runTurns()
 	return nil
 }
 
-// ProposeMembers proposes the membership ms in place of was, after everything proposed before is
-// chosen. If was is no longer the valid membership by then, nothing happens.
+// ProposeMembers proposes to replace the first membership with the second, once all earlier
+// proposals are chosen. If the first membership is no longer the current one by then, nothing
+// happens.
 func (g *Group) ProposeMembers(was, ms paxos.Members) error {
 	if err := ms.Check(); err != nil {
 		return fmt.Errorf("propose membership: %w", err)
@@ -165,9 +167,10 @@ func (g *Group) SetCandidacy(able bool, delay time.Duration) {
 }
 
 // SetLease sets the duration of the leases that this member grants from now until the process
-// exits. Members may use different durations: each grant states its own, and the leader relies on
-// what a majority grants. A change is therefore complete when all members have made it. All members
-// must run a release that sends the duration (see paxos.Config.Lease).
+// exits. Members may use different durations: each grant states its duration, and the leader relies
+// on the duration that a majority grants. A change is therefore complete when SetLease has been
+// called on all members. All members must run a release that includes the duration in its grants
+// (see paxos.Config.Lease).
 func (g *Group) SetLease(d time.Duration) error {
 	if err := g.cfg.CheckLease(d); err != nil {
 		return fmt.Errorf("set lease of group %d: %w", g.id, err)
@@ -186,8 +189,8 @@ func (g *Group) turn() error {
 	if more {
 		g.hasWork.Store(true)
 	}
-	// Read the clock after taking the messages. An earlier reading would backdate a lease granted
-	// for a message that arrived later.
+	// Read the clock after taking the messages from the inbox. Otherwise a message could arrive
+	// after the clock was read, and the lease granted for it would be backdated.
 	now := g.host.opt.Clock()
 	g.rep.Synced(now, g.host.opt.Log.Durable())
 	g.stepInbox(now, &in)
@@ -249,13 +252,14 @@ func (g *Group) stepInbox(now paxos.Time, in *input) {
 	}
 }
 
-// inspect runs a function on the core during a turn.
+// inspect runs a function on the Paxos core during a turn of the event loop.
 func (g *Group) inspect(f func(*paxos.Core)) {
 	g.inbox.inspect(f)
 	g.wake()
 }
 
-// runInTurn runs a function on the core during a turn and returns its result.
+// runInTurn runs a function on the Paxos core during a turn of the event loop, and returns its
+// result.
 func runInTurn[T any](ctx context.Context, g *Group, what string, f func(*paxos.Core) T) (result T, err error) {
 	got := make(chan T, 1)
 	g.inspect(func(c *paxos.Core) { got <- f(c) })
@@ -269,16 +273,17 @@ func runInTurn[T any](ctx context.Context, g *Group, what string, f func(*paxos.
 	}
 }
 
-// maxTurn and maxTurnBytes limit the proposals in one flush. maxTurnBytes also limits the entries
-// that one turn takes from the inbox, so that leases are renewed between turns.
+// maxTurn and maxTurnBytes limit the number and total size of the proposals in one flush.
+// maxTurnBytes also limits the received entries that one turn of the event loop processes, so that
+// leases can be renewed between turns.
 const (
 	maxTurn      = 256
 	maxTurnBytes = 4 << 20
 )
 
 // stepProposals passes queued proposals to the core while it accepts them, and reports whether any
-// remain. While the disk is full they stay in the queue, whose limit then blocks proposers.
-// Otherwise the log would buffer unwritable records in memory.
+// remain. While the disk is full, proposals stay in the queue, whose size limit then blocks
+// proposers. Passing them on would make the log buffer unwritable records in memory.
 func (g *Group) stepProposals(now paxos.Time) bool {
 	if g.host.DiskFull() || !g.rep.Room() {
 		return false
@@ -297,11 +302,12 @@ func (g *Group) stepProposals(now paxos.Time) bool {
 	return more
 }
 
-// publish makes the results of a flush visible. It must run before the messages are sent, so that a
-// lease is withdrawn locally before other members learn that it is renounced.
+// publish makes the results of a flush visible to other goroutines. It must run before the messages
+// are sent, so that this member stops relying on a lease before other members learn that it has
+// given up the lease.
 func (g *Group) publish(out *replica.Output) {
 	g.lease.Store(int64(out.Lease))
-	g.barred.Store(int64(g.rep.Core().BarredUntil())) // Install replaces the core
+	g.barred.Store(int64(g.rep.Core().BarredUntil())) // fetch the core each time, because Install replaces it
 	old := g.view.Load()
 	if old.Leadership != out.Leadership || out.Members != nil || out.Integrity != nil {
 		v := &View{Leadership: out.Leadership, Members: old.Members, Integrity: old.Integrity}
@@ -320,7 +326,8 @@ func (g *Group) publish(out *replica.Output) {
 	}
 }
 
-// publishView publishes a view. Proposals queued in an earlier term fail.
+// publishView makes a new View visible to other goroutines. It fails the proposals that were queued
+// in an earlier term.
 func (g *Group) publishView(old, v *View) {
 	g.view.Store(v)
 	for _, p := range g.inbox.setLeader(v.Leader == g.cfg.Self, old.Term != v.Term) {
@@ -329,7 +336,7 @@ func (g *Group) publishView(old, v *View) {
 	g.viewChanged.Send()
 }
 
-// deliver sends messages, consecutive ones to the same member together.
+// deliver sends messages. Consecutive messages to the same member are sent as one batch.
 func (g *Group) deliver(msgs []paxos.Message) {
 	for len(msgs) > 0 {
 		to := msgs[0].To
@@ -375,8 +382,8 @@ func (g *Group) WaitChosen(ctx context.Context, i paxos.Instance) error {
 	return nil
 }
 
-// Read returns a chosen entry, whose data must not be changed. If it is damaged in the log, it is
-// fetched from another member, which may take seconds.
+// Read returns a chosen entry, whose data must not be changed. If the entry is damaged in the local
+// log, Read fetches it from another member, which may take seconds.
 func (g *Group) Read(i paxos.Instance) (paxos.Entry, error) {
 	if i > g.Chosen() {
 		return paxos.Entry{}, fmt.Errorf("read instance %d: not chosen yet", i)
@@ -393,13 +400,14 @@ func (g *Group) First() paxos.Instance {
 	return paxos.Instance(max(first, 1))
 }
 
-// Leader returns the current view.
+// Leader returns the group's leadership and membership, as this member currently knows them.
 func (g *Group) Leader() View { return *g.view.Load() }
 
 // Changed returns a channel that is closed at the next change of the view.
 func (g *Group) Changed() <-chan struct{} { return g.viewChanged.Wait() }
 
-// LeaseValid reports whether this member leads and no other one can lead right now.
+// LeaseValid reports whether this member is the leader and holds a valid lease, so that no other
+// member can be the leader right now.
 func (g *Group) LeaseValid() bool {
 	end := g.lease.Load()
 	return end != 0 && int64(g.host.opt.Clock()) < end
@@ -419,7 +427,8 @@ func (g *Group) Barred() time.Duration {
 func (g *Group) Status(ctx context.Context) (Status, error) {
 	return runInTurn(ctx, g, "read status of", func(c *paxos.Core) Status {
 		return Status{
-			// Do not use the published view, which predates this turn.
+			// Build the View from the core, because the published View predates this turn of the
+			// event loop.
 			View:   View{Leadership: c.Leadership(), Members: c.Members(), Integrity: g.rep.Integrity()},
 			Chosen: c.Chosen(), Heard: c.Heard(), Lacking: c.Lacking(), Promised: c.Promised(),
 			Lease: g.LeaseRemaining(), Length: c.LeaseLength(), First: g.First(), Progress: c.Progress(),

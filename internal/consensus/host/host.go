@@ -55,12 +55,13 @@ type Options struct {
 	Logger *slog.Logger
 	// Clock defaults to Boottime.
 	Clock func() paxos.Time
-	// KeepBytes limits the newest chosen entries that all groups together keep in memory for
-	// readers and for members that are a little behind; default 16 MiB. Older ones are read from
-	// the log. One turn may exceed it. paxos.Config may limit single groups further.
+	// KeepBytes limits the total size of the recently chosen entries that all groups cache in
+	// memory; the default is 16 MiB. The cache serves readers and slightly lagging members, and
+	// older entries are read from the log. The limit may be exceeded during one turn of the event
+	// loop. paxos.Config may set a lower limit for a single group.
 	KeepBytes int64
 	// Failed is called once, in its own goroutine, when the log has failed. The process must then
-	// exit: only a new one can find out what is durable.
+	// exit, because only a new process can determine which records are durable.
 	Failed func(error)
 	// Guard makes members detect lost state and conflicting histories; see replica.Guard.
 	Guard bool
@@ -164,7 +165,7 @@ func (h *Host) Reconnected(id paxos.NodeID) { h.notify(func(in *inbox) { in.reco
 // Refused reports that a node refuses connections because its history conflicts with this node's.
 func (h *Host) Refused(id paxos.NodeID) { h.notify(func(in *inbox) { in.refuse(id) }) }
 
-// notify adds to the inbox of every group, and wakes it.
+// notify applies the given function to the inbox of every group, and wakes each group.
 func (h *Host) notify(add func(*inbox)) {
 	h.groups.Range(func(_, v any) bool {
 		g := v.(*Group)
@@ -200,8 +201,9 @@ func (h *Host) syncer() {
 			return
 		case <-h.kick:
 		}
-		// The scheduler runs the most recently woken goroutine first. Yield to the network writers,
-		// so that the disks of all members work in parallel.
+		// Yield, so that the network writers send before the sync starts and the disks of all
+		// members work in parallel. Without this, the scheduler would run the most recently woken
+		// goroutine first.
 		runtime.Gosched()
 		if !h.sync() {
 			return
@@ -210,9 +212,9 @@ func (h *Host) syncer() {
 	}
 }
 
-// synced runs a turn of each group that waited for the sync. If there is only one and no further
-// sync is requested, the turn runs here; otherwise the groups' loops are woken, so that the next
-// sync does not wait for the turns.
+// synced runs the event loop of each group that was waiting for the sync. If only one group was
+// waiting and no further sync is requested, its turn runs in this goroutine. Otherwise the groups'
+// own goroutines are woken, so that the next sync is not delayed.
 func (h *Host) synced() {
 	var one *Group
 	alone := len(h.kick) == 0
@@ -246,7 +248,7 @@ func (h *Host) sync() bool {
 		case err == nil:
 			if h.full.CompareAndSwap(true, false) {
 				h.opt.Logger.Info("log disk has free space again")
-				h.wakeAll() // proposals have queued meanwhile
+				h.wakeAll() // process the proposals that were queued while the disk was full
 			}
 			return true
 		case errors.Is(err, wal.ErrNoSpace):
@@ -275,7 +277,7 @@ func (h *Host) fail(err error) {
 		if h.opt.Failed != nil {
 			go h.opt.Failed(err)
 		}
-		h.wakeAll() // their next turn fails and ends them
+		h.wakeAll() // each group sees the error in its next turn, and stops
 	}
 }
 
@@ -309,7 +311,7 @@ func (h *Host) ticker() {
 		if expired {
 			now = max(now, paxos.Time(h.nextWake.Load())) // a slow clock must not postpone a tick whose timer has expired
 		}
-		h.nextWake.Store(math.MaxInt64) // until all groups are checked, every rescheduleTicker wakes the ticker
+		h.nextWake.Store(math.MaxInt64) // while the groups are being checked, any call of rescheduleTicker must wake the ticker
 		next := now.Add(maxSleep)
 		h.groups.Range(func(_, v any) bool {
 			g := v.(*Group)

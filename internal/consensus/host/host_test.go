@@ -19,7 +19,7 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// network connects hosts of one process. A cut member neither sends nor receives.
+// network connects hosts within one process. A member that is cut off neither sends nor receives.
 type network struct {
 	mu    sync.Mutex
 	hosts map[paxos.NodeID]*Host
@@ -29,8 +29,8 @@ type network struct {
 	links sync.Map      // [2]paxos.NodeID -> *link
 }
 
-// link delivers what one member sends to another, in order and, as on a real
-// connection, in a goroutine of its own.
+// link delivers the messages from one member to another, in order. Like a real connection, it
+// delivers them in its own goroutine.
 type link struct {
 	mu      sync.Mutex
 	queue   []func()
@@ -178,7 +178,8 @@ func waitLeader(t testing.TB, nodes ...*node) *node {
 	}
 }
 
-// propose proposes n values and waits for them; it returns how many were chosen.
+// propose proposes the given number of values, waits for the results, and returns how many were
+// chosen.
 func propose(t testing.TB, n *node, from, count int) int {
 	t.Helper()
 	var wg sync.WaitGroup
@@ -199,7 +200,7 @@ func propose(t testing.TB, n *node, from, count int) int {
 	return int(ok.Load())
 }
 
-// values reads the application's values through an instance.
+// values returns the proposed values in a node's log, up to and including the given instance.
 func values(t *testing.T, n *node, through paxos.Instance) []uint64 {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 60*time.Second)

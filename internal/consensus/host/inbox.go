@@ -7,21 +7,21 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// inbox holds the input of a group until its next turn, and blocks proposers while too
-// much of it is queued.
+// inbox holds the input of a group until the next turn of its event loop. It blocks proposers while
+// too many proposals are queued.
 type inbox struct {
 	diskFull func() bool // reports whether the log disk is full
 
 	mu      sync.Mutex // guards the fields below
 	changed *sync.Cond // signaled when the queue shrinks, or diskFull, leads or closed changes
 	next    input
-	spare   []paxos.Message // memory for next.msgs
+	spare   []paxos.Message // a used slice, kept for reuse as next.msgs
 	queue   proposals
-	leads   bool // proposals are accepted
+	leads   bool // this member is the leader, so proposals are accepted
 	closed  bool
 }
 
-// input is what a turn takes from the inbox.
+// input is what one turn of the event loop takes from the inbox.
 type input struct {
 	reconnected []paxos.NodeID
 	refused     []paxos.NodeID
@@ -78,8 +78,8 @@ func (in *inbox) inspect(f func(*paxos.Core)) {
 	in.next.inspections = append(in.next.inspections, f)
 }
 
-// take returns the input for one turn. more reports that messages remain because they exceed the
-// byte limit of a turn.
+// take returns the input for one turn of the event loop. The second result is true if messages
+// remain in the inbox because of the byte limit of a turn.
 func (in *inbox) take() (got input, more bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -111,7 +111,7 @@ func turnMessageCount(msgs []paxos.Message) int {
 // maxSpare limits the capacity of the reused message slice, so that a burst does not pin memory.
 const maxSpare = 1024
 
-// reuse takes back the memory of messages that a turn has processed.
+// reuse keeps a slice of processed messages, so that its memory can hold later messages.
 func (in *inbox) reuse(msgs []paxos.Message) {
 	if cap(msgs) > maxSpare {
 		return

@@ -29,9 +29,9 @@ func status(t *testing.T, n *node) Status {
 	return st
 }
 
-// TestMemberBehindTrimmedLogResumesFromSnapshot trims the entries that a member needs on all
-// others. The member reports Lacking, installs a snapshot and follows the leader, also after a
-// restart.
+// TestMemberBehindTrimmedLogResumesFromSnapshot makes all other members trim the entries that one
+// member still needs. That member must report Lacking, install a snapshot and follow the leader. It
+// must still follow the leader after a restart.
 func TestMemberBehindTrimmedLogResumesFromSnapshot(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

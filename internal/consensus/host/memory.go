@@ -19,8 +19,8 @@ type memory struct {
 	groups atomic.Int64
 }
 
-// share records that a group's usage changed from had to has bytes, and returns how many bytes it
-// may keep.
+// share records a group's previous and current cache size in bytes, and returns how many bytes the
+// group may keep.
 func (m *memory) share(had, has int64) int64 {
 	if m.used.Add(has-had) <= m.limit {
 		return has
@@ -28,8 +28,8 @@ func (m *memory) share(had, has int64) int64 {
 	return min(has, m.limit/max(m.groups.Load(), 1))
 }
 
-// updateCache shrinks the group to its share of the memory, and adds the chosen entries to recent.
-// It runs during a turn.
+// updateCache shrinks the group's cache to its share of the memory, and adds the newly chosen
+// entries to g.recent. It runs during a turn of the event loop.
 func (g *Group) updateCache(chosen []paxos.Entry) {
 	core, m := g.rep.Core(), &g.host.memory
 	has := core.Kept()
@@ -49,7 +49,7 @@ type recent struct {
 	ents []paxos.Entry
 }
 
-// slide adds entries and drops those before an instance.
+// slide appends newly chosen entries to the cache, and drops the entries before the given instance.
 func (r *recent) slide(chosen []paxos.Entry, from paxos.Instance) {
 	if len(chosen) == 0 && (len(r.ents) == 0 || r.ents[0].Instance >= from) { // safe without the lock: there is no other writer
 		return

@@ -42,7 +42,8 @@ func startSingleMemberGroups(t *testing.T, groups int, keep int64, wrap func(*wa
 
 func unwrapped(l *wal.Log) Log { return l }
 
-// fill gets count values chosen. Value i consists of size bytes equal to i.
+// fill proposes the given number of values and waits until they are chosen. Every byte of value
+// number i is i.
 func fill(t *testing.T, g *Group, count, size int) (through paxos.Instance) {
 	t.Helper()
 	var wg sync.WaitGroup
@@ -69,14 +70,14 @@ func TestGroupsShareMemoryLimit(t *testing.T) {
 	const size, keep = 20 << 10, 1 << 20
 	h, list := startSingleMemberGroups(t, 5, keep, unwrapped)
 	ends := make([]paxos.Instance, len(list))
-	ends[0] = fill(t, list[0].group, 45, size) // fits, with the overhead
+	ends[0] = fill(t, list[0].group, 45, size) // fits within the limit, including the overhead per entry
 	if _, ok := list[0].group.recent.get(ends[0] - 44); !ok {
 		t.Errorf("a group alone keeps %d bytes of %d only", h.memory.used.Load(), int64(keep))
 	}
 	for i := range list {
 		ends[i] = fill(t, list[i].group, 45, size)
 	}
-	for _, n := range list { // each group shrinks in its own next turn
+	for _, n := range list { // each group shrinks its cache the next time its event loop runs
 		if _, err := n.group.Status(t.Context()); err != nil {
 			t.Fatal(err)
 		}

@@ -47,8 +47,9 @@ func TestQueueMatchesModel(t *testing.T) {
 	})
 }
 
-// TestInboxDoesNotRetainMessages checks that reused slices hold no references to messages taken in
-// one or several turns, and that the memory of a burst is released.
+// TestInboxDoesNotRetainMessages checks that the inbox's reused slices hold no references to
+// processed messages, whether the messages were taken at once or in several parts. It also checks
+// that the memory allocated for a burst is released.
 func TestInboxDoesNotRetainMessages(t *testing.T) {
 	for _, count := range []int{10, maxSpare + 1} {
 		var in inbox

@@ -15,14 +15,15 @@ import (
 // read index does not cover writes made after its request.
 type reads struct {
 	mu      sync.Mutex
-	token   uint64                // of the outstanding request
+	token   uint64                // identifies the outstanding request
 	sent    paxos.Time            // when the request was last sent
 	asked   []chan paxos.Instance // callers whose request is outstanding
-	waiting []chan paxos.Instance // callers for the next request
+	waiting []chan paxos.Instance // callers that wait for the next request
 }
 
-// randomToken returns the first token of a process. It is random, so that a response to an earlier
-// process with the same ID matches no request of this one.
+// randomToken returns the token for the first read index request of this process. It is random, so
+// that a response meant for an earlier process with the same node ID cannot match a request of this
+// process.
 func randomToken() uint64 { return rand.Uint64() >> 1 }
 
 // ReadIndex returns an instance that covers everything acknowledged to any proposer or reader of
@@ -59,8 +60,8 @@ func (r *reads) remove(got chan paxos.Instance) {
 	r.waiting = slices.DeleteFunc(r.waiting, is)
 }
 
-// due returns the token of a request to send now, if any: a new request, or the outstanding one if
-// it has been unanswered for resend.
+// due returns the token of the read index request to send now, if any. That is either a new
+// request, or the outstanding request if it has been unanswered for the resend interval.
 func (r *reads) due(now, resend paxos.Time) (token uint64, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -62,8 +62,8 @@ func TestReadIndexCoversAcknowledgedValues(t *testing.T) {
 	}
 }
 
-// TestReadIndexWaitsForALeader partitions the leader. It serves no read index after its lease
-// expires, while the new leader does.
+// TestReadIndexWaitsForALeader partitions the leader. After its lease expires, the old leader must
+// not serve a read index, but the new leader must.
 func TestReadIndexWaitsForALeader(t *testing.T) {
 	t.Parallel()
 	net, nodes := startOn(t, newNetwork(shortLease), inMemory)
@@ -129,7 +129,7 @@ func TestReadIndexRechecksLeaseExpiry(t *testing.T) {
 	now.Store(int64(time.Hour))
 	var once atomic.Pointer[func()]
 	plain := func() paxos.Time { return paxos.Time(now.Load()) }
-	clock := func() paxos.Time { // the clock that turns read
+	clock := func() paxos.Time { // the clock that the event loop reads
 		at := paxos.Time(now.Load())
 		if f := once.Swap(nil); f != nil {
 			(*f)()
@@ -147,8 +147,9 @@ func TestReadIndexRechecksLeaseExpiry(t *testing.T) {
 	wg.Go(func() { grantAll(h, out, &stop) })
 	defer func() { h.Close(); close(out); wg.Wait() }()
 	g.SetCandidacy(true, 0)
-	// Advance the clock until the member leads and serves a read. A tick before SetCandidacy took
-	// effect may have postponed its campaign, and a lease may have expired meanwhile.
+	// Advance the clock until the member is the leader and serves a read. This can take several
+	// steps: a tick before SetCandidacy took effect may have postponed the campaign, and a lease
+	// may have expired meanwhile.
 	answer := make(chan error, 1)
 	go func() {
 		ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
@@ -183,10 +184,10 @@ func TestReadIndexRechecksLeaseExpiry(t *testing.T) {
 		}
 	}
 	once.Store(&late)
-	for once.Load() != nil { // until a turn has read the clock
+	for once.Load() != nil { // wait until the event loop has read the clock
 		g.runTurns()
 	}
-	if _, err := g.Status(ctx); err != nil { // wait for a later turn to finish
+	if _, err := g.Status(ctx); err != nil { // Status returns only after a later turn of the event loop
 		t.Fatal(err)
 	}
 	cancel()

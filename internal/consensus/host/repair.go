@@ -12,7 +12,8 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// repairTimeout is how long Read waits for another member to send an entry that is damaged here.
+// repairTimeout is how long Read waits for another member to send an entry that is damaged in the
+// local log.
 const repairTimeout = 10 * time.Second
 
 // damages is implemented by a log that may have been opened with damage (wal.Options.Salvage).
@@ -28,7 +29,8 @@ func (h *Host) assess(id paxos.Group) ([]paxos.Instance, error) {
 	return replica.Assess(h.opt.Log, wal.Group(id), log.Damages())
 }
 
-// readLog reads a chosen entry from the log. A damaged one is repaired first, from another member.
+// readLog reads a chosen entry from the log. If the entry is damaged, readLog first repairs it with
+// a copy from another member.
 func (g *Group) readLog(i paxos.Instance) (paxos.Entry, error) {
 	var timeout <-chan time.Time
 	for {
@@ -59,8 +61,9 @@ const (
 	scrubPause             = 100 * time.Millisecond
 )
 
-// Scrub reads the currently chosen entries of a group at a limited rate, which repairs damaged
-// ones. It finds damage that Open does not check for with wal.Options.Index.
+// Scrub reads all chosen entries of a group at a limited rate. Reading an entry repairs it if it is
+// damaged. Scrub thus finds the damage that wal.Open does not check for when wal.Options.Index is
+// set.
 func (h *Host) Scrub(ctx context.Context, g *Group) {
 	read := 0
 	for i, end := g.First(), g.Chosen(); i <= end && ctx.Err() == nil; i = max(i+1, g.First()) {

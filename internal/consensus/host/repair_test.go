@@ -53,7 +53,7 @@ func corruptValue(t *testing.T, fs vfs.FS, value []byte) {
 type repairCluster struct {
 	net   *network
 	nodes []*node
-	disk  *vfs.Mem // of the third member
+	disk  *vfs.Mem // the third member's disk
 	at    []paxos.Instance
 	last  paxos.Instance // newest instance that the third member has
 }
@@ -72,7 +72,8 @@ func startRepairCluster(t *testing.T) *repairCluster {
 	for k := range 20 {
 		r.at = append(r.at, proposeTo(t, lead, r.value(k)))
 	}
-	// The chosen mark is written lazily, so keep proposing until it is on disk.
+	// The record of the newest chosen instance is written lazily, so keep proposing until it is on
+	// disk.
 	for noted := paxos.Instance(0); noted < r.at[19]; {
 		r.last = proposeTo(t, lead, []byte("another"))
 		if err := r.nodes[2].group.WaitChosen(t.Context(), r.last); err != nil {
@@ -125,7 +126,7 @@ func (r *repairCluster) start(t *testing.T) (*node, error) {
 func (r *repairCluster) readAll(t *testing.T, n *node) {
 	t.Helper()
 	if err := n.group.WaitChosen(t.Context(), r.at[len(r.at)-1]); err != nil {
-		t.Fatal(err) // the member relearns the chosen instance from the leader
+		t.Fatal(err) // the member should have learned from the leader again that the instance is chosen
 	}
 	for k, i := range r.at {
 		e, err := n.group.Read(i)

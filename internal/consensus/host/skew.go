@@ -67,14 +67,15 @@ func SkewedClock(path string) (func() paxos.Time, error) {
 	}, nil
 }
 
-// skewedClock extrapolates from the time when its skew last changed.
+// skewedClock is a clock with an injected error. It computes each reading from the time that has
+// passed since the skew last changed.
 type skewedClock struct {
 	real func() paxos.Time
 
 	mu    sync.Mutex
 	skew  Skew
-	since paxos.Time // real time of the last change
-	shown paxos.Time // clock reading at the last change
+	since paxos.Time // real time when the skew last changed
+	shown paxos.Time // this clock's reading when the skew last changed
 	begun bool
 }
 

@@ -28,7 +28,7 @@ func TestSkewedClockAppliesRateAndJumps(t *testing.T) {
 	s.Ahead = time.Minute
 	check("a jump", 80*time.Second+50*time.Millisecond)
 	s.PPM = -5000
-	real += paxos.Time(10 * time.Second) // the old rate applies until the next read
+	real += paxos.Time(10 * time.Second) // the old rate applies until the clock is next read
 	check("a late look", 90*time.Second+100*time.Millisecond)
 	real += paxos.Time(10 * time.Second)
 	check("half a percent too slow", 100*time.Second+50*time.Millisecond)

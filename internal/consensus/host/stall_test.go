@@ -9,8 +9,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// TestBulkLoadDoesNotStarveLease saturates the disks for several lease durations. A busy machine
-// may cause a lease to expire, but not in every attempt.
+// TestBulkLoadDoesNotStarveLease saturates the disks for several lease durations, and checks that
+// the leader keeps its lease. A busy machine can also make a lease expire, so the test fails only
+// if that happens in every attempt.
 func TestBulkLoadDoesNotStarveLease(t *testing.T) {
 	testenv.NotShort(t)
 	net := newNetwork(time.Second)

@@ -7,13 +7,14 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// TestStatusIsConsistentDuringTransfer calls Status in the same turn in which the leader transfers
-// leadership. The status must show both leadership and member progress, or neither.
+// TestStatusIsConsistentDuringTransfer calls Status in the same turn of the event loop in which the
+// leader transfers leadership. The status must include the members' progress if and only if it
+// shows this member as the leader.
 func TestStatusIsConsistentDuringTransfer(t *testing.T) {
 	_, nodes := startInMemory(t)
 	lead := waitLeader(t, nodes...)
 	g := lead.group
-	g.turnMu.Lock() // block turns until both requests are queued
+	g.turnMu.Lock() // block the event loop until both requests are queued
 	g.command(paxos.Event{Kind: paxos.EventTransfer, To: g.cfg.Self%3 + 1})
 	got := make(chan Status, 1)
 	go func() {

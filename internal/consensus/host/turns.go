@@ -1,10 +1,10 @@
 package host
 
-// A turn processes all pending input of a group. Turns of a group never overlap, but they do not
-// always run in the same goroutine. The goroutine that delivers input runs the turn itself if none
-// is running (runTurns), which saves the latency and CPU cost of waking a goroutine for each
-// message, sync and proposal. The group's own loop runs turns for callers that must not run them,
-// and takes over from callers that have run maxInline turns.
+// A turn is one iteration of a group's event loop, and processes all pending input. Turns of a
+// group never overlap, but they do not always run in the same goroutine. If no turn is running, the
+// goroutine that delivers input runs the turn itself (runTurns). This saves the latency and CPU
+// cost of waking a goroutine for each message, sync and proposal. The group's own goroutine runs
+// the turn if the caller is not allowed to, or has already run maxInline turns in a row.
 
 // maxInline limits the turns that one caller runs in a row.
 const maxInline = 8
@@ -32,7 +32,7 @@ func (g *Group) runTurns() {
 	}
 }
 
-// wake lets the group's loop run a turn.
+// wake asks the group's own goroutine to run a turn of the event loop.
 func (g *Group) wake() { g.signal.Send() }
 
 // run is the group's loop.
