@@ -11,32 +11,35 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// Paxos assumes that a disk never reverts to an earlier state. The guard detects when one has, for
-// example after a snapshot restore. See docs/paxos.md for the correctness argument.
+// Paxos assumes that a disk never reverts to an earlier state. The guard detects a disk that has
+// reverted, for example after a snapshot restore. See docs/paxos.md for the correctness argument.
 //
 //   - Each member remembers a mark for every other member: the latest state known to have been on
-//     its disk. A member whose own state is behind such a mark has lost state. It abstains until
-//     it has learned a membership that the others chose after that.
-//   - Members compare their histories. Two that differ ignore each other from then on.
-//   - After a start or a new connection, a member ignores a peer until that peer has answered its
-//     report, so both checks precede any vote between the two.
+//     that member's disk. A member whose own state is behind the mark that a peer holds for it has
+//     lost state. It abstains from voting until it learns a membership that the other members chose
+//     after the loss.
+//   - Members compare their histories (checksums of the chosen entries). Two members whose
+//     histories differ ignore each other from then on.
+//   - After a start or a new connection, a member sends the peer a report, and ignores the peer
+//     until it answers. Both checks therefore precede any vote between the two members.
 
 const (
-	// reportEvery is the interval at which reports are sent and changes are saved.
+	// reportEvery is the interval at which the guard sends reports to peers and saves its changed
+	// state.
 	reportEvery = 500 * time.Millisecond
 	// askEvery is the minimum interval between reports to a peer whose messages are being ignored.
 	askEvery = 20 * time.Millisecond
-	// maxStarts limits how many of its own starts a member remembers. Older starts are not
-	// verified.
+	// maxStarts limits how many IDs of its own process starts a member remembers. A peer's record
+	// of an older start is not verified.
 	maxStarts = 64
-	// maxReplay limits the entries that are read at startup to bring the history up to date. If
-	// more are missing, the history is reset.
+	// maxReplay limits the entries that are read at startup to bring the history checksum up to
+	// date. If the checksum is further behind, the history is reset.
 	maxReplay = 1 << 16
 )
 
 // Integrity holds the problems that a member's guard has detected in the logs of its group.
 type Integrity struct {
-	// LostBy is the member that has proved that this one lost state, or 0. Until this member has
+	// LostBy is the peer that has proved that this member lost state, or 0. Until this member has
 	// recovered, it does not vote.
 	LostBy    paxos.NodeID
 	Conflicts []Conflict
@@ -49,13 +52,14 @@ type Conflict struct {
 	Instance paxos.Instance
 }
 
-// mark describes the durable state of a member. On an intact disk no part of it decreases.
+// mark describes the durable state of a member. As long as the member's disk is intact, the mark
+// only advances.
 type mark struct {
 	recovered paxos.Instance // instance at which the member last resumed voting; voids all earlier marks
-	start     uint64         // number of its latest start; 0 if it is unknown
-	startID   uint64         // random ID generated at that start
+	start     uint64         // sequence number of the member's latest start; 0 if unknown
+	startID   uint64         // random ID generated at the member's latest start
 	promised  paxos.Ballot
-	last      paxos.Instance // the end of its log
+	last      paxos.Instance // the last instance in the member's log
 }
 
 func (m *mark) raise(promised paxos.Ballot, last paxos.Instance) {
@@ -65,7 +69,8 @@ func (m *mark) raise(promised paxos.Ballot, last paxos.Instance) {
 	m.last = max(m.last, last)
 }
 
-// merge merges a mark that the member has reported. Reports can arrive out of order.
+// merge updates m with a mark that the member has reported. It allows for reports that arrive out
+// of order.
 func (m *mark) merge(o mark) {
 	switch {
 	case o.recovered > m.recovered:
@@ -78,7 +83,7 @@ func (m *mark) merge(o mark) {
 	}
 }
 
-// peerRecord is what a member saves about another one.
+// peerRecord is what a member saves about a peer.
 type peerRecord struct {
 	id       paxos.NodeID
 	mark     mark
@@ -87,12 +92,12 @@ type peerRecord struct {
 
 type peer struct {
 	peerRecord
-	challenge uint64 // random, generated for each connection
-	echo      uint64 // the peer's latest challenge
-	verified  bool   // it has answered challenge
-	unguarded bool   // its latest message was unguarded, so it is sent no reports
+	challenge uint64 // random number that the peer must echo; generated for each connection
+	echo      uint64 // the peer's latest challenge, which this member echoes
+	verified  bool   // the peer has echoed this member's challenge
+	unguarded bool   // the peer's latest message shows that it runs no guard, so it is sent no reports
 	sentAt    paxos.Time
-	ahead     *history // a reported history, compared once this member has caught up with it
+	ahead     *history // a history that the peer reported; it is compared once this member reaches the same instance
 }
 
 type guard struct {
@@ -101,17 +106,17 @@ type guard struct {
 	rand  func(n int64) int64
 	peers []*peer
 
-	started bool   // the current start is in startIDs
-	token   uint64 // identifies this abstention; never saved, because a disk containing it could be restored too
+	started bool   // the ID of this process start has been added to startIDs
+	token   uint64 // identifies the current period of abstention; never saved, because a saved token could be restored with the disk
 
-	durable    mark // what this member may report about itself
-	pending    mark // becomes durable with pendingLSN
+	durable    mark // this member's state on disk; only this mark may be reported to peers
+	pending    mark // the mark that is durable once the log is synced through pendingLSN
 	pendingLSN wal.LSN
 
 	dueAt    paxos.Time // time of the next reports
 	unsaved  bool
-	urgent   bool // the next flush saves and syncs
-	changed  bool // Integrity has to be published
+	urgent   bool // the next flush must save the guard's state and sync the log
+	changed  bool // Integrity has changed and must be published
 	recorded paxos.Instance
 }
 
@@ -145,7 +150,7 @@ func (g *guard) attach(r *Replica, now paxos.Time) {
 	}
 	for h.through < chosen {
 		e, err := r.Read(h.through + 1)
-		if err != nil { // trimmed or damaged
+		if err != nil { // the entry is trimmed or damaged
 			*h = historyAfter(chosen)
 			break
 		}
@@ -153,8 +158,8 @@ func (g *guard) attach(r *Replica, now paxos.Time) {
 	}
 }
 
-// Reconnected reports a new connection from a peer. Either side may have been restored in between,
-// together with its memory.
+// Reconnected tells the replica about a new connection from a peer. Since the previous connection,
+// either machine may have been restored from a snapshot that includes its memory.
 func (r *Replica) Reconnected(id paxos.NodeID) {
 	if g := r.guard; g != nil {
 		p := g.peer(id)
@@ -215,7 +220,8 @@ func (g *guard) admit(now paxos.Time, m *paxos.Message) bool {
 		}
 		return false
 	}
-	// A member without a guard is not tracked: it could never recover.
+	// Record the peer's vote or promise in its mark. A peer without a guard is not tracked, because
+	// it could never recover from a detected loss of state.
 	if m.Guarded && m.Reject == paxos.RejectNone && (m.Kind == paxos.MsgAccepted || m.Kind == paxos.MsgPromise) {
 		was := p.mark
 		p.mark.raise(m.Ballot, m.Through)
@@ -229,7 +235,7 @@ func (g *guard) onReport(now paxos.Time, p *peer, rep *report) {
 	if p.conflict == 0 {
 		g.setConflict(p, cmp.Or(rep.conflict, g.compare(&rep.history)))
 	}
-	if p.conflict != 0 { // its marks are about another history
+	if p.conflict != 0 { // the histories conflict, so the peer's marks do not apply to this member's log
 		if rep.conflict == 0 {
 			g.send(now, p)
 		}
@@ -278,8 +284,9 @@ func (g *guard) add(e *paxos.Entry) {
 	}
 }
 
-// compare returns an instance at or before which a peer's history differs, or 0. The member that is
-// ahead also verifies the other's last entry, if it can still read its own.
+// compare returns an instance at or before which a peer's history differs from this member's, or 0
+// if it finds no difference. If this member is ahead, it also checks the peer's last entry against
+// the local copy, provided that the copy is still readable.
 func (g *guard) compare(h *history) paxos.Instance {
 	if i := g.history.conflict(h); i != 0 || h.tail == 0 || h.through > g.r.core.Chosen() {
 		return i
@@ -326,8 +333,8 @@ func (g *guard) abstain(now paxos.Time, by paxos.NodeID) {
 	g.r.core.Step(now, paxos.Event{Kind: paxos.EventAbstain})
 }
 
-// proposeRecovery makes a leader propose the membership after which an abstaining member may vote
-// again.
+// proposeRecovery makes the leader propose a membership that contains the recovery token of an
+// abstaining member. Once that membership is chosen, the member may vote again.
 func (g *guard) proposeRecovery(now paxos.Time, id paxos.NodeID, token uint64) {
 	was := g.r.core.Members()
 	k := slices.IndexFunc(was.List, func(m paxos.Member) bool { return m.ID == id })
@@ -344,7 +351,7 @@ func (g *guard) send(now paxos.Time, p *peer) {
 	if g.lostBy != 0 {
 		rep.token = g.token
 	}
-	if p.verified { // an earlier report would replace the peer's evidence before this member has seen it
+	if p.verified { // sent any earlier, this mark would overwrite the peer's evidence of lost state before this member has seen it
 		rep.sender = g.durable
 	}
 	p.sentAt = now
@@ -355,7 +362,7 @@ func (g *guard) send(now paxos.Time, p *peer) {
 
 // flush runs after the effects of the core have been executed.
 func (g *guard) flush(now paxos.Time) error {
-	// A node without members writes nothing: its log stays blank.
+	// A node that has no membership yet writes nothing, so that its log stays blank.
 	if ms := g.r.core.Members(); !ms.Blank() {
 		if err := g.maintain(now, ms); err != nil {
 			return err

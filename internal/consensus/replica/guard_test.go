@@ -8,8 +8,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// sumAfter returns the history of a log after its first entries. A dot is a no-op, and any other
-// character a value.
+// sumAfter returns the history of a log, skipping the given number of initial entries. In the log
+// string, a dot is a no-op, and any other character is a value.
 func sumAfter(skip int, log string) *history {
 	h := historyAfter(paxos.Instance(skip))
 	for i := skip; i < len(log); i++ {
@@ -37,11 +37,11 @@ func TestPrefixesOfSameLogDoNotConflict(t *testing.T) {
 
 func TestDivergedHistoriesConflict(t *testing.T) {
 	for other, want := range map[string]paxos.Instance{
-		"a.bcd.":      6,  // another term
-		"a.bcdef.x":   9,  // the same term, with another first value
-		"a.bcxef.":    8,  // a value within a term that has ended
-		"a.bcdef.gxi": 11, // a value within the last term
-		"a.bcdefg":    8,  // no term
+		"a.bcd.":      6,  // a new term begins at a different instance
+		"a.bcdef.x":   9,  // the first value of the last term differs
+		"a.bcxef.":    8,  // a value differs within a term that has ended
+		"a.bcdef.gxi": 11, // a value differs within the last term
+		"a.bcdefg":    8,  // the last term never began
 	} {
 		a, b := sumAfter(0, "a.bcdef.ghi"), sumAfter(0, other)
 		if a.conflict(b) != want || b.conflict(a) != want {

@@ -20,7 +20,7 @@ import (
 type report struct {
 	challenge, echo  uint64
 	asks             bool   // the sender waits for an answer
-	token            uint64 // not 0 while the sender abstains
+	token            uint64 // nonzero while the sender abstains from voting
 	conflict         paxos.Instance
 	sender, receiver mark
 	history          history
@@ -35,13 +35,14 @@ type ownRecord struct {
 	history   history
 }
 
-// guardRecord is the state with the key stateGuard.
+// guardRecord is the guard's persistent state, stored in the log under the key stateGuard.
 type guardRecord struct {
 	ownRecord
 	peers []peerRecord
 }
 
-// codec encodes or decodes, so that each layout is written down once.
+// codec either encodes or decodes fields, so that one function can define a layout for both
+// directions.
 type codec struct {
 	b        []byte
 	decoding bool
@@ -72,8 +73,8 @@ func (c *codec) flag(f *bool) {
 	*f = v != 0
 }
 
-// list encodes or decodes a list: its length, which cannot exceed the remaining bytes, and then its
-// elements.
+// list encodes or decodes a list as its length followed by its elements. When decoding, the length
+// must not exceed the number of remaining bytes.
 func list[E any](c *codec, s *[]E, element func(*E)) {
 	n := uint64(len(*s))
 	number(c, &n)
@@ -88,7 +89,7 @@ func list[E any](c *codec, s *[]E, element func(*E)) {
 	}
 }
 
-// maxListed limits the elements of a list. A longer one is malformed.
+// maxListed is the maximum number of elements in a list. A longer list is malformed.
 const maxListed = 1024
 
 func (c *codec) mark(m *mark) {

@@ -16,11 +16,11 @@ const maxCheckpoints = 64
 // checkpoint is kept at each no-op and at the entry after it: every term begins with a no-op, so
 // that is where histories diverge.
 type history struct {
-	from        paxos.Instance // checkpoints are complete from here on
-	through     paxos.Instance // the last entry in sum
+	from        paxos.Instance // no checkpoints are missing from this instance on
+	through     paxos.Instance // the last instance included in the checksum
 	sum         uint64
-	tail        uint64 // checksum of the entry at through; 0 if it is unknown
-	afterNoop   bool   // the entry at through is a no-op
+	tail        uint64 // checksum of the last included entry alone; 0 if unknown
+	afterNoop   bool   // the last included entry is a no-op
 	checkpoints []checkpoint
 }
 
@@ -67,8 +67,8 @@ func (h *history) add(e *paxos.Entry) {
 	h.afterNoop = e.Kind == paxos.Noop
 }
 
-// conflict returns an instance at or before which two histories differ, or 0 if the checkpoints
-// that both cover agree.
+// conflict returns an instance at or before which two histories differ. It returns 0 if their
+// checkpoints agree throughout the range that both histories cover.
 func (h *history) conflict(o *history) paxos.Instance {
 	from, through := max(h.from, o.from), min(h.through, o.through)
 	a, b := h.within(from, through), o.within(from, through)
@@ -89,8 +89,9 @@ func (h *history) conflict(o *history) paxos.Instance {
 	return 0
 }
 
-// extendBack adopts a history that agrees with this one, ends with the same entry and begins earlier.
-// A member that has started from a snapshot has no checkpoint, and sums can only be compared from one.
+// extendBack replaces this history with another that agrees with it, ends with the same entry, and
+// begins earlier. A member that started from a snapshot needs this: it has no checkpoint, and
+// checksums can only be compared starting at a checkpoint.
 func (h *history) extendBack(o *history) {
 	if o.from < h.from && o.through == h.through && o.tail == h.tail && h.tail != 0 {
 		*h = *o

@@ -23,7 +23,8 @@ func Recover(log Reader, group wal.Group) (paxos.State, error) {
 	return st, err
 }
 
-// recoverVotes reads the entries after the last one that is known to be chosen.
+// recoverVotes reads this member's votes: the entries in its log that follow the last instance
+// known to be chosen.
 func recoverVotes(log Reader, group wal.Group, chosen paxos.Instance) ([]paxos.Entry, error) {
 	var votes []paxos.Entry
 	_, last := log.Bounds(group)
@@ -43,9 +44,9 @@ func recoverVotes(log Reader, group wal.Group, chosen paxos.Instance) ([]paxos.E
 	return votes, nil
 }
 
-// checkFirstInstance rejects a log that starts too late. Entries are written without gaps, so any
-// missing before the first one were either trimmed or lost. Only chosen entries are trimmed; other
-// missing entries were votes, which a member must not forget.
+// checkFirstInstance rejects a log from whose beginning votes are missing. Entries are written
+// without gaps, so anything before the first entry was either trimmed or lost. Only chosen entries
+// are trimmed. Any other missing entry was a vote, which a member must not forget.
 func checkFirstInstance(log Reader, group wal.Group, chosen paxos.Instance) error {
 	first, last := log.Bounds(group)
 	if first <= last && paxos.Instance(first) > chosen+1 {
@@ -96,8 +97,8 @@ func Marks(log Reader, group wal.Group) (paxos.State, error) {
 	return st, nil
 }
 
-// readMembers reads a membership and the instance after which it is valid; zero when there is
-// none.
+// readMembers reads a stored membership and the instance after which it is valid. It returns zero
+// values if no membership is stored.
 func readMembers(log Reader, group wal.Group, key uint8) (paxos.Instance, paxos.Members, error) {
 	b, ok := log.State(group, key)
 	if !ok {
@@ -131,12 +132,13 @@ type SyncedLog interface {
 	Sync() (wal.LSN, error)
 }
 
-// Install makes the log of a group continue after instance through, whose effects the
-// application has restored from a snapshot, with the membership valid there, and syncs the log.
-// The promise is kept. The group must not be running; for one that is, see Replica.Install.
+// Install records in a group's log that the application has restored a snapshot, and syncs the log.
+// The arguments are the last instance that the snapshot covers, after which the log continues, and
+// the membership at that instance. The member's promise is kept. The group must not be running; for
+// a running group, see Replica.Install.
 //
-// It writes a single record, so that a crash cannot leave half of it. The next Open trims the
-// entries that the snapshot covers, so damage to them does not matter. If a vote after them
+// Install writes a single record, so that it is atomic even in a crash. The next Open trims the
+// entries that the snapshot covers, so damage to them does not matter. If a vote after the snapshot
 // cannot be read, Install fails and changes nothing.
 func Install(log SyncedLog, group wal.Group, through paxos.Instance, ms paxos.Members) error {
 	if err := ms.Check(); err != nil {
@@ -208,8 +210,8 @@ func (r *Replica) Install(log SyncedLog, cfg paxos.Config, through paxos.Instanc
 	return next, r.Abandon(), nil
 }
 
-// rewriteVotes rewrites, from memory, any votes after through that are damaged in the log, because
-// the successor of this replica reads them from the log.
+// rewriteVotes repairs damaged votes after the given instance, by writing them to the log again
+// from memory. The replica that replaces this one will read those votes from the log.
 func (r *Replica) rewriteVotes(through paxos.Instance) error {
 	_, last := r.log.Bounds(r.group)
 	for i := through + 1; uint64(i) <= last; i++ {

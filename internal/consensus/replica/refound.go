@@ -9,9 +9,9 @@ import (
 )
 
 // Refound forces a new membership on a stopped group, without a majority of the old members. Use it
-// when that majority is permanently lost. Everything that this member has accepted stays in the log
-// and is decided by the new members, so the chosen values that it has stay chosen. Values that only
-// the lost members had are lost.
+// when that majority is permanently lost. Every entry that this member has accepted stays in the
+// log and is decided by the new members. Chosen values in this member's log therefore stay chosen.
+// Values that only the lost members had are lost.
 //
 // The new membership takes effect immediately. It is also appended to the log as an entry, for
 // readers of the log, and replaces memberships that were proposed but not chosen.
@@ -39,8 +39,8 @@ func Refound(log SyncedLog, group wal.Group, ms paxos.Members) error {
 		}
 	}
 	put(paxos.Entry{Instance: last + 1, Ballot: ballot, Kind: paxos.Membership, Data: data})
-	// Write the state last, so that the old membership stays in effect if a crash truncates the log
-	// before it.
+	// Write the membership's state record after the entries. If a crash truncates the log before
+	// this record, the old membership stays in effect.
 	recs = append(recs, wal.Record{
 		Group: group, Kind: wal.KindState, Key: stateMembers,
 		Head: binary.LittleEndian.AppendUint64(nil, uint64(st.Chosen)), Payload: data,

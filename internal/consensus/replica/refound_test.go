@@ -32,7 +32,7 @@ func TestRefoundKeepsEveryVote(t *testing.T) {
 		switch i {
 		case 1:
 			e.Kind, e.Data = paxos.Membership, old.Encode()
-		case 8: // in progress when the others were lost
+		case 8: // this entry was not chosen yet when the other members failed
 			e.Kind, e.Data = paxos.Membership, voters("old", 1, 2, 3, 4).Encode()
 		}
 		recs = append(recs, wal.Record{Kind: wal.KindEntry, Index: uint64(i), Payload: paxos.AppendEntry(nil, e)})

@@ -15,9 +15,9 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// firstRelease returns a log left by a killed process of the first release: the leader of a
-// single-member group, with 24 values of increasing size, the last containing zeros, and instances
-// below 4 trimmed.
+// firstRelease returns a log that the first release wrote before its process was killed. The
+// process was the leader of a single-member group. The log has 24 values of increasing size, and
+// the last value contains zeros. Instances below 4 are trimmed.
 func firstRelease(t *testing.T) *vfs.Mem {
 	t.Helper()
 	mem := vfs.NewMem()
@@ -105,8 +105,9 @@ func TestFirstReleaseLogIsCompatible(t *testing.T) {
 	}
 }
 
-// TestFirstReleaseTornTail covers batches of the first release, which do not record their number of
-// blank sectors. A batch with a missing sector must still be treated as a torn write.
+// TestFirstReleaseTornWriteIsRecognized covers batches written by the first release, which do not
+// record their number of blank sectors. A batch with a missing sector must still be treated as a
+// torn write.
 func TestFirstReleaseTornTail(t *testing.T) {
 	mem := firstRelease(t)
 	const last = "/log/000000000003.wal"

@@ -20,8 +20,8 @@ var ErrDamaged = errors.New("the log is damaged where a promise or a vote may ha
 const (
 	// repairEvery is the retry interval for repair requests.
 	repairEvery = time.Second
-	// maxDamaged limits the damaged entries tracked in memory. Further ones are detected when they
-	// are read.
+	// maxDamaged limits the number of damaged entries tracked in memory. Additional damaged entries
+	// are detected when they are read.
 	maxDamaged = 4096
 )
 
@@ -40,7 +40,7 @@ func Assess(log Reader, group wal.Group, ds []wal.Damage) ([]paxos.Instance, err
 		d := &ds[i]
 		switch {
 		case d.Known && (d.Record.Kind == 0 || d.Record.Group != group):
-			// It belongs to another group, or is the header of a segment.
+			// The damaged record belongs to another group, or is the header of a segment.
 		case d.Known && d.Record.Kind == wal.KindEntry && paxos.Instance(d.Record.Index) <= st.Chosen:
 			list = append(list, paxos.Instance(d.Record.Index))
 		default:
@@ -68,16 +68,16 @@ func (r *Replica) Repair(now paxos.Time, i paxos.Instance) {
 	}
 }
 
-// requestRepair asks all members for a damaged entry and those after it. It cycles through the
-// damaged entries, oldest first, so that an entry that no member has does not block the repair of
-// the others.
+// requestRepair asks all members for a damaged entry and the entries after it. Successive calls
+// cycle through the damaged entries, oldest first. An entry that no member can supply therefore
+// does not block the repair of other entries.
 func (r *Replica) requestRepair(now paxos.Time) {
 	r.damagedAsked = now
 	kept := paxos.Instance(r.log.Trimmed(r.group))
 	oldest, next := paxos.Instance(0), paxos.Instance(0)
 	for i := range r.damaged {
 		if i < kept {
-			delete(r.damaged, i) // trimmed meanwhile
+			delete(r.damaged, i) // the entry has been trimmed since the damage was found
 			continue
 		}
 		if oldest == 0 || i < oldest {

@@ -17,7 +17,7 @@ import (
 
 const firstSegment = "/log/000000000001.wal"
 
-// find returns the offset of bytes in the first segment.
+// find returns the offset of the given byte sequence in the first segment of the log.
 func find(t *testing.T, mem *vfs.Mem, want []byte) int64 {
 	t.Helper()
 	f, err := mem.Open(firstSegment)
@@ -86,16 +86,16 @@ func salvage(t *testing.T, fs vfs.FS) *wal.Log {
 // TestAssessClassifiesDamage flips one bit in each kind of record, and checks which damage Assess
 // reports as repairable.
 func TestAssessClassifiesDamage(t *testing.T) {
-	const recordHead = 32 // its last eight bytes are the index
+	const recordHead = 32 // size of a record header, whose last eight bytes are the index
 	in := func(what []byte, off int64) func(*testing.T, *vfs.Mem) {
 		return func(t *testing.T, mem *vfs.Mem) { mem.Rot(firstSegment, 8*(find(t, mem, what)+off)) }
 	}
-	mark := append([]byte{byte(wal.KindState), stateChosen, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}, 3) // end of the record's head, and its payload
+	mark := append([]byte{byte(wal.KindState), stateChosen, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}, 3) // the end of the stateChosen record's header, followed by its payload
 	for _, test := range []struct {
 		name    string
 		more    []wal.Record
 		corrupt func(*testing.T, *vfs.Mem)
-		list    []paxos.Instance // entries to repair; if nil and refuse is false, there is nothing to do
+		list    []paxos.Instance // the entries that Assess must report as repairable, if any
 		refuse  bool
 	}{
 		{name: "chosen entry", corrupt: in(value(2), 0), list: []paxos.Instance{2}},
@@ -229,13 +229,14 @@ func TestRepairCyclesThroughDamagedEntries(t *testing.T) {
 	}
 }
 
-// TestFetchOfDamagedEntryReportsNextInstance checks that a member that requests a damaged entry is told the
-// next available instance, so that it asks other members or requests a snapshot.
+// TestFetchOfDamagedEntryReportsNextInstance requests an entry from a member whose copy is damaged.
+// The response must name the next available instance, so that the requester asks other members or
+// requests a snapshot.
 func TestFetchOfDamagedEntryReportsNextInstance(t *testing.T) {
 	r, l := corruptedReplica(t, 3)
 	cfg := paxos.Defaults(1, func(int64) int64 { return 0 })
 	cfg.KeepBytes = 0
-	again, err := Open(l, 0, cfg, paxos.Time(3*time.Second)) // has no entries in memory
+	again, err := Open(l, 0, cfg, paxos.Time(3*time.Second)) // the reopened replica has no entries in memory
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -253,8 +254,8 @@ func TestFetchOfDamagedEntryReportsNextInstance(t *testing.T) {
 	}
 }
 
-// TestRepairUsesOnlyChosenEntries has a deposed leader propose at an instance that is damaged on this
-// member.
+// TestRepairUsesOnlyChosenEntries checks that a damaged entry is not replaced by a value that a
+// deposed leader proposes for the same instance.
 func TestRepairUsesOnlyChosenEntries(t *testing.T) {
 	r, _ := corruptedReplica(t, 3)
 	now := paxos.Time(3 * time.Second)
@@ -286,7 +287,7 @@ func TestInstallSucceedsAfterDiskFull(t *testing.T) {
 	r := open(t, l)
 	now := paxos.Time(2 * time.Second)
 	mem.SetFreeSpace(100)
-	for i := uint64(1); l.Size() < 16<<10; i++ { // reach a segment for which there is no space
+	for i := uint64(1); l.Size() < 16<<10; i++ { // append until the log needs a new segment, for which there is no space
 		if _, err := l.Append(entryRecord(1, i, make([]byte, 1000))); err != nil {
 			t.Fatal(err)
 		}
@@ -310,7 +311,7 @@ func TestInstallToleratesDamagedVotes(t *testing.T) {
 	mem := damagedLog(t)
 	l := salvage(t, mem)
 	r := open(t, l)
-	for _, i := range []uint64{4, 5} { // votes
+	for _, i := range []uint64{4, 5} { // these entries are accepted, but not chosen
 		mem.Rot(firstSegment, 8*find(t, mem, value(i)))
 	}
 	if _, err := Recover(l, 0); !errors.Is(err, ErrDamaged) {
@@ -325,7 +326,8 @@ func TestInstallToleratesDamagedVotes(t *testing.T) {
 	}
 }
 
-// TestOfflineInstallRejectsDamagedVote covers startup, when there is no copy of the vote in memory.
+// TestOfflineInstallRejectsDamagedVote checks that Install fails at startup if a vote is damaged,
+// because there is no copy in memory to repair it from.
 func TestOfflineInstallRejectsDamagedVote(t *testing.T) {
 	mem := damagedLog(t)
 	mem.Rot(firstSegment, 8*find(t, mem, value(5)))

@@ -44,12 +44,12 @@ type Log interface {
 // maxRecordHead is the maximum size of a record, excluding its data.
 const maxRecordHead = 64
 
-// Keys of a group's states in the log.
+// Keys of the state records that a group stores in the log.
 const (
 	stateBallot   = 1 // promised ballot: round u64, node u64
-	stateChosen   = 2 // chosen through: u64
-	stateMembers  = 3 // newest valid membership: instance at which it was chosen u64, paxos.Members as JSON
-	stateSnapshot = 4 // newest snapshot installed: last instance it covers u64, paxos.Members valid after it as JSON
+	stateChosen   = 2 // the newest chosen instance: u64
+	stateMembers  = 3 // the current membership: the instance at which it was chosen (u64), then paxos.Members as JSON
+	stateSnapshot = 4 // the newest installed snapshot: its last instance (u64), then the paxos.Members after it as JSON
 	stateLease    = 5 // longest lease that may have been granted: nanoseconds u64
 	stateGuard    = 6 // see guardRecord
 )
@@ -75,17 +75,17 @@ type Replica struct {
 	self  paxos.NodeID
 	log   Log
 	core  *paxos.Core
-	guard *guard // nil without Guard
+	guard *guard // nil unless Guard has been called
 
 	damaged      map[paxos.Instance]bool // chosen entries that cannot be read from the log
-	damagedAsked paxos.Time              // when other members were last asked for one
-	damagedNext  paxos.Instance          // the next request is for the first damaged entry from here on
+	damagedAsked paxos.Time              // when other members were last asked for a damaged entry
+	damagedNext  paxos.Instance          // the next repair request is for the first damaged entry at or after this instance
 
 	appended wal.LSN
-	durable  wal.LSN    // as of the last call to Synced
+	durable  wal.LSN    // how far the log is durable, as of the last call to Synced
 	lazyFrom paxos.Time // since when the log has had unsynced records; 0 if it has none
 	unsynced []unsynced // ascending by lsn
-	waiters  []waiter   // ascending by instance, all proposed in term
+	waiters  []waiter   // pending proposals of the current term, ascending by instance
 	term     paxos.Ballot
 	out      Output
 	flushed  Output // result of the last Flush; its memory is reused
@@ -115,9 +115,9 @@ type Output struct {
 	Repaired   []paxos.Instance // damaged entries that were written again
 	Sync       bool
 	Leadership paxos.Leadership
-	Lease      paxos.Time // end of this member's own lease, 0 for none
+	Lease      paxos.Time // when this member's own lease ends; 0 if it has no lease
 	Members    *paxos.Members
-	Integrity  *Integrity // set when it has changed
+	Integrity  *Integrity // nil unless the detected problems have changed
 }
 
 // Bootstrap writes the first membership into the log of an empty group. At that point only this
@@ -164,7 +164,7 @@ func (r *Replica) Step(now paxos.Time, ev paxos.Event) {
 	r.core.Step(now, ev)
 }
 
-// Room reports whether Propose may be called.
+// Room reports whether the core can accept another proposal, so that Propose may be called.
 func (r *Replica) Room() bool { return r.core.Room() }
 
 // Propose proposes a value for the next instance. Room must be true.
@@ -220,12 +220,13 @@ func (r *Replica) Flush(now paxos.Time) (Output, error) {
 	return out, nil
 }
 
-// lazySync is how long records on which no message depends may stay unsynced.
+// lazySync is how long records may stay unsynced if no message depends on them.
 const lazySync = time.Second
 
-// lazyDue reports whether records have been unsynced for lazySync. Under load the sync of the
-// next vote covers them. When the load ends, the last of them is the "chosen through" mark: once
-// it is on disk, it proves that the votes before it were chosen, even if they are damaged later.
+// lazyDue reports whether records have been unsynced for longer than lazySync, so that a sync is
+// due. Under load, the sync for the next vote makes them durable anyway. When the load ends, the
+// last unsynced record is the one that stores the newest chosen instance. That record is worth
+// syncing, because it proves that the earlier votes were chosen, even if they are damaged later.
 func (r *Replica) lazyDue(now paxos.Time) bool {
 	switch {
 	case r.appended <= r.durable:
@@ -265,7 +266,7 @@ func (r *Replica) execute(now paxos.Time, eff *paxos.Effects) error {
 	for _, f := range eff.Fetches {
 		r.fetch(now, f)
 	}
-	r.noteTerm() // before Chosen: the outcome of proposals of a lost term is unknown
+	r.noteTerm() // first fail the proposals of a lost term: the entries chosen below may not be their values
 	r.out.Chosen = append(r.out.Chosen, eff.Chosen...)
 	for i := range eff.Chosen {
 		r.answer(eff.Chosen[i].Instance)
@@ -380,7 +381,7 @@ func (r *Replica) fetch(now paxos.Time, f paxos.Fetch) {
 				r.Repair(now, i)
 				oldest = i + 1
 			}
-			break // another member must send entries that are trimmed or damaged here
+			break // the entry is trimmed or damaged in the local log, so another member must send it
 		}
 		m.Entries = append(m.Entries, e)
 		size += int64(len(e.Data)) + 64
@@ -390,7 +391,7 @@ func (r *Replica) fetch(now paxos.Time, f paxos.Fetch) {
 		through = m.Entries[n-1].Instance
 		r.out.Messages = append(r.out.Messages, m)
 	} else if first, _ := r.log.Bounds(r.group); max(oldest, paxos.Instance(first)) > f.First {
-		m.First = max(oldest, paxos.Instance(first)) // oldest readable instance; the receiver asks other members, then requests a snapshot
+		m.First = max(oldest, paxos.Instance(first)) // report the oldest readable instance; the receiver then asks other members, or requests a snapshot
 		r.out.Messages = append(r.out.Messages, m)
 	}
 	r.core.Step(now, paxos.Event{Kind: paxos.EventFetched, To: f.To, Through: through})

@@ -109,8 +109,8 @@ func TestAbandonFailsProposalsWithErrTermLost(t *testing.T) {
 	}
 }
 
-// TestTrimProvesChosen trims the log before the chosen mark is written. Recovery must infer the
-// chosen instance from the trim.
+// TestRecoverInfersChosenInstanceFromTrim trims the log before the newest chosen instance is
+// recorded. Only chosen entries are trimmed, so recovery must count the trimmed entries as chosen.
 func TestTrimProvesChosen(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)
@@ -134,12 +134,12 @@ func TestTrimProvesChosen(t *testing.T) {
 	}
 }
 
-// TestMembershipProvesChosen recovers from a log whose chosen mark is older than
-// its membership.
+// TestRecoverInfersChosenInstanceFromMembership recovers from a log whose recorded chosen instance
+// is older than its stored membership. The membership's own instance must count as chosen.
 func TestMembershipProvesChosen(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)
-	openSoleLeader(t, l) // chosen through 2; the mark of 1 came with the membership
+	openSoleLeader(t, l) // instances 1 and 2 are chosen; the stored membership shows this only for instance 1
 	mem.Kill()
 	st, err := Recover(openLog(t, mem), 0)
 	if err != nil {
@@ -155,7 +155,7 @@ func TestLearnedBallotDoesNotChangePromise(t *testing.T) {
 	l := openLog(t, mem)
 	r := openSoleLeader(t, l)
 	promised := r.Core().Promised()
-	e := paxos.Entry{Instance: 9, Ballot: paxos.Ballot{Round: 1000, Node: 7}, Kind: paxos.Noop} // as if learned
+	e := paxos.Entry{Instance: 9, Ballot: paxos.Ballot{Round: 1000, Node: 7}, Kind: paxos.Noop} // simulates a chosen entry learned from another member
 	if _, err := l.Append(wal.Record{Kind: wal.KindEntry, Index: 9, Payload: paxos.AppendEntry(nil, e)}); err != nil {
 		t.Fatal(err)
 	}

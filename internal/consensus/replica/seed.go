@@ -8,8 +8,8 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// Seed appends a value as chosen and syncs the log. It is for the initial content of a group that
-// Install has created with a single member, and refuses a group that has ever run.
+// Seed appends a value to the log, marks it as chosen, and syncs the log. It provides the initial
+// content of a single-member group that Install has created. It fails if the group has ever run.
 func Seed(log SyncedLog, group wal.Group, value []byte) error {
 	st, err := Marks(log, group)
 	if err != nil {
