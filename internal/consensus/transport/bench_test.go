@@ -18,8 +18,8 @@ func (c *counter) HandleMessages(_ paxos.NodeID, _ paxos.Group, msgs []paxos.Mes
 
 func (c *counter) HandleApp(paxos.NodeID, []byte) { <-c.tokens }
 
-// benchPair returns a node that sends to node 2, and the tokens that bound what is
-// in flight.
+// benchPair returns a node that sends to node 2, and a channel of tokens that limits the number of
+// messages in flight.
 func benchPair(b *testing.B, insecure bool, inFlight int) (*node, chan struct{}) {
 	tokens := make(chan struct{}, inFlight)
 	var nodes [2]*Transport

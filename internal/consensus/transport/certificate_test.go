@@ -28,9 +28,10 @@ func skewed(t *testing.T, id paxos.NodeID) (*identity.Credentials, *atomic.Int64
 	return c, &skew
 }
 
-// TestCertificatesOfLiveConnections advances the clocks of two connected nodes by a year: existing
-// connections survive, and new ones succeed. It then skews one clock: existing connections still
-// survive, but both sides refuse new ones, with the reason and a hint.
+// TestCertificatesOfLiveConnections advances the clocks of two connected nodes by a year. Existing
+// connections must survive, and new connections must succeed. It then skews one clock. Existing
+// connections must still survive, but both nodes must refuse new connections, with the reason and a
+// hint.
 func TestCertificatesOfLiveConnections(t *testing.T) {
 	checkLeaks(t)
 	opt1, opt2 := options(t, 1), options(t, 2)

@@ -16,9 +16,11 @@ import (
 // Credentials authenticate this node and its peers to each other. Package
 // internal/platform/identity implements them; certificates from an external CA can be used instead.
 type Credentials interface {
-	// ClientConfig is for dialing the given node, and no other.
+	// ClientConfig returns the TLS configuration for dialing the given node. It accepts no other
+	// node.
 	ClientConfig(peer paxos.NodeID) *tls.Config
-	// ServerConfig is for accepting any node of the cluster.
+	// ServerConfig returns the TLS configuration for accepting connections from any node of the
+	// cluster.
 	ServerConfig() *tls.Config
 	// Peer returns the node authenticated by a completed handshake.
 	Peer(tls.ConnectionState) (paxos.NodeID, error)
@@ -31,11 +33,11 @@ const writeChunk = 256 << 10
 // conn is one connection after its handshake.
 type conn struct {
 	raw      *idleConn // closed directly, because a TLS close_notify could block
-	stream   net.Conn  // raw or TLS over it
+	stream   net.Conn  // the raw connection, or the TLS connection on top of it
 	frames   *frameReader
-	direct   *direct // nil with TLS, where a write may block
+	direct   *direct // performs non-blocking writes; nil with TLS, where a write may block
 	idle     time.Duration
-	peer     paxos.NodeID // authenticated by TLS; in insecure mode, 0 until the hello
+	peer     paxos.NodeID // the node that TLS authenticated; in insecure mode, 0 until its hello arrives
 	tlsState *tls.ConnectionState
 }
 
@@ -43,7 +45,7 @@ type conn struct {
 // partially received large frame counts as activity.
 type idleConn struct {
 	net.Conn
-	idle    time.Duration // 0 while the handshake has its own deadline
+	idle    time.Duration // the idle timeout; 0 during the handshake, which has its own deadline
 	readSet time.Time     // when the read deadline was last set
 
 	writeSet time.Time // when the write deadline was last set; owned by the holder of the outbox's write lock
@@ -79,8 +81,9 @@ func (c *idleConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// handshake runs the TLS handshake, as the client if dial is the expected node, or as the server if
-// it is 0. The handshake deadline also covers the hello frames; endHandshake clears it.
+// handshake runs the TLS handshake. On the client side, the last argument is the expected node; on
+// the server side it is 0. The handshake deadline also covers the hello frames; endHandshake clears
+// it.
 func (t *Transport) handshake(ctx context.Context, raw net.Conn, dial paxos.NodeID) (*conn, error) {
 	if err := raw.SetDeadline(time.Now().Add(t.opt.HandshakeTimeout)); err != nil {
 		return nil, fmt.Errorf("set handshake deadline: %w", err)
@@ -110,9 +113,9 @@ func (t *Transport) handshake(ctx context.Context, raw net.Conn, dial paxos.Node
 	return c, nil
 }
 
-// explainHandshake is like explain, for handshake errors. A dialer that expects another node at
-// this address rejects the certificate with the same alert as one that has a different secret. The
-// requested server name distinguishes the two cases.
+// explainHandshake is like explain, but for handshake errors. A dialer sends the same TLS alert in
+// two cases: it expected another node at this address, or it has a different cluster secret. The
+// server name that the dialer requested distinguishes the two cases.
 func (t *Transport) explainHandshake(err error, asked string, dial paxos.NodeID) error {
 	err = explain(err)
 	if dial == 0 && errors.Is(err, ErrWrongSecret) && asked != "" && asked != t.opt.Credentials.ClientConfig(t.opt.Node).ServerName {
@@ -136,7 +139,7 @@ func (c *conn) endHandshake() error {
 // write writes the buffers in order. A large buffer is split into chunks, each with its own
 // deadline.
 func (c *conn) write(pieces [][]byte) error {
-	if len(pieces) > 1 { // at most slightly more than writeChunk in total; see outbox.take
+	if len(pieces) > 1 { // multiple pieces total at most slightly more than writeChunk; see outbox.take
 		return c.writeVectored(pieces)
 	}
 	for b := pieces[0]; len(b) > 0; {

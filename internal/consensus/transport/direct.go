@@ -13,11 +13,12 @@ import (
 type direct struct {
 	raw    syscall.RawConn
 	pieces [][]byte
-	n      int // bytes that the last write wrote
+	n      int // number of bytes written by the last write
 	once   func(fd uintptr) bool
 }
 
-// newDirect returns nil if the connection is not a socket, as in some tests.
+// newDirect returns a non-blocking writer for the connection. It returns nil if the connection is
+// not a socket, as in some tests.
 func newDirect(c net.Conn) *direct {
 	raw := socket.Raw(c)
 	if raw == nil {
@@ -28,8 +29,8 @@ func newDirect(c net.Conn) *direct {
 	return d
 }
 
-// try makes one system call and never requests a retry. It ignores errors, because the writer
-// goroutine encounters and reports the same ones.
+// try makes one write system call, and always returns true so that it is not retried. It ignores
+// errors, because the writer goroutine encounters and reports the same errors.
 func (d *direct) try(fd uintptr) bool {
 	if len(d.pieces) == 1 {
 		d.n, _ = socket.Write(fd, d.pieces[0])
@@ -39,10 +40,11 @@ func (d *direct) try(fd uintptr) bool {
 	return true
 }
 
-// write writes as much as possible without blocking and returns the rest, which aliases pieces.
+// write writes as much as possible without blocking. It returns the unwritten data, which shares
+// memory with the argument.
 func (d *direct) write(pieces [][]byte) [][]byte {
 	d.pieces, d.n = pieces, 0
-	_ = d.raw.Write(d.once) // if closed or past its deadline, nothing is written
+	_ = d.raw.Write(d.once) // nothing is written if the connection is closed or past its deadline
 	d.pieces = nil
 	d.n = max(d.n, 0)
 	n := d.n

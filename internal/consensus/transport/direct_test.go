@@ -59,9 +59,9 @@ func TestDirectWritesNeverBlock(t *testing.T) {
 	}
 }
 
-// TestDirectWriteRequiresIdleConnection checks that a sender does not get the write lock on a busy
-// connection, for a large write, or while it is held. Releasing the lock wakes the writer for data
-// queued meanwhile.
+// TestDirectWriteRequiresIdleConnection checks that a sender does not get the write lock if the
+// connection is busy, the write is large, or the lock is already held. It also checks that
+// releasing the lock wakes the writer goroutine if data was queued meanwhile.
 func TestDirectWriteRequiresIdleConnection(t *testing.T) {
 	o := newOutbox(1<<20, false)
 	woken := func() bool {
@@ -92,7 +92,7 @@ func TestDirectWriteRequiresIdleConnection(t *testing.T) {
 	if now += directWriteGap; !o.tryLockDirect(now) {
 		t.Fatal("no direct write after the connection became idle")
 	}
-	o.rest = o.take() // could not be written
+	o.rest = o.take() // simulate data that the sender could not write
 	if o.release(now); !woken() || o.tryLockDirect(now+directWriteGap) || !woken() {
 		t.Fatal("a partial write was not left to the writer")
 	}
@@ -123,8 +123,8 @@ func (c *busyConn) Write(f func(fd uintptr) bool) error {
 	return nil
 }
 
-// TestDirectWriteIsBounded checks that a sender hands over to the writer, however much data others
-// queue and however fast the connection is.
+// TestDirectWriteIsBounded checks that a sender eventually stops writing directly and leaves the
+// rest to the writer goroutine, even if the connection is fast and other senders keep queuing data.
 func TestDirectWriteIsBounded(t *testing.T) {
 	sink, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
 	if err != nil {

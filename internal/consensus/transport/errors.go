@@ -24,11 +24,11 @@ var (
 	ErrWrongNode = errors.New("another node answers")
 	// ErrWrongCluster means that the other node belongs to another cluster.
 	ErrWrongCluster = errors.New("another cluster")
-	// ErrWrongLog means that a member has a different log than the one it joined with, so it has
-	// lost its promises.
+	// ErrWrongLog means that a member's log is not the log with which it joined, so the member has
+	// lost its Paxos promises.
 	ErrWrongLog = errors.New("log differs from the one that the member joined with")
-	// ErrWrongKey means that a node did not authenticate with the key that the cluster has
-	// registered for it, but with a secret that a former member knows.
+	// ErrWrongKey means that a node did not authenticate with its registered key. It used a cluster
+	// secret instead, which a former member also knows.
 	ErrWrongKey = errors.New("key differs from the member's")
 	// ErrHistoryConflict means that the two nodes have chosen different values at one instance.
 	ErrHistoryConflict = errors.New("the logs have different histories")
@@ -101,10 +101,10 @@ func Reason(err error) string {
 	return "unreachable"
 }
 
-// RefusedError is the other side's refusal of a connection. It wraps the error
-// that its code names.
+// RefusedError reports that the other node refused a connection. It wraps the error of this package
+// that corresponds to its Code field.
 type RefusedError struct {
-	By   paxos.NodeID // 0 if not known
+	By   paxos.NodeID // the node that refused; 0 if unknown
 	Code string
 	Text string
 }
@@ -114,7 +114,7 @@ func (e *RefusedError) Error() string {
 	return fmt.Sprintf("refused by node %d: %s", e.By, e.Text)
 }
 
-// Unwrap returns the error that the code names.
+// Unwrap returns the error of this package that corresponds to e.Code.
 func (e *RefusedError) Unwrap() error {
 	for _, r := range reasons {
 		if r.code == e.Code {
@@ -136,7 +136,7 @@ func (e *CallError) Error() string {
 	return fmt.Sprintf("call %s on node %d: %s", e.Method, e.Peer, e.Text)
 }
 
-// explain converts a handshake error into one that states the cause and the remedy. It returns
+// explain converts a handshake error into an error that states the cause and the remedy. It returns
 // other errors unchanged.
 func explain(err error) error {
 	var unknown x509.UnknownAuthorityError

@@ -137,7 +137,7 @@ func TestBackoff(t *testing.T) {
 	}
 }
 
-// pipes is a listener and a dialer of connections in memory, for synctest.
+// pipes is both a listener and a dialer for in-memory connections. It is used in synctest tests.
 type pipes struct {
 	ch     chan net.Conn
 	closed chan struct{}
@@ -172,7 +172,8 @@ func (p *pipes) dial(ctx context.Context, _ string) (net.Conn, error) {
 	}
 }
 
-// pipeNode is node 1 with default timing, in memory and without TLS.
+// pipeNode returns node 1 with the default timeouts. The node uses in-memory connections without
+// TLS.
 func pipeNode(t *testing.T, l *pipes, dial func(context.Context, string) (net.Conn, error)) *node {
 	t.Helper()
 	opt := Options{
@@ -218,7 +219,7 @@ func TestSilentAcceptorTimesOut(t *testing.T) {
 				if !peerStatus(n, 2).Connected {
 					t.Fatal("not connected")
 				}
-				second, _ := far.Accept() // it dials again
+				second, _ := far.Accept() // the node dials again after the timeout
 				if d := time.Since(begin); d < 3*time.Second || d > 3200*time.Millisecond {
 					t.Errorf("timed out after %v", d)
 				}

@@ -9,14 +9,14 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// TestPeerIsFoundWithoutDNS checks that a peer whose name does not resolve is reached at the
-// address it connects from, or at the one that Locate returns.
+// TestPeerIsFoundWithoutDNS checks that a peer whose name does not resolve is still reached: either
+// at the source address of its own connections, or at the address that Locate returns.
 func TestPeerIsFoundWithoutDNS(t *testing.T) {
 	for _, located := range []bool{false, true} {
 		opt := options(t, 2)
 		opt.Listener.Close()
 		var err error
-		if opt.Listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil { // its outgoing connections use this address
+		if opt.Listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil { // the node's outgoing connections also come from this IP address
 			t.Fatal(err)
 		}
 		two := start(t, opt)

@@ -29,17 +29,18 @@ const (
 	frameRefuse   frameKind = 3 // JSON refusal; last frame of either side
 	frameMessage  frameKind = 4 // one paxos.Message
 	frameApp      frameKind = 5 // opaque bytes
-	frameRequest  frameKind = 6 // call u64, length of the method u8, method, payload
-	frameResponse frameKind = 7 // call u64, status u8, payload or text of the error
+	frameRequest  frameKind = 6 // call ID u64, length of the method name u8, method name, payload
+	frameResponse frameKind = 7 // call ID u64, status u8, then the result or the error text
 	framePing     frameKind = 8 // token u64
 	framePong     frameKind = 9 // token u64; 0 is a keepalive
 )
 
 // Limits of payloads in bytes. A frame above its limit ends the connection.
 const (
-	// MaxMessage is the largest encoded consensus message. A promise must report all entries in
-	// flight in one message: paxos.Config.MaxInflight plus one value, because that limit is checked
-	// before a value is added. Each is at most 64 MiB.
+	// MaxMessage is the size of the largest encoded consensus message. A promise must report all
+	// in-flight entries in one message. They total at most paxos.Config.MaxInflight plus one value,
+	// because that limit is checked before a value is added. MaxInflight and a value are each at
+	// most 64 MiB.
 	MaxMessage = 2*paxos.MaxEntryData + 4<<20
 	// MaxApp is the largest announcement.
 	MaxApp = 1 << 20
@@ -60,7 +61,8 @@ type header struct {
 	size  int
 }
 
-// limit returns the largest payload of a kind, and false for an unknown kind.
+// limit returns the maximum payload size for a frame kind. The second result is false if the kind
+// is unknown.
 func (k frameKind) limit() (int, bool) {
 	switch k {
 	case frameHello, frameWelcome, frameRefuse:
@@ -117,7 +119,8 @@ func parseToken(b []byte) (uint64, error) {
 	return binary.LittleEndian.Uint64(b), nil
 }
 
-// request is a decoded call, and result a decoded response. Both point into the frame.
+// request is a decoded call, and the type result is a decoded response. Both share memory with the
+// frame that they were decoded from.
 type request struct {
 	id      uint64
 	method  string
@@ -171,21 +174,21 @@ func parseResult(b []byte) (result, error) {
 
 const (
 	readBuffer = 64 << 10
-	// readChunk is how much of a large frame is read between two calls of
-	// progress.
+	// readChunk is how many bytes of a large frame are read between two calls of
+	// frameReader.progress.
 	readChunk = 1 << 20
 )
 
-// frameReader reads frames from a stream. A small frame points into the read buffer; a large one
-// gets its own allocation.
+// frameReader reads frames from a stream. The payload of a small frame points into the read buffer;
+// a large frame gets its own allocation.
 type frameReader struct {
 	r        *bufio.Reader
 	borrowed int    // bytes of the buffer that the last frame still occupies
 	progress func() // called repeatedly while a large frame is being received
 }
 
-// frame is one frame. Unless owned is set, the payload is valid until the next
-// one is read.
+// frame is a received frame. Unless the field owned is set, its payload is valid only until the
+// next frame is read.
 type frame struct {
 	header
 	payload []byte
@@ -225,7 +228,7 @@ func (f *frameReader) next() (frame, error) {
 }
 
 func (f *frameReader) large(h header) (frame, error) {
-	_, _ = f.r.Discard(headerSize) // buffered: cannot fail
+	_, _ = f.r.Discard(headerSize) // cannot fail: the bytes are already buffered
 	p := make([]byte, h.size)
 	for at := 0; at < len(p); {
 		n, err := io.ReadFull(f.r, p[at:min(at+readChunk, len(p))])
@@ -242,7 +245,7 @@ func (f *frameReader) large(h header) (frame, error) {
 }
 
 func (f *frameReader) release() {
-	_, _ = f.r.Discard(f.borrowed) // buffered: cannot fail
+	_, _ = f.r.Discard(f.borrowed) // cannot fail: the bytes are already buffered
 	f.borrowed = 0
 }
 

@@ -65,13 +65,13 @@ func appendRefusal(b []byte, err error) []byte {
 	}
 	p, merr := json.Marshal(r)
 	if merr != nil {
-		panic(fmt.Sprintf("transport: encode refusal: %v", merr)) // two strings: cannot fail
+		panic(fmt.Sprintf("transport: encode refusal: %v", merr)) // encoding two strings cannot fail
 	}
 	return appendFrame(b, frameRefuse, p)
 }
 
-// parseHello reads the first frame of the other side: its Hello, or its refusal
-// as an error.
+// parseHello decodes the first frame from the other node and returns its Hello. If the frame is a
+// refusal, parseHello returns the refusal as an error.
 func parseHello(f frame, want frameKind) (Hello, error) {
 	if f.kind == frameRefuse {
 		return Hello{}, parseRefusal(f.payload, 0)

@@ -25,8 +25,8 @@ const (
 	responseLimit = 16 << 20
 )
 
-// emptyMessage is the encoded size of a message without entries, which can be decoded without
-// copying the frame.
+// emptyMessage is the encoded size of a message without entries. Messages of this size can be
+// decoded without copying the frame.
 var emptyMessage = (&paxos.Message{}).EncodedSize()
 
 // CallHandler handles a call. The handler owns the payload, and the caller owns the result. ctx is
@@ -36,7 +36,7 @@ type CallHandler func(ctx context.Context, from paxos.NodeID, payload []byte) ([
 // Handle registers the handler of a method, for all peers.
 func (t *Transport) Handle(method string, h CallHandler) { t.handlers.Store(method, h) }
 
-// inbound is one admitted connection of the accepting side.
+// inbound is a connection that this node has accepted and admitted.
 type inbound struct {
 	t        *Transport
 	c        *conn
@@ -47,7 +47,7 @@ type inbound struct {
 	out      *outbox
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
-	done     chan struct{} // closed after the last handler call for messages
+	done     chan struct{} // closed after the last message has been passed to the handler
 	lastRecv atomic.Int64  // when the last frame arrived, in Transport.clock time
 	slots    chan struct{} // semaphore for the calls being handled
 }
@@ -129,9 +129,9 @@ func (t *Transport) acceptHandshake(raw net.Conn) (*inbound, paxos.NodeID, error
 	return in, h.Node, nil
 }
 
-// admit registers the connection as the only one from its node. It replaces an existing connection
-// from the same process or from a dead one, but not one from another live process with the same
-// node ID.
+// admit registers the connection as the only inbound connection from its node. An existing
+// connection is replaced if it comes from the same process or from a dead process. If it comes from
+// another live process with the same node ID, the new connection is refused.
 func (t *Transport) admit(c *conn, h Hello) (*inbound, error) {
 	in := &inbound{
 		t: t, c: c, hello: h, remote: c.raw.RemoteAddr(), since: time.Now(),
@@ -159,7 +159,8 @@ func (t *Transport) admit(c *conn, h Hello) (*inbound, error) {
 // still alive.
 func (t *Transport) displace(old *inbound, h Hello) error {
 	if old.hello.Boot != h.Boot {
-		// A live process pings several times during this wait.
+		// Wait to see whether the old connection's process is alive. If so, it pings several times
+		// during this wait.
 		start, wait := t.clock(), 3*t.opt.PingEvery
 		select {
 		case <-old.done:
@@ -293,11 +294,11 @@ func (in *inbound) read(running *sync.WaitGroup) error {
 func (in *inbound) message(b *batch, f frame) error {
 	p := f.payload
 	if !f.owned && len(p) > emptyMessage {
-		p = bytes.Clone(p) // entries point into it
+		p = bytes.Clone(p) // copy the payload, because the decoded entries point into it
 	}
 	m, err := paxos.DecodeMessage(p)
 	if errors.Is(err, paxos.ErrUnknownKind) {
-		in.stats.droppedFalse.Add(1) // sent by a newer release, which does not require a response
+		in.stats.droppedFalse.Add(1) // a newer release sent this kind of message, and does not require a response
 		return nil
 	}
 	if err != nil {

@@ -9,35 +9,36 @@ import (
 )
 
 const (
-	// urgentLimit limits the bytes queued in the urgent lane; above it, frames are dropped.
+	// urgentLimit limits the bytes queued in the outbox's urgent (high-priority) lane. Further
+	// frames are dropped.
 	urgentLimit = 4 << 20
 	// smallReserve is extra capacity in the ordered lane for messages without entries.
 	smallReserve = 1 << 20
 	// chunkSize is roughly how much of the ordered lane is written before the urgent lane is
 	// checked again. A larger message forms its own chunk.
 	chunkSize = 256 << 10
-	// refData is the mean entry size at which a message also forms its own chunk, and its entry
-	// data is written without being copied.
+	// refData is a threshold for the mean entry size of a message. At or above it, the message
+	// forms its own chunk, and its entry data is written without being copied.
 	refData = 8 << 10
-	// keepChunks is how many chunk buffers a busy outbox retains for reuse. keepBuffer is the
-	// largest buffer that an idle one retains.
+	// keepChunks is how many chunk buffers a busy outbox retains for reuse. keepBuffer is the size
+	// of the largest buffer that an idle outbox retains.
 	keepChunks = 4
 	keepBuffer = 16 << 10
 )
 
-// outbox queues encoded frames for a single writer. It has two lanes. The ordered lane holds
-// messages whose order matters: those with entries, and those that refer to entries sent earlier.
-// The urgent lane has priority and holds votes, acknowledgments, announcements and pings. A queue
-// full of entries therefore delays no vote, and a heartbeat never overtakes the entries that it
-// counts as sent.
+// outbox queues encoded frames for a single writer. It has two queues, called lanes. The ordered
+// lane holds messages whose order matters: messages that contain entries or refer to entries sent
+// earlier. The urgent lane has priority and holds votes, acknowledgments, announcements and pings.
+// A backlog of entries therefore never delays a vote, and a heartbeat never overtakes the entries
+// that it reports as sent.
 //
 // Frames are encoded when they are queued, so their size is exact and the caller may reuse its
-// memory immediately. The exception is the data of large messages, which is immutable. It is
+// memory immediately. The exception is the data of large messages, which is immutable. That data is
 // written in place, or copied chunk by chunk if the writer needs contiguous buffers, so it takes no
 // extra memory however many messages are queued.
 //
-// The writing flag is the write lock. It is held by the writer goroutine, or by a sender that
-// writes directly.
+// The field named writing acts as the write lock. It is held by the writer goroutine, or by a
+// sender that writes directly.
 type outbox struct {
 	limit      int
 	contiguous bool          // the writer needs one contiguous buffer at a time, because it encrypts
@@ -47,19 +48,19 @@ type outbox struct {
 	closed  bool
 	writing bool // the write lock is held; its holder checks for more data when releasing it
 	urgent  []byte
-	ordered []chunk // in order
-	waiting int     // bytes in ordered
+	ordered []chunk // the ordered lane, oldest chunk first
+	waiting int     // number of bytes queued in the ordered lane
 
 	// Owned by the holder of the write lock.
 	large [][]byte // remainder of the large frame being written
-	piece []byte   // the part of it that was copied for the writer
+	piece []byte   // the part of the large frame that was copied for the writer
 	burst [][]byte // the buffers last returned by take
 	rest  [][]byte // bytes that a sender could not write without blocking
 	wrote int64    // when the write lock was last released, in Transport.clock time
 
-	taken []byte   // the chunk of the ordered lane that the writer has
-	spare []byte   // the urgent buffer that the writer has, or had
-	free  [][]byte // empty chunks
+	taken []byte   // the chunk of the ordered lane that was handed to the writer
+	spare []byte   // the buffer of the urgent lane that was last handed to the writer
+	free  [][]byte // empty chunk buffers, kept for reuse
 }
 
 // chunk is a part of the ordered lane: whole frames, or the pieces of one large
@@ -67,27 +68,27 @@ type outbox struct {
 type chunk struct {
 	frames []byte
 	large  [][]byte
-	size   int // of the large frame
+	size   int // total size of the large frame
 }
 
 func newOutbox(limit int, contiguous bool) *outbox {
 	return &outbox{limit: limit, contiguous: contiguous, wake: notify.NewWakeup()}
 }
 
-// urgentMessage reports whether a message may overtake others. A MsgAccept without entries may not,
-// because it names the next instance and would look like a gap. A MsgHandover should be the last
-// message from its leader.
+// urgentMessage reports whether a message may overtake other messages. A MsgAccept without entries
+// must stay in order: it names the next instance, so the receiver would see a gap if it arrived
+// early. A MsgHandover stays in order because it should be the leader's last message.
 func urgentMessage(m *paxos.Message) bool {
 	return m.Kind == paxos.MsgHistory || len(m.Entries) == 0 && m.Kind != paxos.MsgAccept && m.Kind != paxos.MsgHandover
 }
 
-// putMessages queues messages and returns the number and total size of those it accepted. The
-// caller must then trigger the write, with tryLockDirect or signal. The messages of one caller keep
-// their order.
+// putMessages queues messages, and returns the number and total size of the messages that it
+// accepted. The caller must then trigger the write, with tryLockDirect or signal. The messages of
+// one caller keep their order.
 //
 // When the ordered lane is over its limit, messages with entries are dropped; the sender
-// retransmits them if necessary. A promise is still accepted, because an election waits for it. So
-// is a single message larger than the limit, if the lane is empty.
+// retransmits them if necessary. A promise is still accepted, because an election waits for it. A
+// single message larger than the limit is also accepted if the lane is empty.
 func (o *outbox) putMessages(group paxos.Group, msgs []paxos.Message) (taken, bytes int) {
 	o.mu.Lock()
 	for i := range msgs {
@@ -134,7 +135,7 @@ func (o *outbox) fits(m *paxos.Message, size int) bool {
 	return o.waiting == 0 || o.waiting+size <= o.limit
 }
 
-// chunk returns the chunk that a frame of the given size goes to.
+// chunk returns the buffer to which a frame of the given size should be appended.
 func (o *outbox) chunk(size int) *[]byte {
 	n := len(o.ordered)
 	if n > 0 && o.ordered[n-1].large == nil && len(o.ordered[n-1].frames)+size <= chunkSize {
@@ -150,8 +151,8 @@ func (o *outbox) chunk(size int) *[]byte {
 	return &o.ordered[n].frames
 }
 
-// putUrgent lets f append whole frames to the urgent lane unless it is full or
-// the outbox closed.
+// putUrgent calls f to append whole frames to the urgent lane. It returns false without calling f
+// if the lane is full or the outbox is closed.
 func (o *outbox) putUrgent(f func(b []byte) []byte) bool {
 	o.mu.Lock()
 	ok := !o.closed && len(o.urgent) < urgentLimit
@@ -191,9 +192,9 @@ const (
 	directWriteLimit = 32 << 10
 )
 
-// tryLockDirect tries to acquire the write lock for a sender that can write without blocking, which
-// avoids waking the writer. If it returns false, the data will be written by the writer or the
-// current lock holder.
+// tryLockDirect tries to acquire the write lock, so that a sender can do a non-blocking write
+// itself instead of waking the writer goroutine. If it returns false, the writer goroutine or the
+// current lock holder will write the data.
 func (o *outbox) tryLockDirect(now int64) bool {
 	o.mu.Lock()
 	busy := o.writing // the lock holder checks for more data on release
@@ -229,15 +230,15 @@ func (o *outbox) release(now int64) {
 	}
 }
 
-// take returns the next buffers to write, in order, or nil if there are none. They are valid until
-// the next take. If there are several, they total at most chunkSize. The caller must hold the write
-// lock.
+// take returns the next buffers to write, in order, or nil if nothing is queued. The buffers are
+// valid until the next call. If it returns several buffers, they total at most chunkSize. The
+// caller must hold the write lock.
 func (o *outbox) take() [][]byte {
 	if b := o.rest; len(b) > 0 {
 		o.rest = nil
 		return b
 	}
-	if len(o.large) == 0 { // a frame is never interrupted
+	if len(o.large) == 0 { // nothing else may be written in the middle of a large frame
 		if b := o.takeChunk(); b != nil {
 			o.burst = append(o.burst[:0], b)
 			return o.burst
@@ -280,8 +281,8 @@ func (o *outbox) takePieces() [][]byte {
 	return o.burst
 }
 
-// takeChunk takes the next chunk: it returns its frames, or makes it the large
-// frame to be written.
+// takeChunk removes the next chunk from the ordered lane and returns its frames. If the chunk is
+// one large frame, takeChunk instead stores it in o.large, to be written in pieces.
 func (o *outbox) takeChunk() []byte {
 	o.mu.Lock()
 	defer o.mu.Unlock()

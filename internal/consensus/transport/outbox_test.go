@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// drain takes everything and returns the frames.
+// drain empties the outbox and returns the frames that it held.
 func drain(t *testing.T, o *outbox) []frame {
 	t.Helper()
 	var all []byte
@@ -68,7 +68,7 @@ func TestFullQueueRefusesEntriesOnly(t *testing.T) {
 	if o.waiting != 0 {
 		t.Errorf("%d bytes waiting in an empty queue", o.waiting)
 	}
-	// One that is larger than the limit is taken when it is alone.
+	// A message that is larger than the limit is accepted if the queue is empty.
 	big := accepts(1, 2, 1, 2*limit)
 	if got, _ := o.putMessages(0, big); got != 1 {
 		t.Error("refused a large message on an empty queue")

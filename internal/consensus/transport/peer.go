@@ -14,8 +14,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// peer is the sending side for one node at one address. It dials until it is canceled, and holds
-// the current session, if any.
+// peer manages the outgoing connection to one node at one address. It keeps redialing until it is
+// canceled, and holds the current session, if any.
 type peer struct {
 	t      *Transport
 	id     paxos.NodeID
@@ -23,13 +23,13 @@ type peer struct {
 	stats  *stats
 	ctx    context.Context
 	cancel context.CancelCauseFunc
-	kick   notify.Wakeup // ends the wait between attempts
+	kick   notify.Wakeup // ends the wait between connection attempts
 
 	mu        sync.Mutex
 	sess      *session
-	up        chan struct{} // closed while there is a session
+	up        chan struct{} // this channel is closed while a session is established
 	since     time.Time
-	ip        string // see PeerStatus
+	ip        string // IP address of the last connection; see PeerStatus.IP
 	indirect  bool
 	lastErr   error
 	lastErrAt time.Time
@@ -49,7 +49,7 @@ func (p *peer) run() {
 	for attempt := 0; p.ctx.Err() == nil; attempt++ {
 		lived, err := p.connect(p.addr)
 		if addr := p.fallbackAddr(); lived == 0 && addr != "" {
-			if l, e := p.connect(addr); l > 0 { // otherwise report the error for the configured address
+			if l, e := p.connect(addr); l > 0 { // if the fallback fails too, report the error for the configured address
 				lived, err = l, e
 			}
 		}
@@ -64,9 +64,10 @@ func (p *peer) run() {
 	}
 }
 
-// fallbackAddr returns the IP address and port at which a peer configured by host name was seen, or
-// "". DNS caches keep an old address for a while after a machine has moved. TLS verifies the
-// identity of the node at that address.
+// fallbackAddr returns an alternative address for a peer that is configured by host name: the IP
+// address at which the peer was seen, with the port. It returns "" if there is no such address. The
+// fallback is needed because DNS caches keep the old address for a while after a machine has moved.
+// It is safe because TLS verifies the node's identity.
 func (p *peer) fallbackAddr() string {
 	host, port, err := net.SplitHostPort(p.addr)
 	if err != nil || net.ParseIP(host) != nil {
@@ -87,8 +88,9 @@ func (p *peer) fallbackAddr() string {
 	return net.JoinHostPort(ip, port)
 }
 
-// backoff doubles the delay from least to most, and subtracts up to a quarter as jitter, so that
-// nodes that disconnected together do not reconnect together. r is in [0, 1).
+// backoff returns the delay before the next connection attempt. The delay doubles with each
+// attempt, between the two given bounds. Up to a quarter is subtracted as jitter, so that nodes
+// that disconnected together do not reconnect together. r is a random number in [0, 1).
 func backoff(attempt int, least, most time.Duration, r float64) time.Duration {
 	b := retry.Backoff{Min: least, Max: most}
 	d := b.Delay(attempt)
@@ -138,7 +140,7 @@ func (p *peer) connect(addr string) (time.Duration, error) {
 	}
 	ip := hostOf(raw.RemoteAddr())
 	p.mu.Lock()
-	p.ip, p.indirect = ip, addr != p.addr || p.indirect && ip == p.ip // routes that use the IP address stay valid
+	p.ip, p.indirect = ip, addr != p.addr || p.indirect && ip == p.ip // stay indirect while the IP address is the same, so that routes that use it stay valid
 	p.mu.Unlock()
 	start := time.Now()
 	err = p.serve(c)
@@ -176,7 +178,7 @@ func (p *peer) exchangeHellos(c *conn) error {
 	return c.endHandshake()
 }
 
-// serve runs a session to its end.
+// serve runs a session on the connection, and returns when the session ends.
 func (p *peer) serve(c *conn) error {
 	s := newSession(p, c)
 	p.attach(s)

@@ -10,8 +10,8 @@ const maxPending = 64
 
 // pendingConns tracks the connections that have not completed the handshake. A new connection is
 // always accepted: at the limit, the oldest connection from the host with the most connections is
-// evicted. A client that holds many connections therefore cannot lock out a member, whose handshake
-// is brief.
+// evicted. A client that holds many connections open therefore cannot prevent members from
+// connecting, because their handshakes are brief.
 type pendingConns struct {
 	mu    sync.Mutex
 	conns []*pendingConn // oldest first
@@ -24,7 +24,8 @@ type pendingConn struct {
 	evicted bool // closed to stay within maxPending
 }
 
-// add registers a connection. end closes it if it is evicted.
+// add registers a connection. The given function is called to close the connection if it is
+// evicted.
 func (l *pendingConns) add(remote net.Addr, end func()) *pendingConn {
 	g := &pendingConn{host: hostOf(remote), close: end}
 	l.mu.Lock()

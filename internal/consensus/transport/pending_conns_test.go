@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestIdleConnectionsDoNotLockOutMembers checks that a host that holds many idle connections has
-// its own evicted, not those of members.
+// TestIdleConnectionsDoNotLockOutMembers opens many idle connections from one host. That host's
+// connections must be evicted, and the members' connections must be kept.
 func TestIdleConnectionsDoNotLockOutMembers(t *testing.T) {
 	var l pendingConns
 	closed := map[string]int{}

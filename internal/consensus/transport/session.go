@@ -15,19 +15,19 @@ import (
 // maxCalls limits the outstanding calls per connection.
 const maxCalls = 1024
 
-// session is one established connection of the dialing side.
+// session is an established connection that this node has dialed.
 type session struct {
 	p     *peer
 	c     *conn
 	out   *outbox
 	start time.Time
 
-	failed chan struct{} // closed by the first fail
+	failed chan struct{} // closed by the first call of fail
 	once   sync.Once
-	err    error // valid after failed is closed
+	err    error // why the session ended; valid once the failed channel is closed
 
 	mu    sync.Mutex
-	calls map[uint64]chan result // nil when the session is over
+	calls map[uint64]chan result // response channels of the outstanding calls, by call ID; nil after the session ends
 	last  uint64
 }
 
@@ -48,7 +48,7 @@ func (s *session) fail(err error) {
 	})
 }
 
-// write sends what the outbox holds and pings, until the session fails.
+// write sends the frames in the outbox and periodic pings, until the session fails.
 func (s *session) write() error {
 	tick := retry.NewTicker(s.p.t.opt.PingEvery)
 	defer tick.Stop()
@@ -162,7 +162,7 @@ func (s *session) handleResponse(f frame) error {
 	ch := s.calls[r.id]
 	delete(s.calls, r.id)
 	s.mu.Unlock()
-	if ch != nil { // nil: the caller has given up
+	if ch != nil { // ch is nil if the caller has stopped waiting
 		ch <- r
 	}
 	return nil
@@ -201,9 +201,10 @@ func (s *session) unregister(id uint64) {
 }
 
 // Call sends a request to a peer and waits for the response. If there is no connection, it waits
-// for one until ctx is done. The error tells whether the call was executed: after ErrUnknownPeer,
-// ErrTooLarge, ErrBusy and ErrNotConnected it was not; a *CallError is the peer's response; after
-// ErrConnectionLost and errors of ctx the outcome is unknown.
+// for a connection until ctx is done. The error tells whether the call was executed.
+// ErrUnknownPeer, ErrTooLarge, ErrBusy and ErrNotConnected mean that it was not executed. A
+// *CallError is the peer's response. After ErrConnectionLost or an error from ctx, the outcome is
+// unknown.
 func (t *Transport) Call(ctx context.Context, to paxos.NodeID, method string, payload []byte) ([]byte, error) {
 	p := (*t.peers.Load())[to]
 	switch {
@@ -226,7 +227,7 @@ func (t *Transport) Call(ctx context.Context, to paxos.NodeID, method string, pa
 	return r.payload, nil
 }
 
-// await returns the session, or waits for one.
+// await returns the current session. If there is no session, it waits until one is established.
 func (p *peer) await(ctx context.Context) (*session, error) {
 	for {
 		p.mu.Lock()

@@ -15,7 +15,7 @@ type stats struct {
 	droppedFull           atomic.Uint64
 	droppedDown           atomic.Uint64
 	droppedFalse          atomic.Uint64
-	rtt                   atomic.Int64 // nanoseconds
+	rtt                   atomic.Int64 // round-trip time of the last ping, in nanoseconds
 }
 
 // PeerStatus describes the connections with one other node.
@@ -26,8 +26,8 @@ type PeerStatus struct {
 	// last changed.
 	Connected bool      `json:"connected"`
 	Since     time.Time `json:"since,omitzero"`
-	// IP is the address of the last connection. Indirect reports that it was learned from the peer or
-	// from Options.Locate, because the name in Addr did not lead to the peer.
+	// IP is the address of the last connection. Indirect is true if the host name in Addr did not
+	// reach the peer, so the address was learned from the peer or from Options.Locate.
 	IP       string `json:"ip,omitempty"`
 	Indirect bool   `json:"indirect,omitempty"`
 	// Accepted reports that the peer can send to this node; AcceptedSince is when
@@ -42,13 +42,13 @@ type PeerStatus struct {
 	// RTT is the round-trip time of the last ping, or 0 if there was none.
 	RTT time.Duration `json:"rtt_ns"`
 
-	BytesOut    uint64 `json:"bytes_out"` // frames of messages and announcements
+	BytesOut    uint64 `json:"bytes_out"` // bytes sent in the frames of messages and announcements
 	MessagesOut uint64 `json:"messages_out"`
 	BytesIn     uint64 `json:"bytes_in"`
 	MessagesIn  uint64 `json:"messages_in"`
-	// DroppedFull counts messages dropped because the queue was full, DroppedDown those dropped
-	// because there was no connection, and DroppedFalse those received with the wrong sender or
-	// receiver, or of an unknown kind.
+	// DroppedFull counts messages dropped because the queue was full. DroppedDown counts messages
+	// dropped because there was no connection. DroppedFalse counts received messages that had the
+	// wrong sender or receiver, or an unknown kind.
 	DroppedFull  uint64 `json:"dropped_full"`
 	DroppedDown  uint64 `json:"dropped_down"`
 	DroppedFalse uint64 `json:"dropped_false"`
@@ -71,7 +71,7 @@ type Refusal struct {
 	Remote string       `json:"remote"`         // address without port
 	Node   paxos.NodeID `json:"node,omitempty"` // 0 if it is not known
 	Reason string       `json:"reason"`
-	Error  string       `json:"error"` // of the last one
+	Error  string       `json:"error"` // the error of the most recent of these connections
 }
 
 // Status is a snapshot of the transport's state.
@@ -88,7 +88,7 @@ type refusals struct {
 	list []Refusal
 }
 
-// add counts a refusal and reports whether it is a new one.
+// add counts a refusal, and reports whether it is the first with this address, node and reason.
 func (r *refusals) add(n Refusal) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -180,15 +180,16 @@ func accepts(from, to paxos.NodeID, n, size int) []paxos.Message {
 	return msgs
 }
 
-// relay is a TCP relay that can be cut (all connections end, new ones are
-// refused) and frozen (bytes stop, connections stay: a partition).
+// relay is a TCP relay that injects faults. Cutting it closes all connections and refuses new
+// connections. Freezing it simulates a partition: connections stay open, but no bytes are
+// forwarded.
 type relay struct {
 	ln     net.Listener
 	target string
 	wg     sync.WaitGroup
 
 	mu     sync.Mutex
-	thaw   chan struct{} // closed unless frozen
+	thaw   chan struct{} // this channel is closed while the relay is not frozen
 	conns  map[net.Conn]bool
 	closed bool
 }

@@ -23,11 +23,11 @@ type Peer struct {
 }
 
 // Handler receives what other nodes send. Calls for one sender are sequential and in order; calls
-// for different senders are concurrent. A handler that blocks stops reads from that sender, which
-// closes the connection after the idle timeout.
+// for different senders are concurrent. While a handler blocks, nothing is read from that sender,
+// and the sender closes the connection after the idle timeout.
 type Handler interface {
 	// HandleMessages receives messages of one group that arrived together. The handler may retain
-	// the data that they refer to, but not the slice.
+	// the data that the messages refer to, but must not retain the msgs slice itself.
 	HandleMessages(from paxos.NodeID, group paxos.Group, msgs []paxos.Message)
 	// HandleApp receives an announcement. The handler owns the payload.
 	HandleApp(from paxos.NodeID, payload []byte)
@@ -55,20 +55,21 @@ type Options struct {
 	Logger *slog.Logger
 	// Dial opens a connection; the default is TCP.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
-	// Locate, if set, returns an IP address at which others have reached a node, or "". It is tried
-	// when the node's name does not lead to it. It must not block.
+	// Locate, if set, returns an IP address at which other nodes have reached the given node, or
+	// "". That address is tried when the node cannot be reached by its host name. Locate must not
+	// block.
 	Locate func(paxos.NodeID) string
 	// Accepted, if set, is called for each accepted connection before its first message is handled.
 	// It must not block.
 	Accepted func(paxos.NodeID)
 
-	QueueBytes       int           // limit on the bytes queued for one peer, 32 MiB
-	PingEvery        time.Duration // 500 ms
-	IdleTimeout      time.Duration // a connection is closed after this long without traffic, 3 s
-	DialTimeout      time.Duration // 1 s
-	HandshakeTimeout time.Duration // TLS and the first frames, 3 s
-	RetryMin         time.Duration // first wait between attempts, 50 ms
-	RetryMax         time.Duration // longest wait, 1 s
+	QueueBytes       int           // limit on the bytes queued for one peer; default 32 MiB
+	PingEvery        time.Duration // interval between pings; default 500 ms
+	IdleTimeout      time.Duration // a connection is closed after this long without traffic; default 3 s
+	DialTimeout      time.Duration // time limit for opening a connection; default 1 s
+	HandshakeTimeout time.Duration // time limit for the TLS handshake and the hello frames; default 3 s
+	RetryMin         time.Duration // first wait between connection attempts; default 50 ms
+	RetryMax         time.Duration // longest wait between connection attempts; default 1 s
 }
 
 func (o *Options) check() error {

@@ -68,7 +68,7 @@ func TestForgedSenderIsDropped(t *testing.T) {
 	one, two := start(t, options(t, 1)), start(t, options(t, 2))
 	connect(t, one, two)
 	one.Send(2, 0, accepts(3, 2, 1, 10)) // claims to be node 3
-	one.Send(2, 0, accepts(1, 3, 1, 10)) // is for node 3
+	one.Send(2, 0, accepts(1, 3, 1, 10)) // addressed to node 3, but sent to node 2
 	one.Send(2, 0, accepts(1, 2, 1, 10))
 	if m := two.rec.messages(t, 1)[0]; m.From != 1 || m.To != 2 {
 		t.Errorf("got %+v", m)
@@ -89,7 +89,7 @@ func TestLargestMessage(t *testing.T) {
 	if !bytes.Equal(got[0].Entries[0].Data, big[0].Entries[0].Data) {
 		t.Error("the bytes differ")
 	}
-	two.Send(1, 0, accepts(2, 1, 1, 0)) // the connection back still works
+	two.Send(1, 0, accepts(2, 1, 1, 0)) // the connection in the opposite direction still works
 	one.rec.messages(t, 1)
 	e := big[0].Entries[0]
 	big[0].Entries = []paxos.Entry{e, e, e}
@@ -204,7 +204,7 @@ func TestWrongNodeAtAddress(t *testing.T) {
 	one, two := start(t, options(t, 1)), start(t, options(t, 2))
 	one.SetPeers([]Peer{{ID: 3, Addr: two.addr}, {ID: 4, Addr: one.addr}})
 	waitReason(t, one, 3, "wrong_node")
-	waitReason(t, one, 4, "wrong_node") // it reached itself
+	waitReason(t, one, 4, "wrong_node") // node 1 dialed its own address
 	waitRefusal(t, two, "wrong_node")
 }
 
