@@ -10,7 +10,7 @@ import (
 
 const mib, gib = 1 << 20, 1 << 30
 
-func TestBudget(t *testing.T) {
+func TestBudgetFollowsConfigurationAndVolume(t *testing.T) {
 	auto := config.Default().Log
 	for name, c := range map[string]struct {
 		log  config.Log
