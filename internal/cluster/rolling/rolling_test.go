@@ -18,7 +18,7 @@ func healthy() api.Status {
 	}}
 }
 
-func TestRestartOrder(t *testing.T) {
+func TestRestartOrderPutsMasterLastAndRequiresHealthyCluster(t *testing.T) {
 	st := healthy()
 	todo, err := restartOrder(st)
 	if err != nil {
@@ -46,7 +46,7 @@ func TestRestartOrder(t *testing.T) {
 }
 
 // The plan selects the members to restart, or refuses the upgrade before any restart.
-func TestUpgradePlan(t *testing.T) {
+func TestUpgradePlanSelectsMembersOrRefuses(t *testing.T) {
 	st := api.Status{Members: []api.MemberStatus{
 		{ID: 1, Name: "a", State: api.StateMaster, Master: true, Alive: true},
 		{ID: 2, Name: "b", State: api.StateFollower, Alive: true}, {ID: 3, Name: "w", State: api.StateWitness, Alive: true},
@@ -95,7 +95,7 @@ func TestUpgradePlan(t *testing.T) {
 	}
 }
 
-func TestPlainRestartKeepsTheSeries(t *testing.T) {
+func TestPlainRestartRefusesNewMySQLSeries(t *testing.T) {
 	for next, refused := range map[string]bool{"9.6.0": false, "9.6.1": false, "9.7.4": true, "": false} {
 		if err := refuseNewSeries([]api.MemberEngine{{Member: 1}, {Member: 2, Running: "9.6.0", Next: next}}); (err != nil) != refused {
 			t.Errorf("with %q installed: %v", next, err)
