@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestServiceOwner(t *testing.T) {
+func TestServiceOwnerFindsUserThatRunsNode(t *testing.T) {
 	u, err := user.Lookup("daemon")
 	if err != nil || os.Geteuid() != 0 {
 		t.Skip("needs root, and the user daemon")

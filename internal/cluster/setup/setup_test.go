@@ -86,7 +86,7 @@ func TestSetupWritesAConfiguration(t *testing.T) {
 	}
 }
 
-func TestSetupSizesFromTheMachine(t *testing.T) {
+func TestSetupDerivesSizesFromMachineResources(t *testing.T) {
 	const gib = 1 << 30
 	for hardware, want := range map[machine]string{
 		{}:                      "pool 128MiB, redo ",
@@ -132,7 +132,7 @@ func TestSetupPromptsForMissingOptions(t *testing.T) {
 }
 
 // An existing configuration may contain an operator's changes, so setup must not overwrite it.
-func TestSetupKeepsAConfiguration(t *testing.T) {
+func TestSetupKeepsExistingConfiguration(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "node.toml")
 	o := Options{ID: 2, Join: Join{Config: path}}
 	if found, err := o.existingConfig(); found || err != nil {
@@ -172,7 +172,7 @@ func TestSetupClaimsTheDataDirectory(t *testing.T) {
 	}
 }
 
-func TestUnitFileWithCustomPaths(t *testing.T) {
+func TestUnitFileUsesCustomPaths(t *testing.T) {
 	if got := serviceOf(packagedProgram, config.PackagedFile, "phxsql", "/var/lib/phxsql"); got != unit {
 		t.Errorf("the default unit differs from the packaged one:\n%s", got)
 	}
@@ -187,7 +187,7 @@ func TestUnitFileWithCustomPaths(t *testing.T) {
 	}
 }
 
-func TestServiceReachesItsDataDirectory(t *testing.T) {
+func TestServiceCanAccessItsDataDirectory(t *testing.T) {
 	for dir, want := range map[string]string{
 		"/usr/local/mysql/data": "ReadWritePaths=\"-/usr/local/mysql/data\"\n",
 		"/mnt/disk 1/100%":      "RequiresMountsFor=\"/mnt/disk 1/100%%\"\n",
@@ -200,7 +200,7 @@ func TestServiceReachesItsDataDirectory(t *testing.T) {
 }
 
 // A join uses the role of its token. A conflicting --role is an error.
-func TestJoinTakesTheTokensRole(t *testing.T) {
+func TestJoinUsesRoleFromToken(t *testing.T) {
 	for _, c := range []struct {
 		role  string
 		named bool
