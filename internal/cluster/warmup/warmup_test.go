@@ -120,7 +120,7 @@ func TestFollowersLoadChangesWithinTheirTimeBudget(t *testing.T) {
 	})
 }
 
-func TestAFillingPoolDoesNotPause(t *testing.T) {
+func TestWarmerDoesNotPauseWhilePoolIsFilling(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		source := &fakePool{}
 		master := warmer(source, nil)
@@ -184,7 +184,7 @@ func TestTransientPagesAreNotLoaded(t *testing.T) {
 	}
 }
 
-func TestSnapshotsWithAndWithoutKeyRanges(t *testing.T) {
+func TestSnapshotsDecodeWithAndWithoutKeyRanges(t *testing.T) {
 	want := sqladmin.WorkingSet{
 		Pages:  sqladmin.PageSet{"shop/orders": {3}},
 		Ranges: map[string][]innodb.IndexRanges{"shop/orders": {{Position: 1, Order: "binary", Ranges: []innodb.Range{{From: []byte{0x80, 0}}}}}},
