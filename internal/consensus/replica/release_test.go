@@ -108,7 +108,7 @@ func TestFirstReleaseLogIsCompatible(t *testing.T) {
 // TestFirstReleaseTornWriteIsRecognized covers batches written by the first release, which do not
 // record their number of blank sectors. A batch with a missing sector must still be treated as a
 // torn write.
-func TestFirstReleaseTornTail(t *testing.T) {
+func TestFirstReleaseTornWriteIsRecognized(t *testing.T) {
 	mem := firstRelease(t)
 	const last = "/log/000000000003.wal"
 	f, err := mem.OpenReadWrite(last)

@@ -136,7 +136,7 @@ func TestTrimProvesChosen(t *testing.T) {
 
 // TestRecoverInfersChosenInstanceFromMembership recovers from a log whose recorded chosen instance
 // is older than its stored membership. The membership's own instance must count as chosen.
-func TestMembershipProvesChosen(t *testing.T) {
+func TestRecoverInfersChosenInstanceFromMembership(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)
 	openSoleLeader(t, l) // instances 1 and 2 are chosen; the stored membership shows this only for instance 1
