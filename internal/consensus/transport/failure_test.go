@@ -16,7 +16,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func TestPeerRestarts(t *testing.T) {
+func TestConnectionResumesAfterPeerRestarts(t *testing.T) {
 	checkLeaks(t)
 	one, two := start(t, options(t, 1)), start(t, options(t, 2))
 	connect(t, one, two)
@@ -37,7 +37,7 @@ func TestPeerRestarts(t *testing.T) {
 	}
 }
 
-func TestPeerMoves(t *testing.T) {
+func TestConnectionFollowsPeerToNewAddress(t *testing.T) {
 	checkLeaks(t)
 	one, two := start(t, options(t, 1)), start(t, options(t, 2))
 	connect(t, one, two)
@@ -50,7 +50,7 @@ func TestPeerMoves(t *testing.T) {
 	waitPeer(t, two, 1, func(s PeerStatus) bool { return !s.Accepted })
 }
 
-func TestPartitionAndHeal(t *testing.T) {
+func TestConnectionResumesAfterPartitionHeals(t *testing.T) {
 	checkLeaks(t)
 	opt1, opt2 := options(t, 1), options(t, 2)
 	for _, o := range []*Options{&opt1, &opt2} {
@@ -121,7 +121,7 @@ func TestSlowReceiverNeverBlocksTheSender(t *testing.T) {
 	b.messages(t, int(before.MessagesOut)+1)
 }
 
-func TestBackoff(t *testing.T) {
+func TestBackoffDoublesUpToMaximum(t *testing.T) {
 	least, most := 50*time.Millisecond, time.Second
 	for attempt, want := range []int{50, 100, 200, 400, 800, 1000, 1000} {
 		w := time.Duration(want) * time.Millisecond

@@ -41,7 +41,7 @@ func TestVotesOvertakeEntriesButHeartbeatsDoNot(t *testing.T) {
 	}
 }
 
-func TestFullQueueRefusesEntriesOnly(t *testing.T) {
+func TestFullQueueRejectsOnlyMessagesWithEntries(t *testing.T) {
 	const limit = 1 << 20
 	o := newOutbox(limit, false)
 	n, size := o.putMessages(0, accepts(1, 2, 100, 64<<10))
@@ -78,7 +78,7 @@ func TestFullQueueRefusesEntriesOnly(t *testing.T) {
 	}
 }
 
-func TestSmallMessagesAreLimited(t *testing.T) {
+func TestQueuedVotesAndHeartbeatsAreLimited(t *testing.T) {
 	o := newOutbox(1<<20, false)
 	votes := make([]paxos.Message, 2*urgentLimit/emptyMessage)
 	for i := range votes {

@@ -33,7 +33,7 @@ func TestMessagesArriveInOrder(t *testing.T) {
 	waitPeer(t, one, 2, func(s PeerStatus) bool { return s.RTT > 0 && s.MessagesOut == n })
 }
 
-func TestGroupsAndAnnouncements(t *testing.T) {
+func TestMessagesOfSeveralGroupsAndAnnouncementsAreDelivered(t *testing.T) {
 	checkLeaks(t)
 	one, two := start(t, options(t, 1)), start(t, options(t, 2))
 	connect(t, one, two)
@@ -63,7 +63,7 @@ func TestGroupsAndAnnouncements(t *testing.T) {
 	})
 }
 
-func TestForgedSenderIsDropped(t *testing.T) {
+func TestMessageWithWrongSenderOrReceiverIsDropped(t *testing.T) {
 	checkLeaks(t)
 	one, two := start(t, options(t, 1)), start(t, options(t, 2))
 	connect(t, one, two)
@@ -78,7 +78,7 @@ func TestForgedSenderIsDropped(t *testing.T) {
 	}
 }
 
-func TestLargestMessage(t *testing.T) {
+func TestLargestEntryIsDeliveredAndOversizedMessageIsDropped(t *testing.T) {
 	checkLeaks(t)
 	one, two := start(t, options(t, 1)), start(t, options(t, 2))
 	connect(t, one, two)
@@ -99,7 +99,7 @@ func TestLargestMessage(t *testing.T) {
 	}
 }
 
-func TestCalls(t *testing.T) {
+func TestCallsReturnResultsAndErrors(t *testing.T) {
 	checkLeaks(t)
 	one, two := start(t, options(t, 1)), start(t, options(t, 2))
 	two.Handle("echo", func(_ context.Context, from paxos.NodeID, p []byte) ([]byte, error) {
@@ -167,7 +167,7 @@ func TestCallEndsWithItsConnection(t *testing.T) {
 	}
 }
 
-func TestWrongSecret(t *testing.T) {
+func TestNodeWithWrongSecretIsRefused(t *testing.T) {
 	checkLeaks(t)
 	one := start(t, options(t, 1))
 	opt := options(t, 2)
@@ -182,7 +182,7 @@ func TestWrongSecret(t *testing.T) {
 	waitRefusal(t, one, "wrong_secret")
 }
 
-func TestWrongCluster(t *testing.T) {
+func TestNodeOfAnotherClusterIsRefused(t *testing.T) {
 	checkLeaks(t)
 	one := start(t, options(t, 1))
 	opt := options(t, 2)
@@ -199,7 +199,7 @@ func TestWrongCluster(t *testing.T) {
 	waitRefusal(t, two, "wrong_cluster")
 }
 
-func TestWrongNodeAtAddress(t *testing.T) {
+func TestWrongNodeAtAddressIsReported(t *testing.T) {
 	checkLeaks(t)
 	one, two := start(t, options(t, 1)), start(t, options(t, 2))
 	one.SetPeers([]Peer{{ID: 3, Addr: two.addr}, {ID: 4, Addr: one.addr}})
@@ -208,7 +208,7 @@ func TestWrongNodeAtAddress(t *testing.T) {
 	waitRefusal(t, two, "wrong_node")
 }
 
-func TestNodeIDUsedByTwoMachines(t *testing.T) {
+func TestSecondMachineWithSameNodeIDIsRefused(t *testing.T) {
 	checkLeaks(t)
 	one, two := start(t, options(t, 1)), start(t, options(t, 2))
 	connect(t, one, two)
@@ -279,7 +279,7 @@ func TestOptionsAreChecked(t *testing.T) {
 	}
 }
 
-func TestCloseIsFinal(t *testing.T) {
+func TestClosedTransportRejectsOperations(t *testing.T) {
 	checkLeaks(t)
 	one, two := start(t, options(t, 1)), start(t, options(t, 2))
 	connect(t, one, two)
