@@ -109,8 +109,8 @@ func TestAbandonFailsProposalsWithErrTermLost(t *testing.T) {
 	}
 }
 
-// TestRecoverInfersChosenInstanceFromTrim trims the log before the newest chosen instance is
-// recorded. Only chosen entries are trimmed, so recovery must count the trimmed entries as chosen.
+// TestTrimProvesChosen trims the log before the newest chosen instance is recorded. Only chosen
+// entries are trimmed, so recovery must count the trimmed entries as chosen.
 func TestTrimProvesChosen(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)
