@@ -15,7 +15,7 @@ var alarms = []string{
 	"transactions taken back that may have been acknowledged", // the same alarm in earlier releases
 	"the server holds transactions that the log does not",
 	"this node's rows differ",
-	"rows taken from the master", // a consistency check repaired them, but they should not have differed
+	"rows taken from the master", // a consistency check repaired the rows, but they should never have differed
 	"new data refused",
 	"replication has stopped",
 	"histories conflict",
@@ -25,11 +25,12 @@ var alarms = []string{
 
 // Alarms that are expected after certain faults.
 const (
-	alarmRestored  = "node is restored" // from another node's data
+	alarmRestored  = "node is restored" // the node's data was replaced with a copy from another node
 	alarmLostState = "this node has lost state and does not vote"
 )
 
-// explained reports whether the faults of this drill make an alarm expected.
+// explained reports whether an alarm is an expected result of the faults that this drill has
+// injected.
 func (r *run) explained(alarm string) bool {
 	return slices.ContainsFunc(r.verdict.Faults, func(b FaultRecord) bool {
 		switch b.Family {
@@ -48,7 +49,8 @@ var crashPrefixes = []string{"panic: ", "fatal error: "}
 // maxAlarmLine is the maximum length of a log line in bytes.
 const maxAlarmLine = 1 << 20
 
-// findAlarms returns the first log line for each unexplained alarm and for each kind of crash.
+// findAlarms scans an agent's log. It returns the first line for each alarm that the injected
+// faults do not explain, and for each kind of crash.
 func findAlarms(path string, explained func(alarm string) bool) ([]string, error) {
 	f, err := os.Open(path)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestAlarmsAreFound(t *testing.T) {
+func TestAlarmsAreFoundInAgentLog(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "node1.log")
 	text := `time=1 level=INFO msg="gate opened" node=1
 time=2 level=ERROR msg="rolled back transactions that may have been acknowledged" node=1 gtids=a:1
@@ -33,7 +33,7 @@ goroutine 1 [running]:
 	}
 }
 
-func TestOnlyDataFaultsExplainAnAlarm(t *testing.T) {
+func TestAlarmIsExpectedOnlyAfterDataFaults(t *testing.T) {
 	for family, want := range map[string]bool{"": false, familyData: true} {
 		r := &run{verdict: &Verdict{Faults: []FaultRecord{{Family: family}}}}
 		for _, alarm := range alarms {

@@ -18,14 +18,15 @@ const (
 	backupTimeout = 5 * time.Minute
 )
 
-// backups makes a drilled cluster write encrypted backups, and injects faults into their target.
+// backups makes the cluster under test write encrypted backups, and injects faults into the backup
+// target.
 type backups struct {
 	*clientGroup
 	c           *Cluster
 	random      *rand.Rand
 	target, key string
 	since       time.Time // every point in time from here on must be restorable
-	faults      int       // like err, valid after Stop
+	faults      int       // number of injected faults; read it, and err, only after Stop
 	err         error
 }
 
@@ -71,7 +72,8 @@ func (b *backups) await(ctx context.Context, at time.Time) error {
 	})
 }
 
-// injectFaults applies each fault once, in random order, and repeats that until Stop.
+// injectFaults injects each kind of backup target fault once, in random order, and repeats this
+// until Stop is called.
 func (b *backups) injectFaults() {
 	faults := []func() error{
 		func() error { return b.unmount("mountpoint") },
@@ -93,7 +95,7 @@ func (b *backups) injectFaults() {
 
 func (b *backups) pause() { wait(b.ctx, time.Duration(b.random.Int64N(int64(2*storeFaultEvery)))) }
 
-// mount atomically points the target at a directory of the cluster.
+// mount atomically points the backup target, which is a symbolic link, at the given directory.
 func (b *backups) mount(dir string) error {
 	if err := os.Symlink(dir, b.target+".new"); err != nil {
 		return err
@@ -121,7 +123,8 @@ func (b *backups) loseLogObject() error {
 	return os.RemoveAll(paths[len(paths)-1-b.random.IntN(min(len(paths), 5))])
 }
 
-// damageFullBackup silently corrupts the newest full backup, unless it is the only one.
+// damageFullBackup silently corrupts the newest full backup. If there are fewer than two full
+// backups, it requests another instead.
 func (b *backups) damageFullBackup() error {
 	manifests := b.objects("copies")
 	if len(manifests) < 2 {
@@ -137,6 +140,6 @@ func (b *backups) damageFullBackup() error {
 }
 
 func (b *backups) requestFullBackup() error {
-	_, _ = b.c.Run(b.ctx, "backup", "now") // refused while the cluster is down
+	_, _ = b.c.Run(b.ctx, "backup", "now") // the error is ignored: the command is refused while the cluster is down
 	return nil
 }

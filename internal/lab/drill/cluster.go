@@ -59,14 +59,15 @@ type Cluster struct {
 	Nodes    Nodes
 	User     string
 	Password string
-	Env      []string // added to the environment of the commands of Run
+	Env      []string // environment variables added to the commands that Run executes
 	clients  *launch.Clients
 	net      *netlab.Lab
 	// awaitCommit waits until a workload's next write is acknowledged. A drill sets it.
 	awaitCommit func(context.Context) error
 }
 
-// New writes the nodes' configuration; nothing runs yet. The caller must Close.
+// New creates a cluster and writes the nodes' configuration files, but starts nothing. The caller
+// must call Close.
 func New(opt Options) (*Cluster, error) {
 	c := &Cluster{opt: opt, User: "app", Password: rand.Text()}
 	if opt.Logf == nil {
@@ -122,7 +123,8 @@ func (c *Cluster) newNode(i int, secret string) (*Node, error) {
 	return n, n.WriteConfig(launch.Settings{BufferPool: c.opt.BufferPool, Cluster: "certificate_lifetime = \"30s\"\n", Extra: c.opt.Extra})
 }
 
-// addresses returns the default ports in a node's network namespace, or else free loopback ports.
+// addresses returns a node's listen addresses: the default ports if the node has its own network
+// namespace, and otherwise free loopback ports.
 func (c *Cluster) addresses(i int) (config.Addresses, error) {
 	if c.net == nil {
 		return launch.FreeAddresses()
@@ -130,8 +132,8 @@ func (c *Cluster) addresses(i int) (config.Addresses, error) {
 	return launch.Addresses(c.net.ClientAddr(i), c.net.PeerAddr(i), [4]int{3306, 3307, 3308, 3309}), nil
 }
 
-// Add creates a node outside the cluster. It has only a configuration file, and not the cluster
-// secret. Node.Join adds it to the cluster. Add does not support Options.Namespaces.
+// Add creates a node that is not a member of the cluster yet. The node has a configuration file,
+// but not the cluster secret. Node.Join makes it a member. Add does not support Options.Namespaces.
 func (c *Cluster) Add(id int) (*Node, error) {
 	n, err := c.newNode(id, fmt.Sprintf("node%d.secret", id))
 	if err != nil {
@@ -281,8 +283,9 @@ func (c *Cluster) waitFor(ctx context.Context, lagging bool) error {
 	return fmt.Errorf("wait until the cluster is healthy: %w\n%s\n%s", err, text, c.Nodes.logTails())
 }
 
-// unhealthy returns why the cluster is not healthy, based on each node's own status, or nil. Unless
-// lagging is set, every node must have applied the log through the master's chosen position.
+// unhealthy returns the reason why the cluster is not healthy, or nil. It uses the status that each
+// node reports for itself. Unless the last argument allows replication lag, every node must have
+// applied the log through the master's chosen position.
 func (c *Cluster) unhealthy(ctx context.Context, lagging bool) error {
 	own := make([]api.MemberStatus, len(c.Nodes))
 	for i, n := range c.Nodes {
@@ -291,7 +294,7 @@ func (c *Cluster) unhealthy(ctx context.Context, lagging bool) error {
 		case err != nil:
 			return err
 		case n.killed != 0 && m.State != api.StateWitness && (m.Engine.PID == n.killed || m.Engine.PID == 0):
-			// An agent reports its former role until the killed process has exited.
+			// The agent keeps reporting its former role until the killed mysqld has exited.
 			return fmt.Errorf("node %d has not restarted its killed server", n.ID)
 		case lostState(m):
 			return fmt.Errorf("node %d does not vote yet", n.ID)

@@ -30,8 +30,8 @@ func (c *Cluster) Compare(ctx context.Context) error {
 	}
 }
 
-// compareOnce compares the nodes once. It sets moving if their GTID sets differed or changed during
-// the comparison, in which case a difference is inconclusive.
+// compareOnce compares the nodes once. The first result is true if their GTID sets differed or
+// changed during the comparison; any difference found is then inconclusive.
 func compareOnce(ctx context.Context, c *Cluster) (moving bool, err error) {
 	first, executed := "", ""
 	for _, n := range c.Nodes.withData() {

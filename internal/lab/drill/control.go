@@ -28,7 +28,8 @@ type plainServer struct {
 	log  *os.File
 }
 
-// plainOptions are the options of a node that affect what clients observe.
+// plainOptions configure the stock server with the same client-visible mysqld options as a cluster
+// node.
 const plainOptions = `[mysqld]
 innodb_buffer_pool_size=64M
 performance_schema=OFF

@@ -27,7 +27,7 @@ type ddl struct {
 	round int
 
 	mu                             sync.Mutex
-	kept, dropped                  []string // tables whose last statement was acknowledged
+	kept, dropped                  []string // tables whose acknowledged last statement left them existing, or dropped them
 	acknowledged, refused, unknown int
 }
 
@@ -47,8 +47,8 @@ const createTableStep = 1
 func (d *ddl) steps(n int) []string {
 	t, u, other := fmt.Sprintf("t%d", n), fmt.Sprintf("'storm%d'@'%%'", n), fmt.Sprintf("%s%d", ddlSchema, n)
 	return []string{
-		// This is a no-op, but a member that replays it late would drop the table that is created
-		// next.
+		// This DROP normally does nothing. But if a member replayed it late, it would drop the
+		// table that the next statement creates.
 		"DROP TABLE IF EXISTS " + t,
 		"CREATE TABLE " + t + " (id INT AUTO_INCREMENT PRIMARY KEY, a INT, b VARCHAR(40) DEFAULT 'x')",
 		"INSERT INTO " + t + " (a) VALUES (1), (2), (3)",
@@ -91,8 +91,8 @@ func (d *ddl) undo(n int) []string {
 	}
 }
 
-// runRound runs one round. A statement may be rejected because it depends on an earlier one whose
-// outcome was unknown; that is not a failure.
+// runRound runs one round of DDL statements. A statement may be rejected because it depends on an
+// earlier statement whose outcome was unknown; that is not a failure.
 func (d *ddl) runRound(conn *sql.Conn) error {
 	d.round++
 	steps := d.steps(d.round)
@@ -108,7 +108,7 @@ func (d *ddl) runRound(conn *sql.Conn) error {
 		case o == Acknowledged && i == createTableStep:
 			d.kept = append(d.kept, table)
 		case i == len(steps)-1 && d.round%2 == 0 && len(d.kept) > 0 && d.kept[len(d.kept)-1] == table && o != Refused:
-			d.kept = d.kept[:len(d.kept)-1] // the DROP TABLE was sent
+			d.kept = d.kept[:len(d.kept)-1] // DROP TABLE was sent, so the table may no longer exist
 			if o == Acknowledged {
 				d.dropped = append(d.dropped, table)
 			}

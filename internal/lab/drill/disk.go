@@ -23,7 +23,8 @@ func (c *Cluster) mountDisks() error {
 		return nil
 	}
 	for _, n := range c.Nodes {
-		// MySQL relies on a journaling file system; the agent does not.
+		// Simulate a journaling file system only for MySQL's files: MySQL relies on journaling, but
+		// the agent does not.
 		d, err := powerloss.Mount(powerloss.Options{Dir: n.DataDir, Store: n.DataDir + ".store", Journal: []string{DataPart}})
 		if err != nil {
 			return err
@@ -45,7 +46,7 @@ func (c *Cluster) closeDisks() error {
 		if n.disk == nil {
 			continue
 		}
-		if text, err := os.ReadFile(filepath.Join(n.DataDir, DataPart, "error.log")); err == nil { // all other files are discarded with the disk
+		if text, err := os.ReadFile(filepath.Join(n.DataDir, DataPart, "error.log")); err == nil { // save mysqld's error log, because the simulated disk is discarded with all its files
 			errs = append(errs, os.WriteFile(n.DataDir+".mysqld.log", text, 0o600))
 		}
 		errs = append(errs, n.disk.Close())
@@ -58,12 +59,12 @@ func (c *Cluster) closeDisks() error {
 func (n *Node) Disk() *powerloss.Disk { return n.disk }
 
 // LosePower cuts the power of the nodes simultaneously: their processes are killed, and unsynced
-// data is lost. If chance is not nil, a random part of that data survives. It requires
-// Options.Disks.
+// data is lost. If a random generator is given, a random part of the unsynced data survives.
+// LosePower requires Options.Disks.
 func (c *Cluster) LosePower(nodes []*Node, chance *rand.Rand) error {
 	var errs []error
 	nodes = slices.DeleteFunc(slices.Clone(nodes), func(n *Node) bool {
-		if n.disk == nil { // a node from Add uses the real disk, which loses nothing
+		if n.disk == nil { // a node created by Cluster.Add uses the real disk, so it loses no data
 			errs = append(errs, n.KillAll())
 		}
 		return n.disk == nil

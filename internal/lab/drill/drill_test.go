@@ -123,7 +123,7 @@ func TestBalanceCheckFindsMismatch(t *testing.T) {
 	}
 }
 
-func TestPauseIsTheLongestGap(t *testing.T) {
+func TestPauseIsLongestGapBetweenAcknowledgments(t *testing.T) {
 	r := &Recorder{acks: []int64{10, 20, 60, 70, 200}}
 	for _, c := range []struct{ from, to, want int64 }{{0, 100, 40}, {15, 65, 40}, {60, 75, 10}, {70, 300, 130}, {71, 90, 19}} {
 		if got := r.Pause(c.from, c.to); int64(got) != c.want {
@@ -157,7 +157,7 @@ func TestHistoryIsWritten(t *testing.T) {
 	}
 }
 
-func TestPhasesAreReadFromALog(t *testing.T) {
+func TestFailoverPhasesAreParsedFromLog(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "node2.log")
 	text := `time=2026-11-22T20:22:04.029Z level=INFO msg="gate opened" node=2 epoch=4
 time=2026-11-22T20:22:04.029Z level=INFO msg="this node is the master" node=2 epoch=4 duration=11.87806s phases.reason="the old leader is gone" phases.elected=837.98ms phases.gate_open=177.84ms
@@ -226,7 +226,7 @@ func TestReportPageShowsFaultsAndFindings(t *testing.T) {
 	}
 }
 
-func TestVerdictString(t *testing.T) {
+func TestVerdictStringStatesOutcome(t *testing.T) {
 	for _, c := range []struct {
 		v    Verdict
 		want string
@@ -242,7 +242,8 @@ func TestVerdictString(t *testing.T) {
 	}
 }
 
-// Users' scripts read verdict.json, and a soak test resumes from the file of an earlier release.
+// The JSON field names must not change: users' scripts read verdict.json, and a soak test can
+// resume from a state file written by an earlier release.
 func TestJSONNamesAreStable(t *testing.T) {
 	text, err := json.Marshal([]any{
 		Verdict{Violations: []string{"v"}, Faults: []FaultRecord{{InjectedAt: 1, RepairedAt: 2, HealthyAt: 3}}},
@@ -298,7 +299,7 @@ func TestPacerSpacesOperations(t *testing.T) {
 	newPacer(0).wait(t.Context()) // returns immediately
 }
 
-func TestResultsOfFaultsThatOverlap(t *testing.T) {
+func TestOverlappingFaultsShareOneResult(t *testing.T) {
 	got := results([]FaultRecord{
 		{Kind: "a", Family: "f", RepairedAt: 10, HealthyAt: 15, Pause: 4},
 		{Kind: "b", Family: "f", Overlap: Concurrent, RepairedAt: 30, Pause: 9},
@@ -316,7 +317,7 @@ func TestResultsOfFaultsThatOverlap(t *testing.T) {
 	}
 }
 
-func TestPercentiles(t *testing.T) {
+func TestPercentileUsesNearestRank(t *testing.T) {
 	var ds []time.Duration
 	for i := range 200 {
 		ds = append(ds, time.Duration(i+1))
@@ -332,7 +333,7 @@ func TestPercentiles(t *testing.T) {
 	}
 }
 
-func TestSoakMarkdownSummary(t *testing.T) {
+func TestSoakSummaryIsFormattedAsMarkdown(t *testing.T) {
 	var st SoakState
 	fault := func(kind, family string, pause time.Duration, outage bool) FaultRecord {
 		return FaultRecord{Kind: kind, Family: family, Pause: pause, Outage: outage, RepairedAt: 1, HealthyAt: 1 + int64(time.Second)}

@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// episode injects one fault or several overlapping ones, repairs them, and waits until the cluster
-// is healthy. It returns false if the cluster does not recover.
+// episode injects one fault or several overlapping faults, repairs them, and waits until the
+// cluster is healthy. It returns false if the cluster does not recover.
 func (r *run) episode(ctx context.Context, planned []Planned) bool {
 	first := len(r.verdict.Faults)
 	var open []func() error // repairs of the faults that are still active
@@ -51,7 +51,7 @@ func (r *run) episode(ctx context.Context, planned []Planned) bool {
 			r.sleep(ctx, p.Gap)
 		}
 	}
-	if !repair() { // faults left active by an interrupt
+	if !repair() { // repair any faults that are still active because the drill was interrupted
 		return false
 	}
 	return r.recover(ctx, first)
@@ -66,7 +66,7 @@ func (r *run) sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-// inject injects one fault and holds it.
+// inject injects one fault and keeps it active for its planned duration.
 func (r *run) inject(ctx context.Context, p Planned, overlaps bool, open *[]func() error) (Fault, bool) {
 	f := p.Fault()
 	master, err := r.masterNow(ctx, overlaps)
@@ -102,7 +102,7 @@ func (r *run) inject(ctx context.Context, p Planned, overlaps bool, open *[]func
 	return f, true
 }
 
-// afterTakeover is how long a fault is held after another node has become the master.
+// afterTakeover is how long a fault stays active after another node has become the master.
 const afterTakeover = 1500 * time.Millisecond
 
 // hold keeps a fault active until a deadline, or until the drill is interrupted. Unless holdsAfterFailover is
@@ -134,8 +134,8 @@ func overlapNote(o Overlap) string {
 	return ", overlap with the next fault: " + string(o)
 }
 
-// masterNow returns the master. While faults overlap there may be none, and it returns any running
-// node instead.
+// masterNow returns the current master. While faults overlap, the cluster may have no master;
+// masterNow then returns any running node.
 func (r *run) masterNow(ctx context.Context, overlaps bool) (*Node, error) {
 	limit := serveTimeout
 	if overlaps {
@@ -191,7 +191,8 @@ func (r *run) recover(ctx context.Context, first int) bool {
 
 func formatSeconds(d time.Duration) string { return fmt.Sprintf("%.2fs", d.Seconds()) }
 
-// check stops the workloads and checks the responses that clients received against every node.
+// check stops the workloads, and verifies that the data on every node matches the responses that
+// clients received.
 func (r *run) check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
@@ -209,12 +210,13 @@ func (r *run) check(ctx context.Context) error {
 	})
 }
 
-// auditFindsNothing runs a consistency check after generated SQL. It must find no difference.
+// auditFindsNothing runs the cluster's own consistency check if the drill included the generated
+// SQL workload. The check must find no difference.
 func (r *run) auditFindsNothing(ctx context.Context) error {
 	if !slices.ContainsFunc(r.loads, func(l Load) bool { _, ok := l.(*sqlLoad); return ok }) {
 		return nil
 	}
-	res, err := api.RunAudit.Call(ctx, r.c.API(), api.AuditRequest{AcceptMaster: []string{api.AllTables}}) // so that an outvoted master is reported here, too
+	res, err := api.RunAudit.Call(ctx, r.c.API(), api.AuditRequest{AcceptMaster: []string{api.AllTables}}) // AcceptMaster makes the result also report a master whose data differs from the majority's
 	if err != nil {
 		return fmt.Errorf("audit: %w", err)
 	}

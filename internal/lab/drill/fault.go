@@ -15,12 +15,13 @@ type Fault struct {
 	Name string
 	// Inject injects the fault. The master argument is the master before the fault.
 	Inject func(ctx context.Context, c *Cluster, master *Node) error
-	// Repair repairs the fault after Hold, and is nil if nothing needs repair. Restarting a killed
-	// process simulates the init system, not an operator.
+	// Repair undoes the fault once Hold has elapsed. It is nil if nothing needs repair. When it
+	// restarts a killed process, it simulates the init system, not a manual intervention.
 	Repair func(ctx context.Context, c *Cluster, master *Node) error
 	// Hold is how long the fault lasts.
 	Hold time.Duration
-	// Outage is set if the cluster cannot serve until Repair.
+	// Outage is set if the fault is expected to make the cluster unavailable until Repair is
+	// called.
 	Outage bool
 }
 
@@ -64,7 +65,8 @@ var (
 			return nil
 		},
 	}
-	// PauseMasterServer pauses the master's mysqld. Its agent keeps running and must detect that.
+	// PauseMasterServer pauses the master's mysqld. The agent keeps running, and must detect that
+	// mysqld hangs.
 	PauseMasterServer = Fault{
 		Name:   "pause the master's mysqld",
 		Inject: func(_ context.Context, _ *Cluster, m *Node) error { return m.PauseServer() },
@@ -110,8 +112,8 @@ func (c *Cluster) other(m *Node) *Node {
 	return c.Nodes[m.ID%len(c.Nodes)]
 }
 
-// promoting returns a node, other than except, that reports being promoted or being the master. It
-// returns nil if there is none.
+// promoting returns a node that reports that it is the master or is being promoted. It skips the
+// given node, and returns nil if no other node qualifies.
 func (c *Cluster) promoting(ctx context.Context, except *Node) *Node {
 	ctx, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
 	defer cancel()
@@ -128,7 +130,8 @@ func (c *Cluster) promoting(ctx context.Context, except *Node) *Node {
 
 func nodeName(n *Node) string { return fmt.Sprint(n.ID) }
 
-// errRefused wraps an operation that the cluster refused, which is not a failure of the drill.
+// errRefused marks the error of an operation that the cluster refused. Such a refusal does not fail
+// the drill.
 var errRefused = errors.New("refused")
 
 func refusal(err error) error {

@@ -6,20 +6,22 @@ import (
 	"time"
 )
 
-// Detecting a stale read requires a command that is sent on an existing connection after its master
-// was deposed. While a master is paused, its active clients are blocked on commands that they sent
-// before the failover, and those may legitimately return old values. Idle clients therefore send
-// nothing until another master has acknowledged a newer write.
+// To detect a stale read, a client must send a command on an existing connection after the master
+// has been deposed. Active clients cannot do that: while the master is paused, they are blocked on
+// commands sent before the failover, which may legitimately return old values. The workload
+// therefore also has idle clients, which send nothing until another master has acknowledged a newer
+// write.
 const (
-	idlePause  = 4 * time.Second        // maximum time between an idle client's operations, which verify its connection
-	silentFor  = 500 * time.Millisecond // a port with no response for this long is silent
+	idlePause  = 4 * time.Second        // maximum time between the operations with which an idle client checks its connection
+	silentFor  = 500 * time.Millisecond // a port counts as silent after this long without a response
 	idleLimit  = 20 * time.Second       // maximum time that an idle client avoids a silent port
 	idlePoll   = 50 * time.Millisecond  // how often an idle client checks its port
 	idleSpread = 250 * time.Millisecond // maximum random delay before reading from a deposed master
 )
 
 // startIdleClient starts a client that keeps its connection mostly idle, especially while the port
-// is silent. Once the port's master is deposed, it reads the most recently written register.
+// does not respond. Once the master behind the port is deposed, the client reads the most recently
+// written register, to detect a stale read.
 func (r *Registers) startIdleClient(site Site, port string, client int) error {
 	return r.client(site, port, registersSchema, time.Millisecond, func(conn *sql.Conn) error {
 		op := r.idle(port)
@@ -47,8 +49,9 @@ func (r *Registers) idle(port string) registerOp {
 	return r.randomOp()
 }
 
-// portState reports whether a port has stopped responding, and whether another port has
-// acknowledged a write that began well after this port's last response.
+// portState reports whether a port has stopped responding, and whether its master has been deposed.
+// The master counts as deposed if another port has acknowledged a write that began well after this
+// port's last response.
 func (r *Registers) portState(port string) (silent, deposed bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

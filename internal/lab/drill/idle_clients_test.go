@@ -17,7 +17,8 @@ func startIdle(t *testing.T, lastResponse time.Duration) (*Registers, <-chan reg
 	return r, got
 }
 
-// longSilent is the time of the last response of a port that is silent from the start.
+// longSilent is a last-response time far enough in the past that the port counts as silent when the
+// test starts.
 const longSilent = -2 * silentFor
 
 func TestIdleClientAvoidsSilentPort(t *testing.T) {

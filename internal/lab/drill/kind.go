@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// Kind is a kind of fault that a schedule can select. To add one, append it to Kinds in an init
+// Kind is a kind of fault that a schedule can select. To add a kind, append it to Kinds in an init
 // function; see kinds_*.go for examples. Node.Heal and Cluster.Heal must be able to undo every
 // fault, so extend them as needed. An error from a fault's Inject counts as a violated guarantee,
-// unless it was created by refusal.
+// unless the error was created by the function refusal.
 type Kind struct {
 	// Name selects this kind, and Family selects a group of kinds.
 	Name, Family string
@@ -24,15 +24,15 @@ type Kind struct {
 	Unsupported func(o Options) string
 	// Prepare, if not nil, adjusts the cluster options for this kind.
 	Prepare func(o *Options)
-	// ViolatedAssumption names the assumption of the failure model that this kind violates, if any. Such a kind
-	// is selected only by its own name, and stale reads are then noted rather than treated as
-	// violations.
+	// ViolatedAssumption names the assumption of the failure model that this kind of fault
+	// violates, if any. If it is set, the kind runs only when requested by name, and the drill
+	// reports stale reads as notes instead of violations.
 	ViolatedAssumption string
-	// OnRequest is set if the kind is selected only by its name or family.
+	// OnRequest excludes the kind from the defaults: it runs only when requested by name or family.
 	OnRequest bool
-	// Make creates one fault of this kind. Its victims depend only on rng and on which node is the
-	// master at injection. Faults can overlap, so it must tolerate nodes that are already down or
-	// paused.
+	// Make creates one fault of this kind. The affected nodes depend only on rng and on which node
+	// is the master when the fault is injected. Faults can overlap, so the fault must tolerate
+	// nodes that are already down or paused.
 	Make func(rng *rand.Rand) Fault
 }
 
@@ -43,7 +43,7 @@ func seconds(from, to float64) [2]time.Duration {
 	return [2]time.Duration{time.Duration(from * float64(time.Second)), time.Duration(to * float64(time.Second))}
 }
 
-// needsNamespaces is the Kind.Unsupported of network faults.
+// needsNamespaces implements Kind.Unsupported for network faults, which require network namespaces.
 func needsNamespaces(o Options) string {
 	if !o.Namespaces {
 		return "it partitions the network, which requires root"

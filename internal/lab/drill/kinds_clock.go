@@ -13,8 +13,9 @@ import (
 // just under 1%, the default of consensus.clock_error.
 const driftPPM = 4_950
 
-// driftApart skews the rate of every clock, so that two of them differ by the allowed maximum. The
-// rates remain until they are next selected, because no guarantee depends on them.
+// driftApart skews the rate of every clock, so that two clocks differ by the allowed maximum. The
+// skew is not repaired, because every guarantee must hold despite it. It lasts until a later fault
+// sets new rates.
 func driftApart(rng *rand.Rand) Fault {
 	return Fault{
 		Name: "clock rates differ by the maximum that is allowed",
@@ -35,8 +36,9 @@ func driftApart(rng *rand.Rand) Fault {
 	}
 }
 
-// jumpAhead advances the master's clock, by about a lease or by much more. A lease that expires
-// early on the leader is safe; a jump on a follower would exceed the allowed clock error.
+// jumpAhead advances the master's clock, by about a lease duration or by much more. Only the
+// master's clock jumps, because it is safe for the leader's lease to expire early. A jump on a
+// follower would exceed the allowed clock error.
 func jumpAhead(rng *rand.Rand) Fault {
 	by := timeBetween(rng, 100*time.Millisecond, 2*time.Second)
 	if rng.IntN(3) == 0 {
@@ -53,8 +55,8 @@ func jumpAhead(rng *rand.Rand) Fault {
 	}
 }
 
-// slowClock slows the master's clock far beyond the allowed error and partitions the master, so
-// that it considers its lease valid while another node holds one.
+// slowClock slows the master's clock far beyond the allowed error, and partitions the master. The
+// master then still considers its lease valid after another node has acquired a lease.
 func slowClock(rng *rand.Rand) Fault {
 	var lost netPaths
 	var victim *Node

@@ -55,8 +55,8 @@ func loseData(name string, at victimSelector) func(*rand.Rand) Fault {
 // maxFloodConnections limits the connections that a connection flood opens.
 const maxFloodConnections = 400
 
-// connectionsPerNode, times the number of nodes, is max_connections in drills with connection
-// floods. It exceeds what the drill's own clients need, whose number is the same on each port.
+// connectionsPerNode sets max_connections in drills with connection floods: the limit is this value
+// times the number of nodes. It exceeds the number of the drill's own clients on each node's ports.
 const connectionsPerNode = 50
 
 // connectionFlood opens connections to the master until it reaches max_connections, and holds them.
@@ -105,7 +105,7 @@ func (c *Cluster) exhaustConnections(ctx context.Context, n *Node) (func(), erro
 	for range maxFloodConnections {
 		conn, err := db.Conn(ctx)
 		if err != nil {
-			break // refused, or there is no master now
+			break // the connection was refused, or there is no master now
 		}
 		conns = append(conns, conn)
 	}

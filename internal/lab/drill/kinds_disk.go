@@ -18,8 +18,8 @@ var (
 	MasterDataFills  = breakDisk("the master's data disk is full", DataPart, powerloss.Fault{Full: true}, onMaster)(nil)
 )
 
-// powerFailure cuts the power of the selected nodes. Half of the time all unsynced data is lost,
-// and otherwise a part of it.
+// powerFailure cuts the power of the selected nodes. In half of the cases all unsynced data is
+// lost; in the other half, only part of it is lost.
 func powerFailure(name string, outage bool, at victimSelector) func(*rand.Rand) Fault {
 	return func(rng *rand.Rand) Fault {
 		var victims []*Node
@@ -55,7 +55,7 @@ func breakDisk(name, part string, f powerloss.Fault, at victimSelector) func(*ra
 			Inject: func(_ context.Context, c *Cluster, m *Node) error {
 				victims = at(c, m, orDefaultRand(rng))
 				for _, n := range victims {
-					if n.disk != nil { // a node from Add has no simulated disk
+					if n.disk != nil { // a node created by Cluster.Add has no simulated disk
 						n.disk.Set(part, f)
 					}
 				}
@@ -66,7 +66,7 @@ func breakDisk(name, part string, f powerloss.Fault, at victimSelector) func(*ra
 	}
 }
 
-// needsDisks is the Kind.Unsupported of disk faults.
+// needsDisks implements Kind.Unsupported for disk faults, which require simulated disks.
 func needsDisks(Options) string {
 	if err := powerloss.Possible(); err != nil {
 		return "it needs simulated disks: " + err.Error()

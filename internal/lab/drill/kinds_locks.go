@@ -10,14 +10,15 @@ import (
 	"time"
 )
 
-// Limits on acquiring a lock. An attempt fails if a table is dropped concurrently.
+// Limits on a client's attempts to acquire a lock. An attempt can fail because a table is dropped
+// concurrently.
 const (
 	lockLimit = 5 * time.Second
 	lockTries = 5
 )
 
-// holdLocks takes locks that block replication on every follower's read-only port, and then kills
-// the master. Readers must not be able to prevent a failover.
+// holdLocks connects to every follower's read-only port, takes locks that block replication, and
+// then kills the master. Readers must not be able to prevent a failover.
 func holdLocks(rng *rand.Rand) Fault {
 	var held []*sql.DB
 	return Fault{
@@ -72,8 +73,8 @@ func (c *Cluster) holdLock(ctx context.Context, n *Node, everything bool) (*sql.
 // have no long-lived locks such as those of prepared XA transactions.
 var lockSchemas = []string{schema, bankSchema, listsSchema, registersSchema}
 
-// takeLock takes a read lock in the only session of a pool: the global one if everything is set,
-// and otherwise one on every table of lockSchemas.
+// takeLock takes a read lock in the only session of a connection pool. If the last argument is
+// true, it takes the global read lock. Otherwise it locks every table in lockSchemas.
 func takeLock(ctx context.Context, db *sql.DB, everything bool) error {
 	tables, err := query(ctx, db, "SELECT CONCAT(table_schema, '.', table_name) FROM information_schema.tables WHERE table_schema IN ('"+
 		strings.Join(lockSchemas, "', '")+"') AND table_type = 'BASE TABLE'")

@@ -26,7 +26,8 @@ func (w netPaths) restore() error {
 	return errors.Join(errs...)
 }
 
-// between returns all paths from one group to another, and the reverse paths if both is true.
+// between returns the network paths from each node of the first group to each node of the second.
+// If the last argument is true, it also returns the reverse paths.
 func between(as, bs []*Node, both bool) netPaths {
 	var w netPaths
 	for _, a := range as {
@@ -58,7 +59,8 @@ func (c *Cluster) without(group []*Node) []*Node {
 	return out
 }
 
-// partition drops the packets on the paths that choose returns.
+// partition creates a fault that drops all packets on the network paths selected by the given
+// function.
 func partition(name string, outage bool, choose func(*Cluster, *Node, *rand.Rand) netPaths) func(*rand.Rand) Fault {
 	return func(rng *rand.Rand) Fault {
 		var lost netPaths

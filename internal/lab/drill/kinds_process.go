@@ -39,7 +39,8 @@ func onMajority(c *Cluster, _ *Node, rng *rand.Rand) []*Node {
 
 func onAll(c *Cluster, _ *Node, rng *rand.Rand) []*Node { return shuffled(c, nil, rng) }
 
-// processFault applies do to each selected node, and later heals those nodes.
+// processFault creates a fault that calls the given function on each selected node. The repair
+// heals those nodes.
 func processFault(name string, outage bool, at victimSelector, do func(*Node) error) func(*rand.Rand) Fault {
 	return func(rng *rand.Rand) Fault {
 		var victims []*Node
@@ -49,7 +50,7 @@ func processFault(name string, outage bool, at victimSelector, do func(*Node) er
 				victims = at(c, m, rng)
 				return Nodes(victims).each(func(n *Node) error {
 					if !n.Running() {
-						return nil // an earlier fault has killed it
+						return nil // an earlier fault has already killed this node
 					}
 					return do(n)
 				})
@@ -142,7 +143,7 @@ func crawl(rng *rand.Rand) Fault {
 			}
 			short, cancel := context.WithTimeout(ctx, takeoverLimit)
 			defer cancel()
-			_ = Eventually(short, func() error { return c.MasterBesides(short, m) }) // overlapping faults may prevent it
+			_ = Eventually(short, func() error { return c.MasterBesides(short, m) }) // the error is ignored: overlapping faults may prevent the failover
 			wait(ctx, time.Duration(500+rng.IntN(2000))*time.Millisecond)            // let clients see the failover and use their old connections
 			for range 200 {
 				if err := m.pulse(ctx, time.Duration(2+rng.IntN(10))*time.Millisecond, time.Duration(30+rng.IntN(470))*time.Microsecond); err != nil {
@@ -155,8 +156,8 @@ func crawl(rng *rand.Rand) Fault {
 	}
 }
 
-// pulse pauses the agent for one duration and then lets it run for another. It ignores an agent
-// that is not running or exits meanwhile.
+// pulse pauses the agent for the first duration, and then lets it run for the second. It is not an
+// error if the agent is not running or exits meanwhile.
 func (n *Node) pulse(ctx context.Context, stopped, running time.Duration) error {
 	if !n.Running() {
 		return nil
@@ -172,8 +173,8 @@ func (n *Node) pulse(ctx context.Context, stopped, running time.Duration) error 
 	return nil
 }
 
-// ignoreExited discards the error of signaling an agent that has already exited, as it does when
-// its disk fails.
+// ignoreExited discards an error from sending a signal if the agent has already exited. An agent
+// exits, for example, when its disk fails.
 func (n *Node) ignoreExited(err error) error {
 	if errors.Is(err, os.ErrProcessDone) || !n.Running() {
 		return nil

@@ -15,15 +15,16 @@ import (
 // familySnapshot is the family of faults in which a node starts from an older copy of its disk.
 const familySnapshot = "snapshot"
 
-// settleTime is how long the cluster stays healthy so that all members record a node's start.
+// settleTime is how long the cluster is left healthy after a node starts, so that all other members
+// record that start.
 const settleTime = 2 * time.Second
 
-// exposureTime is how long writes continue, after the first one, while only a bare majority stores
-// them.
+// exposureTime is how long clients keep writing while only a bare majority of the nodes is up. It
+// is measured from the first acknowledged write.
 const exposureTime = 1500 * time.Millisecond
 
-// copyDir replaces the content of a directory with that of another one. The directory itself stays,
-// because it can be a mount point.
+// copyDir replaces the contents of the destination directory with a copy of the source directory's
+// contents. The destination directory itself is kept, because it can be a mount point.
 func copyDir(ctx context.Context, from, to string) error {
 	entries, err := os.ReadDir(to)
 	if errors.Is(err, os.ErrNotExist) {
@@ -71,7 +72,8 @@ func killAndWait(ctx context.Context, n *Node) error {
 	})
 }
 
-// healAndSettle starts all nodes, and returns when all vote and have recorded each other's starts.
+// healAndSettle starts all nodes. It returns when every node is voting and has recorded the latest
+// start of every other node.
 func (c *Cluster) healAndSettle(ctx context.Context) error {
 	if err := c.Heal(); err != nil {
 		return err
@@ -83,7 +85,8 @@ func (c *Cluster) healAndSettle(ctx context.Context) error {
 	return nil
 }
 
-// diskFault is a node with a snapshot of its disk that all members know to be outdated.
+// diskFault holds the node whose disk is to be reverted, and a snapshot of that disk. All members
+// know that the snapshot is outdated.
 type diskFault struct {
 	c      *Cluster
 	victim *Node
@@ -96,9 +99,9 @@ func (f *diskFault) save(ctx context.Context) error {
 	return SaveDisk(ctx, f.victim, dir)
 }
 
-// revertToMinority commits writes while a minority is down. It then kills all nodes, and starts
-// only that minority and the victim, reverted to a snapshot. They form a quorum that lacks those
-// writes.
+// revertToMinority commits writes while a minority of the nodes is down, and then kills all nodes.
+// It reverts the victim's disk to a snapshot, and starts only the victim and that minority.
+// Together they form a quorum that lacks the committed writes.
 func (f *diskFault) revertToMinority(ctx context.Context, rng *rand.Rand, snapshot string) error {
 	others := slices.DeleteFunc(slices.Clone(f.c.Nodes), func(n *Node) bool { return n == f.victim })
 	rng.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
@@ -119,8 +122,9 @@ func (f *diskFault) revertToMinority(ctx context.Context, rng *rand.Rand, snapsh
 	return awaitRestart(ctx, func() error { return f.abstains(ctx, behind) })
 }
 
-// abstains returns an error unless the victim knows that it has lost state, and the servers of the
-// minority run. Only then could one of them become the master.
+// abstains checks two conditions: the victim has detected that it lost state, and mysqld is running
+// on the nodes that missed the writes. Without a running mysqld, none of those nodes could become
+// the master anyway.
 func (f *diskFault) abstains(ctx context.Context, behind Nodes) error {
 	for _, n := range append(Nodes{f.victim}, behind...) {
 		switch m, err := n.Self(ctx); {
@@ -184,7 +188,8 @@ func revertDisk(ctx context.Context, f *diskFault, rng *rand.Rand) error {
 	return f.revertToMinority(ctx, rng, f.saved[0])
 }
 
-// duplicateDisk runs the snapshot as the member until it votes, and then the original disk again.
+// duplicateDisk simulates two copies of one member's disk. It runs the member from the snapshot
+// until the member votes, and then switches back to the original disk.
 func duplicateDisk(ctx context.Context, f *diskFault, rng *rand.Rand) error {
 	if err := f.save(ctx); err != nil {
 		return err

@@ -21,15 +21,16 @@ const (
 	LargestTransaction = 200 << 20
 	// DefaultLarge is the default of Plan.Large, in bytes.
 	DefaultLarge   = 24 << 20
-	largeKept      = 3 // older ones are deleted
+	largeKept      = 3 // number of transactions whose rows are kept; older rows are deleted
 	largeLimit     = 90 * time.Second
 	largePause     = 4 * time.Second // minimum pause between two transactions
 	largeShare     = 5               // the pause is also at least this multiple of the last transaction's duration
 	largeReadPause = 1500 * time.Millisecond
 )
 
-// large writes large multi-row transactions one at a time, and deletes the oldest. Readers on every
-// port must see either all rows of a transaction or none.
+// large is a workload that writes large multi-row transactions one at a time, and deletes the rows
+// of the oldest transaction. Readers on every port must see either all rows of a transaction or
+// none.
 type large struct {
 	*clientGroup
 	site   Site
@@ -41,11 +42,11 @@ type large struct {
 	deleted     map[int64]Outcome // outcome of the delete; 0 if none was sent
 	next        int64
 	oldest      int64
-	bytes       int64 // acknowledged
+	bytes       int64 // total size of the acknowledged transactions
 	reads       int
 	violations  []string
 	pausedUntil time.Time // the writer is idle until then
-	maxRows     int64     // per transaction
+	maxRows     int64     // maximum number of rows per transaction
 }
 
 func startLarge(ctx context.Context, s Site) (Load, error) {
@@ -73,7 +74,8 @@ func startLarge(ctx context.Context, s Site) (Load, error) {
 	return l, nil
 }
 
-// write writes the next transaction, or deletes the oldest if there are too many.
+// write inserts the next large transaction. If too many are stored, it deletes the rows of the
+// oldest transaction instead.
 func (l *large) write(conn *sql.Conn) error {
 	l.mu.Lock()
 	rest, many := time.Until(l.pausedUntil), l.next-l.oldest >= largeKept
@@ -97,7 +99,7 @@ func (l *large) insert(conn *sql.Conn) error {
 	l.next++
 	id, n := l.next, l.maxRows/4+l.random.Int64N(l.maxRows-l.maxRows/4+1)
 	n = max(1, n)
-	l.rows[id], l.written[id] = n, Unknown // readers may see it from now on
+	l.rows[id], l.written[id] = n, Unknown // record the transaction first, because readers may see it as soon as it is sent
 	l.mu.Unlock()
 	begin := l.site.Rec.Now()
 	o, err := transactionWithin(largeLimit, conn, func(ctx context.Context) error {
@@ -189,7 +191,8 @@ func (l *large) Check(ctx context.Context) (Finding, error) {
 	return f, nil
 }
 
-// check checks the recorded outcomes against a node's counts of intact rows.
+// check compares the recorded outcome of each transaction with the number of its intact rows on a
+// node.
 func (l *large) check(node int, good map[int64]int64) []string {
 	found := map[string][]int64{}
 	for id, o := range l.written {

@@ -35,7 +35,7 @@ var (
 	serializable   = listLevel{"serializable", "ser", "SERIALIZABLE", history.Serializable}
 )
 
-// lists runs transactions that append unique values to lists and read lists.
+// lists is a workload whose transactions append unique values to lists, and read the lists back.
 type lists struct {
 	*clientGroup
 	site   Site
@@ -112,7 +112,7 @@ func (l *lists) runTxn(conn *sql.Conn, client int) error {
 	return err
 }
 
-// step appends or reads.
+// step runs one operation of a transaction: it either appends to a list or reads a list.
 func (l *lists) step(ctx context.Context, conn *sql.Conn) (history.Op, error) {
 	era := l.next.Load() / valuesPerEra
 	key := era*listKeys + l.random.Int64N(listKeys)
@@ -174,7 +174,7 @@ func (l *lists) Check(ctx context.Context) (Finding, error) {
 		names := r.Names(r.Forbidden)
 		f.Violations = append(f.Violations, fmt.Sprintf("the lists of node %d show: %s", p.Node, names))
 		if names == reported {
-			continue // same as on the previous node; Cluster.Compare detects members that differ
+			continue // the lists equal the previous node's, which were checked; Cluster.Compare detects members that differ
 		}
 		reported = names
 		for _, a := range r.Forbidden {

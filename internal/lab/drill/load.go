@@ -45,8 +45,8 @@ type Site struct {
 	Rec    *Recorder
 	Dir    string // output directory for reports
 	Pace   *pacer // rate limit shared by all clients; nil for none
-	// StaleReads is set if stale reads are not violations, because some fault exceeds the cluster's
-	// failure model.
+	// StaleReads is set if stale reads are tolerated, because the drill includes a fault that is
+	// outside the cluster's failure model.
 	StaleReads bool
 	Large      int64 // size of the largest transactions, bytes; 0: DefaultLarge
 	Seed       uint64
@@ -164,8 +164,9 @@ func (c *clientGroup) Stop() {
 	c.wg.Wait()
 }
 
-// client starts a client of a port. It calls step repeatedly with a random delay of up to pause,
-// and reconnects when step fails.
+// client starts a client goroutine that connects to a port. The client calls the step function
+// repeatedly, with a random delay between calls of at most the given pause. It reconnects when a
+// step fails.
 func (c *clientGroup) client(s Site, addr, database string, pause time.Duration, step func(*sql.Conn) error, with ...Setting) error {
 	db, err := s.Target.Open(addr, database, with...)
 	if err != nil {
@@ -204,9 +205,9 @@ func connect(ctx context.Context, db *sql.DB) (*sql.Conn, error) {
 	return db.Conn(ctx)
 }
 
-// transaction runs do between START TRANSACTION and COMMIT. A failure before COMMIT is sent means
-// that the transaction certainly did not commit. An error means that the connection is no longer
-// usable.
+// transaction calls the given function between START TRANSACTION and COMMIT. If anything fails
+// before COMMIT is sent, the transaction has certainly not committed. A returned error means that
+// the connection is no longer usable.
 func transaction(conn *sql.Conn, do func(ctx context.Context) error) (Outcome, error) {
 	return transactionWithin(writeTimeout, conn, do)
 }

@@ -17,7 +17,8 @@ const (
 	registersIdle     = 10 // idle clients per port
 )
 
-// startSet starts the Workload as one of several loads.
+// startSet starts the "set" workload, which inserts single rows. It adapts the type Workload to the
+// Load interface.
 func startSet(ctx context.Context, s Site) (Load, error) {
 	w, err := startWorkload(ctx, &Workload{target: s.Target, rec: s.Rec, pace: setPace, pacer: s.Pace})
 	return (*setLoad)(w), err
@@ -86,7 +87,7 @@ func formatViolations(node int, what string, found map[string][]int64) []string 
 	return violations
 }
 
-// startRegisters starts the Registers as one of several loads.
+// startRegisters starts the Registers workload, and adapts it to the Load interface.
 func startRegisters(ctx context.Context, s Site) (Load, error) {
 	r, err := startRegistersOf(ctx, &Registers{target: s.Target, random: s.random("registers"), rec: s.Rec, dir: s.Dir,
 		lifetime: registersLifetime, pause: registersPause, pacer: s.Pace, idleClients: registersIdle, staleReads: s.StaleReads}, registersPorts)

@@ -40,7 +40,8 @@ func newLogPipe(to io.Writer) (*logPipe, error) {
 	return p, nil
 }
 
-// copyTo returns when all write ends are closed, or at the deadline that close sets.
+// copyTo copies the pipe's contents to the writer. It returns when all write ends of the pipe are
+// closed, or at the deadline that the close method sets.
 func (p *logPipe) copyTo(to io.Writer) {
 	defer close(p.done)
 	buf := make([]byte, logChunkSize)
@@ -122,8 +123,8 @@ func (n *Node) StallLog(ctx context.Context) error {
 	return n.pipe.stall(ctx)
 }
 
-// hangLog stalls the master's log output and partitions the master. It learns that it is deposed,
-// but blocks before it has closed its sessions.
+// hangLog stalls the master's log output and partitions the master. The master learns that it is
+// deposed, but blocks while logging, before it has closed its client sessions.
 func hangLog(*rand.Rand) Fault {
 	var lost netPaths
 	return Fault{

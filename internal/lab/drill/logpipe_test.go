@@ -42,7 +42,7 @@ func TestStalledLogPipeBlocksWrites(t *testing.T) {
 	default:
 	}
 	p.release()
-	p.release() // changes nothing
+	p.release() // a second release is a no-op
 	if err := <-second; err != nil {
 		t.Error(err)
 	}

@@ -27,7 +27,7 @@ const stopTimeout = 40 * time.Second
 // Node is one node of a cluster: an agent and its server.
 type Node struct {
 	launch.Node
-	Witness bool     // it has no server; set by the caller that makes it a witness
+	Witness bool     // the node has no mysqld; set by the caller that makes the node a witness
 	Env     []string // added to the environment of the agent
 
 	cluster  *Cluster
@@ -35,7 +35,7 @@ type Node struct {
 	client   *api.Client
 	agent    *launch.Process // nil before the first start
 	paused   bool
-	hung     bool // its server is paused
+	hung     bool // the node's mysqld is paused
 	killed   int  // process ID of the last server that KillServer ended
 	clock    clock
 	dataLost bool     // its data was deleted, and the cluster has not been healthy since
@@ -45,8 +45,8 @@ type Node struct {
 // Start starts the node's agent.
 func (n *Node) Start() error { return n.run("server", "--config", n.ConfigFile) }
 
-// Join starts a node from Add with "phxsql join", as a user would. It does not wait for the join to
-// complete.
+// Join starts a node that was created by Cluster.Add. It runs "phxsql join", as a user would, and
+// does not wait for the join to complete.
 func (n *Node) Join(token string, args ...string) error {
 	path := n.cluster.path(fmt.Sprintf("node%d.token", n.ID))
 	if err := os.WriteFile(path, []byte(token), 0o600); err != nil {
@@ -61,7 +61,8 @@ func (n *Node) Join(token string, args ...string) error {
 	return n.run(args...)
 }
 
-// TakeAddress assigns the peer address of old to a node that has not been started yet.
+// TakeAddress gives the first node, which must not have been started yet, the peer address of the
+// second node.
 func TakeAddress(n, old *Node) error {
 	text, err := os.ReadFile(n.ConfigFile)
 	if err != nil {
@@ -244,7 +245,7 @@ func (n *Node) Heal() error {
 	}
 	if n.hung {
 		n.hung = false
-		if pid, err := n.ServerPID(); err == nil { // else it was killed meanwhile
+		if pid, err := n.ServerPID(); err == nil { // an error means that mysqld was killed meanwhile
 			if err := ignoreGone(syscall.Kill(pid, syscall.SIGCONT)); err != nil {
 				return fmt.Errorf("resume server of node %d: %w", n.ID, err)
 			}

@@ -127,7 +127,8 @@ func newPage(v *Verdict, acks []int64, end int64) *page {
 	return p
 }
 
-// promotions gives each phase a column.
+// promotions builds the report's table of promotions, with a row for each failover and a column for
+// each phase.
 func (p *page) promotions(fs []Failover) {
 	for _, f := range fs {
 		at := 0
@@ -136,7 +137,7 @@ func (p *page) promotions(fs []Failover) {
 				at = i + 1
 				continue
 			}
-			p.Phases = slices.Insert(p.Phases, at, ph.Name) // after the preceding phase
+			p.Phases = slices.Insert(p.Phases, at, ph.Name) // insert the new column after the preceding phase's column
 			at++
 		}
 	}

@@ -12,7 +12,7 @@ import (
 // Failover is a promotion, parsed from the new master's log.
 type Failover struct {
 	Node   int       `json:"node"`
-	Open   time.Time `json:"open"` // when the gate opened to clients
+	Open   time.Time `json:"open"` // when the new master began to admit clients
 	Reason string    `json:"reason"`
 	Took   string    `json:"took"`
 	Phases []Phase   `json:"phases"`
@@ -24,12 +24,13 @@ type Phase struct {
 	Took string `json:"took"`
 }
 
-// firstCommit is the phase from the open gate to the first acknowledged write.
+// firstCommit names the last phase of a failover: from when the new master admits clients until the
+// first acknowledged write.
 const firstCommit = "first_commit"
 
-// addFirstCommits adds the firstCommit phase to failovers, which must be in chronological order.
-// The acks are nanoseconds since begun. A failover gets no such phase if the next one occurred
-// before any write was acknowledged.
+// addFirstCommits adds the firstCommit phase to each failover. The failovers must be in
+// chronological order. Acknowledgment times are in nanoseconds since the given start time. The
+// phase is omitted if the next failover occurred before any write was acknowledged.
 func addFirstCommits(fs []Failover, begun time.Time, acks []int64) {
 	acks = slices.Sorted(slices.Values(acks))
 	for i := range fs {
@@ -43,8 +44,8 @@ func addFirstCommits(fs []Failover, begun time.Time, acks []int64) {
 	}
 }
 
-// phaseTimes returns the durations of each phase across all failovers. The key "all" is the total
-// time until the gate opened.
+// phaseTimes returns the durations of each phase across all failovers. The key "all" holds the
+// total time until the new master admitted clients.
 func phaseTimes(fs []Failover) map[string][]time.Duration {
 	out := map[string][]time.Duration{}
 	add := func(name, took string) {
@@ -90,7 +91,7 @@ func parseFailover(node int, line string) Failover {
 	for _, a := range attributes(line) {
 		switch name, phase := strings.CutPrefix(a[0], "phases."); {
 		case a[0] == "time":
-			f.Open, _ = time.Parse(time.RFC3339Nano, a[1]) // on error it is zero, and is not shown on the timeline
+			f.Open, _ = time.Parse(time.RFC3339Nano, a[1]) // on error the time is zero, and the failover is not shown on the timeline
 		case a[0] == "duration":
 			f.Took = a[1]
 		case name == "reason":

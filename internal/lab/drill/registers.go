@@ -19,11 +19,11 @@ import (
 
 // Parameters of the Registers workload.
 const (
-	registers        = 6 // rows
+	registers        = 6 // number of registers (table rows) in use at a time
 	clientsPerPort   = 10
 	registerTimeout  = 6 * time.Second       // per operation; after a timeout the outcome is unknown
 	registerPause    = 60 * time.Millisecond // maximum time between two operations of a client
-	linearizeTimeout = 90 * time.Second      // for the search that visualizes a violation
+	linearizeTimeout = 90 * time.Second      // time limit for the search that visualizes a linearizability violation
 	registersSchema  = "registers"
 )
 
@@ -40,14 +40,14 @@ type Registers struct {
 	pause       time.Duration // longest time between two operations of a client
 	pacer       *pacer        // rate limit shared with other workloads; nil for none
 	staleReads  bool          // stale reads are not violations
-	idleClients int           // clients per port that wait for its master to be deposed
+	idleClients int           // number of clients per port that stay idle until the master is deposed
 	begun       time.Time
-	next        atomic.Int64 // every value is written once
+	next        atomic.Int64 // generates the values to write, so that each value is unique
 
 	mu           sync.Mutex
 	history      []porcupine.Operation
 	pending      int              // writes of unknown outcome
-	acked        ackedWrite       // the newest
+	acked        ackedWrite       // the newest acknowledged write
 	lastResponse map[string]int64 // time of each port's last response
 	// staleReadProbes counts the reads sent on connections that were opened before a failover.
 	staleReadProbes int
@@ -133,9 +133,9 @@ func (r *Registers) execute(conn *sql.Conn, port string, client int, op register
 	}
 	switch {
 	case err != nil && (!op.write || classify(err) == Refused):
-		return err // it had no effect and returned no value
+		return err // the operation had no effect and returned no value, so it is left out of the history
 	case err != nil:
-		end = math.MaxInt64 // it may take effect at any time, or never
+		end = math.MaxInt64 // the write may take effect at any later time, or never
 		r.pending++
 		client = 1000 + len(r.history) // use a new client ID, because the real client continues with other operations
 	case op.write && call >= r.acked.began:
@@ -145,8 +145,9 @@ func (r *Registers) execute(conn *sql.Conn, port string, client int, op register
 	return err
 }
 
-// base returns the first of the registers in use. A write with an unknown outcome makes all later
-// checking of its register more expensive, so the workload periodically moves to new registers.
+// base returns the key of the first register currently in use. The workload periodically moves to
+// new registers, because a write with an unknown outcome makes all later checks of its register
+// more expensive.
 func (r *Registers) base() int {
 	if r.lifetime == 0 {
 		return 0

@@ -8,12 +8,14 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// Every value is written once, so each read names its write, and linearizability can be decided
-// without a search (Gibbons and Korach, "Testing Shared Memories", 1997). A search takes exponential
-// time in the number of writes whose outcome is unknown.
+// Every value is written only once, so the value that a read returns identifies the write.
+// Linearizability can therefore be decided without a search (Gibbons and Korach, "Testing Shared
+// Memories", 1997). A search would take exponential time in the number of writes whose outcome is
+// unknown.
 
-// zone spans a write and the reads of its value. If the first return precedes the last call, the
-// register must hold the value throughout that interval; otherwise at some moment of it.
+// zone is the time interval between the earliest return and the latest call among a write and the
+// reads of its value. If the earliest return precedes the latest call, the register must hold the
+// value throughout the interval. Otherwise it must hold the value at some moment in the interval.
 type zone struct {
 	written, firstReturn, lastCall int64
 }

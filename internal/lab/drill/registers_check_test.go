@@ -10,8 +10,9 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// The oracle is porcupine's exhaustive search, on short histories with many equal times.
-func TestLinearizableAgreesWithASearch(t *testing.T) {
+// The results are compared with porcupine's exhaustive search, on short histories in which many
+// timestamps are equal.
+func TestLinearizabilityCheckAgreesWithExhaustiveSearch(t *testing.T) {
 	random := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
 	verdicts := map[bool]int{}
 	for range 20_000 {

@@ -20,11 +20,13 @@ import (
 // restoreLimit bounds one restore, including the start of its cluster.
 const restoreLimit = 10 * time.Minute
 
-// restores restores a drill's backups to points in time and compares each with the history.
+// restores verifies a drill's backups. It restores them to several points in time, and compares
+// each restored database with the clients' history.
 type restores struct {
 	*backups
 	history timeline
-	// The restore to the time end must match finalState, which describes the drilled cluster.
+	// finalState describes the cluster's data at the end of the drill. A restore to that end time
+	// must produce the same state.
 	end        time.Time
 	finalState string
 }
@@ -99,7 +101,8 @@ func covered(ranges []api.BackupRange, from, to time.Time) bool {
 	return slices.ContainsFunc(ranges, func(r api.BackupRange) bool { return !from.Before(r.From) && !to.After(r.To) })
 }
 
-// choose returns the end of the drill and random listed points from the time under load.
+// choose returns the points in time to restore: the end of the drill, and random times that the
+// backups cover and at which the workloads were running.
 func (r *restores) choose(n int, ranges []api.BackupRange, until time.Time) []time.Time {
 	points := []time.Time{r.end}
 	for attempts := 1000 * n; len(points) < n && attempts > 0; attempts-- {
@@ -133,7 +136,7 @@ func (r *restores) check(ctx context.Context, points []time.Time, interrupted fu
 			return nil
 		})
 	}
-	_ = group.Wait() // failures are in the finding
+	_ = group.Wait() // failures are recorded in the Finding, not returned
 	f.Summary = fmt.Sprintf("%d points in time restored, started and compared; %d faults in the backup target", f.Acked, r.faults)
 	return f
 }

@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// Result summarizes how the cluster handled one fault, or several overlapping ones.
+// Result summarizes how the cluster handled one fault, or several overlapping faults.
 type Result struct {
 	Fault    string
 	Family   string        `json:",omitempty"`
-	Outage   bool          `json:",omitempty"` // the cluster need not serve before the repair
+	Outage   bool          `json:",omitempty"` // the cluster may be unavailable until the fault is repaired
 	Pause    time.Duration // longest time without an acknowledged write
 	Recovery time.Duration `json:"Back"` // from the repair until every node was healthy
 }
@@ -39,8 +39,8 @@ func evidence(loads []Load, v *Verdict) []string {
 	return out
 }
 
-// overlapping is the family of overlapping faults, whose downtime cannot be attributed to one of
-// them.
+// overlapping is the family name under which overlapping faults are reported, because their
+// downtime cannot be attributed to a single fault.
 const overlapping = "several at once"
 
 // results returns the timings of all episodes from which the cluster recovered.

@@ -20,8 +20,8 @@ import (
 // The limits of a drill.
 const (
 	startTimeout   = 2 * time.Minute
-	serveTimeout   = 60 * time.Second  // from the repair, or from a fault that leaves a majority, to the first commit
-	healthyTimeout = 120 * time.Second // from the repair until every node is healthy
+	serveTimeout   = 60 * time.Second  // time limit for the first commit after a repair, or after a fault that leaves a majority running
+	healthyTimeout = 120 * time.Second // time limit for all nodes to become healthy after a repair
 	checkTimeout   = 4 * time.Minute
 	DefaultFaults  = 20 // number of faults if neither a count nor a duration is given
 )
@@ -32,14 +32,15 @@ const historyFile = "history.jsonl"
 // Plan configures a drill.
 type Plan struct {
 	Seed   uint64
-	Faults int           // 0: as many as fit into For
-	For    time.Duration // 0: until Faults are done; a fault in progress is always completed
+	Faults int           // number of faults to inject; 0 means as many as fit into the duration For
+	For    time.Duration // duration of the drill, or 0 for no limit; a fault in progress is always completed
 	Each   int           // if not 0, inject each kind this many times without overlap, instead of at random
 	Loads  []LoadKind
 	Kinds  []Kind
 	Rate   int   // total operations per second; 0: unlimited
 	Large  int64 // size of the largest transactions, bytes; 0: DefaultLarge
-	// Restores is the number of points in time to restore from backups afterward; 0 makes no backups.
+	// Restores is the number of points in time to restore from backups after the drill. If it is 0,
+	// the drill makes no backups.
 	Restores int
 	// Out is the directory of the report.
 	Out string
@@ -53,7 +54,7 @@ type FaultRecord struct {
 	N          int           `json:"n"`
 	Kind       string        `json:"kind"`
 	Family     string        `json:"family"`
-	Outage     bool          `json:"outage,omitempty"` // the cluster need not serve until the repair
+	Outage     bool          `json:"outage,omitempty"` // the cluster may be unavailable until the fault is repaired
 	Text       string        `json:"text"`
 	Master     int           `json:"master"` // the master before the fault; 0 if there was none
 	Overlap    Overlap       `json:"overlap,omitempty"`
@@ -292,7 +293,7 @@ func (r *run) report() error {
 		if err := copyFile(n.LogFile, filepath.Join(r.plan.Out, filepath.Base(n.LogFile))); err != nil {
 			return err
 		}
-		for _, path := range []string{filepath.Join(n.DataDir, DataPart, "error.log"), n.DataDir + ".mysqld.log"} { // the second exists after closeDisks
+		for _, path := range []string{filepath.Join(n.DataDir, DataPart, "error.log"), n.DataDir + ".mysqld.log"} { // closeDisks saves the error log under the second path
 			if err := copyFile(path, filepath.Join(r.plan.Out, fmt.Sprintf("node%d.mysqld.log", n.ID))); err != nil && !errors.Is(err, os.ErrNotExist) {
 				return err
 			}

@@ -11,17 +11,17 @@ type Overlap string
 
 // Values of Overlap.
 const (
-	NoOverlap    Overlap = ""              // after the cluster is healthy again
-	DuringRepair Overlap = "during repair" // shortly after this one is repaired, while nodes recover
-	Concurrent   Overlap = "on top"        // while this one is active; both are repaired together
+	NoOverlap    Overlap = ""              // the next fault begins after the cluster is healthy again
+	DuringRepair Overlap = "during repair" // the next fault begins shortly after this fault's repair, while nodes recover
+	Concurrent   Overlap = "on top"        // the next fault begins while this fault is active; both are repaired together
 )
 
 // Planned is a fault of a schedule.
 type Planned struct {
 	Kind    Kind
 	Hold    time.Duration
-	Overlap Overlap       // how the next fault follows
-	Gap     time.Duration // before the next fault
+	Overlap Overlap       // whether and how the next fault overlaps this fault
+	Gap     time.Duration // delay before the next fault
 	Seed    uint64        // seed for the fault's random choices
 }
 

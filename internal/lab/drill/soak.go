@@ -17,9 +17,9 @@ import (
 // so that a later call resumes where an earlier one stopped.
 type Soak struct {
 	Dir    string
-	Faults int           // total over all calls
-	Chunk  int           // faults on one cluster
-	For    time.Duration // begin no chunk after this time; 0: no limit
+	Faults int           // total number of faults, over all calls of Run
+	Chunk  int           // number of faults per chunk; each chunk runs on a fresh cluster
+	For    time.Duration // no new chunk starts after this much time; 0 means no limit
 	// Plan makes the plan of a chunk; Seed, Faults and Out are set by the soak.
 	Plan func(seed uint64, faults int) (Plan, error)
 	Logf func(format string, args ...any)
@@ -28,7 +28,7 @@ type Soak struct {
 // SoakState is the progress of a soak.
 type SoakState struct {
 	Seed   uint64      `json:"seed"` // seed of the first chunk; incremented for each chunk
-	Done   int         `json:"done"` // faults
+	Done   int         `json:"done"` // number of faults injected so far
 	Chunks []SoakChunk `json:"chunks"`
 	// Results are the timings of each fault from which the cluster recovered.
 	Results []Result `json:"results"`
@@ -77,7 +77,7 @@ func (s Soak) Run(ctx context.Context, seed uint64) (SoakState, error) {
 		n := min(s.Chunk, s.Faults-st.Done)
 		s.Logf("chunk with seed %d: %d faults, after %d of %d", next, n, st.Done, s.Faults)
 		v, err := s.chunk(ctx, &st, next, n)
-		if errors.Is(err, context.Canceled) { // before its first fault
+		if errors.Is(err, context.Canceled) { // the chunk was canceled before its first fault
 			return st, nil
 		}
 		if err != nil {

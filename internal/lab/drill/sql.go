@@ -59,10 +59,11 @@ func startSQL(ctx context.Context, s Site) (Load, error) {
 // multiStatements lets a client send several statements at once.
 func multiStatements(c *mysql.Config) { c.MultiStatements = true }
 
-// errSessionOver ends a connection when its session is over.
+// errSessionOver is returned when a generated session has ended, so that the client closes its
+// connection.
 var errSessionOver = errors.New("the session has ended")
 
-// session runs a session. Its connection is not reused.
+// session runs the statements of a generated session. The connection is not reused afterward.
 func (o *sqlLoad) session(conn *sql.Conn, client int, s statements.Session) error {
 	o.mu.Lock()
 	o.sessions++
@@ -126,9 +127,9 @@ func (o *sqlLoad) Stop() {
 // Evidence returns the statements that may have caused the given violations.
 func (o *sqlLoad) Evidence(violations []string) []string { return o.log.relatedTo(violations) }
 
-// Check cleans up before the members are compared. It removes prepared transactions, scheduled
-// events, and the schema whose object names MySQL converts differently on each member. Dropping
-// that schema must remove those objects everywhere.
+// Check cleans up before the members are compared. It removes prepared transactions and scheduled
+// events. It also drops the schema that holds objects whose names MySQL converts differently on
+// each member; the drop must remove those objects on all members.
 func (o *sqlLoad) Check(ctx context.Context) (Finding, error) {
 	o.mu.Lock()
 	f := Finding{Load: "sql", Acked: o.acknowledged,

@@ -90,11 +90,13 @@ func interpolate(s statements.Step) string {
 	return b.String()
 }
 
-// generatedName matches object names that only one session of a client uses at a time.
+// generatedName matches the names of generated objects. Each such object is used by only one client
+// session at a time.
 var generatedName = regexp.MustCompile(`[a-z]+\d+_\d+_\d+`)
 
-// relatedTo returns the statements that use a generated name which occurs in texts, oldest first.
-// If texts contain no such name, it returns the most recent statements.
+// relatedTo finds the generated object names in the given texts, and returns the statements that
+// use those objects, oldest first. If the texts contain no generated name, it returns the most
+// recent statements.
 func (l *statementLog) relatedTo(texts []string) []string {
 	names := generatedName.FindAllString(strings.Join(texts, "\n"), -1)
 	l.mu.Lock()
@@ -112,7 +114,7 @@ func (l *statementLog) relatedTo(texts []string) []string {
 	return out
 }
 
-// visible escapes a string that is not valid UTF-8, and returns others unchanged.
+// visible escapes a string if it is not valid UTF-8, and otherwise returns it unchanged.
 func visible(s string) string {
 	if strings.ToValidUTF8(s, "") == s {
 		return s
@@ -120,8 +122,8 @@ func visible(s string) string {
 	return fmt.Sprintf("%+q", s)
 }
 
-// write creates a file for each client that the mysql client can replay. Write errors are ignored,
-// so that they do not end a drill.
+// write saves each client's statements in a file that the mysql client can replay. Write errors are
+// ignored, so that they do not end a drill.
 func (l *statementLog) write() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/lab/drill/statements"
 )
 
-func TestStatementLogReportsStatements(t *testing.T) {
+func TestStatementLogFindsRelatedStatementsAndWritesFiles(t *testing.T) {
 	dir := t.TempDir()
 	l := newStatementLog(dir)
 	l.client(0, "read-write port of node 1")
@@ -42,7 +42,7 @@ func TestStatementLogReportsStatements(t *testing.T) {
 	}
 }
 
-func TestPreparedNamesAreRead(t *testing.T) {
+func TestXIDsAreParsedFromXARecover(t *testing.T) {
 	for line, want := range map[string]string{
 		"1 | 10 | 0 | plain0_1_2": "'plain0_1_2','',1", "7 | 10 | 1 | plain0_1_2b": "'plain0_1_2','b',7",
 		"1 | 6 | 0 | drill1": "", "1 | 60 | 0 | plain0": "", "x": "",

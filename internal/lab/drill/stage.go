@@ -30,27 +30,28 @@ type Stage struct {
 	password string
 }
 
-// StageNode is a node of a stage.
+// StageNode is a node of a staging cluster.
 type StageNode struct {
 	Name string `toml:"name"` // replaces {node} in commands
-	RW   string `toml:"rw"`   // the ports, host:port
+	RW   string `toml:"rw"`   // the read-write port, as host:port
 	RO   string `toml:"ro"`
 }
 
-// StageFault is a fault that may be injected into nodes of a stage.
+// StageFault is a fault that may be injected into nodes of a staging cluster.
 type StageFault struct {
 	Name   string        `toml:"name"`
 	On     string        `toml:"on"`    // master, follower, any or all; default any
 	Inject string        `toml:"break"` // shell commands, run for each node; {node} is its name
 	Repair string        `toml:"mend"`
 	Hold   time.Duration `toml:"hold"`   // time between Inject and Repair; default 3s
-	Outage bool          `toml:"outage"` // the cluster need not serve until Repair
+	Outage bool          `toml:"outage"` // the cluster may be unavailable until Repair has run
 }
 
-// commandLimit bounds one command of a stage.
+// commandLimit is the time limit for one shell command that injects or repairs a fault on a staging
+// cluster.
 const commandLimit = 2 * time.Minute
 
-// LoadStage reads a stage.
+// LoadStage reads the description of a staging cluster from a TOML file.
 func LoadStage(path string) (*Stage, error) {
 	var s struct {
 		Stage

@@ -48,7 +48,7 @@ func loadStage(t *testing.T, text string) (*Stage, error) {
 	return LoadStage(path)
 }
 
-func TestLoadStage(t *testing.T) {
+func TestLoadStageParsesAndValidatesFile(t *testing.T) {
 	s, err := loadStage(t, goodStage)
 	if err != nil {
 		t.Fatal(err)

@@ -12,24 +12,25 @@ import (
 	"time"
 )
 
-// stageSchemas are the schemas that the workloads create on a stage.
+// stageSchemas are the schemas that the workloads create on a staging cluster.
 var stageSchemas = []string{schema, bankSchema, listsSchema, registersSchema, xaSchema, largeSchema, ddlSchema}
 
-// LoadsForStages returns the workloads that create only schemas, which can be dropped afterward. It
-// excludes those that create accounts.
+// LoadsForStages returns the workloads that may run on a staging cluster. They create only schemas,
+// which can be dropped afterward. Workloads that create accounts are excluded.
 func LoadsForStages() []LoadKind {
 	return slices.DeleteFunc(slices.Clone(Loads), func(k LoadKind) bool { return k.Name == "ddl" || k.Name == "sql" })
 }
 
-// stageRun is the state of a running drill on a stage.
+// stageRun is the state of a drill that is running on a staging cluster.
 type stageRun struct {
 	run
 	stage *Stage
 	rng   *rand.Rand
 }
 
-// RunStage runs a drill on an existing cluster with the faults of the stage, and writes the report.
-// It is otherwise like Run, but ignores Plan.Kinds, and all of Plan.Cluster except Logf.
+// RunStage runs a drill on an existing staging cluster, using the faults that the Stage defines,
+// and writes the report. It is otherwise like Run, but it ignores Plan.Kinds and uses only the Logf
+// field of Plan.Cluster.
 func RunStage(ctx context.Context, p Plan, s *Stage) (*Verdict, error) {
 	if p.Faults == 0 && p.For == 0 {
 		p.Faults = DefaultFaults
@@ -74,7 +75,7 @@ func (r *stageRun) do(ctx context.Context) (err error) {
 	return r.check(ctx)
 }
 
-// checkUnused fails if the stage already has a schema that a drill would create.
+// checkUnused fails if the staging cluster already has a schema that a drill would create.
 func (s *Stage) checkUnused(ctx context.Context) error {
 	db, err := s.Open(s.Nodes[0].RW, "")
 	if err != nil {
@@ -177,7 +178,8 @@ func (s *Stage) caughtUp(ctx context.Context) error {
 	return nil
 }
 
-// check stops the workloads and checks the responses that clients received against every node.
+// check stops the workloads, and verifies that the data on every node matches the responses that
+// clients received.
 func (r *stageRun) check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// This file defines the state that must be equal on all members. It is the oracle for the product's
-// consistency checks too, so it uses none of their code.
+// This file defines the state that must be equal on all members. Tests also use it to verify
+// PhxSQL's own consistency checks, so it shares no code with those checks.
 
 // stateQuery selects a part of a server's state. The order of the rows is irrelevant.
 type stateQuery struct {
@@ -20,10 +20,12 @@ type stateQuery struct {
 }
 
 const (
-	// userSchema completes a condition on a schema name.
+	// userSchema is appended to a column name to form an SQL condition that excludes the system
+	// schemas.
 	userSchema = " NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
-	// Reserved accounts depend on the version that created the data. Each member changes root and the
-	// agent's accounts locally.
+	// reservedAccount matches MySQL's reserved accounts, which depend on the version that created
+	// the data. clientAccount excludes these, and also root and the agent's accounts, which each
+	// member changes locally.
 	reservedAccount = "host = 'localhost' AND (user LIKE 'mysql.%' OR user LIKE 'percona.%')"
 	clientAccount   = "NOT (" + reservedAccount + " OR host = 'localhost' AND user IN ('root', 'phxsql_agent', 'phxsql_copy'))"
 )
@@ -31,10 +33,11 @@ const (
 // grantMetadata are the columns of grant tables that record who made a change and when.
 var grantMetadata = []string{"grantor", "timestamp"}
 
-// accountQueries select every column that is not known to differ, so that they cover the columns that
-// a later version of MySQL adds.
+// accountQueries read the accounts and their privileges. They select all columns except those known
+// to differ between members, so that columns added by a later MySQL version are compared too.
 var accountQueries = []stateQuery{
-	// The attributes omit comments, and the state of multi-factor registration, which is random.
+	// Two user attributes are not compared: comments, and the multi-factor registration state,
+	// which is random.
 	{`*, NULLIF(CAST(JSON_REMOVE(user_attributes, '$.metadata', '$.multi_factor_authentication', '$.Restrictions') AS CHAR), '{}') attributes`,
 		"mysql.user", clientAccount, []string{"password_last_changed", "user_attributes"}},
 	// The server stores partial revokes in no particular order, so each privilege becomes a row.
@@ -52,7 +55,8 @@ var accountQueries = []stateQuery{
 	{"*", "mysql.default_roles", "TRUE", nil},
 }
 
-// sqlMode omits NO_DIR_IN_CREATE, which a replica takes from its own settings.
+// sqlMode selects the sql_mode column without the mode NO_DIR_IN_CREATE, which a replica takes from
+// its own settings.
 const sqlMode = "TRIM(BOTH ',' FROM REPLACE(CONCAT(',', sql_mode, ','), ',NO_DIR_IN_CREATE,', ',')) sql_mode"
 
 // unquoted selects an expression's text without backticks, which depend on sql_quote_show_create.
@@ -65,7 +69,8 @@ func definitions(view, condition string, columns ...string) stateQuery {
 	return stateQuery{columns: strings.Join(columns, ", "), from: "information_schema." + view + " v", where: schema + userSchema + " AND " + condition}
 }
 
-// definitionQueries omit counters, statistics, times, and whether an event is enabled.
+// definitionQueries read the definitions of schema objects. They omit counters, statistics,
+// timestamps, and whether an event is enabled.
 var definitionQueries = []stateQuery{
 	definitions("schemata", "TRUE", "schema_name, default_collation_name, default_encryption"),
 	definitions("schemata_extensions", "options <> ''", "schema_name, options"),
@@ -74,7 +79,8 @@ var definitionQueries = []stateQuery{
 	definitions("columns", "TRUE", "table_schema, table_name, column_name, ordinal_position, column_type, is_nullable, column_default"),
 	definitions("columns", "(table_schema, table_name) IN (SELECT table_schema, table_name FROM information_schema.tables WHERE table_type = 'BASE TABLE')",
 		"table_schema, table_name, column_name, collation_name, extra, srs_id, column_comment"),
-	// A spatial index that a member has hidden from its applier counts as visible.
+	// A member may make a spatial index invisible so that its replication applier does not use it.
+	// Such an index is compared as if it were visible.
 	definitions("statistics", "TRUE",
 		"table_schema, table_name, index_name, index_type, non_unique, seq_in_index, column_name, collation, sub_part, index_comment", unquoted("expression"),
 		`is_visible = 'YES' OR index_type = 'SPATIAL' AND EXISTS (SELECT 1 FROM information_schema.tables_extensions x
@@ -90,7 +96,8 @@ var definitionQueries = []stateQuery{
 		unquoted("partition_expression"), unquoted("subpartition_expression")),
 	definitions("views", "TRUE", "table_schema, table_name, view_definition, check_option, definer, security_type, collation_connection"),
 	definitions("events", "TRUE", "event_schema, event_name, event_definition"),
-	// A server drops the other events at startup once they have expired.
+	// Compare only events that are preserved or never expire, because a server drops expired events
+	// at startup.
 	definitions("events", "(on_completion = 'PRESERVE' OR execute_at IS NULL AND ends IS NULL)", "event_schema, event_name, definer, time_zone",
 		"execute_at, interval_value, interval_field, starts, ends, on_completion, event_comment, collation_connection", sqlMode),
 	definitions("routines", "TRUE", "routine_schema, routine_name, routine_type, dtd_identifier, collation_name, definer, security_type",

@@ -12,9 +12,10 @@ import (
 	"time"
 )
 
-// timeline is the history of the workloads set, bank, xa and ddl. It says what a database must hold
-// at a point in time, using only what clients observed: a write that was acknowledged before it is
-// present, one that was refused or began after it is absent, and any other may be either.
+// timeline holds the write history of the set, bank, xa and ddl workloads. It determines what a
+// database must contain at a point in time, using only what clients observed. A write that was
+// acknowledged before that time must be present. A write that was refused, or began after that
+// time, must be absent. Any other write may be present or absent.
 type timeline struct {
 	begun  time.Time
 	writes map[string][]record // by workload
@@ -47,7 +48,8 @@ type pastWrite struct {
 	outcome Outcome
 }
 
-// number returns a numeric field of the write's description, or the description itself.
+// number returns a numeric field of the write's recorded description. If the description is a plain
+// number, it returns that number.
 func (w pastWrite) number(field string) (int64, bool) {
 	value := w.what
 	if fields, ok := value.(map[string]any); ok {
@@ -75,7 +77,8 @@ func (t timeline) asOf(load string, at time.Time) []pastWrite {
 	return writes
 }
 
-// timelineChecks return the differences between a node and the writes of each workload.
+// timelineChecks holds a function for each workload. Each function returns the differences between
+// a node's data and the workload's recorded writes.
 var timelineChecks = map[string]func(context.Context, Target, Ports, []pastWrite) ([]string, error){
 	"set": checkPastSet, "bank": checkPastBank, "xa": checkPastXA, "ddl": checkPastDDL,
 }

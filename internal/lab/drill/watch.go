@@ -11,7 +11,7 @@ import (
 // Timings of the node state monitor.
 const (
 	watchInterval = 200 * time.Millisecond
-	watchTimeout  = 600 * time.Millisecond // a node that does not respond in this time is silent
+	watchTimeout  = 600 * time.Millisecond // a node that does not respond in this time is recorded as silent
 )
 
 // stateSilent is the state of a node that does not respond.

@@ -36,13 +36,13 @@ type Workload struct {
 	rec     *Recorder     // nil if no history file is kept
 	pace    time.Duration // longest wait between two writes of a client
 	pacer   *pacer        // rate limit shared with other workloads; nil for none
-	surging atomic.Bool   // pace is ignored
+	surging atomic.Bool   // while set, writers run at full speed and ignore pace
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
 
 	mu       sync.Mutex
 	outcomes map[int64]Outcome
-	acks     []time.Time // ascending
+	acks     []time.Time // times of the acknowledgments, in ascending order
 	newest   time.Time   // when the newest acknowledged write was sent
 	errs     map[string]int
 }
@@ -50,21 +50,21 @@ type Workload struct {
 // refusals are server errors after which nothing was written.
 var refusals = map[uint16]bool{
 	1290: true, // the server is read-only
-	1836: true, // the same, in read-only mode
+	1836: true, // the server is running in read-only mode
 	1792: true, // read-only transaction
 	1040: true, // too many connections
 	1213: true, // the transaction was rolled back: a deadlock, or its master was lost
 }
 
-// Parts of the error messages for a write whose response was lost with its master; see
-// docs/operating/clients.md.
+// Substrings of the error messages that a client receives when the master fails before it responds
+// to a write; see docs/operating/clients.md.
 const (
 	msgExecuted    = "was carried out"
 	msgNotExecuted = "nothing was done"
 )
 
-// StartWorkload creates the table and starts one writer per node. Each waits up to pace between two
-// writes.
+// StartWorkload creates the table and starts one writer per node. The pace argument is the longest
+// time that a writer waits between two writes.
 func (c *Cluster) StartWorkload(ctx context.Context, pace time.Duration) (*Workload, error) {
 	return startWorkload(ctx, &Workload{target: c, pace: pace})
 }
@@ -72,7 +72,8 @@ func (c *Cluster) StartWorkload(ctx context.Context, pace time.Duration) (*Workl
 // surgeLead is how long writers run at full speed before a fault.
 const surgeLead = 250 * time.Millisecond
 
-// AtFullSpeed runs a fault while the writers ignore their pace, so that it hits commits in flight.
+// AtFullSpeed injects a fault while the writers run without pauses, so that the fault hits commits
+// in flight.
 func (w *Workload) AtFullSpeed(ctx context.Context, fault func() error) error {
 	w.surging.Store(true)
 	defer w.surging.Store(false)
@@ -209,7 +210,7 @@ func (w *Workload) WaitAck(ctx context.Context, after time.Time) error {
 	})
 }
 
-// Count returns how many writes had an outcome.
+// Count returns the number of writes that had the given outcome.
 func (w *Workload) Count(o Outcome) int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -251,8 +252,8 @@ func (w *Workload) Verify(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// check returns an error for acknowledged rows that are missing and for rows
-// that were refused.
+// check returns an error if a node lacks a row whose write was acknowledged, or has a row whose
+// write was refused.
 func (w *Workload) check(node int, ids []int64) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -22,7 +22,7 @@ const (
 	xaParts    = 3       // rows of a transaction
 	xaPrefix   = "drill" // prefix of the XIDs
 	xaPause    = 300 * time.Millisecond
-	xaMaxDelay = 5 * time.Second // longest time between a prepare and its decision
+	xaMaxDelay = 5 * time.Second // longest time between XA PREPARE and the commit or rollback
 	xaLimit    = 15 * time.Second
 )
 
@@ -34,10 +34,10 @@ const codeUnknownXID = 1397
 type xaTxn struct {
 	id       int64
 	prepared Outcome // outcome of XA PREPARE, or of an earlier step that failed
-	commit   bool    // the planned decision; the opposite one is never sent
+	commit   bool    // whether to commit or roll back; the opposite statement is never sent
 	due      time.Time
-	tried    bool    // a decision was sent and its outcome is not known
-	decided  Outcome // outcome of the decision; Unknown once it may have taken effect; 0 if none was sent
+	tried    bool    // a commit or rollback was sent, and its outcome is unknown
+	decided  Outcome // outcome of the commit or rollback; Unknown if it may have taken effect, 0 if not sent
 }
 
 func (t *xaTxn) name() string { return fmt.Sprintf("'%s%d'", xaPrefix, t.id) }
@@ -52,7 +52,7 @@ type xa struct {
 
 	mu         sync.Mutex
 	txns       map[int64]*xaTxn
-	waiting    []*xaTxn // possibly prepared, and awaiting a decision
+	waiting    []*xaTxn // transactions that may be prepared and still need a commit or rollback
 	violations []string
 }
 
@@ -74,7 +74,8 @@ func startXA(ctx context.Context, s Site) (Load, error) {
 	return x, nil
 }
 
-// prepare leaves a transaction prepared.
+// prepare runs an XA transaction through XA PREPARE, and leaves it for another client to commit or
+// roll back.
 func (x *xa) prepare(conn *sql.Conn) error {
 	ctx, cancel := context.WithTimeout(context.Background(), xaLimit)
 	defer cancel()
@@ -128,7 +129,7 @@ func (x *xa) decide(conn *sql.Conn) error {
 	}
 	if t.decided != Acknowledged && !unknownXID(err) {
 		t.due = time.Now().Add(rand.N(xaMaxDelay))
-		x.waiting = append(x.waiting, t) // it may still be prepared
+		x.waiting = append(x.waiting, t) // retry later, because the transaction may still be prepared
 	}
 	return err
 }
@@ -160,8 +161,9 @@ func (t *xaTxn) recordDecision(err error) string {
 			t.decided = Unknown
 			return fmt.Sprintf("transaction %d was prepared, but the server does not know it", t.id)
 		}
-		// Either it was never prepared, or an earlier decision has taken effect, or that decision
-		// is still in flight and may be lost with its master.
+		// The server does not know the XID. Either the transaction was never prepared, or an
+		// earlier commit or rollback has been executed. That earlier statement may still be in
+		// flight, and could be lost if the master fails.
 		t.decided = Unknown
 	case o == Acknowledged:
 		t.decided = Acknowledged

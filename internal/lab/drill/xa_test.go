@@ -9,7 +9,7 @@ import (
 	mysql "github.com/go-sql-driver/mysql"
 )
 
-func TestXADecisionOutcomes(t *testing.T) {
+func TestXACommitAndRollbackResponsesAreClassified(t *testing.T) {
 	unknownName := &mysql.MySQLError{Number: codeUnknownXID}
 	readOnly := &mysql.MySQLError{Number: 1290}
 	for _, c := range []struct {
@@ -75,7 +75,7 @@ func TestXACheckFindsViolations(t *testing.T) {
 	}
 }
 
-func TestLargeCheckFindsViolations(t *testing.T) {
+func TestLargeTransactionCheckFindsViolations(t *testing.T) {
 	l := &large{
 		rows:    map[int64]int64{1: 10, 2: 10, 3: 10, 4: 10, 5: 10},
 		written: map[int64]Outcome{1: Acknowledged, 2: Acknowledged, 3: Unknown, 4: Refused, 5: Acknowledged},
