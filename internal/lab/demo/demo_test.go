@@ -68,7 +68,7 @@ func newLayout(t *testing.T, nodes int) Layout {
 	return l
 }
 
-func TestPorts(t *testing.T) {
+func TestNodePortsAreDerivedFromBasePort(t *testing.T) {
 	l := Layout{BasePort: 6100}
 	a := l.Addresses(2)
 	if a.RW != "127.0.0.1:6126" || a.RO != "127.0.0.1:6127" || a.Peer != "127.0.0.1:6128" || a.Admin != "127.0.0.1:6129" {
@@ -151,7 +151,7 @@ func TestPortConflictIsReportedBeforeCreatingFiles(t *testing.T) {
 	defer lis.Close()
 	port := lis.Addr().(*net.TCPAddr).Port
 	l := newLayout(t, 1)
-	l.BasePort = port - 16 // node 1's read-write port
+	l.BasePort = port - 16 // make the occupied port node 1's read-write port
 	err = Prepare(t.Context(), Options{Layout: l})
 	if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("demo.test (pid %d) uses %d", os.Getpid(), port)) {
 		t.Errorf("got %v", err)
@@ -164,7 +164,7 @@ func TestPortConflictIsReportedBeforeCreatingFiles(t *testing.T) {
 	}
 }
 
-func TestOneRunnerAtATime(t *testing.T) {
+func TestOnlyOneProcessCanRunADemo(t *testing.T) {
 	l := newLayout(t, 1)
 	if _, running, err := l.Running(); running || err != nil {
 		t.Fatal("running before it was started", err)
@@ -283,7 +283,7 @@ func runner(t *testing.T, l Layout) (*os.Process, <-chan struct{}) {
 
 func alive(pid int) bool { return syscall.Kill(pid, 0) == nil }
 
-func TestStopAndClean(t *testing.T) {
+func TestDemoCanBeStoppedAndRemoved(t *testing.T) {
 	l := newLayout(t, 2)
 	runner(t, l)
 	if err := Clean(l.Dir); err == nil {
@@ -307,7 +307,7 @@ func TestStopAndClean(t *testing.T) {
 	}
 }
 
-func TestNoOrphansWhenTheRunnerIsKilled(t *testing.T) {
+func TestNodesExitWhenSupervisorIsKilled(t *testing.T) {
 	l := newLayout(t, 2)
 	process, ended := runner(t, l)
 	one, _ := l.PID(1)

@@ -218,7 +218,7 @@ func (l Layout) checkMachine() error {
 // checkPorts returns a single error that lists the ports in use and the processes that hold them.
 func (l Layout) checkPorts() error {
 	var holders []string
-	ports := map[string][]string{} // by holder
+	ports := map[string][]string{} // the ports in use, by the process that holds them
 	for i := 1; i <= l.Nodes; i++ {
 		a := l.listenAddresses(i)
 		for _, addr := range []string{a.RW, a.RO, a.Peer, a.Admin} {
@@ -248,8 +248,8 @@ func (l Layout) checkPorts() error {
 		"stop that process, or use another --base-port (and another --dir for a second demo)")
 }
 
-// listenAddresses returns the addresses in a node's configuration, or the default ones if it has
-// none yet.
+// listenAddresses returns the addresses in a node's configuration file, or the default addresses if
+// the node has no file yet.
 func (l Layout) listenAddresses(i int) config.Addresses {
 	if c, err := l.Config(i); err == nil {
 		return c.Listen

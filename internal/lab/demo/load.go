@@ -15,7 +15,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// The size of the shop that the workload runs. Older orders are deleted.
+// The numbers of products, customers and orders in the demo's shop workload. Orders beyond the
+// limit are deleted, oldest first.
 const shopProducts, shopCustomers, shopOrders = 200, 900, 20_000
 
 const shopNumbers = "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ?) "
@@ -38,8 +39,8 @@ var shopSchema = []step{
 		[]any{shopCustomers}},
 }
 
-// startLoad runs a small shop workload in wg until ctx ends. Each node has writing and reading
-// clients. Like an application, they continue after errors.
+// startLoad starts a small shop workload, which runs until ctx ends; wg tracks its goroutines. Each
+// node gets writing and reading clients. Like an application, the clients continue after errors.
 func startLoad(ctx context.Context, l Layout, wg *sync.WaitGroup) error {
 	password, err := l.password()
 	if err != nil {
@@ -83,7 +84,7 @@ func runClient(ctx context.Context, addr, password string, pause time.Duration, 
 	}
 }
 
-// transact runs a single statement with autocommit, and several in a transaction.
+// transact runs the given statements in one transaction. A single statement is run with autocommit.
 func transact(ctx context.Context, db *sql.DB, steps []step) error {
 	if len(steps) == 1 {
 		_, err := db.ExecContext(ctx, steps[0].query, steps[0].args...)
@@ -137,7 +138,8 @@ func openPort(addr, password, schema string) (*sql.DB, error) {
 	return sql.OpenDB(connector), nil
 }
 
-// password reads what writeClient has stored.
+// password reads the demo account's password from the client option file, which writeClient
+// creates.
 func (l Layout) password() (string, error) {
 	b, err := os.ReadFile(l.ClientPath())
 	if err != nil {

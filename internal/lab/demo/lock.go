@@ -64,7 +64,8 @@ func (l Layout) runner() int {
 	return n
 }
 
-// Running returns the ID of the process that runs the demo; ok is false if there is none.
+// Running returns the ID of the process that runs the demo. The second result is false if the demo
+// is not running.
 func (l Layout) Running() (pid int, ok bool, err error) {
 	f, err := os.Open(l.path(lockName))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -39,7 +39,7 @@ type Options struct {
 	Program string
 	// Logf prints a message for the user.
 	Logf func(format string, args ...any)
-	// Load runs a small workload.
+	// Load enables a small sample workload.
 	Load bool
 	// Ready is called once, when all nodes serve, with a link to the web console.
 	Ready func(st api.Status, link string)
@@ -67,8 +67,9 @@ func (o Options) claim() (*lock, error) {
 	return o.Layout.takeLock()
 }
 
-// readyFile tells Detach that the runner has finished starting the demo. The nodes serve earlier,
-// before the client account exists. It holds the link to the console.
+// readyFile is the file that the background process writes when it has finished starting the demo.
+// It holds the link to the console. Detach waits for this file rather than for the nodes, because
+// they start serving before the client account exists.
 const readyFile = "runner.ready"
 
 func prepare(ctx context.Context, o Options) error {
@@ -177,7 +178,8 @@ func Detach(ctx context.Context, o Options, args []string) error {
 	}
 }
 
-// waitReady waits for readyFile. The runner exits if it fails to start the demo, which ends ctx.
+// waitReady waits until readyFile exists, and returns the console link in it. If the background
+// process fails to start the demo, it exits, and ctx is canceled.
 func waitReady(ctx context.Context, l Layout) (link string, err error) {
 	for {
 		b, err := os.ReadFile(l.path(readyFile))
@@ -239,8 +241,9 @@ func serveConsole(ctx context.Context, o Options, background *sync.WaitGroup) (s
 	return g.Link(), nil
 }
 
-// waitServing returns the status once every node responds and serves. Unless cluster is set, it
-// also returns if all nodes are blank. It periodically prints what it is waiting for.
+// waitServing waits until every node responds and serves, and returns the status. If the last
+// argument is false, it also returns when all nodes are still uninitialized. It periodically prints
+// what it is waiting for.
 func waitServing(ctx context.Context, o Options, cluster bool) (api.Status, error) {
 	l := o.Layout
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)

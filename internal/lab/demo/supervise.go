@@ -16,7 +16,7 @@ import (
 const (
 	restartAfter    = 2 * time.Second  // delay before restarting a node that has exited
 	stopTimeout     = 25 * time.Second // time for a graceful stop before the node is killed
-	minUptime       = 5 * time.Second  // an earlier exit counts as a failed start
+	minUptime       = 5 * time.Second  // a node that exits sooner than this after its start has failed to start
 	maxFailedStarts = 5                // consecutive failed starts after which a node is not restarted
 )
 
@@ -28,8 +28,8 @@ type supervisor struct {
 	pause   time.Duration // delay before restarting a node
 }
 
-// run starts all nodes and restarts those that exit, until ctx ends. It returns when no node is
-// left. The lock must be held.
+// run starts all nodes and restarts any node that exits, until ctx ends. It returns when all nodes
+// have stopped. The caller must hold the demo's lock.
 func (s *supervisor) run(ctx context.Context) {
 	var wg sync.WaitGroup
 	for i := 1; i <= s.l.Nodes; i++ {
