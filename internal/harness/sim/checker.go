@@ -12,25 +12,25 @@ import (
 type decision struct {
 	sum     uint64
 	kind    paxos.EntryKind
-	members int // index of the membership that decided on it, in checker.members
+	members int // index in checker.members of the membership that chose this value
 }
 
 type proposed struct {
 	size    int
-	ackedAt paxos.Instance // instance reported to the proposer; 0 until then
+	ackedAt paxos.Instance // the instance that was reported to the proposer; 0 if not reported yet
 }
 
-// checker tracks the chosen values. It takes each from the first node that declares it, and checks
-// all other nodes against it.
+// checker tracks the chosen values. For each instance, it records the value from the first node
+// that reports it as chosen, and checks that all other nodes report the same value.
 type checker struct {
 	w             *world
-	decisions     []decision // by instance; 0 is not used
+	decisions     []decision // indexed by instance; index 0 is unused
 	members       []paxos.Members
 	current       int
 	values        []proposed // indexed by proposal number
 	wanted        map[uint64]bool
 	visible       paxos.Instance // newest instance that any client has observed
-	replacedDisks []logTracker   // disks of the victim that were replaced by a copy
+	replacedDisks []logTracker   // earlier disks of the faulty node, which were replaced by a copy
 	// suspended is set after a disk was restored without the other members being able to detect it.
 	// Paxos guarantees nothing then, so only compareBranches is checked.
 	suspended bool
@@ -78,7 +78,7 @@ func (j *checker) declared(n *node, e *paxos.Entry) {
 	}
 }
 
-// decide checks and records the first declaration of an instance.
+// decide checks and records an entry the first time that any node reports its instance as chosen.
 func (j *checker) decide(n *node, e *paxos.Entry, sum uint64) {
 	switch e.Kind {
 	case paxos.Normal:
@@ -117,7 +117,7 @@ func (j *checker) decide(n *node, e *paxos.Entry, sum uint64) {
 // acked checks the result that a proposer receives.
 func (j *checker) acked(n *node, id uint64, i paxos.Instance, err error) {
 	if err != nil {
-		return // outcome unknown: either is correct
+		return // the outcome is unknown, so the value may or may not be chosen
 	}
 	if !j.suspended && (i >= paxos.Instance(len(j.decisions)) || j.decisions[i].kind != paxos.Normal || j.decisions[i].sum != id) {
 		j.w.fail("told", "node %d tells a proposer that value %d is chosen at instance %d, which it is not", n.id, id, i)
@@ -142,7 +142,8 @@ func (j *checker) lease(n *node) {
 	}
 }
 
-// sent checks that the state that a message acknowledges is on disk.
+// sent checks an outgoing message: any promise or vote that it acknowledges must be on the sender's
+// disk.
 func (j *checker) sent(n *node, m *paxos.Message) {
 	if m.Reject != paxos.RejectNone && m.Reject != paxos.RejectGap {
 		return
@@ -192,7 +193,7 @@ func (j *checker) membersAfter(i paxos.Instance) int {
 // checkMembers checks that a node's membership matches the entries that it knows to be chosen.
 func (j *checker) checkMembers(n *node, ms paxos.Members, when string) {
 	if n.declared == 0 || j.suspended {
-		return // blank, or the bootstrap membership before it is chosen
+		return // nothing to compare: the node is blank, or its first membership is not chosen yet
 	}
 	want := j.membersAfter(n.declared)
 	if !bytes.Equal(ms.Encode(), j.members[want].Encode()) {

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// describe describes all nodes, for a schedule that does not finish.
+// describe returns the state of all nodes as text, to diagnose a schedule that does not finish.
 func (w *world) describe() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "the members are %s;", w.checker.members[w.checker.current].Encode())

@@ -14,10 +14,14 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// Disks fail in four ways. A power cut loses and tears unsynced writes (see stop). Bits flip at any
-// time on one node per schedule; the node repairs chosen entries from other members, and otherwise
-// permanently refuses to run. The disk is temporarily full. A sync fails, which ends the process;
-// the unsynced data may stay readable without ever reaching the disk.
+// Simulated disks fail in four ways:
+//
+//   - A power cut loses or tears unsynced writes (see stop).
+//   - Bits flip at any time, on one node per schedule. The node repairs chosen entries from other
+//     members; after any other damage it permanently refuses to run.
+//   - The disk is temporarily full.
+//   - A sync fails, which ends the process. The unsynced data may stay readable without ever
+//     reaching the disk.
 
 // noSpacePause is the wait before a sync is tried again on a full disk.
 const noSpacePause = 250 * time.Millisecond
@@ -48,7 +52,8 @@ func (n *node) doSync() wal.LSN {
 	case !errors.Is(err, errDisk):
 		n.w.fail("log-error", "node %d cannot sync: %v", n.id, err)
 	}
-	// The process keeps running briefly, as its other goroutines would.
+	// After a failed sync, the process keeps running briefly, as the other goroutines of a real
+	// process would.
 	n.failed = true
 	n.w.queue.push(item{at: n.w.now + simTime(n.w.between(0, 5*time.Millisecond)), kind: itemEnd, node: n.index, incarnation: n.incarnation})
 	return 0
@@ -67,10 +72,11 @@ func (n *node) end() {
 	n.crashFor(n.w.rng.IntN(4) == 0, n.w.between(0, 300*time.Millisecond))
 }
 
-// cannotStart handles a failed start, which is either permanent or lasts until there is free space.
+// cannotStart handles a node that has failed to start. The node stays down either permanently or
+// until its disk has free space.
 func (n *node) cannotStart(what string, err error) {
 	w := n.w
-	n.mem.Kill() // releases the lock
+	n.mem.Kill() // releases the log's file lock
 	bad := new(wal.CorruptError)
 	switch {
 	case errors.Is(err, wal.ErrNoSpace):
@@ -102,14 +108,14 @@ func (t *faultInjector) flipBits() {
 	}
 	at := w.rng.Int64N(size)
 	if at < header && size > header && w.rng.IntN(8) > 0 {
-		at = header + w.rng.Int64N(size-header) // where records are
+		at = header + w.rng.Int64N(size-header) // prefer an offset after the segment header, where the records are
 	}
 	for range 1 + w.rng.IntN(2) {
 		n.mem.Rot(name, 8*at+w.rng.Int64N(64))
 		w.stats.Flips++
 	}
-	// Sometimes corrupt the whole sector. A zeroed sector in the last write is indistinguishable
-	// from a torn write, so zero sectors only in segments at least two before the last.
+	// Sometimes corrupt the whole sector. A sector is zeroed only if at least two newer segments
+	// exist, because a zeroed sector in the last write is indistinguishable from a torn write.
 	switch old := slices.Index(names, filepath.Base(name)) < len(names)-2; {
 	case at%8 == 3:
 		n.mem.Spoil(name, at, false)
@@ -122,8 +128,8 @@ func (t *faultInjector) flipBits() {
 	}
 }
 
-// bootstrapped reports whether all initial members except the given node have the first membership,
-// chosen and on disk. Until then, that node may hold the only copy.
+// bootstrapped reports whether the first membership is chosen and on disk on every initial member
+// other than the given node. Until then, the given node may hold the only copy.
 func (t *faultInjector) bootstrapped(without *node) bool {
 	w := t.w
 	for _, m := range w.checker.members[0].List {
@@ -176,7 +182,7 @@ func (j *checker) repaired(n *node, i paxos.Instance) {
 }
 
 // allRepaired reads the whole log of the node with the corrupted disk, as its application would,
-// and requests the repair of unreadable entries. It reports whether none are left.
+// and requests the repair of unreadable entries. It reports whether all entries were readable.
 func (w *world) allRepaired() bool {
 	n := w.faults.victim
 	if !n.corrupted || n.gone {
@@ -194,8 +200,8 @@ func (w *world) allRepaired() bool {
 	return whole
 }
 
-// unrecoverable reports whether a chosen instance that a node cannot read is missing from the logs
-// of all other members. Former members are not considered.
+// unrecoverable reports whether a chosen entry is lost for good: the given node cannot read it, and
+// no other current member has it in its log.
 func (w *world) unrecoverable(n *node, i paxos.Instance) bool {
 	if !n.corrupted {
 		return false

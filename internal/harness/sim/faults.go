@@ -23,7 +23,7 @@ const (
 	faultClock
 	faultTrim
 	faultCrashLeader
-	faultRestart // the process ends and starts at once
+	faultRestart // the process is killed and restarts immediately
 	faultIsolateLeader
 	faultDuel
 	faultBitRot
@@ -129,8 +129,8 @@ func (t *faultInjector) inject() {
 }
 
 // splitMembership partitions the nodes during a membership change, long enough for both sides to
-// campaign. If possible, it gives one side a majority of the old members and the other side a
-// majority of the new ones.
+// campaign. If possible, one side gets a majority of the old members, and the other side gets a
+// majority of the new members.
 func (t *faultInjector) splitMembership() {
 	w := t.w
 	was := w.checker.members[w.checker.current]
@@ -160,8 +160,8 @@ func (t *faultInjector) startDuel() {
 	w.net.separate(l)
 }
 
-// resumeDuel reconnects the old leader to the promising member at the moment of the promise, and
-// pauses the candidate so that it receives the promise late.
+// resumeDuel is called when a member makes a promise to the new candidate. It reconnects the old
+// leader to that member, and pauses the candidate so that the promise arrives late.
 func (t *faultInjector) resumeDuel(promiser, candidate *node) {
 	w := t.w
 	old := t.duel
@@ -241,8 +241,8 @@ func (t *faultInjector) transfer() {
 	}
 }
 
-// changeMembers requests a membership derived from the newest one. A new voter must have been a
-// member before, as a learner.
+// changeMembers requests a random change to the newest membership. Only a learner can become a
+// voter.
 func (t *faultInjector) changeMembers() {
 	w := t.w
 	n := w.leader()
@@ -323,7 +323,7 @@ func (t *faultInjector) trim(n *node) {
 	low := n.rep.Core().Chosen()
 	for _, o := range w.nodes {
 		if o == n {
-			continue // the node's own chosen mark need not be durable yet
+			continue // skip the trimming node: it need not have durably marked the entries as chosen
 		}
 		if o.up {
 			o.disk.advanceDurable()

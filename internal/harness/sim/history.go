@@ -24,9 +24,9 @@ func (g listState) with(id uint64) listState {
 	return listState{g.length + 1, (g.sum ^ id) * 1099511628211}
 }
 
-// listOp is the input of an operation: a read if id is 0, else an append. Both return the list
-// state, as a state machine's Apply would, which keeps the checker from trying every order of
-// appends.
+// listOp is the input of an operation: a read if id is 0, and otherwise an append. Both kinds
+// return the resulting state of the list, as a state machine's Apply would. The checker therefore
+// does not have to try every order of appends.
 type listOp struct{ id uint64 }
 
 var listModel = porcupine.Model{
@@ -42,7 +42,7 @@ var listModel = porcupine.Model{
 // element is a value in a list.
 type element struct {
 	instance paxos.Instance
-	upTo     listState // the list through this element
+	upTo     listState // state of the list up to and including this element
 }
 
 // history records the clients' operations in a schedule with reads.
@@ -110,8 +110,8 @@ func (h *history) recordRead(w *world, n *node, began simTime, through paxos.Ins
 	})
 }
 
-// check verifies the history of each list. A value that was never chosen is in no list, so its
-// append, whose outcome is unknown, can be omitted.
+// check verifies that the history of each list is linearizable. It omits appends whose value was
+// never chosen: the client does not know their outcome, and the value is in no list.
 func (h *history) check(w *world) {
 	if !h.on {
 		return

@@ -18,24 +18,26 @@ const (
 	keySnapshot = 4
 )
 
-// entryCopy is what a log holds at an instance: a value, and the LSN since which it has held that
-// value.
+// entryCopy describes the entry that one node's log holds at an instance: the value's checksum, and
+// the LSN at which that value was first written.
 type entryCopy struct {
 	sum uint64
 	lsn wal.LSN // 0: durable since before the last restart
 	ok  bool
 
-	// The newest record, which may have the same value under a higher ballot.
+	// The ballot and LSN of the newest record for this instance. That record may repeat the same
+	// value under a higher ballot.
 	ballot paxos.Ballot
 	newest wal.LSN
 
-	// The value overwrote a durable one. Until the new value is durable, the old one is still on
-	// disk, and its acknowledgments remain valid.
+	// over is set if this value overwrote a durable value, whose checksum is overSum. Until the new
+	// value is durable, the old value is still on disk, and its acknowledgments remain valid.
 	over    bool
 	overSum uint64
 }
 
-// durable is the sum of the value that is on disk when the log is durable through d.
+// durable returns the checksum of the value that is on disk when the log is durable through the
+// given LSN.
 func (c *entryCopy) durable(d wal.LSN) (sum uint64, ok bool) {
 	if c.ok && c.lsn <= d {
 		return c.sum, true
@@ -55,11 +57,11 @@ type logTracker struct {
 	n       *node
 	log     *wal.Log
 	copies  []entryCopy // by instance
-	marks   []mark      // written and not known to be durable
+	marks   []mark      // promises and chosen positions that are written, but not known to be durable
 	promise paxos.Ballot
-	chosen  paxos.Instance // the newest marks that are durable
+	chosen  paxos.Instance // the newest instance that is durably marked as chosen
 	written paxos.Ballot   // newest promise written since the last restart
-	base    paxos.Instance // trimmed through here, possibly by a snapshot
+	base    paxos.Instance // the log is trimmed through this instance, possibly by a snapshot
 	buf     []byte         // scratch buffer for the entry being recorded
 
 	// Chosen instances that were found damaged when the log was opened. Other members have them, so
@@ -135,7 +137,8 @@ func (l *logTracker) entry(i paxos.Instance, lsn wal.LSN, payload []byte) {
 	c.ballot, c.newest = e.Ballot, lsn
 }
 
-// advanceDurable applies the marks that have become durable.
+// advanceDurable updates the tracked promise and chosen position from the records that have become
+// durable.
 func (l *logTracker) advanceDurable() {
 	d := l.log.Durable()
 	k := 0
@@ -161,8 +164,8 @@ func (l *logTracker) holds(i paxos.Instance, sum uint64) bool {
 	return ok && have == sum
 }
 
-// durable reports whether an instance is on disk: either its value or, if it is covered by a
-// snapshot or damaged, the mark that it is chosen.
+// durable reports whether an instance is on disk. Normally its value must be on disk. If the
+// instance is damaged or covered by a snapshot, a durable record that it is chosen is enough.
 func (l *logTracker) durable(i paxos.Instance) bool {
 	if i <= l.chosen && (i <= l.base || slices.Contains(l.damaged, i)) {
 		return true
@@ -197,7 +200,8 @@ const inDoubt = ^wal.LSN(0)
 // Damaged entries must be known to be chosen.
 func (l *logTracker) reopened(log *wal.Log, damaged []paxos.Instance) {
 	l.log, l.written, l.damaged = log, paxos.Ballot{}, damaged
-	// Everything in an opened log is durable, including marks that were in doubt.
+	// Everything in a newly opened log is durable, including state records whose survival was in
+	// doubt after the crash.
 	if b, ok := log.State(0, keyPromise); ok {
 		l.take(mark{promise: ballotOf(b)})
 	}
@@ -246,7 +250,8 @@ func ballotOf(b []byte) paxos.Ballot {
 	return paxos.Ballot{Round: binary.LittleEndian.Uint64(b), Node: paxos.NodeID(binary.LittleEndian.Uint64(b[8:]))}
 }
 
-// sumOf identifies a value. The first eight bytes of a proposal are its number.
+// sumOf returns a number that identifies a value. For a proposal, that is the proposal number in
+// its first eight bytes.
 func sumOf(k paxos.EntryKind, data []byte) uint64 {
 	switch k {
 	case paxos.Noop:

@@ -5,14 +5,14 @@ import "github.com/phxsql/phxsql/paxos"
 // network delivers messages between nodes, and may delay, duplicate or drop them.
 type network struct {
 	w    *world
-	cut  [8][8]bool       // from, to
+	cut  [8][8]bool       // cut[from][to] is true if that link is cut
 	last [2][8][8]simTime // arrival time of the last ordered message, by lane and link; urgent messages have their own lane
 }
 
 // healAll restores all links.
 func (l *network) healAll() { l.cut = [8][8]bool{} }
 
-// divide cuts the links for which cut is true, and no others.
+// divide cuts the links for which the given function returns true, and restores all other links.
 func (l *network) divide(cut func(from, to *node) bool) {
 	for i, from := range l.w.nodes {
 		for j, to := range l.w.nodes {
@@ -42,7 +42,8 @@ func (l *network) partition() {
 	l.divide(func(from, to *node) bool { return side>>from.index&1 != side>>to.index&1 })
 }
 
-// isolate cuts a node off, in one direction or in both, from all or from some.
+// isolate cuts a node's links at random: in one or both directions, and to all or only some other
+// nodes.
 func (l *network) isolate(n *node) {
 	w := l.w
 	if n == nil {
@@ -101,7 +102,7 @@ func (l *network) deliver(from, to *node, m *paxos.Message, late bool) {
 		at = max(at, l.last[lane][from.index][to.index]+1)
 		l.last[lane][from.index][to.index] = at
 	}
-	c := m // a replica never touches a message that it has sent
+	c := m // no copy is needed: a replica never modifies a message after sending it
 	if late || w.p.codec || from.old {
 		c = new(*m)
 	}

@@ -45,14 +45,14 @@ type node struct {
 	log         *wal.Log
 	rep         *replica.Replica
 
-	urgent        []*paxos.Message // renewals of leases, which do not wait behind entries
+	urgent        []*paxos.Message // lease renewals, which are processed ahead of messages with entries
 	inbox         []*paxos.Message
 	spare         []*paxos.Message
 	cmds          []paxos.Event
 	queue         []proposal
 	ticked        bool
-	turnScheduled bool    // a turn is in the event queue
-	durable       wal.LSN // as known to the node
+	turnScheduled bool    // an iteration of the node's event loop is already scheduled
+	durable       wal.LSN // how far the node knows its log to be durable
 	syncing       bool
 	syncAgain     bool
 	opsLeft       int  // file operations until the power fails; -1 means never
@@ -64,24 +64,24 @@ type node struct {
 	// Disk faults that last for some time; see disk.go.
 	full         bool // the log is waiting for free space
 	corrupted    bool // bits have flipped
-	gone         bool // it may have lost a promise or a vote, and will not run again
+	gone         bool // the node may have lost a promise or a vote, and will not run again
 	failNextSync bool // the next sync fails
 	failed       bool // a sync has failed: the process ends soon
 	waiting      []reader
 
 	// The application.
 	app             snapshot // durable application state
-	seeking         bool     // it is looking for or copying another node's snapshot
+	seeking         bool     // the application is looking for, or copying, another node's snapshot
 	copied          snapshot
-	pendingSnapshot *snapshot // to be installed with the next turn
+	pendingSnapshot *snapshot // a copied snapshot, to be installed in the next iteration of the event loop
 
 	// The state that the node publishes to the rest of its process.
 	lead      paxos.Leadership
 	lease     paxos.Time
 	declared  paxos.Instance
-	values    []uint64 // what it has declared chosen, by instance; only in schedules that restore disks
+	values    []uint64 // the values that the node has reported as chosen, by instance; kept only in schedules that restore disks
 	integrity replica.Integrity
-	reads     map[uint64]readRequest // by token
+	reads     map[uint64]readRequest // outstanding read index requests, by token
 }
 
 func (n *node) now() paxos.Time { return n.clock.read(n.w.now) }
@@ -159,7 +159,8 @@ func (n *node) start() {
 }
 
 // configure randomly picks the settings that may change at a restart: the lease duration and the
-// release. If any member runs the old release, all must have the same configured duration.
+// software release. If any member runs the old release, all members must be configured with the
+// same lease duration.
 func (n *node) configure() {
 	w := n.w
 	switch {
@@ -199,7 +200,7 @@ func (n *node) command(ev paxos.Event) {
 	n.wake()
 }
 
-// wake schedules a turn.
+// wake schedules a turn, which is one iteration of the node's event loop.
 func (n *node) wake() {
 	if n.turnScheduled || !n.up || n.paused {
 		return
@@ -208,7 +209,7 @@ func (n *node) wake() {
 	n.w.queue.push(item{at: n.w.now + simTime(n.w.rng.Int64N(int64(100*time.Microsecond))), kind: itemTurn, node: n.index, incarnation: n.incarnation})
 }
 
-// receive queues a message for a later turn.
+// receive queues a message for a later iteration of the node's event loop.
 func (n *node) receive(m *paxos.Message) {
 	if urgent(m) {
 		n.urgent = append(n.urgent, m)
@@ -222,7 +223,8 @@ func urgent(m *paxos.Message) bool {
 	return m.Kind == paxos.MsgRenew || m.Kind == paxos.MsgRenewed
 }
 
-// takeInbox returns the messages for one turn, and schedules another turn for the rest.
+// takeInbox returns the messages for one iteration of the event loop. If messages remain, it
+// schedules another iteration.
 func (n *node) takeInbox() []*paxos.Message {
 	k, bytes := 0, 0
 	for k < len(n.inbox) && (n.w.p.turn == 0 || bytes < n.w.p.turn) {
@@ -242,7 +244,7 @@ func (n *node) takeInbox() []*paxos.Message {
 	return msgs
 }
 
-// turn mirrors Group.turn in package host.
+// turn runs one iteration of the node's event loop. It mirrors Group.turn in package host.
 func (n *node) turn() {
 	n.turnScheduled = false
 	if n.paused {
@@ -346,8 +348,8 @@ func (n *node) publish(out *replica.Output) {
 	n.completeReads()
 }
 
-// sync starts a sync, or requests another after the running one. The data becomes durable either at
-// its start or at its end.
+// sync starts a simulated sync of the log. If a sync is already running, it requests another to
+// follow. The data becomes durable either when the sync starts or when it ends.
 func (n *node) sync() {
 	if n.syncing {
 		n.syncAgain = true

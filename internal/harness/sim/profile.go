@@ -16,13 +16,13 @@ type profile struct {
 	spread     time.Duration
 	tick       time.Duration
 	clockError float64
-	bound      bool // clock rates are at the bound instead of within it
+	bound      bool // clock rates have the maximum allowed error, rather than any smaller error
 
-	loss, dup, stale   float64 // probabilities, per message
+	loss, dup, stale   float64 // probabilities that a message is lost, duplicated, or delivered very late
 	hold               float64 // probability that a cut link keeps a message for later instead of losing it
 	reshuffle          bool    // the initial members change roles frequently
 	delayMin, delayMax time.Duration
-	ordered            bool          // a link keeps the order of messages that are not stale
+	ordered            bool          // links deliver messages in order, except for the very late (stale) messages
 	staleMax           time.Duration // how old a stale message may become
 	syncMin, syncMax   time.Duration
 	syncSlow           float64       // probability of a slow sync
@@ -30,7 +30,7 @@ type profile struct {
 
 	inflight, message, keep int64
 	segment                 int64
-	turn                    int  // bytes of entries that a turn takes; 0: no limit
+	turn                    int  // bytes of entries processed per iteration of the event loop; 0 means no limit
 	trimEagerly             bool // nodes trim entries that others may still need
 	alwaysTick              bool // tick even if no tick is due
 	reads                   bool // nodes ask for read indexes
@@ -52,9 +52,10 @@ func between(rng *rand.Rand, a, b time.Duration) time.Duration {
 
 func oneOf[T any](rng *rand.Rand, list ...T) T { return list[rng.IntN(len(list))] }
 
-// The seed of a schedule determines what it tests. Multiples of these numbers each focus on one
-// kind of fault. If several divide the seed, the order of precedence is Restore, Far, Lengths,
-// Reshuffle, Forget, Disk. Reads combines with any of them.
+// The seed of a schedule determines what it tests. A seed that is a multiple of one of these
+// numbers focuses on that kind of fault. If several numbers divide the seed, the order of
+// precedence is Restore, Far, Lengths, Reshuffle, Forget, Disk. Reads can be combined with any of
+// the others.
 const (
 	Disk      = 4  // bit flips, full disks and failing syncs
 	Forget    = 5  // members that are down until the others have trimmed the log, and need snapshots
@@ -105,7 +106,7 @@ func randomProfile(seed uint64, rng *rand.Rand) profile {
 	if p.bitRot = rng.IntN(4) == 0; !p.bitRot {
 		p.weights[faultBitRot] = 0
 	}
-	// The agent runs its members with a guard, and package node without.
+	// Test both configurations: the agent enables replica.Guard, but package node does not.
 	p.guard = seed%19 >= 9
 	switch {
 	case seed%Restore == 0:
@@ -163,7 +164,7 @@ func (p *profile) makeFar(rng *rand.Rand) {
 	p.delayMin = p.delayMax - oneOf(rng, 0, 5*time.Millisecond, 40*time.Millisecond)
 	p.trimEagerly, p.bitRot = false, false
 	p.weights[faultBitRot] = 0
-	p.inflight, p.message = 1<<20, 64<<10 // a small window makes little progress at high latency
+	p.inflight, p.message = 1<<20, 64<<10 // use large limits, because a small window makes little progress at high latency
 	p.every = oneOf(rng, 500*time.Millisecond, time.Second)
 	p.length = between(rng, 4*time.Second, 12*time.Second)
 }

@@ -2,9 +2,10 @@ package sim
 
 import "github.com/phxsql/phxsql/paxos"
 
-// Reads operate on the log itself: a read at an instance sees everything through it. Such a history
-// is linearizable if and only if each read sees at least everything acknowledged to any proposer or
-// reader before it began, and nothing that is undecided when it ends.
+// Simulated reads operate on the log itself: a read at an instance sees all entries up to and
+// including that instance. A history of such reads is linearizable if and only if two conditions
+// hold. Each read sees everything that was acknowledged to any proposer or reader before the read
+// began. No read sees an entry that is not chosen when the read ends.
 
 // maxReads limits a node's outstanding read index requests.
 const maxReads = 32
@@ -40,7 +41,7 @@ type readRequest struct {
 	visible paxos.Instance // newest instance that any client had observed
 }
 
-// reader waits until the state of its node has everything through an instance.
+// reader is a pending read that waits until its node has applied the log through the read index.
 type reader struct {
 	began simTime
 	index paxos.Instance
@@ -69,8 +70,8 @@ func (n *node) leaseRead() {
 	}
 }
 
-// read checks a read at instance i. When the read started, clients had observed everything through
-// began.
+// read checks a read that saw the log through instance i. The parameter began is the newest
+// instance that any client had observed when the read started.
 func (j *checker) read(n *node, began, i paxos.Instance, how string) {
 	if j.suspended {
 		return

@@ -10,9 +10,9 @@ import (
 	"github.com/phxsql/phxsql/vfs"
 )
 
-// The victim's disk is copied at some point, as by a volume snapshot. Later the node either starts
-// from a copy of that snapshot (a revert), or the two disks are swapped (a duplicate, where the
-// disks take turns running under one identity).
+// The disk of one node, the victim, is copied at some point, as by a volume snapshot. Later, one of
+// two faults follows. In a revert, the node starts from a copy of that snapshot. In a duplicate,
+// the two disks are swapped, so that they take turns running under one identity.
 
 type restoreKind uint8
 
@@ -22,11 +22,13 @@ const (
 	// connected for a while. Every member can then detect that the snapshot is outdated, so all
 	// invariants hold.
 	witnessed
-	// unwitnessed: the disk is restored at any time. Values can be lost, but not silently.
+	// unwitnessed: the disk is restored at any time, so the other members may not know that it is
+	// outdated. Chosen values can then be lost, but the loss must be detected.
 	unwitnessed
 )
 
-// witnessTime is how long the nodes are connected for a restore to count as witnessed.
+// witnessTime is how long all nodes must stay connected so that every member can later detect that
+// the victim's snapshot is outdated.
 const witnessTime = 2 * time.Second
 
 // diskCopy is everything that a node has on its disk.
@@ -39,9 +41,9 @@ type diskCopy struct {
 
 type restorer struct {
 	copy      *diskCopy
-	witnessed bool // all nodes have seen the victim vote after copy was taken
-	behind    side // see leaveBehind
-	watching  bool // the fault-free period for witnessing has begun, and the victim has not abstained since
+	witnessed bool // all nodes have seen the victim vote since its disk was copied
+	behind    side // the minority that was partitioned off; see leaveBehind
+	watching  bool // the fault-free period of witnessTime has begun, and the victim has not stopped voting since
 }
 
 func (r *restorer) abortWatch() { r.watching = false }
@@ -68,7 +70,8 @@ func (p *profile) makeRestore(rng *rand.Rand) {
 	}
 }
 
-// restoreStep takes the next step: copy the disk, let the others witness, restore it.
+// restoreStep performs the next step of a disk restore fault. The steps are: copy the victim's
+// disk, let the other nodes see the victim's newer state, and restore the copy.
 func (t *faultInjector) restoreStep() {
 	w, r, n := t.w, &t.restore, t.victim
 	switch {
@@ -156,7 +159,7 @@ func (n *node) copyDisk() *diskCopy {
 	return c
 }
 
-// reconnect gives a node a new connection from another one.
+// reconnect simulates a new connection to this node from the given node.
 func (n *node) reconnect(from *node) {
 	if n.up && n != from {
 		n.rep.Reconnected(from.id)
@@ -176,7 +179,8 @@ func (j *checker) held(n *node, i paxos.Instance, sum uint64) bool {
 	return n.disk.holds(i, sum) || n == j.w.faults.victim && slices.ContainsFunc(j.replacedDisks, func(l logTracker) bool { return l.holds(i, sum) })
 }
 
-// recovery reports whether a membership is the current one with a new token of the victim.
+// recovery reports whether an encoded membership differs from the current membership only in the
+// victim's recovery token.
 func (j *checker) recovery(data []byte) bool {
 	ms, err := paxos.DecodeMembers(data)
 	return err == nil && j.w.stats.Restores > 0 && slices.EqualFunc(ms.List, j.members[j.current].List, func(a, b paxos.Member) bool {
@@ -217,7 +221,8 @@ func (w *world) settled() bool {
 	return w.faults.victim.integrity.LostBy == 0
 }
 
-// branch returns the first instance that two nodes have declared with different values, or 0.
+// branch returns the first instance for which two nodes have reported different chosen values, or
+// 0.
 func branch(a, b *node) paxos.Instance {
 	for i := paxos.Instance(1); i <= min(a.declared, b.declared); i++ {
 		if a.values[i] != b.values[i] {
@@ -231,8 +236,8 @@ func (n *node) refuses(o *node) bool {
 	return slices.ContainsFunc(n.integrity.Conflicts, func(c replica.Conflict) bool { return c.Member == o.id })
 }
 
-// silentBranch returns two nodes with diverged histories, where the first does not report the
-// conflict.
+// silentBranch returns two nodes whose histories have diverged, and of which the first has not
+// reported the conflict.
 func (w *world) silentBranch() (a, b *node) {
 	for _, a := range w.nodes {
 		for _, b := range w.nodes {

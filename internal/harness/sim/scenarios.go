@@ -6,8 +6,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Scenarios lists the scripts: three ways in which another library was found to choose two values,
-// and two ways to have two leases. Package mutants injects the corresponding bug for each.
+// Scenarios lists the scripted scenarios. Three reproduce ways in which another Paxos library was
+// found to choose two values for one instance. Two try to make two nodes hold a lease at once. For
+// each scenario, package mutants injects the corresponding bug.
 var Scenarios = []Scenario{
 	{Name: "implicit-success", members: voters(5), play: implicitSuccess,
 		Why: "a proposal for the next instance is no news that the one before is chosen, not even under the ballot at which it was accepted"},
@@ -39,7 +40,7 @@ func implicitSuccess(s *script) {
 	s.sides(ids{1, 2}, ids{3, 4, 5})
 	s.filter = func(m *paxos.Message) msgAction {
 		if m.Kind == paxos.MsgAccept && m.From == 1 && m.To == 2 && m.First > i {
-			return holdMsg // entries and heartbeats after the instance
+			return holdMsg // delay entries and heartbeats for instances after i
 		}
 		return deliverMsg
 	}
@@ -55,9 +56,9 @@ func implicitSuccess(s *script) {
 	s.runFor(20 * time.Millisecond)
 }
 
-// promiseShrinks has node 3 promise node 2's ballot, learn from it a value chosen under node 1's
-// ballot, and restart. Then node 1, which still acts as leader, proposes a value for the next
-// instance.
+// promiseShrinks checks that learning an older value does not lower a promise. Node 3 promises node
+// 2's ballot, learns from node 2 a value chosen under node 1's ballot, and restarts. Then node 1,
+// which still acts as leader, proposes a value for the next instance.
 func promiseShrinks(s *script) {
 	s.elect()
 	s.sides(ids{1, 2})
@@ -69,7 +70,7 @@ func promiseShrinks(s *script) {
 	s.filter = func(m *paxos.Message) msgAction {
 		switch {
 		case m.Kind == paxos.MsgAsk && m.From == 3:
-			return dropMsg // it learns after it has promised
+			return dropMsg // keep node 3 from learning the value before it has promised
 		case m.Kind == paxos.MsgAccept && m.From == 2 && m.To == 3:
 			return holdMsg
 		}
@@ -79,7 +80,7 @@ func promiseShrinks(s *script) {
 	s.until("2 leads", func() bool { return s.leads(2) })
 	s.propose()
 	s.awaitChosen(3, i)
-	s.node(3).sync() // the log is shared with other groups, which sync it too
+	s.node(3).sync() // simulate a sync by another group that shares the log
 	s.runFor(10 * time.Millisecond)
 	s.restart(3)
 	s.sides(ids{1, 3}, ids{2})
@@ -89,15 +90,16 @@ func promiseShrinks(s *script) {
 	s.awaitChosen(2, i+1)
 }
 
-// phase1OverMembership has nodes 1 and 3 choose a membership in which 4 replaces 3. Node 1
-// continues with 4. Node 2, which has a promise from 3, finds the membership and also continues
-// with 4.
+// phase1OverMembership checks an election that spans a membership change. Nodes 1 and 3 choose a
+// membership in which node 4 replaces node 3 as a voter. Node 1 then chooses further values with
+// node 4. Node 2, which has a promise from node 3, discovers the new membership and also tries to
+// choose values with node 4.
 func phase1OverMembership(s *script) {
 	i := s.elect() + 1
 	s.sides(ids{1, 3, 4})
 	s.filter = func(m *paxos.Message) msgAction {
 		if m.From == 1 && m.To == 3 && m.Chosen >= i {
-			return dropMsg // 3 accepts the membership and does not hear that it is chosen
+			return dropMsg // node 3 accepts the membership, but does not learn that it is chosen
 		}
 		return deliverMsg
 	}
@@ -114,8 +116,8 @@ func phase1OverMembership(s *script) {
 	s.awaitChosen(2, i+1)
 }
 
-// leaseFromReceipt delays node 2's response to node 1 by almost a lease duration, so that 2 and 3
-// elect a leader soon after it arrives.
+// leaseFromReceipt delays node 2's response to node 1 by almost a lease duration. Nodes 2 and 3
+// therefore elect a new leader soon after the response arrives.
 func leaseFromReceipt(s *script) {
 	s.elect()
 	s.sides(ids{1, 2})

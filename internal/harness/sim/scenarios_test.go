@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// TestScenarios runs every script, with and without the early checks. Package mutants shows that
-// each can fail.
-func TestScenarios(t *testing.T) {
+// TestScriptedScenariosViolateNoInvariant runs every scripted scenario, with and without the checks that detect bugs early.
+// Package mutants verifies that each scenario fails when its bug is injected.
+func TestScriptedScenariosViolateNoInvariant(t *testing.T) {
 	for _, sc := range Scenarios {
 		t.Run(sc.Name, func(t *testing.T) {
 			for _, blind := range []bool{false, true} {

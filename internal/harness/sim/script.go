@@ -27,8 +27,8 @@ func FindScenario(name string) (Scenario, bool) {
 	return Scenarios[k], true
 }
 
-// Run runs the scenario. If blind is set, the checks that detect a bug before it causes harm are
-// disabled, so that only the harm itself is a violation.
+// Run runs the scenario. If the first argument is true, the checks that detect a bug early are
+// disabled, so that the run fails only if the bug causes actual harm.
 func (sc Scenario) Run(blind, tracing bool) (Stats, *Violation) {
 	w := newWorld(1, tracing)
 	w.blind = blind
@@ -65,7 +65,7 @@ type msgAction uint8
 const (
 	deliverMsg msgAction = iota
 	dropMsg
-	holdMsg // until release
+	holdMsg // the message is held until script.release is called
 )
 
 func (s *script) passes(m *paxos.Message) bool {

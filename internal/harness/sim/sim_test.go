@@ -7,26 +7,27 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// fixedSeeds are the seeds that every run includes, among them those that have found a bug.
+// fixedSeeds are the seeds that every test run includes. Some of them have found bugs in the past.
 var fixedSeeds = []uint64{
 	386, 10714, 17248, 17630, 17641, 17811, 18206, 18473, 18600, 18954, 19108, 20874, 34028, 100570,
-	// Damage and a power cut: an older promise, or fewer chosen instances.
+	// Disk damage and a power cut left a node with an older promise, or with fewer chosen
+	// instances.
 	1755442207069711, 1755443358114734, 1755443358164416,
 	// A vote that was acknowledged late, after a chosen value had replaced it.
 	445092,
-	// A log that begins after the application's state ends.
+	// A node's log began after the end of its application's state, leaving a gap.
 	1755443358093652, 444692, 444968,
-	// A damaged vote below a snapshot.
+	// A damaged vote was at an instance that a snapshot covers.
 	1755443207706281, 1755443358139633, 1755443358160262, 1755443358167157, 1755443358195158,
-	// A link that reorders, and a leader that resends everything after each gap.
+	// A link reordered messages, and the leader resent everything after each gap.
 	1755443358084020,
-	// Entries that only a removed member still has in its log.
+	// Some entries remained only in the log of a removed member.
 	2677,
-	// A chosen value that is damaged before any sync covered it.
+	// A chosen value was damaged before it had been synced.
 	3533333340032,
-	// Two leaders, of the memberships before and after a change, each with a lease.
+	// The old and the new membership each had a leader that held a lease.
 	80000045586,
-	// A member learns from two histories, and its own has no checkpoint.
+	// A member learned entries from two diverged histories while its own history had no checkpoint.
 	1502103, 3708703, 14047882,
 }
 
@@ -44,7 +45,7 @@ func check(t *testing.T, seed uint64) Stats {
 	return st
 }
 
-func TestFixedSeeds(t *testing.T) {
+func TestFixedSeedsViolateNoInvariant(t *testing.T) {
 	var sum Stats
 	for _, seed := range fixedSeeds {
 		sum.Add(check(t, seed))
@@ -63,8 +64,8 @@ func TestFixedSeeds(t *testing.T) {
 	t.Logf("%+v", sum)
 }
 
-// TestSeedRange runs consecutive seeds: always the same ones, except in the long suite. Add a seed
-// that fails to fixedSeeds.
+// TestSeedRange runs a range of consecutive seeds. The range is fixed, except in the long suite. If
+// a seed fails, add it to fixedSeeds.
 func TestSeedRange(t *testing.T) {
 	testenv.NotShort(t)
 	first, count := testenv.Seed(t, 1000), uint64(5000)
@@ -78,7 +79,8 @@ func TestSeedRange(t *testing.T) {
 	t.Logf("%+v", sum)
 }
 
-// TestRestoredDisks also runs its schedules without the guard, to show that the rules can fail.
+// TestRestoredDisks runs schedules that restore a disk from an older copy. It also runs them
+// without replica.Guard, to show that the invariant checks can fail.
 func TestRestoredDisks(t *testing.T) {
 	testenv.NotShort(t)
 	var sum Stats
@@ -101,7 +103,7 @@ func TestRestoredDisks(t *testing.T) {
 	t.Log(sum.Abstained, sum.Conflicts, broken)
 }
 
-func TestSameSeedSameSchedule(t *testing.T) {
+func TestSameSeedProducesSameSchedule(t *testing.T) {
 	for seed := uint64(1); seed <= 20; seed++ {
 		a, _ := Run(seed)
 		b, _ := Explain(seed)

@@ -12,12 +12,13 @@ import (
 // snapshot stands for the application's state through an instance.
 type snapshot struct {
 	through paxos.Instance
-	members paxos.Members // valid at through
+	members paxos.Members // the membership in effect at the snapshot's last instance
 }
 
 // A node's application is modeled by two values: its durable state (node.app), and a snapshot
-// fetched from another node (node.pendingSnapshot). It may trim the entries that it has applied.
-// The log must never begin after the application's state ends.
+// fetched from another node (node.pendingSnapshot). The application may trim the entries that it
+// has applied. There must never be a gap between the application's state and the first entry in the
+// log.
 
 // trimOwn makes a node's application state durable and trims the log below it, even if other nodes
 // still need those entries.
@@ -47,7 +48,7 @@ func (j *checker) snapshotAt(i paxos.Instance) snapshot {
 	return snapshot{i, j.members[j.membersAfter(i)]}
 }
 
-// seek looks for a snapshot when others no longer have the log that a node lacks.
+// seek starts looking for a snapshot if the other nodes have trimmed entries that this node needs.
 func (n *node) seek() {
 	if n.seeking || n.rep.Core().Lacking() == 0 {
 		return
@@ -130,8 +131,8 @@ func (n *node) install(now paxos.Time) (alive bool) {
 	return true
 }
 
-// complete finishes an installation that a crash interrupted, where the application has the
-// snapshot but the log does not.
+// complete finishes a snapshot installation that a crash interrupted: the application has restored
+// the snapshot, but the log does not record it yet.
 func (n *node) complete(log *wal.Log) error {
 	st, err := replica.Marks(log, 0)
 	if err != nil || st.Chosen >= n.app.through {

@@ -35,11 +35,11 @@ type Stats struct {
 	Steps     int
 	Chosen    int // instances decided
 	Told      int // proposals acknowledged as chosen
-	Terms     int // leaderships
+	Terms     int // terms in which a node became the leader
 	Crashes   int
 	Members   int // memberships decided
 	Reads     int // linearizable reads, under a lease or by read index
-	Snapshots int // installed
+	Snapshots int // snapshots installed
 	Refused   int // snapshots that were too old
 	Flips     int // bits flipped on disks
 	Repaired  int // damaged entries repaired from others
@@ -49,8 +49,8 @@ type Stats struct {
 	Restores  int // disks that were reverted, or exchanged with a copy
 	Abstained int // members that found out that they had lost state
 	Conflicts int // schedules that ended with a reported conflict of histories
-	Histories int // checked by porcupine
-	Ops       int // operations in those histories
+	Histories int // client histories checked by porcupine
+	Ops       int // operations in the checked histories
 }
 
 // Add adds the counts of another run.
@@ -101,7 +101,7 @@ type world struct {
 	stats   *Stats // shared by all components
 
 	script *script // nil except in scenarios
-	blind  bool    // disables the checks listed in early
+	blind  bool    // disables the invariant checks that the variable early lists
 
 	unguarded bool // no member has a guard, regardless of the profile
 
@@ -186,7 +186,8 @@ func (w *world) violation(rule, detail string) *Violation {
 	return &Violation{Seed: w.seed, Rule: rule, Detail: detail, At: time.Duration(w.now), Trace: w.trace}
 }
 
-// early lists the invariants that are violated before two nodes act on different values.
+// early lists the invariants whose violation reveals a bug before it causes harm, that is, before
+// two nodes act on different values.
 var early = []string{"answer-before-sync", "promise-shrinks", "not-durable"}
 
 // fail ends the run.
@@ -372,7 +373,8 @@ func (w *world) submitValues(n *node) {
 	n.wake()
 }
 
-// leader returns a random node that acts as leader; there may be several.
+// leader returns a node that considers itself the leader. If there are several, it picks one at
+// random.
 func (w *world) leader() *node {
 	var some []*node
 	for _, n := range w.nodes {
