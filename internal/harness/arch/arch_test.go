@@ -18,11 +18,11 @@ const module = "github.com/phxsql/phxsql/"
 // pkg records what the non-test files of a package use.
 type pkg struct {
 	imports map[string]bool
-	clock   map[string]bool // identifiers of package time that it uses
+	clock   map[string]bool // the identifiers from package time that this package uses
 }
 
-// packages parses the module's packages. It reads the files directly, so that a change to any of
-// them invalidates the cached test result.
+// packages parses the module's packages. It reads the files directly, so that go test does not
+// reuse a cached result after any of the files has changed.
 func packages(t *testing.T) map[string]*pkg {
 	t.Helper()
 	all := map[string]*pkg{}
@@ -79,12 +79,12 @@ func (p *pkg) read(f *ast.File) {
 	})
 }
 
-// rule forbids imports to some packages.
+// rule forbids a set of packages to import certain other packages.
 type rule struct {
 	reason   string
 	packages []string
-	bans     []string // import paths, or prefixes that end in "/"; relative to the module for its own packages
-	except   []string // exceptions
+	bans     []string // forbidden import paths, or prefixes that end in "/"; this module's paths are relative to its root
+	except   []string // exceptions to the rule
 }
 
 var rules = []rule{
@@ -137,7 +137,7 @@ func (r rule) forbids(imp string) bool {
 	return false
 }
 
-func TestImportDirections(t *testing.T) {
+func TestPackagesObeyImportRules(t *testing.T) {
 	all := packages(t)
 	for _, r := range rules {
 		for _, name := range r.packages {
@@ -163,7 +163,8 @@ func TestOnlyMainImportsAgent(t *testing.T) {
 	}
 }
 
-// Feature packages use the API's types and errors. Only those that open an HTTP port import its server.
+// Feature packages may use the admin API's types and errors. Only packages that open an HTTP port
+// may import the API server.
 func TestFeaturesDoNotImportAPIServer(t *testing.T) {
 	servers := map[string]bool{"internal/agent": true, "internal/cluster/bootstrap": true, "internal/admin/console": true}
 	for name, p := range packages(t) {

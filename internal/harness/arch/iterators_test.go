@@ -5,8 +5,9 @@ import (
 	"testing"
 )
 
-// Go lets a range statement omit an iterator's second value, and the linter does not report that.
-func TestEventErrorsAreNotIgnored(t *testing.T) {
+// Every loop over binlog.Events must check the error, which is the iterator's second value. Go lets
+// a range statement omit that value, and the linter does not report the omission.
+func TestBinlogEventErrorsAreNotIgnored(t *testing.T) {
 	for dir, files := range sources(t, root+"/internal") {
 		for _, f := range files {
 			for n := range ast.Preorder(f) {

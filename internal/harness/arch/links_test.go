@@ -120,8 +120,8 @@ func prose(t *testing.T, page string) []string {
 	return list
 }
 
-// anchors are the names that GitHub gives a page's headings: lower case, without
-// punctuation, spaces as hyphens.
+// anchors returns the link anchors that GitHub generates for a page's headings: lower case, without
+// punctuation, and with hyphens for spaces.
 func anchors(t *testing.T, page string) map[string]bool {
 	t.Helper()
 	found := map[string]bool{}

@@ -28,7 +28,8 @@ func testsInGate(t *testing.T) map[string]bool {
 	return tests
 }
 
-// mentions calls check with the last submatch of each match in the documentation and the Makefile.
+// mentions searches the documentation and the Makefile for a pattern. For each match, it calls the
+// given function with the file name and the last submatch.
 func mentions(t *testing.T, pattern *regexp.Regexp, check func(file, name string)) {
 	found := false
 	for _, file := range files(t, ".md", "Makefile") {
@@ -59,7 +60,7 @@ func TestDocumentedPathsExist(t *testing.T) {
 	})
 }
 
-func TestDocumentedTargetsExist(t *testing.T) {
+func TestDocumentedMakeTargetsExist(t *testing.T) {
 	makefile := read(t, root+"/Makefile")
 	mentions(t, makeTarget, func(file, name string) {
 		if !strings.Contains(makefile, "\n"+name+":") {
@@ -68,7 +69,7 @@ func TestDocumentedTargetsExist(t *testing.T) {
 	})
 }
 
-func TestEveryGuaranteeIsTestedInTheGate(t *testing.T) {
+func TestEveryGuaranteeHasTestInDefaultSuite(t *testing.T) {
 	tests := testsInGate(t)
 	if tests["TestRejoinMatrix"] {
 		t.Error("a test of another suite is not recognized")

@@ -61,8 +61,9 @@ func receiver(f *ast.FuncDecl) string {
 	}
 }
 
-// compositeTypes are the types whose state is divided into parts (struct fields). Only a part's own
-// methods may assign its fields, so each part can be understood in isolation.
+// compositeTypes are the types whose state is divided into parts. A part is a field that is itself
+// a struct. Only a part's own methods may assign its fields, so that each part can be understood in
+// isolation.
 var compositeTypes = []struct {
 	dir, name string
 	parts     int // minimum number of parts
@@ -76,7 +77,7 @@ var compositeTypes = []struct {
 	{"wal", "Log", 4},
 }
 
-func TestPartsOwnTheirState(t *testing.T) {
+func TestSubstructFieldsAreAssignedOnlyByTheirOwnMethods(t *testing.T) {
 	for _, s := range compositeTypes {
 		files := sources(t, root+"/"+s.dir)[s.dir]
 		parts := partsOf(files, s.name)
@@ -119,8 +120,8 @@ func partsOf(files []*ast.File, name string) map[string]bool {
 	return parts
 }
 
-// foreignWrites returns a function's assignments to fields of a part, whether it reaches the part
-// through a selector or through a pointer variable.
+// foreignWrites returns the assignments in a function that modify a field of one of the given parts
+// (nested structs). It finds assignments through a selector and through a pointer variable.
 func foreignWrites(f *ast.FuncDecl, parts map[string]bool) []string {
 	pointers := map[string]bool{}
 	var found []string
@@ -164,7 +165,8 @@ func foreignWrites(f *ast.FuncDecl, parts map[string]bool) []string {
 	return found
 }
 
-// TestForeignWritesAreFound shows that the rule can fail.
+// TestForeignWritesAreFound checks that foreignWrites detects assignments to the fields of a nested
+// struct.
 func TestForeignWritesAreFound(t *testing.T) {
 	const text = "package p\nfunc f() { l.data.lost = 1; d := &l.data; d.count++; d.view.x = 2; l.now = 3; x := &y; x.z = 4 }"
 	f, err := parser.ParseFile(token.NewFileSet(), "p.go", text, 0)
