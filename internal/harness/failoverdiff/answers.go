@@ -10,25 +10,27 @@ import (
 	"strings"
 )
 
-// Answers are the query results of one server for the tables of some scenes. The order of lines is
-// not significant.
+// Answers holds the query results of one server for the tables of some scenes (test scenarios). The
+// order of the lines in a result is not significant.
 type Answers map[readKey][]string
 
 type readKey struct{ table, through string }
 
-// The ways to read a table, besides its indexes.
+// Names of the ways to read a table other than through an index.
 const (
 	definition   = "definition"
 	tableScan    = "table scan"
 	modelColumns = "columns k and v"
 )
 
-// autoIncrementOption is not compared: MySQL does not replicate values that were allocated but not
-// used.
+// autoIncrementOption matches the AUTO_INCREMENT table option. The option is not compared, because
+// MySQL does not replicate values that were allocated but not used.
 var autoIncrementOption = regexp.MustCompile(` AUTO_INCREMENT=\d+`)
 
-// columnCollation is compared through SHOW FULL COLUMNS. SHOW CREATE TABLE prints a default one only if
-// the statement named it, as the logged form of CREATE TABLE ... SELECT does.
+// columnCollation matches a column's character set or collation in SHOW CREATE TABLE. These are
+// compared through SHOW FULL COLUMNS instead, because SHOW CREATE TABLE prints a default collation
+// only if the creating statement named it. The logged form of CREATE TABLE ... SELECT does name it,
+// so servers can differ.
 var columnCollation = regexp.MustCompile(` (CHARACTER SET|COLLATE) \w+`)
 
 // Read returns the definitions and rows of the scenes' tables, and the results of searches in each
@@ -53,7 +55,8 @@ func (p *Plan) Read(ctx context.Context, db *sql.DB, scenes []*Scene) (Answers, 
 	return r.answers, r.err
 }
 
-// reader keeps its first error, after which queries return nothing.
+// reader runs queries on one connection. It keeps the first error; after that, queries return
+// nothing.
 type reader struct {
 	ctx     context.Context
 	conn    *sql.Conn
@@ -66,7 +69,7 @@ func (r *reader) table(name string) {
 	for _, created := range r.query("SHOW CREATE TABLE " + name).rows {
 		r.answers[readKey{name, definition}] = strings.Split(columnCollation.ReplaceAllString(autoIncrementOption.ReplaceAllString(created[1], ""), ""), "\n")
 		if strings.Contains(created[1], "`j` json") {
-			columns += ", JSON_TYPE(j->'$.n')" // The text of a number does not show its type.
+			columns += ", JSON_TYPE(j->'$.n')" // Also read the JSON type, which the text of a number does not show.
 		}
 	}
 	for _, column := range r.query("SHOW FULL COLUMNS FROM " + name).rows {
@@ -81,7 +84,8 @@ func (r *reader) table(name string) {
 	for i := range indexes.rows {
 		key := indexes.value(i, "Column_name")
 		if key == null {
-			// Names are quoted or not, depending on sql_quote_show_create in the creating session.
+			// Remove the quotes around names, because they depend on sql_quote_show_create in the
+			// session that created the index.
 			key = strings.NewReplacer(`\'`, "'", "`", "").Replace(indexes.value(i, "Expression"))
 		}
 		r.index(name, indexes.value(i, "Key_name"), r.predicates(name, indexes.value(i, "Index_type"), key))
@@ -111,7 +115,8 @@ func (r *reader) predicates(table, indexType, key string) []string {
 			list = append(list, fmt.Sprintf("%d MEMBER OF (%s)", tag, array))
 		}
 	default:
-		// A lookup finds an entry under the wrong key, and the range finds a missing one.
+		// Search in two ways: equality lookups detect an index entry under the wrong key, and a
+		// range scan detects a missing entry.
 		values := r.query(fmt.Sprintf("SELECT DISTINCT %s AS x, HEX(%[1]s) AS bytes FROM %s USE INDEX () HAVING x IS NOT NULL ORDER BY x, bytes", key, table))
 		const lookups = 4
 		for i := 0; i < len(values.rows); i += 1 + len(values.rows)/(lookups+1) {
@@ -132,8 +137,9 @@ func (r *reader) index(table, name string, predicates []string) {
 	for i, p := range predicates {
 		selects = append(selects, fmt.Sprintf("SELECT %d, k, v FROM %s FORCE INDEX (`%s`) WHERE %s", i, table, name, p))
 	}
-	// The server uses an index on a string function only with the collation of the session that defined it.
-	// A lookup in a unique index that finds nothing has no plan.
+	// unused reports whether the server ignores the index. The server uses an index on a string
+	// function only if the session has the collation with which the index was defined. A lookup in
+	// a unique index that finds no row has no query plan, and does not count as ignoring the index.
 	unused := func() bool {
 		plan := r.query("EXPLAIN FORMAT = TRADITIONAL " + selects[0])
 		return r.err == nil && plan.value(0, "key") != name && plan.value(0, "table") != null
@@ -151,7 +157,7 @@ func (r *reader) index(table, name string, predicates []string) {
 	}
 }
 
-// line joins the values of a row, and abbreviates long ones.
+// line joins the values of a row into one line, and abbreviates long values.
 func line(row []string) string {
 	const longest = 48
 	for i, v := range row {
@@ -173,8 +179,8 @@ func (r result) value(row int, column string) string {
 	return r.rows[row][slices.IndexFunc(r.columns, func(c *sql.ColumnType) bool { return c.Name() == column })]
 }
 
-// literal returns the first value of a row in its own type, without which MySQL does not use a
-// functional index.
+// literal returns the first value of a row as an SQL literal of the column's type. MySQL uses a
+// functional index only if the compared value has the matching type.
 func (r result) literal(row int) string {
 	if t := r.columns[0].DatabaseTypeName(); strings.HasSuffix(t, "INT") || t == "DECIMAL" {
 		return r.rows[row][0]

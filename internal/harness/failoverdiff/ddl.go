@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// numbering adds an AUTO_INCREMENT column to a table whose row order and counter depend on its
-// earlier writes.
+// numbering generates a scene that adds an AUTO_INCREMENT column to an existing table. The numbers
+// that the rows receive depend on the table's earlier writes, which determine its row order and its
+// counter.
 func (g *generator) numbering(s *Scene) {
 	t := table{columns: []column{pick(g, jsonColumn, jsonColumn, nameColumn, largeColumn)}, keys: 6}
 	clause := "ADD id INT AUTO_INCREMENT " + pick(g, "PRIMARY KEY", "PRIMARY KEY FIRST", "UNIQUE")
@@ -27,7 +28,7 @@ func (g *generator) numbering(s *Scene) {
 	s.alters = append(s.alters, g.ddl(name, "ALTER TABLE "+name+" "+clause, "`id`"))
 }
 
-// altered runs DDL that computes values or index entries.
+// altered generates a scene whose DDL statements compute column values or index entries.
 func (g *generator) altered(s *Scene) {
 	s.pinned = g.oneIn(2)
 	name := s.add("rows", g.withAnyKey(table{columns: []column{dateColumn, timeColumn}})).name
@@ -67,8 +68,10 @@ func (g *generator) rebuild(table string) transaction {
 		"OPTIMIZE TABLE %s", "ALTER TABLE %s ORDER BY v"), table), "")
 }
 
-// ddl sends a statement in one of the ways that a proxy has to recognize. If adds is not empty, the
-// table's definition contains it exactly if the statement has been committed.
+// ddl returns a transaction that sends a DDL statement in a random form that a proxy must
+// recognize: directly, prepared, after another statement, or in a procedure. The last argument, if
+// not empty, is text that appears in the table's definition if and only if the statement has
+// committed.
 func (g *generator) ddl(table, statement, adds string) transaction {
 	last := step{sql: statement}
 	var before []step

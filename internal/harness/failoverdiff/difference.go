@@ -11,9 +11,10 @@ import (
 // Difference is a query result that differs from the expected one.
 type Difference struct {
 	Table string
-	// Through names the index, or the other way in which the table was read.
+	// Through is the index through which the table was read, or the name of another read method.
 	Through string
-	// Missing lines were expected, and Extra lines were not.
+	// Missing holds the expected lines that were not returned. Extra holds the returned lines that
+	// were not expected.
 	Missing, Extra []string
 }
 
@@ -37,14 +38,15 @@ func Compare(want, got Answers) []Difference {
 	for _, q := range slices.SortedFunc(maps.Keys(all), func(a, b readKey) int {
 		return cmp.Or(strings.Compare(a.table, b.table), strings.Compare(a.through, b.through))
 	}) {
-		if q.through != modelColumns { // The table scan includes them.
+		if q.through != modelColumns { // Skip the read of the model's columns, because the full table scan includes them.
 			found = append(found, compare(q, want[q], got[q])...)
 		}
 	}
 	return found
 }
 
-// compare treats both answers as multisets. It returns at most one difference.
+// compare compares two query results, ignoring the order of their lines but not duplicates. It
+// returns at most one difference.
 func compare(q readKey, want, got []string) []Difference {
 	surplus := map[string]int{}
 	for _, line := range got {

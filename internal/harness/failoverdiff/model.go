@@ -8,7 +8,8 @@ import (
 
 type (
 	row struct{ k, v int }
-	// contents maps each k of a table to the values of v in its rows.
+	// contents models one table. It maps each value of column k to the values of column v in the
+	// rows with that k.
 	contents map[int][]int
 	// model holds the tables of a scene by name.
 	model  map[string]contents
@@ -36,7 +37,7 @@ type outcome int
 
 const (
 	acknowledged outcome = iota
-	refused              // or rolled back
+	refused              // the transaction was refused or rolled back
 	unknown
 )
 
@@ -47,8 +48,9 @@ type record struct {
 	ddl     *definitionChange
 }
 
-// Check compares the answers of a server with the clients' record. Each acknowledged transaction
-// must be present, each refused one absent, and any other one either present or absent as a whole.
+// Check compares a server's query results with the outcomes that the clients recorded. Each
+// acknowledged transaction must be present, and each refused transaction must be absent. A
+// transaction with an unknown outcome must be either fully present or fully absent.
 func (r *Run) Check(got Answers) []Difference {
 	var found []Difference
 	for _, s := range r.plan.Scenes {
@@ -57,8 +59,9 @@ func (r *Run) Check(got Answers) []Difference {
 	return found
 }
 
-// checkRows tries each combination of the unknown outcomes, and returns the differences of the
-// closest match. A session ends at its first unknown outcome, so there are few combinations.
+// checkRows compares a scene's rows with the model. It tries every combination of commit and
+// rollback for the transactions with an unknown outcome, and returns the differences from the
+// closest match. There are few combinations, because a session ends at its first unknown outcome.
 func checkRows(s *Scene, records []record, got Answers) []Difference {
 	open := 0
 	for _, r := range records {
@@ -86,7 +89,8 @@ func checkRows(s *Scene, records []record, got Answers) []Difference {
 	return closest
 }
 
-// replay applies the acknowledged transactions, and the unknown ones whose bit is set.
+// replay builds a model by applying the acknowledged transactions. The second argument is a bit
+// mask that selects which transactions with an unknown outcome are also applied.
 func replay(records []record, committed int) model {
 	m := model{}
 	for _, r := range records {

@@ -1,9 +1,9 @@
-// Package failoverdiff generates the workload of one failover from a seed, and checks what a server
-// holds afterward. It has two oracles: a model that replays the clients' record, and the answers of
-// another server, read through each index.
+// Package failoverdiff generates the workload of one failover from a seed, and checks a server's
+// data afterward. It compares the data with two references: a model that replays the transactions
+// that the clients recorded, and another server's query results, read through each index.
 //
-// It speaks only SQL and imports nothing from the product. The caller runs the cluster and injects
-// the faults that a Plan names.
+// The package uses only SQL and imports nothing from the product. The caller runs the cluster and
+// injects the faults that a Plan names.
 package failoverdiff
 
 import (
@@ -47,10 +47,10 @@ const (
 	PauseOne  Backlog = "one follower is paused"
 )
 
-// Phase is a part of a round. Each has its own sessions.
+// Phase is a stage of one failover test. Each phase has its own client sessions.
 type Phase int
 
-// The phases, in order. The master is removed during Interrupted.
+// The phases, in order. The master is removed during the phase named Interrupted.
 const (
 	Setup Phase = iota
 	Undisturbed
@@ -58,7 +58,8 @@ const (
 	phases
 )
 
-// Plan is one round: a schema, its clients and a failover. The seed determines all of it.
+// Plan describes one round of the test: a schema, its clients and a failover. The seed determines
+// the whole plan.
 type Plan struct {
 	Seed    uint64
 	Schema  string
@@ -69,7 +70,7 @@ type Plan struct {
 	Follower int
 	Scenes   []*Scene
 
-	faultAfter int // the number of transactions that end before the fault of DuringLoad
+	faultAfter int // with DuringLoad, the number of transactions that end before the fault is injected
 }
 
 // Scene is a scenario: a group of tables and the clients that write them. Its name is the prefix of
@@ -78,19 +79,21 @@ type Scene struct {
 	Name string
 
 	tables []*table
-	// ledger receives one row from each explicit transaction.
+	// ledger is a table into which each explicit transaction inserts one row.
 	ledger *table
 	// programs are created after the tables.
 	programs []string
-	// app holds the settings that affect expressions. All writers use them if the scene is pinned:
-	// MySQL corrupts an index on an expression whose writers disagree. Readers use its time zone.
+	// app holds the session settings that affect the results of expressions. If pinned is set, all
+	// writers use these settings, because MySQL corrupts an index on an expression if writers
+	// evaluate the expression differently. Readers use the time zone in app.
 	app    []string
 	pinned bool
 	// overlap makes all transactions explicit and keeps them open for a moment.
 	overlap bool
-	// retags makes each writer delete the rows of one k per transaction; some first insert many.
+	// retags makes each transaction of a writer delete the rows with one value of k. Some
+	// transactions first insert many rows.
 	retags bool
-	// alters are divided among the phases.
+	// alters are the scene's DDL transactions, which are divided among the phases.
 	alters  []transaction
 	clients [phases][]client
 }
@@ -111,7 +114,7 @@ func NewPlan(seed uint64) *Plan {
 		p.Moment, p.Backlog = DuringRepair, NoBacklog
 		p.Scenes = append(p.Scenes, g.damagedScene())
 	}
-	// The first scene has DDL, and is the one that is certain to be interrupted.
+	// The first scene runs DDL. It is the only scene that the failover is certain to interrupt.
 	kinds := []sceneKind{pick(g, ddlScenes...)}
 	for _, i := range g.Perm(len(otherScenes))[:3] {
 		kinds = append(kinds, otherScenes[i])
@@ -133,7 +136,8 @@ func (p *Plan) String() string {
 	return fmt.Sprintf("%s %s; %s; %s", p.Fault, p.Moment, p.Backlog, strings.Join(names, ", "))
 }
 
-// Only removes all scenes but the named ones, and the one that is damaged.
+// Only keeps the named scenes and removes the others. The scene whose rows are deliberately damaged
+// is always kept.
 func (p *Plan) Only(names []string) {
 	p.Scenes = slices.DeleteFunc(p.Scenes, func(s *Scene) bool { return s.Name != damaged && !slices.Contains(names, s.Name) })
 }
@@ -145,13 +149,14 @@ func (p *Plan) Keyless() bool {
 	})
 }
 
-// Quiescent returns the scenes that no client writes during Interrupted.
+// Quiescent returns the scenes that no client writes during the Interrupted phase, in which the
+// master is removed.
 func (p *Plan) Quiescent() []*Scene {
 	return slices.DeleteFunc(slices.Clone(p.Scenes), func(s *Scene) bool { return len(s.clients[Interrupted]) > 0 })
 }
 
-// Damage returns, for a round of DuringRepair, a statement that damages rows, and a query that
-// counts the damaged rows.
+// Damage returns a statement that damages rows, and a query that counts the damaged rows. It is for
+// plans that remove the master at the moment DuringRepair.
 func (p *Plan) Damage() (statement, count string) {
 	name := p.Schema + "." + p.Scenes[0].tables[0].name
 	return "UPDATE " + name + " SET v = -1 - v WHERE k % 3 > 0", "SELECT COUNT(*) FROM " + name + " WHERE v < 0"

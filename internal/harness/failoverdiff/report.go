@@ -13,8 +13,8 @@ import (
 // Tally counts the outcomes that clients observed, over any number of runs.
 type Tally struct {
 	Acknowledged, Refused, Unknown int // transactions; Refused includes those rolled back
-	DDL                            int // acknowledged statements, not counting those of Setup
-	SyntaxErrors                   int // each is a defect of the generator
+	DDL                            int // acknowledged DDL statements, excluding the Setup phase
+	SyntaxErrors                   int // any syntax error indicates a bug in the generator
 
 	errors map[string]int
 }

@@ -27,21 +27,23 @@ type Run struct {
 	tally   *Tally
 }
 
-// NewRun prepares a run that adds to the tally. The caller creates the plan's schema.
+// NewRun prepares a run that counts its outcomes in the given Tally. The caller must create the
+// plan's schema.
 func NewRun(p *Plan, tally *Tally) *Run {
 	r := &Run{plan: p, due: make(chan struct{}), records: map[*Scene][]record{}, tally: tally}
 	r.setDue = sync.OnceFunc(func() { close(r.due) })
 	return r
 }
 
-// Due is closed when Interrupted has reached the plan's moment, or has ended.
+// Due returns a channel that is closed when it is time to remove the master: when the Interrupted
+// phase reaches the planned moment, or ends.
 func (r *Run) Due() <-chan struct{} { return r.due }
 
 // Stop ends each session after its current transaction.
 func (r *Run) Stop() { r.stopped.Store(true) }
 
-// Execute runs the sessions of a phase concurrently, and waits for them. They are distributed over
-// the ports, which must allow several statements in one text.
+// Execute runs the sessions of a phase concurrently, and waits for them. The sessions are
+// distributed over the given connection pools, which must allow multi-statement queries.
 func (r *Run) Execute(ctx context.Context, phase Phase, ports []*sql.DB) {
 	var all sync.WaitGroup
 	n := int(r.plan.Seed % uint64(len(ports)))
@@ -69,7 +71,7 @@ type session struct {
 	ended chan struct{}
 	// signals is set if the session's progress determines the moment of the fault.
 	signals bool
-	lost    bool // its state is unknown, so it sends nothing more
+	lost    bool // the session's state is unknown, so it sends no more statements
 }
 
 func (s *session) execute(ctx context.Context, port *sql.DB, c client) {
@@ -83,7 +85,7 @@ func (s *session) execute(ctx context.Context, port *sql.DB, c client) {
 	}
 	for i, text := range c.settings {
 		if !s.lost && s.send(ctx, step{sql: text}) != nil && i == 0 {
-			s.lost = true // A pinned scene must not be written in another time zone.
+			s.lost = true // Stop the session, because this scene's writers must all use the same time zone.
 		}
 	}
 	for range c.after {
@@ -174,7 +176,7 @@ const (
 	errCheck        = 3819
 )
 
-// code returns the number of a server's error, and 0 for any other.
+// code returns the MySQL error number of a server error, and 0 for any other error.
 func code(err error) uint16 {
 	var e *mysql.MySQLError
 	if errors.As(err, &e) {
@@ -183,7 +185,8 @@ func code(err error) uint16 {
 	return 0
 }
 
-// violatesConstraint reports an error that rolls back its statement, but not the transaction.
+// violatesConstraint reports whether err is a constraint violation, which rolls back the statement
+// but not the transaction.
 func violatesConstraint(err error) bool {
 	n := code(err)
 	return n == errDuplicate || n == errNoParent || n == errCheck

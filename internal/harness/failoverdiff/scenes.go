@@ -23,8 +23,9 @@ var (
 	}
 )
 
-// joinTable has no key, and its first index is not selective: a replica scans and locks far more
-// rows than the master did.
+// joinTable generates a scene with a table that has no unique key and whose first index is not
+// selective. To apply a change, a replica must then scan and lock far more rows than the master
+// did.
 func (g *generator) joinTable(s *Scene) {
 	s.overlap, s.retags = true, !g.oneIn(3)
 	s.add("tags", table{columns: []column{tagColumn}, rest: "KEY by_tag (tag), KEY by_k (k)", keyless: true, keys: pick(g, 8, 150, 400), copies: 5})
@@ -68,7 +69,7 @@ func (g *generator) cascades(s *Scene) {
 		}
 		body := fmt.Sprintf("INSERT INTO %s (k, v) VALUES (%s.k, %[2]s.v)", history.name, row)
 		on := pick(g, parent, parent, children)
-		if on == parent && g.oneIn(3) { // The trigger changes the rows that the cascade changes.
+		if on == parent && g.oneIn(3) { // The trigger and the foreign key cascade change the same rows.
 			body = fmt.Sprintf("UPDATE %s SET v = v + 1 WHERE k = %s.k", children.name, row)
 		}
 		s.programs = append(s.programs, fmt.Sprintf("CREATE TRIGGER %s_on_%s %s %s ON %s FOR EACH ROW %s",
@@ -76,7 +77,8 @@ func (g *generator) cascades(s *Scene) {
 	}
 }
 
-// storedColumns are written by sessions that compute them differently.
+// storedColumns generates a scene with columns that store the result of an expression. The writers
+// have different session settings, and so compute different results.
 func (g *generator) storedColumns(s *Scene) {
 	a, b, form := pick(g, expressions...), pick(g, expressions...), pick(g, "AS (%s) STORED", "DEFAULT (%s)")
 	if g.oneIn(3) {
@@ -116,7 +118,8 @@ func (g *generator) fullText(s *Scene) {
 
 const damaged = "damaged"
 
-// damagedScene has one table that no client writes, and that a check divides into several chunks.
+// damagedScene generates the scene whose rows are deliberately damaged. It has one table, which no
+// client writes. The table is large enough that a consistency check divides it into several chunks.
 func (g *generator) damagedScene() *Scene {
 	s := &Scene{Name: damaged, app: g.expressionSettings()}
 	t := s.add("rows", table{rest: "PRIMARY KEY (k), KEY by_v (v)", unique: true, keys: 4000})

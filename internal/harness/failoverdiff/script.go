@@ -17,11 +17,12 @@ const (
 type client struct {
 	settings []string
 	script   []transaction
-	// after is the number of the scene's transactions in this phase that end before the script begins.
+	// after is the number of the scene's transactions that must end in this phase before this
+	// client starts.
 	after int
 }
 
-// transaction is a list of statements, of which only the last can commit a change to a table.
+// transaction is a list of statements. Only the last statement can commit a change to a table.
 type transaction struct {
 	steps    []step
 	explicit bool // it begins with BEGIN
@@ -33,7 +34,7 @@ type definitionChange struct{ table, adds string }
 type step struct {
 	sql      string
 	prepared bool   // it is sent with the binary protocol
-	change   change // what it does if it succeeds; nil if the model does not track that
+	change   change // the transaction's effect on the model if it commits; nil if the model does not track the effect
 }
 
 const (
@@ -107,7 +108,7 @@ func (g *generator) transaction(s *Scene, writer int) transaction {
 	return transaction{steps: slices.Concat([]step{{sql: "BEGIN"}}, steps, []step{end}), explicit: true}
 }
 
-// fill inserts most values of k, in random order.
+// fill generates a statement that inserts rows for most values of column k, in random order.
 func (g *generator) fill(t *table) step {
 	var rows []row
 	for _, k := range g.Perm(t.keys * writers)[:t.keys*writers*3/4] {
@@ -140,8 +141,8 @@ func (g *generator) insert(t *table, verb string, rows []row) step {
 	})
 }
 
-// write generates a statement on the writer's rows. It does not know which of them exist, so some
-// statements change nothing, and some violate a constraint.
+// write generates a statement that changes rows owned by the given writer. The generator does not
+// know which rows exist, so some statements change nothing, and some violate a constraint.
 func (g *generator) write(t *table, writer int) step {
 	k, other := g.key(t, writer), g.key(t, writer)
 	var s step
@@ -174,8 +175,9 @@ func (t *table) delete(k int) step {
 	return t.step(fmt.Sprintf("DELETE FROM %s WHERE k = %d", t.name, k), func(c contents) { c[k] = nil })
 }
 
-// retag generates the statements of a small or a large transaction. If parallel appliers deadlock on
-// two of them, InnoDB rolls back the small one, even if it has to commit first.
+// retag generates the statements of either a small or a large transaction. The mix provokes a
+// hazard: if parallel appliers deadlock on a small and a large transaction, InnoDB rolls back the
+// small transaction, even if it must commit first.
 func (g *generator) retag(t *table, writer int) []step {
 	deletion := t.delete(g.key(t, writer))
 	if g.oneIn(2) {

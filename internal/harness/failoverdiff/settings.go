@@ -2,8 +2,8 @@ package failoverdiff
 
 import "strings"
 
-// expressionSettings selects the session variables on which generated values can depend, the time
-// zone first.
+// expressionSettings picks random values for the session variables on which generated values can
+// depend. The time zone comes first.
 func (g *generator) expressionSettings() []string {
 	return []string{
 		"time_zone = " + pick(g, "DEFAULT", "'+08:00'", "'-09:30'", "'+13:00'"),
@@ -13,7 +13,8 @@ func (g *generator) expressionSettings() []string {
 	}
 }
 
-// otherSettings lists alternatives, of which a session uses at most one per line.
+// otherSettings lists groups of alternative session settings. A session uses at most one setting
+// from each group.
 var otherSettings = [][]string{
 	{"sql_mode = ''", "sql_mode = 'TRADITIONAL'", "sql_mode = 'ANSI'", "sql_mode = 'NO_AUTO_VALUE_ON_ZERO,NO_BACKSLASH_ESCAPES'",
 		"sql_mode = 'TIME_TRUNCATE_FRACTIONAL,NO_UNSIGNED_SUBTRACTION'"},
@@ -25,8 +26,8 @@ var otherSettings = [][]string{
 	{"timestamp = 1000000000.25", "group_concat_max_len = 4", "collation_connection = 'utf8mb4_bin'"},
 }
 
-// session returns the SET statements with which a session of a scene begins. The first sets the time
-// zone, and must succeed. A cluster may refuse the others.
+// session returns the SET statements with which a session of a scene begins. The first statement
+// sets the time zone, and must succeed. A cluster may refuse the remaining statements.
 func (g *generator) session(s *Scene) []string {
 	app := s.app
 	if !s.pinned {

@@ -9,14 +9,14 @@ import (
 // tracks. The other columns are compared between servers only.
 type table struct {
 	name    string
-	columns []column // those that clients write, besides k and v
+	columns []column // the columns that clients write, besides k and v
 	rest    string   // further columns and the indexes
 	options string
 
 	keyless bool
 	unique  bool // k is unique
 	upserts bool // k is the only unique key that an insert can violate
-	derived bool // triggers or cascades change it, so the model does not know its rows
+	derived bool // triggers or cascades change the table, so the model does not know its rows
 	keys    int  // how many values of k each writer owns
 	copies  int  // how many rows an insert writes per value of k, at most
 }
@@ -61,11 +61,12 @@ func oneOf(values ...string) func(*generator) string {
 // drops each token that contains the stopword "a" or "i".
 var words = []string{"about", "where", "from", "java", "cobol", "pascal", "lisp"}
 
-// tokens are searched in ngram indexes. A longer term is a phrase, for which even a single server
-// misses rows, depending on which documents have been deleted.
+// tokens are the search terms for ngram indexes. Longer terms are avoided because they become
+// phrase searches, which miss rows even on a single server, depending on which documents have been
+// deleted.
 var tokens = []string{"ab", "ou", "wh", "ja", "co", "is", "sp"}
 
-// Domains are small, so that rows and index entries repeat.
+// Each column has only a few possible values, so that rows and index entries repeat.
 var (
 	tagColumn  = column{"tag", "INT", oneOf("1", "2")}
 	nameColumn = column{"name", "VARCHAR(20)", oneOf("'ab'", "'AB'", "'ab '", "_utf8mb4'áb'", "'cd'", "''", "NULL")}
@@ -91,8 +92,9 @@ var (
 // expression is a function of a row that depends on a session variable.
 type expression struct{ sqlType, text string }
 
-// expressions need dateColumn and timeColumn. The last two take their variable from the session that
-// has opened the table, so a virtual column with them has no defined value if sessions disagree.
+// expressions require a table with dateColumn and timeColumn. The last two expressions use the
+// session variable of whichever session opened the table. A virtual column based on them therefore
+// has no defined value if sessions use different settings.
 var expressions = []expression{
 	{"DATE", "DATE(ts)"},
 	{"INT", "HOUR(ts)"},
@@ -101,7 +103,7 @@ var expressions = []expression{
 	{"VARCHAR(20)", "MONTHNAME(d)"},
 }
 
-// withKey gives a table one of the kinds of key.
+// withKey adds a randomly chosen kind of primary or unique key to a table.
 func (g *generator) withKey(t table) table {
 	key := pick(g, "PRIMARY KEY (k)", "PRIMARY KEY (k DESC)", "UNIQUE KEY by_k (k)", "PRIMARY KEY (k, v)",
 		"serial_no INT AUTO_INCREMENT PRIMARY KEY, UNIQUE KEY by_k (k)")
@@ -111,7 +113,7 @@ func (g *generator) withKey(t table) table {
 	return t
 }
 
-// withoutKey gives a table no index, or one that does not identify rows.
+// withoutKey gives a table either no index, or an index that does not uniquely identify rows.
 func (g *generator) withoutKey(t table) table {
 	t.keyless = true
 	index := pick(g, "", "KEY by_k (k)", "KEY by_v (v), KEY by_k (k)")
