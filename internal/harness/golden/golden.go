@@ -12,7 +12,8 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
-// Compare compares got with a file in testdata. With -update, it rewrites the file first.
+// Compare compares a test's output with the named file in testdata. With the -update flag, it
+// rewrites the file first.
 func Compare(t *testing.T, name, got string) {
 	t.Helper()
 	CompareFile(t, filepath.Join("testdata", name), got)
