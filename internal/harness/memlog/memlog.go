@@ -92,7 +92,7 @@ func (l *Log) kick() {
 	}
 }
 
-// Hold pauses or resumes the choosing of proposed values.
+// Hold(true) keeps proposed values from being chosen, until Hold(false) is called.
 func (l *Log) Hold(on bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -107,12 +107,12 @@ func (l *Log) Queued() int {
 	return len(l.queue)
 }
 
-// Add chooses a value at once.
+// Add appends a value to the log, and marks it as chosen immediately.
 func (l *Log) Add(v *entry.Value) paxos.Instance {
 	return l.Append(paxos.Entry{Kind: paxos.Normal, Data: v.Encode()})
 }
 
-// Append chooses an entry of any kind at once.
+// Append appends an entry of any kind to the log, and marks it as chosen immediately.
 func (l *Log) Append(e paxos.Entry) paxos.Instance {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -183,8 +183,8 @@ func Set(t testing.TB, text string) *gtid.Set {
 	return s
 }
 
-// Transactions returns a value of node 1 with one zero-filled transaction of the given size for each
-// number.
+// Transactions returns a log value from node 1 that holds one transaction for each given GTID
+// number. Each transaction consists of the given number of zero bytes.
 func Transactions(epoch uint64, bytes int, gnos ...int64) *entry.Value {
 	v := &entry.Value{Kind: entry.Transactions, Epoch: epoch, Node: 1, Events: make([]byte, bytes*len(gnos))}
 	for _, n := range gnos {
