@@ -44,8 +44,8 @@ func (c catalog) add(r *reader, row record) {
 // Definitions lists schemas, tables, columns, indexes, constraints, partitions, views, routines and
 // triggers. Storage engines are omitted: a cluster has only InnoDB.
 func Definitions(r *reader) {
-	// Views are compared only by their definition. What a server derives from it depends on the
-	// release, and on whether its tables exist.
+	// Compare views only by their definition. The metadata that a server derives from the
+	// definition depends on the release, and on whether the view's tables exist.
 	views := map[string]bool{}
 	for _, view := range r.query("SELECT table_schema, table_name FROM information_schema.views") {
 		views[view.join("table_schema table_name", ".")] = true
@@ -64,8 +64,8 @@ func Definitions(r *reader) {
 	}
 }
 
-// Events lists the state of the scheduler and the events, except for those that expire by
-// themselves: one-time events before 2030.
+// Events lists the state of the event scheduler, and the scheduled events. It omits one-time events
+// that are due before 2030, because they expire by themselves.
 func Events(r *reader) {
 	for _, row := range r.query("SELECT @@GLOBAL.event_scheduler AS state") {
 		r.facts["event scheduler"] = row["state"]

@@ -20,9 +20,11 @@ type Inventory map[string]string
 
 // Options select what to list. Both sides of a comparison need the same options.
 type Options struct {
-	// Legacy hides what MySQL 5.7 prints differently, or does not have.
+	// Legacy is for comparisons with MySQL 5.7. It ignores details that 5.7 prints differently or
+	// does not have.
 	Legacy bool
-	// SkipRows names tables, as schema.table, whose rows are changing.
+	// SkipRows names the tables, as schema.table, whose rows are not listed because they are still
+	// changing.
 	SkipRows []string
 	// AccountPrefix selects accounts by the beginning of the user name.
 	AccountPrefix string
@@ -31,7 +33,8 @@ type Options struct {
 // A Part adds one category of facts to an inventory.
 type Part func(*reader)
 
-// Take lists the given parts of a server. They must not change meanwhile.
+// Take reads the given parts of a server's inventory. The listed objects and rows must not change
+// during the call.
 func Take(ctx context.Context, db *sql.DB, o Options, parts ...Part) (Inventory, error) {
 	conn, err := db.Conn(ctx)
 	if err != nil {
@@ -82,10 +85,10 @@ type reader struct {
 	err   error
 }
 
-// null represents NULL. No query returns these bytes.
+// null is the string that represents SQL NULL in results. No real value consists of these bytes.
 const null = "\x00NULL\x00"
 
-// record is a row by lowercase column name.
+// record holds the values of one row, keyed by lowercase column name.
 type record map[string]string
 
 // query runs a prepared statement, since only the binary protocol carries floating-point values
@@ -135,7 +138,7 @@ func queryPrepared(ctx context.Context, conn *sql.Conn, text string) (records []
 	return records, rows.Err()
 }
 
-// join returns the values of space-separated columns.
+// join joins the row's values for the given columns, whose names are separated by spaces.
 func (row record) join(columns, separator string) string {
 	var values []string
 	for column := range strings.FieldsSeq(columns) {
@@ -155,7 +158,8 @@ func (r *reader) add(object string, row record, attributes string) {
 	r.facts[object] = strings.Join(values, " ")
 }
 
-// userSchema is a condition on a column that holds the name of a schema.
+// userSchema is appended to a column name to form an SQL condition that excludes the system
+// schemas.
 const userSchema = " NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
 
 func quote(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" }

@@ -21,8 +21,9 @@ var fixture = []string{
 	"CREATE USER app IDENTIFIED BY 'one'", "GRANT SELECT ON d.* TO app",
 }
 
-// planted are injected changes, each with the fact that must reveal it. The server ignores an
-// UPDATE to an equal JSON value, so those take two steps.
+// planted lists deliberate changes, each paired with the inventory entry that must reveal it. Some
+// JSON changes take two steps, because the server ignores an UPDATE to a JSON value that compares
+// equal.
 var planted = [][2]string{
 	{"UPDATE t SET f = 2026027", "rows of d.t"},
 	{"UPDATE t SET x = 5e-324", "rows of d.t"},
@@ -56,8 +57,8 @@ var planted = [][2]string{
 	{"ALTER USER app ACCOUNT LOCK", "account app@%"},
 }
 
-// The same statements give the same inventory on MySQL 5.7 and on the default engine, and on both
-// every planted difference is found.
+// The same statements must give the same inventory on MySQL 5.7 and on the default MySQL release.
+// On both releases, the inventory must reveal every deliberate change.
 func TestPlantedDifferencesAreFound(t *testing.T) {
 	t.Parallel()
 	var first inventory.Inventory

@@ -12,27 +12,28 @@ var (
 	displayWidth = regexp.MustCompile(`^(tinyint|smallint|mediumint|int|bigint|year)\(\d+\)( unsigned)?$`)
 	// MySQL 8.0.30 renamed utf8 to utf8mb3.
 	oldUTF8 = regexp.MustCompile(`\butf8(_|\b)`)
-	// MySQL 5.7 prints expressions without introducers, with other quoting and parentheses, and
-	// without 4-byte characters.
+	// expressionSyntax matches the parts of an expression that MySQL 5.7 prints differently:
+	// character set introducers, quotes, parentheses and 4-byte characters.
 	expressionSyntax = regexp.MustCompile("_[a-z0-9]+\\\\?'|[\\\\'`() ]|[^[:ascii:]]")
 )
 
 // normalize hides the differences in how releases print an attribute.
 func (r *reader) normalize(attribute, value string) string {
 	switch attribute {
-	case "status": // a cluster reserves these for events that run on its master
+	case "status": // a cluster uses the REPLICA_SIDE_ statuses for events that run on its master
 		return strings.TrimPrefix(strings.TrimPrefix(value, "SLAVESIDE_"), "REPLICA_SIDE_")
 	case "event_definition", "routine_definition", "action_statement":
-		// A server may store the delimiter, and the import quotes words that have become reserved.
+		// Ignore a trailing delimiter, which a server may store, and backticks, which the import
+		// adds to newly reserved words.
 		return strings.ReplaceAll(strings.TrimSuffix(value, ";"), "`", "")
-	case "update_rule", "delete_rule": // synonyms in InnoDB; the default changed in 8.0
+	case "update_rule", "delete_rule": // RESTRICT and NO ACTION are synonyms in InnoDB, and the default changed in 8.0
 		return strings.Replace(value, "NO ACTION", "RESTRICT", 1)
 	case "generation_expression", "partition_expression", "subpartition_expression", "view_definition":
-		if strings.HasSuffix(attribute, "partition_expression") { // stored with the quotes of the defining session
+		if strings.HasSuffix(attribute, "partition_expression") { // its quoting depends on the session that defined the table
 			value = strings.ReplaceAll(value, `"`, "`")
 		}
 		if r.Legacy {
-			return strings.ReplaceAll(strings.ToLower(expressionSyntax.ReplaceAllString(value, "")), "dayofmonth", "day") // synonyms
+			return strings.ReplaceAll(strings.ToLower(expressionSyntax.ReplaceAllString(value, "")), "dayofmonth", "day") // DAYOFMONTH and DAY are synonyms
 		}
 	}
 	if !r.Legacy {
@@ -52,16 +53,16 @@ func (r *reader) normalize(attribute, value string) string {
 
 // normalizeRow hides the differences that involve several attributes.
 func (r *reader) normalizeRow(row record) record {
-	if row["index_type"] == "HASH" { // of a MEMORY table; InnoDB has no such indexes
+	if row["index_type"] == "HASH" { // an index of a MEMORY table; InnoDB has no hash indexes
 		row["index_type"], row["collation"] = "BTREE", "A"
 	}
-	if hasTimestampDefault(row) { // shown in the time zone of the session that defined it; Rows compares the value
+	if hasTimestampDefault(row) { // the default is shown in the defining session's time zone, so Rows compares it instead
 		row["column_default"] = "timestamp"
 	}
 	if !r.Legacy {
 		return row
 	}
-	// MySQL 8.0 added these.
+	// Ignore the default values of attributes that MySQL 8.0 added.
 	if row["is_visible"] == "YES" {
 		delete(row, "is_visible")
 	}
@@ -74,7 +75,7 @@ func (r *reader) normalizeRow(row record) record {
 			row["column_default"] = string(text)
 		}
 	}
-	if row["collation_name"] == "binary" { // MySQL 5.7 truncates members that are not UTF-8; Rows compares their values
+	if row["collation_name"] == "binary" { // MySQL 5.7 truncates ENUM and SET members that are not UTF-8; Rows compares their values
 		row["column_type"] = row["data_type"]
 	}
 	// MySQL 5.7 truncates a binary default at the first byte that is not UTF-8, and 8.0 prints it in

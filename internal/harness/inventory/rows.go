@@ -75,19 +75,19 @@ func (r *reader) jsonTypes(table, column string) string {
 	var types []string
 	for _, path := range slices.Sorted(maps.Keys(paths)) {
 		if r.Legacy && (strings.Contains(path, `.""`) || strings.Contains(path, `\`)) {
-			continue // MySQL 5.7 cannot address such members; their text is still compared
+			continue // MySQL 5.7 cannot parse paths with empty or escaped keys; the JSON text is still compared
 		}
 		types = append(types, fmt.Sprintf("IFNULL(JSON_TYPE(JSON_EXTRACT(%s, _utf8mb4 x'%x')), '')", column, path))
 	}
 	all := "CONCAT_WS(',', " + strings.Join(types, ", ") + ")"
-	if r.Legacy { // a documented limit of the migration's initial copy
+	if r.Legacy { // ignore whether integers are unsigned: a documented limit of the migration's initial copy
 		return "REPLACE(" + all + ", 'UNSIGNED ', '')"
 	}
 	return all
 }
 
 func decode(text string) (document any) {
-	d := json.NewDecoder(strings.NewReader(strings.ReplaceAll(text, "\n", `\n`))) // MySQL 5.7 does not escape it in base64
+	d := json.NewDecoder(strings.NewReader(strings.ReplaceAll(text, "\n", `\n`))) // MySQL 5.7 does not escape newlines in base64 values
 	d.UseNumber()
 	if d.Decode(&document) != nil {
 		return text
@@ -99,7 +99,7 @@ func addPaths(paths map[string]bool, path string, value any) {
 	switch value := value.(type) {
 	case map[string]any:
 		for key, member := range value {
-			quoted, _ := json.Marshal(key) // a string never fails
+			quoted, _ := json.Marshal(key) // marshaling a string cannot fail
 			addPaths(paths, path+"."+string(quoted), member)
 		}
 	case []any:
@@ -111,9 +111,10 @@ func addPaths(paths map[string]bool, path string, value any) {
 	}
 }
 
-// legacyDocument hides that MySQL 5.7 prints the double 1.0 as 1.
+// legacyDocument normalizes the numbers in a JSON document, because MySQL 5.7 prints the double 1.0
+// as 1.
 func legacyDocument(text string) string {
-	canonical, _ := json.Marshal(trimFractions(decode(text))) // it was decoded from JSON
+	canonical, _ := json.Marshal(trimFractions(decode(text))) // cannot fail: the value was decoded from JSON
 	return string(canonical)
 }
 
