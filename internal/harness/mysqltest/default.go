@@ -8,8 +8,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
-// UseSeries makes the release that Series returns the default engine of this process and its
-// children. It must be called before any server is started, as in TestMain.
+// UseSeries makes the pinned release of a MySQL series the default for this process and its
+// children; see Series. It must be called before any server is started, for example in TestMain.
 func UseSeries(ctx context.Context, series string) error {
 	release := install.Pinned(series)
 	if release == "" {

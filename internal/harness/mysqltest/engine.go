@@ -62,11 +62,12 @@ func Dir(t testing.TB) string {
 type process struct {
 	cmd    *exec.Cmd
 	exited chan struct{}
-	err    error // valid after exited is closed
+	err    error // the result of the process; valid once the exited channel is closed
 }
 
-// spawn starts cmd so that the kernel kills it when this process dies. The kernel sends that signal
-// when the forking thread ends, so a goroutine holds the thread until the child has exited.
+// spawn starts cmd so that the kernel kills it when this process dies. The kernel actually sends
+// the signal when the thread that forked the child ends, so a goroutine keeps that thread alive
+// until the child has exited.
 func spawn(cmd *exec.Cmd, wrap func(*exec.Cmd) func()) (*process, error) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if wrap != nil {

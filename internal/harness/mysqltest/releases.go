@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
-// Series is Release for the pinned release of a series, such as "5.7", "8.0" or "8.4". MySQL 5.7
-// writes a binary log only with --log-bin and --server-id.
+// Series is like Release, but takes a series, such as "5.7", "8.0" or "8.4", and returns its pinned
+// release. Note that MySQL 5.7 writes a binary log only with --log-bin and --server-id.
 func Series(t testing.TB, series string) install.Install {
 	t.Helper()
 	release := install.Pinned(series)
@@ -22,9 +22,9 @@ func Series(t testing.TB, series string) install.Install {
 	return Release(t, release)
 }
 
-// Release returns conda-forge's build of a MySQL release such as "8.4.2", for Template.Engine. The
-// first call downloads it. It skips the test in the short suite, and if the release is not installed
-// and micromamba is missing.
+// Release returns conda-forge's build of a MySQL release such as "8.4.2", for use as
+// Template.Engine. The first call downloads it. The test is skipped in the short suite. It is also
+// skipped if the release must be downloaded and micromamba is missing.
 func Release(t testing.TB, release string) install.Install {
 	t.Helper()
 	testenv.NotShort(t)
@@ -38,8 +38,8 @@ func Release(t testing.TB, release string) install.Install {
 	return engine
 }
 
-// ensureRelease uses phxsql/test-engines in the user's cache directory, so that the release does not
-// become the default engine.
+// ensureRelease finds or downloads a MySQL release. It installs into phxsql/test-engines in the
+// user's cache directory, so that the release does not become the default installation.
 func ensureRelease(ctx context.Context, release string) (install.Install, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()

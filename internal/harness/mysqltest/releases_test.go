@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 )
 
-func TestOlderSeriesStart(t *testing.T) {
+func TestOlderMySQLSeriesCanBeStarted(t *testing.T) {
 	t.Parallel()
 	for _, series := range []string{"5.7", "8.0", "8.4"} {
 		t.Run(series, func(t *testing.T) {

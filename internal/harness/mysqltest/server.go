@@ -223,7 +223,7 @@ func (s *Server) waitReady(ctx context.Context) error {
 // Exec runs statements as root, all on one connection, and fails the test on the first error.
 func (s *Server) Exec(t testing.TB, statements ...string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), startTimeout) // also usable in t.Cleanup
+	ctx, cancel := context.WithTimeout(context.Background(), startTimeout) // not t.Context, so that Exec also works in t.Cleanup
 	defer cancel()
 	conn, err := s.DB.Conn(ctx)
 	if err != nil {
@@ -259,7 +259,7 @@ func (s *Server) Close() {
 
 // Log returns the error log of all runs of the server.
 func (s *Server) Log() string {
-	b, _ := os.ReadFile(s.logFile()) // absent before the first start
+	b, _ := os.ReadFile(s.logFile()) // the file does not exist before the first start
 	return string(b)
 }
 

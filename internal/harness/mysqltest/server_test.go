@@ -35,7 +35,7 @@ func TestCommitsSurviveARestart(t *testing.T) {
 	conn.Close()
 }
 
-func TestCopiesHaveDistinctUUIDs(t *testing.T) {
+func TestServersFromOneTemplateHaveDistinctUUIDs(t *testing.T) {
 	t.Parallel()
 	uuid, err := managed.StartWritable(t, mysqld.Config{}).ServerUUID(t.Context())
 	if err != nil {

@@ -24,8 +24,8 @@ import (
 // Template selects a freshly initialized data directory, in which root@localhost has no password
 // and gtid_executed is empty. The zero value is the default engine with default options.
 type Template struct {
-	// Engine is the installation to run. If it is zero, the default engine is found or fetched.
-	// Series returns older ones.
+	// Engine is the MySQL installation to run. If it is zero, the default installation is found or
+	// downloaded. Use Series to get an older release.
 	Engine install.Install
 	// Program is the path of a mysqld to run instead of Engine.
 	Program string
@@ -51,8 +51,9 @@ func (tp Template) Copy(ctx context.Context, data string) error {
 	return os.WriteFile(filepath.Join(data, "auto.cnf"), []byte(auto), 0o640)
 }
 
-// Seed replaces mysqld.Server.Initialize(ctx, false) for the server whose Config.Dir is dir. It
-// copies the template and adds the marker file by which package mysqld recognizes its data.
+// Seed is a fast substitute for mysqld.Server.Initialize(ctx, false). The directory must be the
+// server's Config.Dir. Seed copies the template, and adds the marker file by which package mysqld
+// recognizes its data.
 func (tp Template) Seed(ctx context.Context, dir string) error {
 	engine, err := tp.engine()
 	if err != nil {
@@ -66,8 +67,8 @@ func (tp Template) Seed(ctx context.Context, dir string) error {
 	return os.WriteFile(filepath.Join(data, "phxsql.json"), []byte(marker), 0o640)
 }
 
-// SeedNode is Seed without the template's certificates and RSA keys. Members of a real cluster do
-// not share them, and shared keys would hide the use of the wrong member's key.
+// SeedNode is like Seed, but omits the template's certificates and RSA keys. Members of a real
+// cluster do not share keys, and shared keys would hide a bug that uses the wrong member's key.
 func (tp Template) SeedNode(ctx context.Context, dir string) error {
 	if err := tp.Seed(ctx, dir); err != nil {
 		return err
@@ -102,7 +103,7 @@ func (tp Template) command(ctx context.Context, args ...string) (*exec.Cmd, erro
 	if err != nil {
 		return nil, err
 	}
-	if !engine.Version.AtLeast(8, 0) { // without its messages, MySQL 5.7 crashes at some warnings
+	if !engine.Version.AtLeast(8, 0) { // MySQL 5.7 crashes on some warnings if it cannot find its error message files
 		args = append(args, "--lc-messages-dir="+filepath.Join(engine.Basedir, "share", "mysql"))
 	}
 	return engine.Command(ctx, "mysqld", args...), nil
@@ -117,8 +118,8 @@ func (tp Template) version(ctx context.Context) (string, error) {
 	return engine.Version.String(), err
 }
 
-// initArgs create every template. The redo log and the doublewrite files are small; a server resizes
-// them at startup.
+// initArgs are the mysqld options with which every template is initialized. They keep the redo log
+// and the doublewrite files small; a server resizes these files at startup.
 var initArgs = []string{"--initialize-insecure", "--loose-innodb-redo-log-capacity=8M", "--loose-innodb-doublewrite-pages=16"}
 
 // ensure returns the template's directory. One process initializes it while the others wait.
@@ -159,7 +160,8 @@ func lock(dir string) (unlock func(), err error) {
 	return func() { _ = file.Close() }, nil
 }
 
-// initialize creates the template under another name first, so that dir is complete or absent.
+// initialize creates the template under a temporary name and then renames it, so that the directory
+// is either complete or absent.
 func (tp Template) initialize(ctx context.Context, dir string) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
@@ -196,7 +198,8 @@ func copyTree(to, from string) error {
 	})
 }
 
-// copySparse leaves holes for blocks of zeros, which make up most of a new data directory.
+// copySparse copies a file, leaving holes in place of blocks of zeros. Such blocks make up most of
+// a new data directory.
 func copySparse(to, from string) (err error) {
 	in, err := os.Open(from)
 	if err != nil {
