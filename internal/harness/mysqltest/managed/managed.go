@@ -36,7 +36,8 @@ func Open(t testing.TB, cfg mysqld.Config) *mysqld.Server {
 	return s
 }
 
-// Start opens and starts a server. It is read-only, and commits wait for an acknowledgement.
+// Start opens and starts a server. The server is read-only, and its commits wait for a semi-sync
+// acknowledgment.
 func Start(t testing.TB, cfg mysqld.Config) *mysqld.Server {
 	t.Helper()
 	s := Open(t, cfg)
@@ -46,7 +47,8 @@ func Start(t testing.TB, cfg mysqld.Config) *mysqld.Server {
 	return s
 }
 
-// StartWritable starts a server that accepts writes and commits them without an acknowledgement.
+// StartWritable starts a server that accepts writes, and commits them without waiting for a
+// semi-sync acknowledgment.
 func StartWritable(t testing.TB, cfg mysqld.Config) *mysqld.Server {
 	t.Helper()
 	s := Start(t, cfg)
