@@ -1,7 +1,7 @@
 // Package sqltest runs SQL on a mysqld.Server in tests.
 //
-// It imports neither mysqld nor the packages sqladmin and account, from which mysqld builds a server, so
-// the internal tests of all three can use it.
+// It does not import the packages mysqld, sqladmin and account, so the internal tests of all three
+// can use it without an import cycle.
 package sqltest
 
 import (
@@ -44,14 +44,16 @@ type Config struct {
 	Options                          map[string]string
 }
 
-// Components are the fields of a running mysqld.Server. This package cannot name their types.
+// Components holds the fields of a running mysqld.Server. This package cannot name their concrete
+// types without an import cycle.
 type Components struct {
 	Process                         Process
 	Admin, Accounts, Agents, Copies any
 }
 
-// StartComponents starts a server for the internal tests of a package that mysqld imports. The TestMain
-// of its external test package must set it to managed.StartComponents.
+// StartComponents starts a server for the internal tests of a package that mysqld imports. That
+// package's external test package must set this variable to managed.StartComponents in its
+// TestMain.
 var StartComponents func(*testing.T, Config) Components
 
 // Timeout limits every wait of a test.
@@ -101,7 +103,8 @@ func Executed(t *testing.T, s Server) string {
 	return set
 }
 
-// SetWritable opens the server for writes; with ack, commits do not wait.
+// SetWritable makes the server accept writes. If ack is true, it also disables semi-sync
+// replication, so that commits do not wait for an acknowledgment.
 func SetWritable(t *testing.T, s Server, ack bool) {
 	t.Helper()
 	if ack {
@@ -154,7 +157,8 @@ func Connect(t *testing.T, s Server, user, password string) *sql.DB {
 	return db
 }
 
-// ListenTCP forwards a TCP port to the server's socket, as replication and cloning need one.
+// ListenTCP forwards a TCP port to the server's Unix socket, because replication and cloning
+// require TCP.
 func ListenTCP(t *testing.T, s Server) (port int) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -185,7 +189,7 @@ func pipe(dst, src net.Conn) {
 	_ = dst.Close()
 }
 
-// Row returns the first row of a query by column name, in lowercase.
+// Row returns the first row of a query, keyed by lowercase column name.
 func Row(t *testing.T, s Server, query string) map[string]string {
 	t.Helper()
 	rows, err := table.Records[map[string]string](Context(t), s.DB(), query)
