@@ -28,7 +28,8 @@ type Tree struct {
 }
 
 // Unpack fetches PHP and the given packages from the machine's apt sources, and unpacks them into
-// root. If root exists, it is the result of an earlier call.
+// the root directory. If that directory already exists, Unpack assumes that an earlier call filled
+// it.
 func Unpack(ctx context.Context, root string, packages ...string) (Tree, error) {
 	if _, err := os.Stat(root); err != nil {
 		if err := unpack(ctx, root, slices.Concat(runtimePackages, packages)); err != nil {
