@@ -38,7 +38,7 @@ func Start(t testing.TB, program string) (endpoint string) {
 	if err := server.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = server.Wait() }) // canceling the test's context kills it
+	t.Cleanup(func() { _ = server.Wait() }) // the server is killed when the test's context is canceled
 	for n := 0; ; n++ {
 		c, err := net.Dial("tcp", addr)
 		if err == nil {
