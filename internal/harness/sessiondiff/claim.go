@@ -9,11 +9,11 @@ import (
 	"strings"
 )
 
-// claim is what a response states about its command.
+// claim is what a response tells the client about whether its command was executed.
 type claim int
 
 const (
-	answered    claim = iota // the response must equal the stock server's
+	answered    claim = iota // a normal response, which must equal the stock server's response
 	rolledBack               // not executed; the transaction was rolled back
 	executed                 // executed completely; the response was lost
 	notExecuted              // not executed; the session has ended
@@ -62,8 +62,9 @@ func (r response) reason() string {
 
 func (r *Result) last() exchange { return r.exchanges[len(r.exchanges)-1] }
 
-// delivered returns the exchanges, except for trailing commands that may have been sent after the
-// session had ended. Those commands have no response that would reveal it.
+// delivered returns the exchanges whose commands are known to have been delivered. It omits
+// trailing commands that may have been sent after the session ended. These are commands for which
+// the protocol has no response, so the client cannot tell whether they arrived.
 func (r *Result) delivered() []exchange {
 	if r.last().claim() != notExecuted {
 		return r.exchanges
@@ -85,7 +86,8 @@ func (r *Result) killed(from, to int) bool {
 	return false
 }
 
-// checkClaims finds the violations that need no replay.
+// checkClaims finds the violations that can be detected without replaying the session on the stock
+// server.
 func (r *Result) checkClaims() *difference {
 	for i, e := range r.exchanges {
 		d := &difference{command: i, want: "the stock server's response"}
@@ -105,15 +107,16 @@ func (r *Result) checkClaims() *difference {
 	return nil
 }
 
-// mustBePinned reports whether the session ended in a way that requires an open transaction, a
-// lock, a temporary table, a handler or a cursor.
+// mustBePinned reports whether the session ended with an error that is legitimate only if the
+// session had state that cannot migrate: an open transaction, a lock, a temporary table, a handler
+// or a cursor.
 func (r *Result) mustBePinned() bool {
 	e := r.last()
 	return e.claim().endsSession() && !r.killed(0, e.answered) && e.reason() != "[lost_value]" && !r.changedTrackers()
 }
 
-// changedTrackers reports whether the session ended because it has changed the session trackers
-// together with other statements, which is a documented limit.
+// changedTrackers reports whether the proxy ended the session because one command both changed the
+// session trackers and ran other statements. This is a documented limitation.
 func (r *Result) changedTrackers() bool {
 	return strings.Contains(r.last().serverError().message, "its session trackers") &&
 		slices.ContainsFunc(r.session.commands, func(c command) bool {

@@ -7,24 +7,27 @@ import (
 	"strings"
 )
 
-// difference is a violation of the contract.
+// difference describes how a session on the cluster deviated from the expected behavior.
 type difference struct {
 	kind      string
-	command   int // index; the number of commands for the final data
+	command   int // index of the differing command; the number of commands if the final data differs
 	want, got string
 }
 
 var (
 	generatedID = regexp.MustCompile(`7707\d{7}`)
-	// incidental matches the client's host and statement IDs in diagnostics, and the current time.
+	// incidental matches text that legitimately differs between servers: the client's host and
+	// statement IDs in diagnostics, and the current time.
 	incidental = regexp.MustCompile(`'@'(localhost|127[\d.]+)'|statement \(\d+\)|timestamp\\x11(1[1-9]|2)[\d.]+`)
 )
 
-// idMap maps the stock server's generated keys to the target's. The values depend on concurrent
-// sessions, but a key must correspond to the same value in all responses and in the final data.
+// idMap maps the auto-increment keys generated on the stock server to those generated on the
+// cluster. The keys differ, because they depend on concurrent sessions. But the mapping must be the
+// same in all responses and in the final data.
 type idMap map[string]string
 
-// translate replaces the generated keys in want, and learns new ones from got.
+// translate replaces the stock server's generated keys in the expected text with the cluster's
+// keys. It learns the mapping of new keys from the actual text.
 func (m idMap) translate(want, got string) string {
 	candidates, i := generatedID.FindAllString(got, -1), -1
 	return generatedID.ReplaceAllStringFunc(want, func(id string) string {
@@ -45,22 +48,26 @@ func (m idMap) equal(want, got string) bool {
 
 // tolerance lists the permitted deviations of a response.
 type tolerance struct {
-	rebuilt bool // it may be an OK packet that was rebuilt from the log
-	tracker bool // a migration or a proxy error has consumed pending tracker data
-	// unrequested is set unless the session has enabled the transaction tracker between transactions. A
-	// stock server reports explicit transactions even then; the proxy does not. If assigned is set, the
-	// session may have enabled it during a transaction, whose beginning only the proxy has tracked.
+	rebuilt bool // the response may be an OK packet that the proxy rebuilt from the log
+	tracker bool // a session migration or a proxy error has discarded pending session tracker data
+	// unrequested is set if the session has not enabled the transaction tracker, or has enabled it
+	// only inside a transaction. A stock server still reports explicit transactions in that case,
+	// but the proxy does not. assigned is set if the session may have enabled the tracker inside a
+	// transaction; only the proxy has then tracked the start of that transaction.
 	unrequested, assigned bool
-	// leftover is set if a transaction had characteristics before the session enabled their tracker. A
-	// stock server clears them only at the end of a later transaction, and then repeats its empty report.
+	// leftover is set if a transaction was started with characteristics, such as READ ONLY, before
+	// the session enabled the transaction tracker. A stock server clears those characteristics only
+	// at the end of a later transaction, and then sends an extra, empty tracker report.
 	leftover bool
-	// inherits is set for a procedure that returns the ROW_COUNT() of the previous statement.
+	// inherits is set if the command calls a procedure that returns the ROW_COUNT() of the previous
+	// statement.
 	inherits bool
-	// selects is set if the command selects a schema. Other commands report the unchanged schema when
-	// they load a routine, which a migrated session does again.
+	// selects is set if the command changes the default schema. Other commands also report the
+	// schema, unchanged, when they load a stored routine. A migrated session loads routines again,
+	// and so may send extra reports.
 	selects  bool
-	fromLog  bool // an earlier response may have come from the log
-	migrated bool // a fault has begun
+	fromLog  bool // an earlier response may have been rebuilt from the log
+	migrated bool // a fault has begun, so the session may have migrated
 	repeats  bool // the command repeats the warning count of the previous statement
 }
 
@@ -81,14 +88,14 @@ func without(p packet, reports *regexp.Regexp) packet {
 
 func (t tolerance) apply(want, got packet) (packet, packet) {
 	same := want.tracker == got.tracker && want.status&statusStateChanged == got.status&statusStateChanged
-	ignored := uint64(statusSlow) // depends on timing
+	ignored := uint64(statusSlow) // the slow-query status flag depends on timing
 	if t.tracker {
 		want.tracker, ignored = got.tracker, ignored|statusStateChanged
 	}
 	if t.migrated && !t.selects {
 		want, got = without(want, schemaReport), without(got, schemaReport)
 	}
-	if t.migrated || t.leftover { // the server repeats it without a change
+	if t.migrated || t.leftover { // ignore an empty tracker report, which the server may repeat although nothing changed
 		want, got = without(want, emptyReport), without(got, emptyReport)
 	}
 	if t.unrequested {
@@ -97,10 +104,10 @@ func (t tolerance) apply(want, got packet) (packet, packet) {
 	if t.unrequested && (t.assigned || same) {
 		got = without(got, transactionReports)
 	}
-	if want.tracker == "" && got.status&statusStateChanged == 0 { // the flag without a report
+	if want.tracker == "" && got.status&statusStateChanged == 0 { // the stock server may set the state-changed flag without a tracker report
 		ignored |= statusStateChanged
 	}
-	if t.migrated && t.repeats && (got.warnings > 0 || t.fromLog) { // neither ERR nor the log shows the count
+	if t.migrated && t.repeats && (got.warnings > 0 || t.fromLog) { // the warning count may be lost: neither an ERR packet nor the log contains it
 		want.warnings = min(want.warnings, got.warnings)
 	}
 	if t.migrated && t.inherits && got.affected == 0 {
@@ -137,8 +144,9 @@ func (m idMap) compare(want, got response, t tolerance) *difference {
 	return nil
 }
 
-// isNullVariable reports whether packet i is the column of a user variable that is NULL. Its type can
-// come from a statement that has only mentioned the variable, which does not survive a migration.
+// isNullVariable reports whether packet i is the column definition of a user variable whose value
+// is NULL. The type of such a variable can be set by a statement that merely mentions it, and that
+// type does not survive a session migration.
 func isNullVariable(r response, i int) bool {
 	row := slices.IndexFunc(r.packets, func(p packet) bool { return p.kind == "row" })
 	if row < i || !variableColumn.MatchString(r.packets[i].text) {

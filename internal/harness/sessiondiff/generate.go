@@ -26,8 +26,8 @@ func pick[T any](g *generator, from ...T) T { return from[g.IntN(len(from))] }
 
 func (g *generator) percent(p int) bool { return g.IntN(100) < p }
 
-// Generate returns the session of a seed. If skip is not nil, the session has no statement,
-// capability or protocol command whose text or name matches it.
+// Generate returns the session that a seed determines. If the skip pattern is not nil, the session
+// omits every statement, capability and protocol command that matches the pattern.
 func Generate(seed uint64, skip *regexp.Regexp) Session {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0x5e55)), skip: skip}
 	g.seed, g.node, g.favorite = seed, pick(g, 0, 1, 1, 2, 2), pick(g, topics...)
@@ -55,7 +55,8 @@ func Generate(seed uint64, skip *regexp.Regexp) Session {
 	return g.Session
 }
 
-// canPipeline reports whether next can be encoded without the response to previous.
+// canPipeline reports whether the second command can be sent before the response to the first has
+// arrived.
 func canPipeline(previous, next command) bool {
 	independent := []opcode{comQuery, comPing, comInitDB, comFetch}
 	return slices.Contains(independent, previous.op) && (slices.Contains(independent, next.op) || next.op == comExecute || next.op == comPrepare)
@@ -117,8 +118,8 @@ func (g *generator) template() string {
 func (g *generator) prepare() {
 	c := g.statement(pick(g, g.template(), pick(g, parameterized...)))
 	c.op, c.slot = comPrepare, len(g.prepared)+1
-	// A statement always or never uses a cursor: MySQL 9.7 sends a malformed result set for an
-	// execution without a cursor that follows one with a cursor.
+	// A prepared statement uses a cursor in all of its executions or in none. If an execution with
+	// a cursor is followed by an execution without, MySQL 9.7 sends a malformed result set.
 	c.cursor = strings.Contains(c.text, "ro") && g.percent(40)
 	g.prepared = append(g.prepared, c)
 	g.add(command{op: c.op, slot: c.slot, text: c.text})
@@ -165,8 +166,9 @@ func (g *generator) multiStatement() command {
 	return c
 }
 
-// mayHideWhere reports whether a literal of an UPDATE can extend to a quote in a later statement.
-// Without its WHERE clause, the UPDATE would change the rows of all sessions.
+// mayHideWhere reports whether a string literal in an UPDATE could be parsed as ending at a quote
+// in a later statement. The literal would then swallow the WHERE clause, and the UPDATE would
+// change the rows of all sessions.
 func mayHideWhere(text string) bool {
 	_, update, _ := strings.Cut(strings.ToUpper(text), "UPDATE")
 	return strings.Contains(update, `\'`) && strings.Contains(update, "WHERE")
@@ -197,8 +199,9 @@ func (g *generator) statement(template string) command {
 
 var appends = regexp.MustCompile(`sd\.[ag] | a SET|\.a\(|draw`)
 
-// withoutGapLock avoids the partial rollback of an appended row. InnoDB then locks the end of the table
-// until the transaction ends, which blocks all other sessions.
+// withoutGapLock keeps a session from rolling back to a savepoint after it has appended a row.
+// After such a rollback, InnoDB would lock the end of the table until the transaction ends,
+// blocking all other sessions.
 func (g *generator) withoutGapLock(text string) string {
 	g.appended = g.appended || g.hasSavepoint && appends.MatchString(text)
 	g.hasSavepoint = g.hasSavepoint || strings.HasPrefix(text, "SAVEPOINT")

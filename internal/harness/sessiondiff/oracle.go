@@ -11,7 +11,8 @@ import (
 	"sync"
 )
 
-// OracleArgs are the options of a cluster's servers that sessions can observe.
+// OracleArgs are the mysqld options that make a stock server behave like a cluster's servers, as
+// far as a session can observe.
 var OracleArgs = []string{
 	"--gtid-mode=ON", "--enforce-gtid-consistency=ON", "--log-bin=binlog", "--log-bin-trust-function-creators=ON", "--partial-revokes=ON",
 	"--character-set-server=utf8mb4",
@@ -39,7 +40,8 @@ func (o Oracle) checkAll(ctx context.Context, results []*Result) error {
 	return errors.Join(errs[:]...)
 }
 
-// check searches for an execution on the stock server that explains a result.
+// check replays a session on the stock server, looking for an execution that matches what the
+// client observed on the cluster.
 func (o Oracle) check(ctx context.Context, r *Result) (*difference, error) {
 	if d := r.checkClaims(); d != nil {
 		return d, nil
@@ -115,7 +117,7 @@ var enablesTracker = regexp.MustCompile(`(?i)^SET session_track_transaction_info
 func replayExchanges(c *conn, r *Result, ids idMap) *difference {
 	t := tolerance{unrequested: true}
 	texts := map[int]string{}
-	previous, deferred := 0, false // the last response's phase, and whether it could not carry tracker data
+	previous, deferred := 0, false // the phase of the previous response, and whether that response had no OK packet to carry tracker data
 	for i, e := range r.delivered() {
 		switch cmd := r.session.commands[i]; e.claim() {
 		case answered:
@@ -141,7 +143,8 @@ func replayExchanges(c *conn, r *Result, ids idMap) *difference {
 			}
 			previous, deferred = e.answered, e.err != nil || len(e.packets) == 0 || e.packets[len(e.packets)-1].kind != "OK"
 			t.tracker = t.tracker && !slices.ContainsFunc(e.packets, func(p packet) bool { return p.kind == "OK" })
-			// Reports that a command defers after it has changed the trackers are not passed on, either.
+			// If a command changes the session trackers and its response cannot carry tracker data,
+			// the proxy does not pass on the postponed data later.
 			t.tracker = t.tracker || deferred && cmd.op == comQuery && strings.Contains(cmd.text, "session_track_")
 		case executed:
 			c.do(cmd)
@@ -154,14 +157,17 @@ func replayExchanges(c *conn, r *Result, ids idMap) *difference {
 	return nil
 }
 
-// disturbsTransactionTracker reports whether a command assigns that tracker's variable, or another
-// tracker's inside a transaction. The proxy then reads the value, which counts as a result set.
+// disturbsTransactionTracker reports whether a command can change what the transaction tracker
+// reports. That happens if it sets the transaction tracker's variable, or sets another tracker's
+// variable inside a transaction. The proxy then reads the variable, and the tracker counts that
+// read as a result set.
 func disturbsTransactionTracker(cmd command, r response) bool {
 	inTransaction := slices.ContainsFunc(r.packets, func(p packet) bool { return p.status&statusInTransaction != 0 })
 	return strings.Contains(cmd.text, "session_track_transaction_info") || inTransaction && strings.Contains(cmd.text, "session_track_")
 }
 
-// simulateDeadlock leaves the session as if the command had failed with error 1213.
+// simulateDeadlock puts the session into the state that it would have if the command had failed
+// with a deadlock (error 1213).
 func simulateDeadlock(c *conn, cmd command, message string) {
 	if cmd.op == comExecute {
 		c.statement(cmd.slot).choose(cmd)
@@ -173,14 +179,15 @@ func simulateDeadlock(c *conn, cmd command, message string) {
 	c.do(query(fmt.Sprintf("SIGNAL SQLSTATE '40001' SET MYSQL_ERRNO = 1213, MESSAGE_TEXT = x'%.128x'", message)))
 }
 
-// inTransaction also counts a savepoint, which may exist without the status flag, and releases it.
+// inTransaction reports whether the session has an open transaction or a savepoint. A savepoint can
+// exist without the in-transaction status flag. Probing for the savepoint releases it.
 func inTransaction(c *conn) bool {
 	r := c.do(command{op: comPing})
 	return r.err == nil && r.packets[0].status&statusInTransaction != 0 || c.do(query("RELEASE SAVEPOINT sp")).err == nil
 }
 
-// pinned reports whether the session has state that cannot migrate. Its probes change the session's
-// state.
+// pinned reports whether the session has state that cannot migrate to another server. The
+// statements that test for this modify the session's state.
 func pinned(c *conn) bool {
 	const errTableNotLocked = 1100
 	probes := []command{query("HANDLER h CLOSE"), query("SELECT marker FROM sd.t LIMIT 0"), query("SELECT marker FROM sd.scratch")}

@@ -33,7 +33,7 @@ func (c counts) String() string {
 	return text
 }
 
-// Add counts the results of a batch, and returns those that differ.
+// Add counts the results of a batch, and returns the results that differ from the stock server's.
 func (p *Report) Add(results []*Result) (failures []*Result) {
 	if p.examples == nil {
 		*p = Report{switchovers: counts{}, kills: counts{}, errors: counts{}, kinds: counts{}, examples: map[string][]*Result{}}
@@ -52,7 +52,7 @@ func (p *Report) Add(results []*Result) (failures []*Result) {
 	return failures
 }
 
-// countOutcomes attributes the end of a session to the last fault that had begun. A session
+// countOutcomes counts how a session ended, under the last fault that had begun by then. A session
 // counts as migrated only if a command that it sent after the fault has succeeded.
 func (p *Report) countOutcomes(r *Result) {
 	last := r.last()
@@ -79,8 +79,8 @@ func (p *Report) String() string {
 		p.switchovers, p.kills, p.errors, p.kinds)
 }
 
-// Failures returns at most limit failures, grouped by kind. It takes those that fail earliest from
-// each kind in turn.
+// Failures returns up to the given number of failures, grouped by kind. It selects from each kind
+// in turn, preferring the sessions that fail after the fewest commands.
 func (p *Report) Failures(limit int) (failures []*Result) {
 	for _, examples := range p.examples {
 		slices.SortStableFunc(examples, func(a, b *Result) int { return a.difference.command - b.difference.command })

@@ -18,7 +18,7 @@ const (
 type prepared struct {
 	id           uint32
 	hasParameter bool
-	wanted, sent byte // parameter types
+	wanted, sent byte // the parameter type to use next, and the type last sent to the server
 	longData     bool
 }
 
@@ -39,7 +39,7 @@ func (c *conn) send(cmd command) {
 	p := []byte{byte(cmd.op)}
 	switch cmd.op {
 	case comConnect:
-		return // the server sends first
+		return // at login the server sends the first packet, so there is nothing to send yet
 	case comChangeUser:
 		p = appendText(append(p, cmd.user+"\x00"...), string(c.scramble()))
 		c.write(append(append(append(p, cmd.text...), 0, loginCollation, 0), authPlugin...))

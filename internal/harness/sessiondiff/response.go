@@ -27,7 +27,8 @@ func (e *serverError) Error() string {
 	return fmt.Sprintf("ERR %d (%s) %q", e.code, e.state, e.message)
 }
 
-// packet is a decoded packet. Only OK and EOF packets use the fields after text.
+// packet is a decoded packet. All packets have a kind and a text; the remaining fields are set only
+// for OK and EOF packets.
 type packet struct {
 	kind, text                           string
 	affected, insertID, status, warnings uint64
@@ -125,7 +126,8 @@ func (r *reader) next() (p []byte) {
 	return p
 }
 
-// add records a packet, which must have been consumed exactly.
+// add records a decoded packet. It is an error if the decoder has not consumed exactly the packet's
+// bytes.
 func (r *reader) add(p packet, d decoder) {
 	if r.err != nil {
 		return
@@ -174,7 +176,7 @@ func trackerSet(raw []byte) string {
 	for d := (decoder{rest: raw}); len(d.rest) > 0; {
 		item := fmt.Sprintf("%d:%q", d.fixed(1), d.text())
 		if strings.Contains(item, "statement_id") {
-			item = "statement_id" // a server-wide counter
+			item = "statement_id" // omit the value, which is a server-wide counter
 		}
 		items = append(items, item)
 	}

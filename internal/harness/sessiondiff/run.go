@@ -15,8 +15,9 @@ import (
 type Fault struct {
 	Name    string
 	Planned bool
-	// Inject causes the fault and returns when the target is healthy again. When it calls release,
-	// sessions send the commands that the fault is to interrupt, spread over the given time.
+	// Inject causes the fault, and returns when the target is healthy again. It calls the release
+	// function to let the sessions send the commands that the fault should interrupt. The sessions
+	// spread those commands over the given duration.
 	Inject func(ctx context.Context, release func(spread time.Duration)) error
 }
 
@@ -35,7 +36,8 @@ type Tester struct {
 	lastKey int
 }
 
-// Setup creates the schemas and accounts on both sides, without the objects that skip matches.
+// Setup creates the schemas and accounts on both the target and the stock server. It omits the
+// objects that match the skip pattern.
 func (t *Tester) Setup(ctx context.Context, skip *regexp.Regexp) error {
 	optional := regexp.MustCompile(`^CREATE (FUNCTION|VIEW|TRIGGER)`)
 	for _, s := range schema {
@@ -53,20 +55,20 @@ func (t *Tester) execOnBoth(ctx context.Context, statement string) error {
 	return errors.Join(execAll(ctx, t.Target.DB, statement), execAll(ctx, t.Oracle.DB, statement))
 }
 
-// exchange is a response and the phases in which its command was sent and answered. The phase is
-// 2i+1 during fault i, and 2i+2 after it.
+// exchange holds a response, and the phases of the test in which its command was sent and answered.
+// The phase is 2i+1 during fault i, and 2i+2 after that fault.
 type exchange struct {
 	response
 	sent, answered int
 }
 
-// Result is the record of a session on the target, and the verdict on it.
+// Result records how a session ran on the target, and whether it differed from the stock server.
 type Result struct {
 	session    Session
 	faults     []Fault
 	key        int
-	exchanges  []exchange // only the last can end the session
-	sent       int        // commands; more than the exchanges if a pipeline was interrupted
+	exchanges  []exchange // only the last exchange can have ended the session
+	sent       int        // number of commands sent; exceeds len(exchanges) if a pipeline was interrupted
 	data       string
 	difference *difference
 }
@@ -116,7 +118,7 @@ func (t *Tester) record(ctx context.Context, sessions []Session, faults []Fault)
 type batch struct {
 	phase    atomic.Int32
 	barriers []*barrier
-	starting chan struct{} // limits the sessions that run before the first fault
+	starting chan struct{} // semaphore that limits how many sessions run concurrently before the first fault
 }
 
 type barrier struct {
@@ -134,7 +136,8 @@ func newBatch(sessions, faults int) *batch {
 	return b
 }
 
-// inject causes each fault when all sessions have reached their positions for it.
+// inject injects the faults in order. Before each fault, it waits until every session has reached
+// the command at which that fault is planned.
 func (b *batch) inject(ctx context.Context, faults []Fault) (err error) {
 	for i, at := range b.barriers {
 		var once sync.Once
@@ -181,7 +184,7 @@ func (c *client) run(e Endpoint) {
 			c.await()
 		}
 		if c.passed > 0 && c.session.commands[c.sent].text == stateProbe && c.session.positions[c.passed-1].command < c.sent {
-			<-c.barriers[c.passed-1].ended // do not complete on the old master
+			<-c.barriers[c.passed-1].ended // wait for the fault to end, so that the state probe does not run on the old master
 		}
 	}
 }

@@ -9,9 +9,10 @@ import (
 
 const password = "Session-diff-1"
 
-// schema is shared by all sessions. Each session has its own key range in sd.t, which begins with a
-// row that is never modified, so that gap locks do not conflict. Sessions only append to sd.a and
-// sd.g. Generated keys begin with 7707, by which idMap recognizes them.
+// schema creates the objects that all sessions share. Each session has its own key range in sd.t.
+// Each range begins with a row that is never modified, so that the gap locks of different sessions
+// do not conflict. Sessions only append to sd.a and sd.g. Generated keys begin with 7707, so that
+// idMap can recognize them.
 var schema = []string{
 	"CREATE DATABASE sd", "CREATE DATABASE Sd_Other CHARACTER SET latin1", "CREATE DATABASE sd_role",
 	"CREATE TABLE sd.t (s INT, k INT, v VARCHAR(2000), PRIMARY KEY (s, k)) STATS_AUTO_RECALC = 0",
@@ -54,7 +55,7 @@ func execAll(ctx context.Context, db *sql.DB, statements ...string) error {
 	return nil
 }
 
-// initialRows returns the statement that inserts the rows of the sessions first to last.
+// initialRows returns the statement that inserts the initial rows for a range of sessions.
 func initialRows(first, last int) string {
 	var rows []string
 	for key := first; key <= last; key++ {
@@ -81,7 +82,7 @@ func restoreRows(ctx context.Context, db *sql.DB, key int) error {
 	return tx.Commit()
 }
 
-// readRows returns the committed rows of the sessions first to last as text, by key.
+// readRows returns the committed rows of a range of sessions as text, by session key.
 func readRows(ctx context.Context, db *sql.DB, first, last int) (map[int]string, error) {
 	rows, err := db.QueryContext(ctx, fmt.Sprintf("SELECT s, 't', k, QUOTE(v) FROM sd.t %[1]s UNION ALL SELECT s, 'a', id, QUOTE(v) FROM sd.a %[1]s "+
 		"UNION ALL SELECT s, 'g', k, QUOTE(v) FROM sd.g %[1]s ORDER BY 2, 3", fmt.Sprintf("WHERE s BETWEEN %d AND %d", first, last)))

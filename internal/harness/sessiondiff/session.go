@@ -1,9 +1,10 @@
-// Package sessiondiff compares client sessions on a cluster with the same sessions on a stock
-// MySQL server.
+// Package sessiondiff compares client sessions on a cluster with the same sessions on a stock MySQL
+// server.
 //
 // A batch of generated sessions runs on the cluster while the master changes. Each session is then
-// replayed on the stock server, assuming what the proxy's errors claimed. Responses and final data
-// must be equal. The package shares no protocol or SQL code with the proxy.
+// replayed on the stock server. The replay executes or skips each interrupted command according to
+// what the proxy's error said about it. Responses and final data must be equal. The package shares
+// no protocol or SQL code with the proxy.
 package sessiondiff
 
 import (
@@ -22,15 +23,16 @@ const (
 	capOptionalMetadata = 1 << 25
 	capQueryAttributes  = 1 << 27
 
-	// LONG_PASSWORD, LONG_FLAG, PROTOCOL_41, TRANSACTIONS, SECURE_CONNECTION, MULTI_RESULTS,
-	// PS_MULTI_RESULTS and PLUGIN_AUTH.
+	// capAlways holds the capabilities that every session has: LONG_PASSWORD, LONG_FLAG,
+	// PROTOCOL_41, TRANSACTIONS, SECURE_CONNECTION, MULTI_RESULTS, PS_MULTI_RESULTS and
+	// PLUGIN_AUTH.
 	capAlways = 1 | 1<<2 | 1<<9 | 1<<13 | 1<<15 | 1<<17 | 1<<18 | 1<<19
 )
 
 var capabilities = []struct {
 	flag    uint32
 	name    string
-	percent int // of the sessions that have it
+	percent int // percentage of the sessions that have this capability
 }{
 	{capFoundRows, "FOUND_ROWS", 40}, {capSchema, "CONNECT_WITH_DB", 85}, {capTLS, "SSL", 10},
 	{capMultiStatements, "MULTI_STATEMENTS", 60}, {capSessionTrack, "SESSION_TRACK", 50},
@@ -75,7 +77,7 @@ type command struct {
 	attribute  bool     // send a query attribute if the session has the capability
 	pipelined  bool     // send before the previous response is read
 	readsValue bool     // reads ROW_COUNT(), FOUND_ROWS(), LAST_INSERT_ID() or diagnostics
-	partial    []string // queries that have the effects of the possible partial executions
+	partial    []string // for each way in which the command could be partly executed, a query with the same effect
 }
 
 func query(text string) command { return command{op: comQuery, text: text} }
@@ -98,7 +100,7 @@ func (c command) String() string {
 	return strings.Join(words, " ")
 }
 
-// position places a fault before or during a command.
+// position is the point in a session at which a fault occurs: before or during a given command.
 type position struct {
 	command int
 	during  bool

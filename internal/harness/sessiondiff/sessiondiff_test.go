@@ -36,7 +36,7 @@ func script(statements ...string) Session {
 	return s
 }
 
-func TestOnStockServers(t *testing.T) {
+func TestComparisonAndShrinkingWorkOnTwoStockServers(t *testing.T) {
 	options := mysqltest.Options{Args: append([]string{"--max-connections=1000"}, OracleArgs...)}
 	target, oracle := mysqltest.Start(t, options), mysqltest.Start(t, options)
 	tester := &Tester{
@@ -97,7 +97,8 @@ var (
 	errLostValue = &serverError{1053, "08S01", "phxsql: nothing was done [lost_value]"}
 )
 
-// verdicts are falsified records and the kind of difference that each must yield, if any.
+// verdicts lists deliberately falsified session records, each with the kind of difference that the
+// check must report, if any.
 var verdicts = []struct {
 	kind    string
 	planned bool

@@ -8,11 +8,12 @@ import (
 
 const (
 	shrinkRounds  = 3
-	shrinkSamples = 100 // random subsequences per failure and round
+	shrinkSamples = 100 // number of random command subsequences tried per failure in each round
 )
 
-// Shrink replaces each failure by the shortest session that it finds with the same kind of
-// difference. The candidates of all failures with the same faults run in one batch.
+// Shrink minimizes failures: it replaces each failing session with the shortest session it can find
+// that shows the same kind of difference. For failures with the same faults, all shortened
+// candidates run in one batch.
 func (t *Tester) Shrink(ctx context.Context, failures []*Result) error {
 	groups := map[string][]*Result{}
 	for _, f := range failures {
@@ -58,7 +59,8 @@ func (s Session) candidates(round uint64) (all []Session) {
 	return all
 }
 
-// without removes commands other than the login. Faults keep their positions among the rest.
+// without returns a copy of the session without the commands that the given function selects. The
+// login is never removed. Faults keep their positions relative to the remaining commands.
 func (s Session) without(drop func(int) bool) Session {
 	s.commands = slices.Clone(s.commands)
 	for i := len(s.commands) - 1; i > 0; i-- {

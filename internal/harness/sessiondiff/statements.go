@@ -12,8 +12,8 @@ import "regexp"
 //
 // Uppercase words may change their case, and spaces may become comments.
 
-// topic is a group of related statements. Each session favors one topic, so that its statements
-// interact, and often begins with its first template.
+// topic is a group of related statement templates. Each session favors one topic, so that its
+// statements interact. A session often begins with the first template of its topic.
 type topic struct {
 	weight    int
 	templates []string
@@ -112,7 +112,8 @@ var trackers = []string{
 	"SET session_track_system_variables = {''|'*'|'sql_mode,time_zone'}",
 }
 
-// parameterized statements have results that do not depend on earlier parameter types.
+// parameterized lists the statements that take a parameter. Their results do not depend on the
+// parameter types used in earlier executions.
 var parameterized = []string{
 	"INSERT INTO sd.a (s, v) VALUES ($s, ?)", "UPDATE $t SET v = ? WHERE s = $s AND k = 1",
 	"SELECT k, CAST(? AS CHAR(40)) AS p FROM {sd.|}ro", "{SET $v = CAST(? AS CHAR(40))|CALL sd.set_variable(LENGTH(?))}",
