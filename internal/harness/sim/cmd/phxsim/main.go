@@ -33,7 +33,7 @@ func main() {
 	prints := flag.Bool("fingerprints", false, "print a hash of what the nodes send and write in each of -n seeds, instead of reporting failures")
 	profile := flag.String("cpuprofile", "", "write a CPU profile to this file")
 	flag.Parse()
-	debug.SetGCPercent(800) // schedules are short and leave nothing behind
+	debug.SetGCPercent(800) // collect less often: schedules are short and retain almost no memory
 	if *profile != "" {
 		f, err := os.Create(*profile)
 		if err != nil {
@@ -75,8 +75,8 @@ func main() {
 	}
 }
 
-// fingerprints prints the fingerprints of count seeds. Two versions of the code with the same
-// output behave the same on those seeds.
+// fingerprints prints the fingerprints of the given number of seeds. If two versions of the code
+// print the same fingerprints, they behave identically on those seeds.
 func fingerprints(seed, step, count uint64) {
 	for range count {
 		sum, v := sim.Fingerprint(seed)
@@ -85,8 +85,8 @@ func fingerprints(seed, step, count uint64) {
 	}
 }
 
-// runAll runs seeds concurrently while more returns true. It stops after the first failure unless
-// keep is set.
+// runAll runs seeds concurrently for as long as the "more" callback returns true. It stops after
+// the first failure, unless the "keep" argument is true.
 func runAll(workers int, seed, step uint64, keep bool, more func(done uint64) bool, failed func(*sim.Violation)) (sum sim.Stats, failures int) {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
