@@ -25,21 +25,22 @@ type Mutant struct {
 	Name string
 	Why  string // description of the bug
 	File string // relative to the module root
-	Old  string // must be in the file exactly once
+	Old  string // the source text to replace; must occur in the file exactly once
 	New  string
-	// Classic marks the bugs that every test run must detect. Their Old and New are whole
-	// statements, so that they can share one binary (see Together).
+	// Classic marks the bugs that every test run must detect. For these mutants, Old and New must
+	// be whole statements, so that all of them can be built into one binary (see Together).
 	Classic bool
-	// Every restricts the search to multiples of sim.Reshuffle, sim.Forget, sim.Reads or sim.Disk,
-	// whose schedules can trigger the bug. 0 means all seeds.
+	// Every restricts the search to seeds that are multiples of this number, because only their
+	// schedules can trigger the bug. It is sim.Reshuffle, sim.Forget, sim.Reads or sim.Disk, or 0
+	// for all seeds.
 	Every uint64
 	// Seed is a seed that detects a rarely triggered bug. The search starts there.
 	Seed uint64
 	// Scenario names the script of package sim that exposes the bug.
 	Scenario string
-	// Story names the story in paxos/testdata that detects the bug. Test names a test of package
-	// replica, or of package In. They are for bugs that random schedules do not trigger within
-	// minutes.
+	// Story and Test are for bugs that random schedules do not trigger within minutes. Story names
+	// the scripted test in paxos/testdata that detects the bug. Test names a Go test that detects
+	// it, and In is that test's package; the default is package replica.
 	Story, Test, In string
 }
 
@@ -55,8 +56,8 @@ func (m Mutant) Source(root string) ([]byte, error) {
 	return bytes.Replace(b, []byte(m.Old), []byte(m.New), 1), nil
 }
 
-// Find tries to detect the mutant, with its story or test, or by running the simulator from seed
-// for at most limit. dir holds the build output.
+// Find tries to detect the mutant. It runs the mutant's Story or Test if one is set. Otherwise it
+// runs the simulator, starting at the given seed, until the time limit. Build output goes to dir.
 func (m Mutant) Find(ctx context.Context, root, dir string, seed uint64, limit time.Duration) (Result, error) {
 	src, err := m.Source(root)
 	if err != nil {
@@ -80,7 +81,7 @@ func (m Mutant) Find(ctx context.Context, root, dir string, seed uint64, limit t
 	return m.Search(ctx, program, seed, limit)
 }
 
-// testPackage is the package of Test.
+// testPackage returns the package that contains the test named by m.Test.
 func (m Mutant) testPackage() string { return cmp.Or(m.In, "internal/consensus/replica") }
 
 // runTest runs a test, which fails if it finds the mutant.
@@ -166,7 +167,7 @@ type Result struct {
 	Found bool
 	Rule  string // the invariant that was violated
 	Seed  uint64
-	Runs  uint64        // seeds that were needed
+	Runs  uint64        // number of seeds that were run to find the mutant
 	After time.Duration // simulation run time
 }
 

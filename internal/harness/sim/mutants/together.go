@@ -13,7 +13,7 @@ import (
 // several.
 const activeEnv = "PHXSIM_MUTANT"
 
-// planted is added to each package that is patched.
+// planted is the template of a source file that Together adds to each patched package.
 const planted = `package %s
 
 import "os"
