@@ -12,12 +12,12 @@ import (
 	"testing"
 )
 
-// Images returns the stored bytes of each row of a table, in hexadecimal and sorted. Virtual columns
-// are omitted, and JSON documents are normalized by jsonImage.
+// Images returns the stored bytes of each row of a table, in hexadecimal and sorted. Virtual
+// columns are omitted, and JSON documents are normalized by jsonImage.
 //
-// It deletes all rows in an XA transaction, prepares it, which writes the row images to the binary
-// log, and rolls it back. The server must run on this machine and have no other writers. The session
-// needs administrative privileges.
+// It reads the bytes from row images in the binary log. To produce them, it deletes all rows in an
+// XA transaction, prepares the transaction, and then rolls it back. The server must run on this
+// machine and have no other writers. The session needs administrative privileges.
 func Images(t testing.TB, conn *sql.Conn, schema, name string) []string {
 	t.Helper()
 	var base, file, virtual, unused string
@@ -66,7 +66,7 @@ func RequireEqual(t testing.TB, want, got []string) {
 	}
 }
 
-// cursor reads the output of a test's own server, and panics if that is truncated.
+// cursor consumes bytes written by the test's own server. It panics if the data is truncated.
 type cursor []byte
 
 func (c *cursor) take(n int) cursor {
@@ -100,7 +100,8 @@ const (
 	eventChecksum   = 4
 )
 
-// deletedRows decodes the rows deleted from a table. Virtual has '0' for each stored column.
+// deletedRows decodes the rows that the binary log events delete from a table. The last argument
+// has one character per column, which is '0' if the column is stored rather than virtual.
 func deletedRows(events cursor, name, virtual string) (rows []string) {
 	var fields []field
 	tableID := -1
@@ -148,8 +149,8 @@ func readRow(body *cursor, fields []field, present cursor, virtual string) strin
 	return strings.Join(values, " ")
 }
 
-// field is the layout of a column in a row image: either a fixed size, or a length prefix of length
-// bytes.
+// field is the layout of a column in a row image. Either the value has a fixed size, or it begins
+// with a length prefix; the field named length is the size of that prefix in bytes.
 type field struct {
 	size, length int
 	json         bool
@@ -175,8 +176,8 @@ func readFields(body cursor) (fields []field) {
 	return fields
 }
 
-// fixedSizes are those of the integer types, DATE, YEAR, and TIMESTAMP, DATETIME and TIME without
-// fractional seconds.
+// fixedSizes maps a column type code to its size in bytes. It covers the integer types, DATE and
+// YEAR, as well as TIMESTAMP, DATETIME and TIME without fractional seconds.
 var fixedSizes = map[byte]int{1: 1, 2: 2, 9: 3, 3: 4, 8: 8, 10: 3, 13: 1, 17: 4, 18: 5, 19: 3}
 
 func readField(fieldType byte, metadata *cursor) field {

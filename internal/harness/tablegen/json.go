@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// TypedValues creates the values that can enter a JSON document only from a column.
+// TypedValues are the statements that create a table of typed values. Values of these types can be
+// put into a JSON document only by reading them from a column.
 var TypedValues = []string{
 	"CREATE DATABASE IF NOT EXISTS tablegen",
 	`CREATE TABLE tablegen.typed (id INT UNSIGNED PRIMARY KEY, ts TIMESTAMP(3), zero_ts TIMESTAMP, zero DATETIME, invalid DATE, y YEAR, price DECIMAL(20,2),
@@ -47,7 +48,7 @@ func jsonValue(r *rand.Rand, depth int) string {
 
 func jsonScalar(r *rand.Rand) string {
 	if oneIn(r, 200) {
-		return "REPEAT('x', 70000)" // needs the large storage format
+		return "REPEAT('x', 70000)" // long enough to require the large format of binary JSON
 	}
 	return pick(r, integer(r), double(r), "CAST("+integer(r)+" AS UNSIGNED)",
 		pick(r, "NULL", "TRUE", "FALSE", "''", `'é👍\0\n"\\, ]'`, "'2026-01-02'", "'base64:type15:/w=='"),

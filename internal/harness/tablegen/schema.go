@@ -24,7 +24,7 @@ func (c column) randomValue(r *rand.Rand) string {
 	return c.value(r)
 }
 
-// Generate returns the table of a seed.
+// Generate returns the table that a seed determines.
 func Generate(seed uint64) *Table {
 	r := rand.New(rand.NewPCG(seed, 0))
 	g := &Table{seed: seed, Name: fmt.Sprintf("t%d%s", seed, pick(r, "", "", " é`'", ".表?"))}

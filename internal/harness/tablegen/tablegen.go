@@ -18,7 +18,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// Settings prepares a session for the generated statements. Create and Load execute it.
+// Settings is the SET statement that prepares a session for the generated statements. Create and
+// Load execute it.
 const Settings = "SET SESSION sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', time_zone = '+00:00', div_precision_increment = DEFAULT, lc_time_names = DEFAULT"
 
 // longSuiteTables is the number of tables in the long suite.
@@ -35,11 +36,12 @@ type Table struct {
 	columns  []column
 	clauses  []string // generated columns, keys and constraints
 	options  string
-	sessions []string // assignments on which generated columns depend
+	sessions []string // session variable assignments that affect the generated columns
 }
 
-// Run calls f in a subtest for each of a fixed sample of tables, or for 2,000 in the long suite.
-// Regressions are additional seeds that have found bugs before.
+// Run calls f in a subtest for each generated table. It uses a fixed sample of the given size, or
+// 2,000 tables in the long suite. The final arguments are additional seeds that have found bugs
+// before.
 func Run(t *testing.T, sample int, f func(*testing.T, *Table), regressions ...uint64) {
 	t.Helper()
 	if testenv.Long() {
@@ -78,8 +80,9 @@ func qualified(schema, name string) string { return sqltext.Name(schema) + "." +
 // Quoted returns the name of the table in a schema, for use in a statement.
 func (g *Table) Quoted(schema string) string { return qualified(schema, g.Name) }
 
-// Create creates the empty table in an existing schema, and its parent table with rows. It also
-// creates the schema tablegen, from which the generated statements read typed values.
+// Create creates the table, without rows, in an existing schema. If the table has a parent table,
+// Create creates and fills the parent too. It also creates the schema tablegen, from which the
+// generated statements read typed values.
 func (g *Table) Create(t testing.TB, conn *sql.Conn, schema string) {
 	t.Helper()
 	Exec(t, conn, Settings)
@@ -89,8 +92,8 @@ func (g *Table) Create(t testing.TB, conn *sql.Conn, schema string) {
 	Exec(t, conn, g.Definitions(schema)...)
 }
 
-// Definitions returns the statements of Create, which need Settings and TypedValues. Older servers
-// refuse some tables.
+// Definitions returns the statements that Create executes. Run Settings and TypedValues before
+// them. Older servers reject some of the tables.
 func (g *Table) Definitions(schema string) []string {
 	if g.Parent == "" {
 		return []string{g.definition(schema)}
@@ -133,7 +136,8 @@ func (g *Table) definition(schema string) string {
 	return "CREATE TABLE " + g.Quoted(schema) + " (" + strings.Join(append(clauses, g.clauses...), ", ") + ")" + g.options
 }
 
-// Inserts returns one statement per row. Some rows are duplicates; a unique key discards those.
+// Inserts returns one statement per row. Some rows are duplicates, which are discarded if the table
+// has a unique key.
 func (g *Table) Inserts(schema string) []string {
 	r := rand.New(rand.NewPCG(g.seed, 1))
 	var inserts []string
@@ -150,8 +154,9 @@ func (g *Table) Inserts(schema string) []string {
 	return inserts
 }
 
-// Changes returns statements that each assign one value in one row. For every column, one assigns a
-// random value, and two assign values that are easily confused. A statement may change nothing.
+// Changes returns statements that each update one column of one row. For every column, one
+// statement assigns a random value, and two statements assign a pair of values that are easily
+// confused. A statement may change nothing.
 func (g *Table) Changes(schema string) []string {
 	r := rand.New(rand.NewPCG(g.seed, 2))
 	var changes []string

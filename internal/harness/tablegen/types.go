@@ -134,7 +134,7 @@ func enumType(r *rand.Rand) dataType {
 }
 
 func setType(r *rand.Rand) dataType {
-	members := strings.Replace(memberList(r, 64), "x'ff'", "x'7f'", 1) // the data dictionary rejects the former in a SET
+	members := strings.Replace(memberList(r, 64), "x'ff'", "x'7f'", 1) // the data dictionary rejects x'ff' as a SET member
 	return dataType{sqlType: "SET" + members, value: integer, indexable: true, similar: [][2]string{{"0", "1"}, {"2", "3"}}}
 }
 
