@@ -1,8 +1,9 @@
-// Package testenv tells a test which suite it runs in, and provides its seeds and its polling.
+// Package testenv tells a test which suite it runs in, and provides random seeds and polling
+// helpers.
 //
-// There are three suites. The short one (go test -short) starts no server. The default one is the
-// gate for every change and uses fixed seeds. The long one uses fresh seeds and adds the tests that
-// take minutes each. The package imports nothing from this module, so any test can use it.
+// There are three suites. The short suite (go test -short) starts no server. The default suite must
+// pass for every change, and uses fixed seeds. The long suite uses fresh seeds and adds the tests
+// that take minutes each. The package imports nothing from this module, so any test can use it.
 package testenv
 
 import (
@@ -19,10 +20,11 @@ import (
 const (
 	// EnvLong selects the long suite when it is set to 1.
 	EnvLong = "PHXSQL_TEST_LONG"
-	// EnvSeed replaces every seed that Seed returns.
+	// EnvSeed is the environment variable that overrides every seed that Seed returns.
 	EnvSeed = "PHXSQL_TEST_SEED"
-	// OtherSuite begins the skip message of a test that belongs to another suite. Any other skip
-	// means that the machine lacks something, and fails in CI.
+	// OtherSuite is the prefix of the skip message of a test that belongs to another suite. A skip
+	// with any other message means that the machine lacks a prerequisite, and counts as a failure
+	// in CI.
 	OtherSuite = "not in this suite: "
 	// AttrWaited is the key of a test attribute: the time that the test waited for other tests before
 	// it began. The summary does not count it in the test's duration.
@@ -32,7 +34,7 @@ const (
 // Long reports whether the long suite is running.
 func Long() bool { return os.Getenv(EnvLong) == "1" }
 
-// RunBy skips a test that only the given make target runs.
+// RunBy skips the test, and names the make target that runs it instead.
 func RunBy(t testing.TB, target string) {
 	t.Helper()
 	t.Skip(OtherSuite + "make " + target)
@@ -46,7 +48,8 @@ func OnlyLong(t testing.TB) {
 	}
 }
 
-// NotShort skips the test in the short suite: it starts a server or takes several seconds.
+// NotShort skips the test in the short suite. Use it for tests that start a server or take several
+// seconds.
 func NotShort(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
@@ -54,8 +57,9 @@ func NotShort(t testing.TB) {
 	}
 }
 
-// Seed returns the value of EnvSeed if it is set, a fresh seed in the long suite, and otherwise
-// fixed. If the test fails, it logs the command that repeats the test with the same seed.
+// Seed returns a random seed for the test. If the environment variable EnvSeed is set, it returns
+// that value. Otherwise it returns a fresh seed in the long suite, and the given fixed seed in the
+// other suites. If the test fails, Seed logs the command that repeats the test with the same seed.
 func Seed(t testing.TB, fixed uint64) uint64 {
 	t.Helper()
 	seed := fixed
@@ -75,8 +79,8 @@ func Seed(t testing.TB, fixed uint64) uint64 {
 	return seed
 }
 
-// freshSeed is shared by the process, so that one value of EnvSeed reproduces a test that calls
-// Seed twice.
+// freshSeed is the seed of the long suite. It is generated once per process, so that a single value
+// of EnvSeed can reproduce a test that calls Seed twice.
 var freshSeed = 1 + uint64(rand.Int32())
 
 // packageDir is read before any test can change the working directory.
