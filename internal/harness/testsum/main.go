@@ -36,13 +36,14 @@ type event struct {
 	Test       string
 	Output     string
 	Elapsed    float64
-	Key, Value string // of an attribute
+	Key, Value string // set if the event reports a test attribute
 }
 
 // maxKept limits the buffered output of one test in bytes. The oldest output is dropped first.
 const maxKept = 1 << 20
 
-// slowTest is the minimum duration in seconds of a passing test that is reported, to show progress.
+// slowTest is a duration in seconds. A passing test that takes at least this long is printed, to
+// show progress.
 const slowTest = 5
 
 // maxLine limits one line of the input.
@@ -51,13 +52,13 @@ const maxLine = 16 << 20
 type summary struct {
 	w                       io.Writer
 	show                    string // packages whose output is streamed
-	strict                  bool   // a skipped test fails
+	strict                  bool   // an unexpectedly skipped test counts as failed
 	passed, failed, skipped int
-	skips                   []string            // with their reasons
-	otherSuites             map[string]int      // tests left to other suites, by command
+	skips                   []string            // the skipped tests, with their reasons
+	otherSuites             map[string]int      // number of tests that belong to other suites, by the command that runs them
 	output                  map[string][]string // by test
 	kept                    map[string]int
-	waited                  map[string]time.Duration // by test; see testenv.AttrWaited
+	waited                  map[string]time.Duration // how long each test waited for other tests; see testenv.AttrWaited
 	passes, failures        map[string]int           // by package
 	repeats                 []string                 // the reproduction commands of failed tests
 	recap                   []string                 // excerpts of the failures, printed at the end
@@ -188,7 +189,7 @@ func (s *summary) skip(e event, reason string) {
 	}
 }
 
-// repeatMark begins the command that repeats a failure.
+// repeatMark precedes, in a test's output, the command that reproduces the failure.
 const repeatMark = "repeat with: "
 
 // noteRepeat records the reproduction command in a failed test's output.
@@ -223,7 +224,7 @@ func (s *summary) endPackage(e event) {
 		}
 		fmt.Fprintf(s.w, "ok    %s %.1fs\n", e.Package, e.Elapsed)
 	case "fail":
-		if s.failures[e.Package] == 0 { // it did not build, panicked, or timed out
+		if s.failures[e.Package] == 0 { // no test failed, so the package failed to build, panicked, or timed out
 			s.failed++
 			fmt.Fprint(s.w, strings.Join(s.output[e.Package+" "], ""))
 		}
@@ -242,8 +243,8 @@ func (s *summary) unfinished(pkg string) {
 	}
 }
 
-// An excerpt has the first and last shortLines lines of a failure, each truncated to shortLine
-// bytes.
+// The excerpt of a failure shows its first and last lines. shortLines is the number of lines at
+// each end, and shortLine is the length in bytes to which each line is truncated.
 const (
 	shortLines = 12
 	shortLine  = 300
@@ -251,7 +252,7 @@ const (
 
 func excerpt(lines []string) string {
 	var b strings.Builder
-	lines = strings.SplitAfter(strings.TrimSuffix(strings.Join(lines, ""), "\n")+"\n", "\n") // an event may be half a line
+	lines = strings.SplitAfter(strings.TrimSuffix(strings.Join(lines, ""), "\n")+"\n", "\n") // split again, because an event may contain only part of a line
 	lines = lines[:len(lines)-1]
 	for i, l := range lines {
 		switch {

@@ -30,7 +30,7 @@ const good = `{"Action":"start","Package":"p"}
 {"Action":"pass","Package":"p","Elapsed":0.5}
 `
 
-func TestPassingRun(t *testing.T) {
+func TestPassingRunIsReportedAsSuccess(t *testing.T) {
 	out, ok := sum(t, "", good)
 	want := "ok    p 0.5s\nSKIP  p TestB\n    b_test.go:1: no namespace here\n1 passed, 0 failed, 1 skipped\n"
 	if !ok || out != want {
@@ -47,13 +47,13 @@ func TestDurationExcludesWaitForOtherTests(t *testing.T) {
 	}
 }
 
-func TestShow(t *testing.T) {
+func TestOutputOfSelectedPackagesIsStreamed(t *testing.T) {
 	if out, _ := sum(t, "p", good); !strings.Contains(out, "failover: 0.8s\n") || strings.Contains(out, "=== RUN") {
 		t.Errorf("%s", out)
 	}
 }
 
-func TestFailures(t *testing.T) {
+func TestEveryKindOfFailureIsReported(t *testing.T) {
 	for name, c := range map[string]struct {
 		in   string
 		want []string
@@ -122,7 +122,7 @@ func TestOutputIsBounded(t *testing.T) {
 	}
 }
 
-func TestSkips(t *testing.T) {
+func TestUnexpectedSkipFailsOnlyInStrictMode(t *testing.T) {
 	for _, c := range []struct {
 		reason     string
 		strict, ok bool
@@ -154,7 +154,7 @@ func TestFailureDoesNotHideTimeout(t *testing.T) {
 	}
 }
 
-func TestUnmatchedSubtestFails(t *testing.T) {
+func TestRunFailsIfNoSubtestMatches(t *testing.T) {
 	out, ok := sum(t, "", `{"Action":"pass","Package":"p","Test":"TestA"}
 {"Action":"output","Package":"p","Output":"testing: warning: no tests to run\n"}
 {"Action":"pass","Package":"p"}
