@@ -13,7 +13,7 @@ import (
 	"strings"
 )
 
-// Fault is how the master is removed.
+// Fault is the way in which the master is made to fail or step down.
 type Fault string
 
 // Values of Fault.
@@ -24,7 +24,7 @@ const (
 	FreezeThaw Fault = "freeze, then resume"
 )
 
-// Moment is when the master is removed.
+// Moment is the point in the workload at which the master fails or steps down.
 type Moment string
 
 // Values of Moment.
@@ -36,7 +36,8 @@ const (
 	DuringRepair Moment = "during a repair"
 )
 
-// Backlog is how followers are delayed until the master is removed.
+// Backlog is the way in which replication is delayed on followers, so that they lag when the
+// failover happens.
 type Backlog string
 
 // Values of Backlog.
@@ -81,7 +82,8 @@ type Scene struct {
 	tables []*table
 	// ledger is a table into which each explicit transaction inserts one row.
 	ledger *table
-	// programs are created after the tables.
+	// programs are the statements that create the scene's triggers. They run after the tables are
+	// created.
 	programs []string
 	// app holds the session settings that affect the results of expressions. If pinned is set, all
 	// writers use these settings, because MySQL corrupts an index on an expression if writers

@@ -67,9 +67,9 @@ type session struct {
 	scene *Scene
 	name  string
 	conn  *sql.Conn
-	// ended receives a value for each transaction of the scene's writers, executed or not.
+	// ended receives a value each time a writer of the scene finishes or skips a transaction.
 	ended chan struct{}
-	// signals is set if the session's progress determines the moment of the fault.
+	// signals is set if this session's progress determines when the fault is injected.
 	signals bool
 	lost    bool // the session's state is unknown, so it sends no more statements
 }
