@@ -29,8 +29,8 @@ func TestMutantsMatchSource(t *testing.T) {
 	}
 }
 
-// TestSimulatorDetectsClassicPaxosBugs builds one simulator binary with all classic bugs, and
-// activates them one at a time. The simulator must detect each bug.
+// TestClassicFaultsAreFound builds one simulator binary with all classic Paxos bugs, and activates
+// them one at a time. The simulator must detect each bug.
 func TestClassicFaultsAreFound(t *testing.T) {
 	testenv.NotShort(t) // builds a program
 	root, err := Root()
