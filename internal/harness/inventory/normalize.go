@@ -62,7 +62,8 @@ func (r *reader) normalizeRow(row record) record {
 	if !r.Legacy {
 		return row
 	}
-	// Ignore the default values of attributes that MySQL 8.0 added.
+	// Ignore index visibility and the DEFAULT_GENERATED flag, which MySQL 8.0 added. An invisible
+	// index is still reported.
 	if row["is_visible"] == "YES" {
 		delete(row, "is_visible")
 	}
