@@ -31,8 +31,8 @@ type checker struct {
 	wanted        map[uint64]bool
 	visible       paxos.Instance // newest instance that any client has observed
 	replacedDisks []logTracker   // earlier disks of the faulty node, which were replaced by a copy
-	// suspended is set after a disk was restored without the other members being able to detect it.
-	// Paxos guarantees nothing then, so only compareBranches is checked.
+	// suspended is set once a disk has been restored in a way that the other members cannot detect.
+	// Paxos then guarantees nothing, so all checks except compareBranches are disabled.
 	suspended bool
 }
 
@@ -42,7 +42,7 @@ func newChecker(w *world, first paxos.Members) *checker {
 	return j
 }
 
-// value creates a unique proposal.
+// value returns a new, unique value to propose.
 func (j *checker) value(size int) []byte {
 	b := make([]byte, 8+size)
 	binary.LittleEndian.PutUint64(b, uint64(len(j.values)))

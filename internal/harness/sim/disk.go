@@ -92,7 +92,8 @@ func (n *node) cannotStart(what string, err error) {
 	}
 }
 
-// flipBits flips one bit, or a few nearby bits, on the victim's disk.
+// flipBits flips one bit, or a few nearby bits, on the disk of the node that was selected for
+// corruption.
 func (t *faultInjector) flipBits() {
 	w := t.w
 	n := t.victim

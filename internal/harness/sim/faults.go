@@ -41,7 +41,7 @@ type faultInjector struct {
 	w          *world
 	victim     *node         // the node whose disk is corrupted or restored
 	quietUntil simTime       // no faults are injected before this time
-	duel       *node         // the leader isolated by startDuel
+	duel       *node         // the leader that startDuel has isolated, to provoke a second leader
 	asked      paxos.Members // the most recently requested membership
 	restore    restorer
 }
@@ -241,8 +241,8 @@ func (t *faultInjector) transfer() {
 	}
 }
 
-// changeMembers requests a random change to the newest membership. Only a learner can become a
-// voter.
+// changeMembers requests a random change to the newest membership. A node must join as a learner
+// before it can become a voter.
 func (t *faultInjector) changeMembers() {
 	w := t.w
 	n := w.leader()

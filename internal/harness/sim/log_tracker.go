@@ -64,8 +64,9 @@ type logTracker struct {
 	base    paxos.Instance // the log is trimmed through this instance, possibly by a snapshot
 	buf     []byte         // scratch buffer for the entry being recorded
 
-	// Chosen instances that were found damaged when the log was opened. Other members have them, so
-	// the node may count them as accepted even if it never synced them.
+	// damaged lists the chosen instances that were found damaged when the log was opened. Other
+	// members have those entries, so the node may count them as accepted even if it never synced
+	// them.
 	damaged []paxos.Instance
 }
 

@@ -56,7 +56,7 @@ type node struct {
 	syncing       bool
 	syncAgain     bool
 	opsLeft       int  // file operations until the power fails; -1 means never
-	powerFailed   bool // opsLeft has run out
+	powerFailed   bool // opsLeft has reached zero, so the power has failed
 	able          bool
 	leaseConfig   time.Duration // the configured lease duration
 	old           bool          // runs an older release, whose messages carry no lease duration

@@ -88,8 +88,9 @@ func (t *faultInjector) restoreStep() {
 	}
 }
 
-// leaveBehind partitions off a minority, so that values are chosen only with the victim's vote.
-// After the restore, the victim joins that minority. It reports whether it created the partition.
+// leaveBehind partitions off a minority of the nodes, so that no value can be chosen without the
+// victim's vote. After its disk is restored, the victim joins that minority. leaveBehind reports
+// whether it created the partition.
 func (t *faultInjector) leaveBehind(wanted bool) bool {
 	w, r := t.w, &t.restore
 	if !wanted || w.rng.IntN(4) == 0 {
@@ -111,7 +112,8 @@ func (t *faultInjector) separateBehind() {
 	t.quietUntil = w.now + simTime(w.between(200*time.Millisecond, 3*time.Second))
 }
 
-// witness restarts the victim, and leaves all nodes running and connected for witnessTime.
+// witness lets all nodes observe a state of the victim that is newer than its snapshot. It restarts
+// the victim, and leaves all nodes running and connected for witnessTime.
 func (t *faultInjector) witness() {
 	w, r := t.w, &t.restore
 	w.net.healAll()

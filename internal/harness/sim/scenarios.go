@@ -33,8 +33,9 @@ func voters(n int) paxos.Members {
 
 type ids = []paxos.NodeID
 
-// implicitSuccess has nodes 1 and 2 accept a value while partitioned from 3, 4 and 5, which choose
-// a different one. Then node 1's proposal for the next instance reaches node 2.
+// implicitSuccess tests that a proposal for one instance is not taken as proof that the previous
+// instance's value was chosen. Nodes 1 and 2 accept a value while partitioned from nodes 3, 4 and
+// 5, which choose a different value. Then node 1's proposal for the next instance reaches node 2.
 func implicitSuccess(s *script) {
 	i := s.elect() + 1
 	s.sides(ids{1, 2}, ids{3, 4, 5})
