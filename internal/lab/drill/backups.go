@@ -25,7 +25,7 @@ type backups struct {
 	c           *Cluster
 	random      *rand.Rand
 	target, key string
-	since       time.Time // every point in time from here on must be restorable
+	since       time.Time // the backups must be able to restore every point in time after this
 	faults      int       // number of injected faults; read it, and err, only after Stop
 	err         error
 }

@@ -18,16 +18,16 @@ const (
 	ddlLimit  = 15 * time.Second // timeout of one statement
 )
 
-// ddl creates, alters and drops schema objects, accounts and grants, one statement at a time.
-// Cluster.Compare compares the final state of the members; Check checks only the last acknowledged
-// statement for each table.
+// ddl is a workload that creates, alters and drops schema objects, accounts and grants, one
+// statement at a time. Its Check method checks only the last acknowledged statement for each table.
+// Cluster.Compare compares the complete final state of the members.
 type ddl struct {
 	*clientGroup
 	site  Site
 	round int
 
 	mu                             sync.Mutex
-	kept, dropped                  []string // tables whose acknowledged last statement left them existing, or dropped them
+	kept, dropped                  []string // tables that must exist, and tables that must not, according to acknowledged statements
 	acknowledged, refused, unknown int
 }
 

@@ -107,7 +107,7 @@ var (
 	}
 )
 
-// other returns a node that is not the given one.
+// other returns a node other than the given node.
 func (c *Cluster) other(m *Node) *Node {
 	return c.Nodes[m.ID%len(c.Nodes)]
 }

@@ -59,8 +59,8 @@ const maxFloodConnections = 400
 // times the number of nodes. It exceeds the number of the drill's own clients on each node's ports.
 const connectionsPerNode = 50
 
-// connectionFlood opens connections to the master until it reaches max_connections, and holds them.
-// Half of the time it then kills the master.
+// connectionFlood opens connections to the master until max_connections is reached, and keeps them
+// open. In half of the cases it then kills the master.
 func connectionFlood(rng *rand.Rand) Fault {
 	closeAll := func() {}
 	return Fault{

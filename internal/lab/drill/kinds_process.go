@@ -128,9 +128,9 @@ func stutter(rng *rand.Rand) Fault {
 	}
 }
 
-// crawl pauses the master's agent until another node has taken over, and then resumes it in very
-// short bursts. The agent thus receives the queued client commands at about the same time as it
-// learns that it is deposed.
+// crawl pauses the master's agent until another node has taken over, and then lets the agent run
+// only in very short bursts. The agent thus processes the queued client commands at about the same
+// time as it learns that it is deposed.
 func crawl(rng *rand.Rand) Fault {
 	return Fault{
 		Name: "pause the master's agent until another takes over, then resume it slowly",

@@ -24,7 +24,7 @@ const (
 	largeKept      = 3 // number of transactions whose rows are kept; older rows are deleted
 	largeLimit     = 90 * time.Second
 	largePause     = 4 * time.Second // minimum pause between two transactions
-	largeShare     = 5               // the pause is also at least this multiple of the last transaction's duration
+	largeShare     = 5               // the pause also lasts at least this many times as long as the previous transaction
 	largeReadPause = 1500 * time.Millisecond
 )
 

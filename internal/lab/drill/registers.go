@@ -46,7 +46,7 @@ type Registers struct {
 
 	mu           sync.Mutex
 	history      []porcupine.Operation
-	pending      int              // writes of unknown outcome
+	pending      int              // number of writes whose outcome is unknown
 	acked        ackedWrite       // the newest acknowledged write
 	lastResponse map[string]int64 // time of each port's last response
 	// staleReadProbes counts the reads sent on connections that were opened before a failover.

@@ -34,7 +34,7 @@ type Plan struct {
 	Seed   uint64
 	Faults int           // number of faults to inject; 0 means as many as fit into the duration For
 	For    time.Duration // duration of the drill, or 0 for no limit; a fault in progress is always completed
-	Each   int           // if not 0, inject each kind this many times without overlap, instead of at random
+	Each   int           // if nonzero, each kind of fault is injected exactly this many times, without overlap
 	Loads  []LoadKind
 	Kinds  []Kind
 	Rate   int   // total operations per second; 0: unlimited

@@ -13,8 +13,9 @@ import (
 	"time"
 )
 
-// Soak is a long drill that runs in chunks, each on a fresh cluster. Its state is saved in a file,
-// so that a later call resumes where an earlier one stopped.
+// Soak is a long drill that is divided into shorter drills, called chunks. Each chunk runs on a
+// fresh cluster. Progress is saved in a file, so that a later run resumes where the previous run
+// stopped.
 type Soak struct {
 	Dir    string
 	Faults int           // total number of faults, over all calls of Run

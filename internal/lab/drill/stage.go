@@ -20,7 +20,8 @@ import (
 )
 
 // Stage describes an existing staging cluster and the faults that may be injected into it. The
-// drill accesses it only through the client ports and through user-supplied shell commands.
+// drill accesses that cluster only through its client ports and through user-supplied shell
+// commands.
 type Stage struct {
 	User         string `toml:"user"`
 	PasswordFile string `toml:"password_file"` // relative to the stage file

@@ -69,7 +69,7 @@ func (c *Cluster) StartWorkload(ctx context.Context, pace time.Duration) (*Workl
 	return startWorkload(ctx, &Workload{target: c, pace: pace})
 }
 
-// surgeLead is how long writers run at full speed before a fault.
+// surgeLead is how long the writers run at full speed before a fault is injected.
 const surgeLead = 250 * time.Millisecond
 
 // AtFullSpeed injects a fault while the writers run without pauses, so that the fault hits commits
@@ -198,7 +198,8 @@ func (w *Workload) Pause(since time.Time) time.Duration {
 }
 
 // WaitAck waits until a write that was sent after the given time is acknowledged. An earlier write
-// proves nothing, because its acknowledgment can be read after the master has died.
+// would not prove that the cluster is available, because the client can read its acknowledgment
+// after the master has died.
 func (w *Workload) WaitAck(ctx context.Context, after time.Time) error {
 	return Eventually(ctx, func() error {
 		w.mu.Lock()
