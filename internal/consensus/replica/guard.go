@@ -27,7 +27,8 @@ const (
 	// reportEvery is the interval at which the guard sends reports to peers and saves its changed
 	// state.
 	reportEvery = 500 * time.Millisecond
-	// askEvery is the minimum interval between reports to a peer whose messages are being ignored.
+	// askEvery is the minimum interval between reports to a peer that has not answered yet. That
+	// peer's other messages are ignored until it answers.
 	askEvery = 20 * time.Millisecond
 	// maxStarts limits how many IDs of its own process starts a member remembers. A peer's record
 	// of an older start is not verified.
@@ -270,8 +271,9 @@ func (g *guard) setConflict(p *peer, at paxos.Instance) {
 	}
 }
 
-// add adds the next chosen entry to the history. Under load, two members rarely report histories
-// that end at the same instance, so the member that is behind compares them when it catches up.
+// add adds the next chosen entry to the history checksum. If a peer has reported a history that
+// ends at this entry, add also compares the two. This deferred comparison is needed because, under
+// load, two members are rarely at the same instance when they exchange reports.
 func (g *guard) add(e *paxos.Entry) {
 	g.history.add(e)
 	for _, p := range g.peers {
@@ -303,7 +305,8 @@ func (g *guard) compare(h *history) paxos.Instance {
 	return 0
 }
 
-// current returns this member's mark, including what is not durable yet.
+// current returns a mark that describes this member's present state, including changes that are not
+// durable yet.
 func (g *guard) current() mark {
 	_, last := g.r.log.Bounds(g.r.group)
 	m := mark{recovered: g.recovered, start: g.start, promised: g.r.core.Promised(), last: max(paxos.Instance(last), g.r.core.Chosen())}

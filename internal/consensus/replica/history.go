@@ -7,7 +7,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// maxCheckpoints limits the checkpoints of a history. An election adds two; the oldest are dropped.
+// maxCheckpoints limits the number of checkpoints in a history. Each election adds two checkpoints;
+// at the limit, the oldest are dropped.
 const maxCheckpoints = 64
 
 // history is a running checksum of the chosen entries. It survives log trimming.

@@ -104,9 +104,9 @@ type Answer struct {
 // Give delivers the result to the proposer.
 func (a Answer) Give() { a.done(a.instance, a.err) }
 
-// Output is what the caller of Flush must do, in this order: publish Leadership, Lease and
-// Chosen, send Messages, give the Answers. If Sync is set, it also syncs the log and then
-// calls Synced.
+// Output lists the actions that the caller of Flush must take, in this order. First, publish
+// Leadership, Lease and Chosen. Second, send Messages. Third, call Give on each of the Answers. If
+// Sync is set, the caller must also sync the log and then call Synced.
 type Output struct {
 	Answers    []Answer
 	Messages   []paxos.Message
