@@ -35,8 +35,9 @@ func (s chanSender) wait(t *testing.T, match func(paxos.Message) bool) paxos.Mes
 	}
 }
 
-// TestGrantIsNotBackdated delivers a heartbeat and advances the clock by ten seconds right after a
-// turn has read the clock. The granted lease must not start at the earlier reading.
+// TestGrantIsNotBackdated delivers a heartbeat and advances the clock by ten seconds, just after
+// the event loop has read the clock. The lease granted for that heartbeat must not start at the
+// earlier clock reading.
 func TestGrantIsNotBackdated(t *testing.T) {
 	t.Parallel()
 	l, err := wal.Open(wal.Options{FS: vfs.NewMem(), Dir: "/log", Inline: true})

@@ -33,9 +33,9 @@ type Group struct {
 	signal     notify.Wakeup
 	turnMu     sync.Mutex   // held during each turn (one iteration of the event loop)
 	stopped    bool         // the group runs no more turns; guarded by turnMu
-	kept       int64        // this group's share of Host.memory; guarded by turnMu
+	kept       int64        // bytes of cached entries that this group counts against Host.memory; guarded by turnMu
 	batch      []proposal   // proposals of the current turn; guarded by turnMu
-	hasWork    atomic.Bool  // input has arrived since the last turn began
+	hasWork    atomic.Bool  // input has arrived since the event loop last began a turn
 	awaitsSync atomic.Bool  // some messages cannot be sent until the log is synced
 	due        atomic.Int64 // time of the next tick
 

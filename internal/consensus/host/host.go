@@ -30,8 +30,8 @@ import (
 // ErrNotLeader is returned for a proposal on a member that is not the leader.
 var ErrNotLeader = errors.New("this member does not lead")
 
-// ErrDiskFull is returned for a proposal while the log disk is full. Earlier proposals wait for
-// free space, and chosen values can still be read.
+// ErrDiskFull is returned for a proposal while the log disk is full. Proposals that were queued
+// earlier wait for free space, and chosen values can still be read.
 var ErrDiskFull = errors.New("the value was not proposed, because the log disk is full")
 
 // ErrClosed is returned for operations on a closed host.

@@ -115,8 +115,8 @@ func grantAll(h *Host, out chanSender, stop *atomic.Bool) {
 	}
 }
 
-// TestReadIndexRechecksLeaseExpiry expires the lease and issues a read right after a turn has read
-// the clock. The turn must not serve the read under the expired lease.
+// TestReadIndexRechecksLeaseExpiry expires the lease and issues a read, just after the event loop
+// has read the clock. The read must not be served under the expired lease.
 func TestReadIndexRechecksLeaseExpiry(t *testing.T) {
 	l, err := wal.Open(wal.Options{FS: vfs.NewMem(), Dir: "/log", Inline: true})
 	if err != nil {

@@ -6,11 +6,13 @@ package host
 // cost of waking a goroutine for each message, sync and proposal. The group's own goroutine runs
 // the turn if the caller is not allowed to, or has already run maxInline turns in a row.
 
-// maxInline limits the turns that one caller runs in a row.
+// maxInline limits how many consecutive turns of the event loop one caller runs in its own
+// goroutine.
 const maxInline = 8
 
-// runTurns ensures that a new turn begins after the start of this call. If a turn is already
-// running, its goroutine runs another one; otherwise the turn runs in this goroutine.
+// runTurns ensures that a new turn of the event loop begins after the start of this call. If
+// another goroutine is running a turn, that goroutine also runs the new turn. Otherwise the turn
+// runs in the calling goroutine.
 func (g *Group) runTurns() {
 	g.hasWork.Store(true)
 	for n := 0; g.hasWork.Load(); n++ {
@@ -19,7 +21,7 @@ func (g *Group) runTurns() {
 			return
 		}
 		if !g.turnMu.TryLock() {
-			return // the lock holder checks hasWork after unlocking
+			return // another goroutine holds the lock, and will check hasWork after unlocking
 		}
 		g.hasWork.Store(false)
 		if !g.stopped {
