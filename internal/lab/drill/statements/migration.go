@@ -5,35 +5,37 @@ import (
 	"slices"
 )
 
-// Passwords are all passwords that the statements give to accounts.
+// Passwords lists every password that the generated statements assign to an account.
 var Passwords = []string{"", "Secret-1", "Secret-2", "Secret-3"}
 
-// NonInnoDB is the name prefix of tables that are created with another storage engine.
+// NonInnoDB is the name prefix of tables that are created with a storage engine other than InnoDB.
 const NonInnoDB = "noninnodb"
 
-// MemoryTable loses its rows when the server restarts.
+// MemoryTable is the name of a MEMORY table, which loses its rows when the server restarts.
 const MemoryTable = Schema + "." + NonInnoDB + "_cache"
 
-// SourceSetup follows Setup on the source server of a migration. A cluster refuses parts of it.
+// SourceSetup holds the statements to run after Setup on the source server of a migration. A
+// cluster would reject some of them.
 var SourceSetup = []string{
 	"CREATE TABLE mysql.rds_heartbeat2 (id INT PRIMARY KEY, value BIGINT)",
 	"CREATE TABLE " + Schema + "." + NonInnoDB + "_log (id INT AUTO_INCREMENT PRIMARY KEY, said VARCHAR(40)) ENGINE=MyISAM",
 	"CREATE TABLE " + MemoryTable + " (id INT PRIMARY KEY, hits INT) ENGINE=MEMORY",
 }
 
-// sourceScenes are typical of older servers and hosted services. Each has double weight.
+// sourceScenes are scenarios that are typical of older servers and hosted services. Each is picked
+// twice as often as an ordinary scenario.
 var sourceScenes = []scene{
 	{"reserved words", reservedWords}, {"create select", createSelect}, {"other engines", otherEngines}, {"heartbeat", heartbeat},
 	{"logins", logins}, {"defaults", defaults}, {"schedules", schedules},
 }
 
-// NewSourceSession is NewSession for the source server of a migration, which may be as old as
-// MySQL 5.7. It needs Setup and SourceSetup.
+// NewSourceSession is like NewSession, but for the source server of a migration, which may be as
+// old as MySQL 5.7. The statements in Setup and SourceSetup must have run on that server.
 func NewSourceSession(seed uint64, client, number int) Session {
 	return newSession(seed, client, number, slices.Concat(writers, sourceScenes, sourceScenes), false)
 }
 
-// reservedWords uses identifiers, without quotes, that later releases reserve.
+// reservedWords uses unquoted identifiers that are reserved words in later MySQL releases.
 func reservedWords(d *Generator) {
 	word := func() string {
 		return d.pick("rank", "groups", "system", "window", "row", "rows", "lead", "function", "empty", "of", "over", "cube", "manual",
@@ -83,7 +85,7 @@ func heartbeat(d *Generator) {
 	d.add("SET SESSION binlog_format = ROW")
 }
 
-// logins manages accounts in ways that MySQL 5.7 accepts, too.
+// logins manages accounts with statements that MySQL 5.7 also accepts.
 func logins(d *Generator) {
 	name := d.name(Accounts + "app")
 	u := "'" + name + "'@'" + d.pick("%", "%", "127.%", "10.1.%") + "'"
@@ -99,7 +101,8 @@ func logins(d *Generator) {
 	}
 }
 
-// defaults defines columns whose defaults do not survive SHOW CREATE TABLE or a change of release.
+// defaults defines columns whose default values are printed inexactly by SHOW CREATE TABLE, or
+// change between MySQL releases.
 func defaults(d *Generator) {
 	t := d.name("t")
 	columns := []string{

@@ -26,7 +26,7 @@ func storedObjects(d *Generator) {
 	}
 }
 
-// events creates, alters and disables scheduled events; some of them write.
+// events creates, alters and disables scheduled events. Some of the events write to tables.
 func events(d *Generator) {
 	e := d.name("e")
 	d.add("DROP EVENT IF EXISTS "+e, "CREATE EVENT "+e+" ON SCHEDULE "+d.pick("EVERY 1 SECOND",
@@ -45,7 +45,8 @@ func events(d *Generator) {
 // word is a non-ASCII identifier, in UTF-8 and in a legacy client character set.
 type word struct{ utf8, set, bytes string }
 
-// words includes a GBK character whose second byte is a backslash.
+// words are the non-ASCII identifiers to test. One contains a GBK character whose second byte is a
+// backslash.
 var words = []word{
 	{"täglich", "latin1", "t\xe4glich"}, {"Übersicht", "latin1", "\xdcbersicht"}, {"prix€", "latin1", "prix\x80"},
 	{"订单", "gbk", "\xb6\xa9\xb5\xa5"}, {"用户表", "gbk", "\xd3\xc3\xbb\xa7\xb1\xed"}, {"縗", "gbk", "\xbf\x5c"},

@@ -137,7 +137,8 @@ func writes(d *Generator) {
 	d.add("ROLLBACK")
 }
 
-// writers and readers are the scenes of sessions on read-write and on read-only ports.
+// writers holds the scenarios for sessions on read-write ports, and readers holds the scenarios for
+// sessions on read-only ports.
 var (
 	writers = []scene{
 		{"evaluated", evaluated}, {"numbered", autoIncrementAdded}, {"altered", altered}, {"strange", unusualTables}, {"partitions", partitions},

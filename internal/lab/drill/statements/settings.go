@@ -2,8 +2,8 @@ package statements
 
 import "fmt"
 
-// settings sets one to three session variables, as drivers, frameworks and dumps do. They remain in
-// effect for the following scenes.
+// settings sets one to three session variables, as drivers, frameworks and dumps do. The values
+// remain in effect for the session's later scenarios.
 func (d *Generator) settings() {
 	for range 1 + d.intN(3) {
 		d.add("SET " + d.setting())

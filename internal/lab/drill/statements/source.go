@@ -1,9 +1,10 @@
 // Package statements generates the SQL that applications, tools and people send to a server: DDL
 // that depends on session settings, maintenance, events, accounts, and names in several character
-// sets. It provides the workload sql of package drill.
+// sets. Package drill uses it for the workload named "sql".
 //
 // It uses no server. The same seed yields the same statements, regardless of the results of earlier
-// ones, so a statement may fail because an object is missing. That is not a violation.
+// statements. A statement may therefore fail because an object is missing, which does not count as
+// a failure of the drill.
 package statements
 
 import (
@@ -14,11 +15,11 @@ import (
 
 // The schemas that the statements work in.
 const (
-	// Schema holds everything that must be the same on all members.
+	// Schema is the schema for all objects that must be identical on all members.
 	Schema = "plain"
-	// Letters holds views, routines, triggers and events with non-ASCII names. If a client with a
-	// character set other than UTF-8 creates them, MySQL gives them different names on different
-	// members, so only the schema as a whole can be checked.
+	// Letters is the schema for views, routines, triggers and events with non-ASCII names. If a
+	// client creates such objects in a character set other than UTF-8, MySQL gives them different
+	// names on different members. Therefore, only the schema as a whole can be checked.
 	Letters = "letters"
 )
 
@@ -46,20 +47,21 @@ var Setup = []string{
 // columns are the column definitions of most tables.
 const columns = "id INT NOT NULL AUTO_INCREMENT, a INT, b VARCHAR(60) DEFAULT 'x', day DATE, price DECIMAL(10,2), doc JSON, changed TIMESTAMP NULL DEFAULT CURRENT_TIMESTAMP ON UPDATE CURRENT_TIMESTAMP"
 
-// Step is a statement.
+// Step is one statement of a session.
 type Step struct {
 	// Text is sent unchanged, in the session's current character set.
 	Text string
 	// Args, if not nil, are the values of the placeholders. The statement is then prepared and
 	// executed in the binary protocol.
 	Args []any
-	// Commits is set if an acknowledgment of the statement means that it is in the replicated log.
+	// Commits is true if a successful response to the statement means that its changes are in the
+	// replicated log.
 	Commits bool
 }
 
 // Session is the sequence of statements that a client sends on one connection.
 type Session struct {
-	Scenes []string // names of the scenes
+	Scenes []string // names of the scenarios that generated the statements
 	Steps  []Step
 }
 
@@ -68,7 +70,7 @@ type Generator struct {
 	rng       *rand.Rand
 	client    int
 	number    int // session number
-	nameCount int // names generated so far
+	nameCount int // number of object names generated so far
 	steps     []Step
 }
 
@@ -90,7 +92,7 @@ func NewSession(seed uint64, client, number int, readOnly bool) Session {
 func newSession(seed uint64, client, number int, scenes []scene, readOnly bool) Session {
 	d := &Generator{rng: rand.New(rand.NewPCG(seed, uint64(client)<<32|uint64(number))), client: client, number: number}
 	var s Session
-	d.add("SET lock_wait_timeout = 3, innodb_lock_wait_timeout = 2") // the default of one year is longer than a drill
+	d.add("SET lock_wait_timeout = 3, innodb_lock_wait_timeout = 2") // the default lock_wait_timeout of one year is longer than a drill
 	for range 1 + d.intN(4) {
 		if d.oneIn(2) {
 			d.settings()
@@ -127,8 +129,8 @@ func (d *Generator) commented(text string) string {
 	}
 }
 
-// resetAndWrite ends a scene on a read-write port. It resets the session's transaction state and
-// commits a write, which must be possible after any scene.
+// resetAndWrite ends a scenario on a read-write port. It resets the session's transaction state and
+// commits a write. That write must succeed after any scenario.
 func (d *Generator) resetAndWrite(after string) {
 	d.add("ROLLBACK", "UNLOCK TABLES", "SET autocommit = 1", "SET SESSION TRANSACTION READ WRITE")
 	d.steps = append(d.steps, Step{Text: fmt.Sprintf("INSERT INTO %s.beats (client, said) VALUES (%d, '%s')", Schema, d.client, after), Commits: true})
@@ -169,8 +171,9 @@ func (d *Generator) list(separator string, words ...string) string {
 	return strings.Join(out, separator)
 }
 
-// nameReusePeriod is the number of sessions after which a client reuses a name. New sessions thus
-// encounter the objects of old ones, and a long drill does not fill the servers.
+// nameReusePeriod is the number of sessions after which a client reuses an object name. As a
+// result, new sessions encounter objects that earlier sessions created, and a long drill does not
+// fill up the servers.
 const nameReusePeriod = 5
 
 // name returns a new name for this client, such as t2_1_4. It recurs only after nameReusePeriod
@@ -189,7 +192,8 @@ func (d *Generator) table(prefix string) string {
 	return t
 }
 
-// octal has the rows 0 to 7. MySQL 5.7 has no recursive queries.
+// octal is an SQL subquery that yields the numbers 0 to 7. It is written out because MySQL 5.7 has
+// no recursive queries.
 const octal = "(SELECT 0 AS d UNION ALL SELECT 1 UNION ALL SELECT 2 UNION ALL SELECT 3 UNION ALL SELECT 4 UNION ALL SELECT 5 UNION ALL SELECT 6 UNION ALL SELECT 7)"
 
 // fill inserts rows.

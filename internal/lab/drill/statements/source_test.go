@@ -24,8 +24,8 @@ func TestStatementsAreDeterministic(t *testing.T) {
 	}
 }
 
-// The generated sessions cover every scene and every kind of statement that the workload is meant
-// to test.
+// The generated sessions cover every scenario and every kind of statement that the workload is
+// meant to test.
 func TestSessionsCoverAllStatementKinds(t *testing.T) {
 	var all strings.Builder
 	scenes := map[string]bool{}
