@@ -10,9 +10,9 @@ import (
 type Report struct {
 	Level                       Level
 	Committed, Aborted, Unknown int
-	Seen                        int            // unknown outcomes that turned out to be committed
+	Seen                        int            // number of transactions with an unknown outcome that turned out to be committed
 	Count                       map[string]int // anomaly counts by name; cycles count once per strongly connected component
-	Forbidden, Allowed          []Anomaly      // the first few of each name, split by whether the level allows them
+	Forbidden, Allowed          []Anomaly      // the first few anomalies of each name, split by whether the level allows them
 }
 
 // OK reports whether the history has no anomaly that the level forbids.
@@ -32,9 +32,10 @@ func (r Report) Names(of []Anomaly) string {
 	return strings.Join(names, ", ")
 }
 
-// Check checks a history against an isolation level. Final holds the lists as read after all writes
-// had stopped and the cluster was healthy. If it is nil, values lost from the end of a list cannot
-// be detected. Check panics if a value is written twice to one list, which is a bug in the caller.
+// Check checks a history against an isolation level. The parameter final holds the lists as they
+// were read after all writes had stopped and the cluster was healthy. If final is nil, values lost
+// from the end of a list cannot be detected. Check panics if a value is written twice to one list,
+// which is a bug in the caller.
 func Check(txns []Txn, final map[Key][]Value, level Level) Report {
 	b := newAnalysis(txns, final)
 	b.lostUpdates()
@@ -106,20 +107,21 @@ func (b *analysis) lostUpdates() {
 	}
 }
 
-// maxTries limits the search for cycles in one strongly connected component, and thus the time to
-// check a history with many cycles. A component is never missed, but its cycle may be reported as a
-// weaker anomaly.
+// maxTries limits the attempts to find a cycle in one strongly connected component, and thus the
+// time to check a history with many cycles. Every component with a cycle is still reported, but
+// possibly as a less severe anomaly.
 const maxTries = 200
 
-// class is a kind of cycle: one edge of kind first, closed by a path of edges of the kinds in rest.
+// class describes a kind of cycle. The cycle starts with one edge of the kind in the field first,
+// and is closed by a path whose edges have the kinds in the field rest.
 type class struct {
 	name  string
 	first kind
 	rest  kind
 }
 
-// classes are ordered by severity: a cycle of an earlier class is not reported again for a later
-// one. Classes with rt edges come last.
+// classes lists the kinds of cycles, most severe first. A cycle is reported only for the first
+// class that it matches. Classes with real-time (rt) edges come last.
 var classes = []class{
 	{G0, ww, ww},
 	{G1c, wr, ww | wr},
@@ -131,10 +133,11 @@ var classes = []class{
 	{G2 + RealTimeTag, rw, ww | wr | rw | rt},
 }
 
-// cycles reports, for each class, one cycle per strongly connected component that has no cycle of
-// an earlier class.
+// cycles reports dependency cycles as anomalies. For each class, it reports at most one cycle per
+// strongly connected component. It skips components that already have a cycle of a more severe
+// class.
 func (b *analysis) cycles(g *graph) {
-	reported := make([]bool, len(b.txns)) // on a cycle that was already reported
+	reported := make([]bool, len(b.txns)) // true for transactions on a cycle that was already reported
 	for _, c := range classes {
 		comp := g.components(c.first | c.rest)
 		tries := map[int32]int{}
@@ -160,7 +163,7 @@ func (b *analysis) cycles(g *graph) {
 	}
 }
 
-// cycleFrom looks for a cycle that starts with an edge of the class's first kind.
+// cycleFrom looks for a cycle of class c that starts at vertex v with an edge of the kind c.first.
 func (g *graph) cycleFrom(v int32, c class, comp []int32, tries map[int32]int) []step {
 	for _, e := range g.out[v] {
 		if e.kind != c.first || comp[e.to] != comp[v] {

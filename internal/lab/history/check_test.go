@@ -66,8 +66,8 @@ func parseOp(t *testing.T, s string) Op {
 var anomalyCases = []struct {
 	name         string
 	text         string
-	serializable string // expected anomalies, in alphabetical order
-	forbiddenRR  string // those that REPEATABLE READ forbids
+	serializable string // the anomalies expected under SERIALIZABLE, in alphabetical order
+	forbiddenRR  string // the expected anomalies that REPEATABLE READ also forbids
 }{
 	{name: "nothing happened", text: ``},
 	{name: "one after the other", text: `
@@ -275,8 +275,9 @@ func TestSerializableHistoryHasNoAnomalies(t *testing.T) {
 	}
 }
 
-// TestDamageIsFound injects one error into a long correct history.
-func TestDamageIsFound(t *testing.T) {
+// TestInjectedErrorIsDetected injects one error into a long, correct history, and expects Check to
+// report it.
+func TestInjectedErrorIsDetected(t *testing.T) {
 	base := testenv.Seed(t, 0)
 	for seed := base; seed < base+60; seed++ {
 		r := rand.New(rand.NewPCG(seed, 2))

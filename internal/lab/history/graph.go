@@ -5,7 +5,7 @@ import (
 	"sort"
 )
 
-// kind is a set of kinds of edges.
+// kind is a bit set of edge kinds (ww, wr, rw and rt).
 type kind uint8
 
 const (
@@ -73,7 +73,7 @@ func (b *analysis) writer(k Key, v Value) (int, bool) {
 func (g *graph) addRead(b *analysis, i int, o Op) {
 	l := b.order[o.Key]
 	if !isPrefix(o.Read, l) {
-		return // already reported; the read has no position in the version order
+		return // already reported as an anomaly; the read has no position in the version order
 	}
 	if n := len(o.Read); n > 0 {
 		if w, ok := b.writer(o.Key, o.Read[n-1]); ok {
@@ -111,7 +111,7 @@ func (g *graph) addRealTime(b *analysis) {
 		}
 		return ms[i].begin && !ms[j].begin // equal times count as concurrent
 	})
-	var ended []int // the frontier: no other completed transaction began after one of these ended
+	var ended []int // the frontier: completed transactions that no other completed transaction follows in real time
 	for _, m := range ms {
 		if m.begin {
 			for _, e := range ended {
@@ -129,9 +129,9 @@ func (g *graph) addRealTime(b *analysis) {
 	}
 }
 
-// components numbers the strongly connected components over some kinds of edges
-// (Tarjan 1972, without recursion). A transaction that is alone in its component
-// gets 0.
+// components numbers the strongly connected components of the graph, using only the edge kinds in
+// mask (Tarjan 1972, without recursion). A transaction that is alone in its component gets the
+// number 0.
 func (g *graph) components(mask kind) []int32 {
 	n := len(g.out)
 	s := tarjan{g: g, mask: mask, num: make([]int32, n), low: make([]int32, n), comp: make([]int32, n), on: make([]bool, n)}
@@ -153,7 +153,8 @@ type tarjan struct {
 	next, ids int32
 }
 
-// frame is a call of the recursive form: a vertex and its next edge.
+// frame is an explicit stack frame that replaces a recursive call in Tarjan's algorithm. It holds a
+// vertex and the next edge to visit.
 type frame struct {
 	v int32
 	e int
@@ -194,7 +195,7 @@ func (s *tarjan) visit(root int32) {
 	}
 }
 
-// close takes a component off the stack.
+// close pops a completed component off the stack.
 func (s *tarjan) close(root int32) {
 	size := 0
 	for n := len(s.stack) - 1; s.stack[n] != root; n-- {
@@ -265,7 +266,7 @@ func (b *analysis) describe(cycle []step) string {
 			text += fmt.Sprintf("T%d -%s(list %d)-> T%d; ", s.from, kindWords[s.kind], s.key, s.to)
 		}
 	}
-	const maxShown = 8 // transactions that are printed in full
+	const maxShown = 8 // maximum number of transactions that are printed in full
 	for n, s := range cycle {
 		if n == maxShown {
 			break

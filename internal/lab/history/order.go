@@ -32,10 +32,10 @@ func (f *findings) add(name, format string, args ...any) {
 // writeInfo identifies the transaction that wrote a value.
 type writeInfo struct {
 	txn  int
-	last bool // the last append of its transaction to that list
+	last bool // true if this is the transaction's last append to the list
 }
 
-// version names a value of a list.
+// version identifies a version of a list by the value that was appended to create it.
 type version struct {
 	key Key
 	val Value
@@ -47,8 +47,8 @@ type analysis struct {
 	final     map[Key][]Value // nil if the final lists were not read
 	found     findings
 	wrote     map[version]writeInfo
-	order     map[Key][]Value // the lists, in the order of writing
-	committed []bool          // the transaction is known to be committed
+	order     map[Key][]Value // the values of each list, in the order in which they were written
+	committed []bool          // for each transaction, whether it is known to be committed
 }
 
 func newAnalysis(txns []Txn, final map[Key][]Value) *analysis {
@@ -178,8 +178,8 @@ func (b *analysis) checkWriters() {
 // the transaction's own operations.
 func (b *analysis) checkReads(i int) {
 	t := b.txns[i]
-	read := map[Key][]Value{} // the previous read
-	own := map[Key][]Value{}  // own appends since that read
+	read := map[Key][]Value{} // this transaction's previous read of each list
+	own := map[Key][]Value{}  // this transaction's appends to each list since its previous read
 	known := map[Key]bool{}
 	for _, o := range t.Ops {
 		k := o.Key
@@ -187,7 +187,7 @@ func (b *analysis) checkReads(i int) {
 			own[k] = append(own[k], o.Append)
 			continue
 		}
-		before := len(o.Read) - len(own[k]) // number of values before the own appends
+		before := len(o.Read) - len(own[k]) // number of values that precede this transaction's own appends
 		switch {
 		case !endsWith(o.Read, own[k]):
 			b.found.add(OwnWrite, "list %d was read as %s, without its own %v: T%d %v", k, shorten(o.Read), own[k], i, t)
@@ -221,7 +221,7 @@ func (b *analysis) checkRead(i int, o Op) {
 func (b *analysis) checkFreshness() {
 	type acked struct {
 		end int64
-		pos int // the longest prefix that is acknowledged by then
+		pos int // length of the longest prefix of the list that was acknowledged by this time
 	}
 	must := map[Key][]acked{}
 	for k, l := range b.order {

@@ -38,7 +38,8 @@ func (o *Outcome) UnmarshalText(b []byte) error {
 	return fmt.Errorf("read outcome: invalid value %q", b)
 }
 
-// Key names a list, Value is an element. Values are positive and unique per list.
+// Key identifies a list, and Value is an element of a list. Values are positive, and unique within
+// their list.
 type (
 	Key   int64
 	Value int64
@@ -49,14 +50,15 @@ type Op struct {
 	Key Key `json:"k"`
 	// Append is the appended value, or 0 for a read.
 	Append Value   `json:"a,omitempty"`
-	Read   []Value `json:"r,omitempty"` // oldest first
+	Read   []Value `json:"r,omitempty"` // the values that were read, oldest first
 }
 
 // Txn is one transaction, as its client saw it.
 type Txn struct {
 	Client int `json:"client"`
-	// Begin is when its first statement was sent, End when its outcome was known, both
-	// in nanoseconds of one clock. End means nothing if the outcome is Unknown.
+	// Begin is when the transaction's first statement was sent, and End is when its outcome became
+	// known. Both are in nanoseconds on the same clock. End is meaningless if the outcome is
+	// Unknown.
 	Begin   int64   `json:"begin"`
 	End     int64   `json:"end"`
 	Outcome Outcome `json:"outcome"`
@@ -78,7 +80,7 @@ func (t Txn) String() string {
 	return fmt.Sprintf("{%s; %s}", b.String(), t.Outcome)
 }
 
-// shorten keeps the end of a long list.
+// shorten formats a list, and shows only the last values if the list is long.
 func shorten(vs []Value) string {
 	const maxShown = 6
 	if len(vs) <= maxShown {
@@ -92,11 +94,12 @@ type Level uint8
 
 // The isolation levels that can be checked.
 const (
-	// RepeatableRead is MySQL's variant of the level: reads use a snapshot, and writes act on the
-	// latest version. It allows lost updates and all cycles with an rw edge, and a transaction that
-	// has written a row sees other transactions' changes to it.
+	// RepeatableRead is MySQL's variant of REPEATABLE READ: reads use a snapshot, but writes act on
+	// the latest version. It allows lost updates and all cycles with a read-write (rw) edge. Also,
+	// once a transaction has written a row, it sees other transactions' changes to that row.
 	RepeatableRead Level = 1
-	// Serializable is strict: the order must agree with real time.
+	// Serializable is strict serializability: the serial order of transactions must agree with real
+	// time.
 	Serializable Level = 2
 )
 
@@ -109,23 +112,23 @@ func (l Level) String() string {
 
 // The anomalies.
 const (
-	G0          = "G0"                  // dirty write: a cycle of ww
+	G0          = "G0"                  // dirty write: a cycle of write-write edges
 	G1a         = "G1a"                 // aborted read: a value of an aborted transaction is visible
 	G1b         = "G1b"                 // intermediate read: a read ends with a value that is not its writer's last append
-	G1c         = "G1c"                 // circular information flow: a cycle of ww and wr
+	G1c         = "G1c"                 // circular information flow: a cycle of write-write and write-read edges
 	LostUpdate  = "lost update"         // two transactions read the same version of a list and appended to it
-	GSingle     = "G-single"            // read skew: a cycle with one rw
-	G2          = "G2"                  // write skew: a cycle with several rw
+	GSingle     = "G-single"            // read skew: a cycle with one read-write edge
+	G2          = "G2"                  // write skew: a cycle with several read-write edges
 	LostWrite   = "lost write"          // an acknowledged append is missing
 	Torn        = "torn"                // only some appends of a transaction are present
 	Duplicate   = "duplicate"           // a value occurs twice
 	Garbage     = "garbage"             // a value that was never written is present
 	Contradict  = "contradictory order" // two reads of a list are inconsistent with any single order
 	StaleRead   = "stale read"          // a read misses a write that was acknowledged before its transaction began
-	FuzzyRead   = "fuzzy read"          // two reads of a transaction differ, with no write of its own in between
+	FuzzyRead   = "fuzzy read"          // two reads in one transaction differ, although it wrote nothing in between
 	OwnWrite    = "own write"           // a transaction does not see its own write
-	Internal    = "internal"            // after its own write, a transaction sees others' writes since its last read
-	RealTimeTag = "-realtime"           // suffix of a cycle that needs an rt edge
+	Internal    = "internal"            // after writing, a transaction sees other transactions' writes that its last read did not show
+	RealTimeTag = "-realtime"           // suffix for the name of a cycle that needs a real-time edge
 )
 
 // allowedAt lists the anomalies that each level allows. All others are forbidden.
