@@ -19,7 +19,7 @@ import (
 // Clients are the admin API clients of a cluster.
 type Clients struct {
 	Any  *api.Client   // calls the first node that responds
-	Each []*api.Client // one per node, in the order given to Connect
+	Each []*api.Client // one client per node, in the order given to Connect
 }
 
 // Connect returns clients for the nodes; it opens no connection yet. Each client authenticates with
@@ -55,8 +55,8 @@ func (c *Clients) Close() {
 	}
 }
 
-// Init creates a cluster and its first account with "phxsql init". The nodes must be running and
-// blank.
+// Init creates a cluster and its first account with "phxsql init". The nodes must be running, and
+// must not belong to a cluster yet.
 func Init(ctx context.Context, program string, nodes []Node, user, password string) error {
 	var members []string
 	for _, n := range nodes {
@@ -64,7 +64,8 @@ func Init(ctx context.Context, program string, nodes []Node, user, password stri
 	}
 	cmd := exec.CommandContext(ctx, program, "init", "--config", nodes[0].ConfigFile,
 		"--members", strings.Join(members, ","), "--user", user, "--password-stdin")
-	// The user's variables could direct the command to another cluster.
+	// Remove the user's PHXSQL_ environment variables, which could direct the command to another
+	// cluster.
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "PHXSQL_") })
 	cmd.Stdin = strings.NewReader(password + "\n")
 	if out, err := cmd.CombinedOutput(); err != nil {

@@ -28,8 +28,8 @@ type Node struct {
 	ConfigFile, LogFile, SecretFile, DataDir string
 }
 
-// NewNode returns a node whose files are in the directory of its cluster: nodeN.toml, nodeN.log,
-// the data directory nodeN, and the shared secret. It creates no file.
+// NewNode returns a node whose files are in the cluster directory dir: nodeN.toml, nodeN.log, the
+// data directory nodeN, and the shared secret. It creates no files.
 func NewNode(dir string, id int, listen config.Addresses) Node {
 	base := filepath.Join(dir, fmt.Sprint("node", id))
 	return Node{ID: id, Addresses: listen, ConfigFile: base + ".toml", LogFile: base + ".log", SecretFile: filepath.Join(dir, SecretName), DataDir: base}
@@ -42,7 +42,8 @@ func Addresses(clientHost, peerHost string, ports [4]int) config.Addresses {
 	return config.Addresses{RW: at(clientHost, 0), RO: at(clientHost, 1), Peer: at(peerHost, 2), Admin: at(clientHost, 3)}
 }
 
-// FreeAddresses returns unused listen addresses on the loopback address of this process.
+// FreeAddresses returns unused listen addresses on the loopback IP address that is unique to this
+// process; see netlab.Loopback.
 func FreeAddresses() (config.Addresses, error) {
 	host := netlab.Loopback()
 	ports, err := netlab.FreePorts(host, 4)
@@ -56,7 +57,7 @@ func FreeAddresses() (config.Addresses, error) {
 type Settings struct {
 	BufferPool string // engine.buffer_pool_size; empty means 64MiB
 	Cluster    string // TOML lines for the table [cluster]
-	Extra      string // TOML that ends the file; it continues the table [engine]
+	Extra      string // TOML lines to append to the file, whose last table is [engine]
 }
 
 const configFormat = `# 'phxsql config sample' shows all keys.
@@ -88,8 +89,8 @@ func (n Node) WriteConfig(s Settings) error {
 	return nil
 }
 
-// relative shortens the path of a file beside the configuration file, so that their directory can
-// be moved.
+// relative returns a relative path for a file in the same directory as the configuration file, so
+// that the directory can be moved.
 func (n Node) relative(path string) string {
 	if filepath.Dir(path) == filepath.Dir(n.ConfigFile) {
 		return filepath.Base(path)

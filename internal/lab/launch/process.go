@@ -16,14 +16,15 @@ type Command struct {
 	Program string
 	Args    []string
 	Env     []string // added to the environment of this process
-	LogFile string   // the output is appended to it
-	// ParentDeath is the signal that the process receives if this one dies. The default is SIGKILL,
-	// which also ends a paused process.
+	LogFile string   // file to which the process's output is appended
+	// ParentDeath is the signal that the child process receives if the calling process dies. The
+	// default is SIGKILL, which also ends a paused process.
 	ParentDeath syscall.Signal
 	// Redirect, if not nil, returns a file that receives the output instead of the log, and a function
 	// that is called after the process has exited.
 	Redirect func(log io.Writer) (output *os.File, finish func(), err error)
-	// Within, if not nil, calls start on the current thread, for example in a network namespace.
+	// Within, if not nil, wraps the start of the process, for example to enter a network namespace.
+	// It must call start on the current thread.
 	Within func(start func() error) error
 }
 
@@ -56,8 +57,8 @@ func Start(c Command) (*Process, error) {
 	return p, nil
 }
 
-// run starts the process, sends nil to started, and waits until the process has exited. It returns
-// an error only if the process did not start.
+// run starts the process, reports success by sending nil on the channel, and waits until the
+// process has exited. It returns an error only if the process did not start.
 func (p *Process) run(c Command, started chan<- error) error {
 	output, err := os.OpenFile(c.LogFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -91,7 +92,7 @@ func (p *Process) PID() int { return p.cmd.Process.Pid }
 // Exited returns a channel that is closed when the process has exited and its output is in the log.
 func (p *Process) Exited() <-chan struct{} { return p.exited }
 
-// Running reports whether the process is running. A nil Process is not.
+// Running reports whether the process is running. It returns false for a nil Process.
 func (p *Process) Running() bool {
 	if p == nil {
 		return false
@@ -104,7 +105,8 @@ func (p *Process) Running() bool {
 	}
 }
 
-// ExitStatus waits until the process has exited, and describes how, such as "signal: killed".
+// ExitStatus waits until the process has exited, and describes how it ended, such as "signal:
+// killed".
 func (p *Process) ExitStatus() string {
 	<-p.exited
 	return p.cmd.ProcessState.String()
