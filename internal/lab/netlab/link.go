@@ -17,13 +17,13 @@ import (
 // Shape is the traffic shaping of a link in one direction. The zero Shape has no effect.
 type Shape struct {
 	Delay time.Duration // added to each packet
-	Rate  int           // bytes per second; 0: no limit
+	Rate  int           // bytes per second; 0 means no limit
 	Loss  float64       // fraction of packets that are dropped, 0 to 1
 }
 
 // The limits of a shaped link.
 const (
-	frameSize     = 1 << 16         // bytes; larger than any frame
+	frameSize     = 1 << 16         // buffer size in bytes; larger than any frame
 	backlog       = 4096            // frames in flight per direction; more are dropped
 	maxQueueDelay = 2 * time.Second // frames that would queue longer on a rate-limited link are dropped
 )
@@ -32,13 +32,14 @@ const (
 // kernel's queueing disciplines are not available everywhere.
 type relay struct {
 	veth, bridge *os.File // a packet socket on the veth; a TAP device that replaces the veth on the bridge
-	out, in      lane     // from the node, and to it
+	out, in      lane     // traffic from the node, and traffic to the node
 	done         sync.WaitGroup
 	closing      atomic.Bool
 }
 
 // ShapeLink applies latency, a bandwidth limit or packet loss to a node's outgoing and incoming
-// peer traffic. Two zero Shapes restore the link. It is independent of SetPeerLink and SetPath.
+// peer traffic. Passing the zero Shape for both directions removes the shaping. It is independent
+// of SetPeerLink and SetPath.
 func (lab *Lab) ShapeLink(i int, out, in Shape) error {
 	r := lab.relays[i]
 	if out == (Shape{}) && in == (Shape{}) {
@@ -122,7 +123,8 @@ func (r *relay) forward(l *lane, from, to *os.File) {
 			if err == nil {
 				l.push(buf[:n], time.Now())
 			}
-			// An error means that the link is down; it may come back.
+			// Keep reading after an error: it means that the link is down, and the link may come
+			// back.
 		}
 	})
 	r.done.Go(func() {
@@ -146,7 +148,7 @@ type frame struct {
 	bytes []byte
 }
 
-// push queues a frame that arrived at now, or drops it.
+// push queues a frame for delivery, or drops it. The parameter now is the frame's arrival time.
 func (l *lane) push(b []byte, now time.Time) {
 	s := l.shape.Load()
 	if s == nil {
@@ -162,8 +164,8 @@ func (l *lane) push(b []byte, now time.Time) {
 	}
 }
 
-// due returns a frame's delivery time, or false if it is dropped. Chance is a random number from 0
-// to 1.
+// due returns a frame's delivery time, or false if the frame is dropped. The parameter chance is a
+// random number from 0 to 1, which decides whether the frame is lost.
 func (l *lane) due(s Shape, size int, now time.Time, chance float64) (time.Time, bool) {
 	if chance < s.Loss {
 		return now, false
@@ -199,7 +201,7 @@ func openTAP(name string, bridge netlink.Link) (*os.File, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("make TAP device: %w", err), unix.Close(fd))
 	}
-	f := os.NewFile(uintptr(fd), name) // it can be polled only after TUNSETIFF
+	f := os.NewFile(uintptr(fd), name) // the descriptor can be polled only after the TUNSETIFF ioctl
 	tap, err := netlink.LinkByName(name)
 	if err == nil {
 		if err = netlink.LinkSetMaster(tap, bridge); err == nil {

@@ -7,9 +7,9 @@ import (
 	"sync"
 )
 
-// Loopback returns a loopback address that is unique to this process. Outgoing loopback connections
-// use 127.0.0.1 as their source, so one of them could take the port of a stopped server there and
-// prevent its restart. On this address, a free port stays free.
+// Loopback returns a loopback address that is unique to this process, on which a free port stays
+// free. That is not true of 127.0.0.1, which outgoing loopback connections use as their source
+// address. Such a connection could take the port of a stopped server and prevent its restart.
 func Loopback() string {
 	pid := os.Getpid()
 	return fmt.Sprintf("127.%d.%d.%d", 1+pid>>16&0x3f, pid>>8&0xff, pid&0xff)

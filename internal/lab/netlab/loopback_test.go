@@ -2,7 +2,7 @@ package netlab
 
 import "testing"
 
-// A port must not be returned again while its first user is not listening yet.
+// FreePorts must not return a port again, even if the first caller is not listening on it yet.
 func TestNoPortIsGivenTwice(t *testing.T) {
 	seen := map[int]bool{}
 	for range 1500 {

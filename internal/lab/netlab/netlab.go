@@ -17,11 +17,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Lab is a network of namespaces. Each node has one, with one veth in the peer network and one in
-// the client network. The process that created the lab is also on the client network. Nodes are
-// numbered from 1.
+// Lab is a virtual network with one network namespace per node. Each namespace has one veth
+// interface in the peer network and one in the client network. The process that created the lab is
+// also on the client network. Nodes are numbered from 1.
 type Lab struct {
-	slot  io.Closer // held for the lifetime of the lab
+	slot  io.Closer // lock on the lab's slot number, held for the lifetime of the lab
 	tag   string    // prefix of all link and namespace names, unique on this machine
 	nets  [2]string // first three octets of the peer and client networks
 	home  netns.NsHandle
@@ -33,14 +33,15 @@ type Lab struct {
 // maxSlots is the maximum number of labs on one machine.
 const maxSlots = 1 << 14
 
-// networks returns the two networks of a slot, from a rarely used private range.
+// networks returns the peer and client networks for a lab's slot number. They are in a rarely used
+// private address range.
 func networks(slot int) [2]string {
 	net := func(n int) string { return fmt.Sprintf("10.%d.%d", 128+n>>8, n&255) } // 10.128.0.0 to 10.255.255.0
 	return [2]string{net(2 * slot), net(2*slot + 1)}
 }
 
-// acquireSlot claims a free slot and returns its lock: an abstract Unix socket, which the kernel
-// releases when the process exits.
+// acquireSlot claims a slot number that no other lab on this machine uses, and returns it with its
+// lock. The lock is an abstract Unix socket, which the kernel releases when the process exits.
 func acquireSlot() (int, io.Closer, error) {
 	first := os.Getpid() % maxSlots
 	for i := range maxSlots {
@@ -131,7 +132,7 @@ func addAddr(l netlink.Link, cidr string) error {
 
 // addNode creates a namespace with two veths. The calling thread returns to the original namespace.
 func (lab *Lab) addNode(i int) error {
-	ns, err := netns.NewNamed(lab.name(i)) // enters it
+	ns, err := netns.NewNamed(lab.name(i)) // also moves this thread into the new namespace
 	if err != nil {
 		return err
 	}
@@ -243,7 +244,8 @@ func (lab *Lab) Heal() error {
 	return errors.Join(errs...)
 }
 
-// Within calls start in a node's namespace: a process started there stays there.
+// Within calls the given function inside a node's network namespace. A process that the function
+// starts stays in that namespace.
 func (lab *Lab) Within(i int, start func() error) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -254,10 +256,10 @@ func (lab *Lab) Within(i int, start func() error) error {
 	return start()
 }
 
-// Close removes everything.
+// Close removes all of the lab's namespaces and links.
 func (lab *Lab) Close() {
 	for i := range lab.nodes {
-		_ = lab.removeRelay(i + 1) // its link is deleted next
+		_ = lab.removeRelay(i + 1) // an error does not matter, because the link is deleted next
 	}
 	for _, ns := range lab.nodes {
 		_ = ns.Close()
@@ -267,13 +269,13 @@ func (lab *Lab) Close() {
 	lab.slot.Close()
 }
 
-// sweep deletes the lab's namespaces and links. Deleting a namespace also removes its veths, but
-// asynchronously, and the next lab needs their names.
+// sweep deletes the lab's namespaces and links. It deletes the veths explicitly, because deleting a
+// namespace removes them only asynchronously, and the next lab needs their names.
 func (lab *Lab) sweep(nodes int) {
 	names := []string{lab.tag + "p", lab.tag + "c"}
 	for i := 1; i <= nodes; i++ {
 		names = append(names, lab.linkName(i, "p"), lab.linkName(i, "c"))
-		_ = netns.DeleteNamed(lab.name(i)) // there may be none
+		_ = netns.DeleteNamed(lab.name(i)) // the namespace may not exist
 	}
 	for _, name := range names {
 		if l, err := netlink.LinkByName(name); err == nil {

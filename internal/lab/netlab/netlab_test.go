@@ -18,7 +18,7 @@ type peers struct {
 	lab    *Lab
 	conns  [3]net.PacketConn // indexed by node number
 	addrs  [3]net.Addr
-	probes int // calls of reaches
+	probes int // number of calls to the reaches method so far
 }
 
 func newPeers(t *testing.T) *peers {
@@ -136,7 +136,7 @@ func TestLeftoversOfKilledProcessAreRemoved(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dead.slot.Close() // as the kernel does on exit; everything else remains
+	dead.slot.Close() // release only the slot lock, as the kernel does when a process exits
 	next, err := New(2)
 	if err != nil {
 		dead.Close()
@@ -150,21 +150,21 @@ func TestLeftoversOfKilledProcessAreRemoved(t *testing.T) {
 		t.Error(err)
 	}
 	if err := dead.Within(3, func() error { return nil }); err != nil {
-		t.Error(err) // its handle is still open
+		t.Error(err) // the dead lab's namespace handle is still open
 	}
 	if _, err := os.Stat("/run/netns/" + next.name(3)); !os.IsNotExist(err) {
 		t.Errorf("the third namespace of the old lab still exists: %v", err)
 	}
 }
 
-func TestLaneAppliesShape(t *testing.T) {
+func TestFrameDeliveryFollowsDelayRateAndLoss(t *testing.T) {
 	begin := time.Unix(100, 0)
 	ms := time.Millisecond
 	for _, c := range []struct {
 		name  string
 		shape Shape
 		sizes []int
-		want  []time.Duration // 0: lost
+		want  []time.Duration // expected delivery time of each frame; 0 means that it is dropped
 	}{
 		{"slow", Shape{Delay: 50 * ms}, []int{100, 100}, []time.Duration{50 * ms, 50 * ms}},
 		{"thin", Shape{Rate: 1000}, []int{100, 200}, []time.Duration{100 * ms, 300 * ms}},
@@ -204,7 +204,7 @@ func TestShapedLinkDelaysAndDropsPackets(t *testing.T) {
 	if took := time.Since(begin); took < delay {
 		t.Errorf("a packet took %v on a path with a delay of %v", took, delay)
 	}
-	// TCP uses segmentation and checksum offloads where they are available.
+	// Also test TCP, because it uses segmentation and checksum offloads where they are available.
 	p.stream(t, 1, 2)
 	p.stream(t, 2, 1)
 	if err := p.lab.ShapeLink(1, Shape{Loss: 1}, Shape{}); err != nil {
