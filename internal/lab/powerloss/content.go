@@ -13,10 +13,10 @@ import (
 const (
 	blockSize  = 4096 // unit in which overwritten content is saved
 	sectorSize = 512  // unit that survives a power cut atomically
-	// maxOld limits the saved blocks per file (64 MiB). At the limit the file is synced, as a
-	// kernel does under memory pressure.
+	// maxOld limits how many overwritten blocks are saved per file (64 MiB). At the limit, the file
+	// is synced, as a kernel would do under memory pressure.
 	maxOld  = 16384
-	maxZero = 1 << 20 // zeros written at a time
+	maxZero = 1 << 20 // maximum number of zero bytes per write
 )
 
 // content is the data of one file: its current content, and the synced content that a power cut
@@ -26,8 +26,8 @@ type content struct {
 	f      *os.File
 	size   int64
 	synced int64            // the size at the last sync
-	old    map[int64][]byte // synced content of the blocks that were modified since
-	shrunk bool             // truncated below synced since the last sync
+	old    map[int64][]byte // synced content of the blocks that were modified since the last sync
+	shrunk bool             // true if the file was truncated below its synced size since the last sync
 }
 
 func newContent(path string) (*content, error) {
@@ -106,7 +106,7 @@ func (c *content) resize(size int64) error {
 	return nil
 }
 
-// zero makes a range read as zero, within the size.
+// zero fills a range of the file with zeros, without extending the file.
 func (c *content) zero(from, to int64) error {
 	for to = min(to, c.length()); from < to; from += maxZero {
 		if err := c.write(make([]byte, min(maxZero, to-from)), from); err != nil {
@@ -175,7 +175,8 @@ func (c *content) cut(chance *rand.Rand) error {
 	return nil
 }
 
-// restore writes back the synced content of a block, or of random sectors of it.
+// restore writes back the synced content of a block. If chance is not nil, it restores only
+// randomly chosen sectors of the block.
 func (c *content) restore(off int64, p []byte, chance *rand.Rand) error {
 	for i := 0; i < len(p); i += sectorSize {
 		if chance != nil && chance.IntN(2) == 0 {

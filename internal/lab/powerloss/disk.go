@@ -21,8 +21,8 @@ import (
 // fuseDevice is the kernel's FUSE interface.
 const fuseDevice = "/dev/fuse"
 
-// fsName is the file system subtype in the mount table. The source of each mount is the ID of the
-// process that serves it.
+// fsName is the file system subtype in the mount table. In that table, the source field of each
+// mount holds the ID of the process that serves the mount.
 const fsName = "powerloss"
 
 // Options configure a Disk.
@@ -31,13 +31,13 @@ type Options struct {
 	Dir string
 	// Store is the directory for the disk's backing files. It must not exist.
 	Store string
-	// Journal lists top-level directories in which any sync makes all earlier directory changes
-	// durable. An empty name means the whole disk.
+	// Journal lists the top-level directories that behave like a journaling file system: any sync
+	// in them makes all earlier directory changes durable. An empty name means the whole disk.
 	Journal []string
 }
 
-// Disk is a mounted file system. Its methods are safe for concurrent use, but the caller must not
-// hold files on it open.
+// Disk is a mounted file system. Its methods are safe for concurrent use, but the calling process
+// must not keep files on the disk open.
 type Disk struct {
 	opt    Options
 	server *fuse.Server
@@ -46,7 +46,7 @@ type Disk struct {
 	tree    *tree
 	faults  map[string]Fault
 	frozen  bool
-	cutting bool          // requests in flight must fail
+	cutting bool          // true during a power cut, when requests in flight must fail
 	changed chan struct{} // closed when anything above changes
 	dirs    map[uint64][]fuse.DirEntry
 	handles uint64
@@ -128,8 +128,9 @@ func (d *Disk) unmount() error {
 }
 
 // Cut simulates a power cut and restart: unsynced data is lost, faults are cleared, and the disk is
-// mounted again. If chance is not nil, a random part of the unsynced data survives. Processes with
-// open files on the disk must have been killed; those that are blocked on it exit now.
+// mounted again. If chance is not nil, a random part of the unsynced data survives. The caller must
+// first kill all processes with open files on the disk. Killed processes that are still blocked on
+// the disk exit during the call.
 func (d *Disk) Cut(chance *rand.Rand) error {
 	if err := d.unmount(); err != nil {
 		return err
@@ -144,7 +145,7 @@ func (d *Disk) Cut(chance *rand.Rand) error {
 	return d.remount()
 }
 
-// remount is mount with the lock held.
+// remount calls mount for a caller that holds the lock. It releases the lock during the call.
 func (d *Disk) remount() error {
 	d.mu.Unlock()
 	defer d.mu.Lock()
@@ -176,7 +177,7 @@ func Possible() error {
 }
 
 // removeDead unmounts disks whose process exited without calling Close. It does not access any
-// disk, because that of a live process may be frozen or stuck.
+// disk, because a live process's disk may be frozen or stuck.
 func removeDead() {
 	table, err := os.ReadFile("/proc/self/mounts")
 	if err != nil {
@@ -211,6 +212,6 @@ func fillAttr(n *inode, a *fuse.Attr) {
 	}
 }
 
-// cacheTimeout is how long the kernel may cache names and attributes. They change only through the
-// kernel.
+// cacheTimeout is how long the kernel may cache names and attributes. It can be long, because all
+// changes pass through the kernel.
 const cacheTimeout = time.Hour

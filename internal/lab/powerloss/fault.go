@@ -17,8 +17,8 @@ type Fault struct {
 	Fail bool
 }
 
-// Set sets the fault of a top-level directory and its contents. An empty name sets the fault of
-// everything that has none of its own.
+// Set sets the fault of a top-level directory and its contents. An empty name sets the default
+// fault, which applies wherever no directory-specific fault is set.
 func (d *Disk) Set(folder string, f Fault) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -55,8 +55,8 @@ func (d *Disk) fault(area string) Fault {
 	return d.faults[""]
 }
 
-// enter waits while the disk is frozen, and takes the lock. An error means that the
-// disk has been cut; the lock is not taken then.
+// enter waits while the disk is frozen, and then takes the lock. If a power cut occurs, it returns
+// an error without holding the lock.
 func (d *Disk) enter() syscall.Errno {
 	d.mu.Lock()
 	for d.frozen && !d.cutting {
@@ -69,7 +69,8 @@ func (d *Disk) enter() syscall.Errno {
 	return 0
 }
 
-// waitForChange releases the lock, waits for wake, and takes the lock again.
+// waitForChange releases the lock, waits for the next call of the wake method, and takes the lock
+// again.
 func (d *Disk) waitForChange() {
 	changed := d.changed
 	d.waiting++
@@ -79,8 +80,8 @@ func (d *Disk) waitForChange() {
 	d.waiting--
 }
 
-// awaitDevice blocks while the device that holds n is frozen or stuck, and then returns its fault.
-// The lock must be held.
+// awaitDevice blocks while the part of the disk that holds inode n is frozen or stuck, and then
+// returns the fault of that part. The lock must be held.
 func (d *Disk) awaitDevice(n *inode) (Fault, syscall.Errno) {
 	for (d.frozen || d.fault(n.area).Stuck) && !d.cutting {
 		d.waitForChange()

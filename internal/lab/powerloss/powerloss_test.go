@@ -39,7 +39,8 @@ func mountDisk(t *testing.T, journal bool) (*Disk, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// A process that is blocked on a disk that it serves itself cannot be killed.
+	// Rescue the test if the disk hangs, because a process that is blocked on a disk that it serves
+	// itself cannot be killed.
 	rescue := time.AfterFunc(time.Minute, func() {
 		t.Error("the disk hangs")
 		_ = d.unmount()
@@ -72,7 +73,8 @@ func put(t *testing.T, name, text string, sync bool) {
 	must(t, err, f.Close())
 }
 
-// checkContent checks the content of a file. A want of "-" means that the file must not exist.
+// checkContent checks the content of a file. If the expected content is "-", the file must not
+// exist.
 func checkContent(t *testing.T, name, want string) {
 	t.Helper()
 	b, err := os.ReadFile(name)
@@ -109,7 +111,7 @@ func TestCutDiscardsUnsyncedChanges(t *testing.T) {
 	put(t, at("cut off"), "all of it", true)
 	syncDir(t, dir)
 
-	put(t, at("nameless"), "synced", true) // its directory is not synced
+	put(t, at("nameless"), "synced", true) // the file is synced, but its directory entry is not
 	must(t, os.WriteFile(at("whole"), []byte("SYNC"), 0o600), os.Remove(at("removed")), os.Rename(at("old"), at("new")), os.Truncate(at("cut off"), 3))
 	f, err := os.OpenFile(at("longer"), os.O_APPEND|os.O_WRONLY, 0)
 	must(t, err)
@@ -130,7 +132,7 @@ func TestCutDiscardsUnsyncedChanges(t *testing.T) {
 
 // With a journal, any sync makes earlier directory changes durable, but not the contents of other
 // files.
-func TestJournal(t *testing.T) {
+func TestJournalMakesEarlierDirectoryChangesDurableAtAnySync(t *testing.T) {
 	d, dir := mountDisk(t, true)
 	at := func(name string) string { return filepath.Join(dir, name) }
 	must(t, os.Mkdir(at("folder"), 0o700))
@@ -143,9 +145,9 @@ func TestJournal(t *testing.T) {
 	checkContent(t, at("late"), "-")
 }
 
-// Replacing a file by rename yields the old or the new content only if the new file was synced
-// first.
-func TestReplaceAFile(t *testing.T) {
+// If a file is replaced by a rename, a power cut is sure to leave the old or the new content only
+// if the new file was synced before the rename.
+func TestReplacingFileByRenameIsSafeOnlyAfterSync(t *testing.T) {
 	for name, c := range map[string]struct {
 		journal, content, folder bool
 		want                     string
@@ -154,7 +156,7 @@ func TestReplaceAFile(t *testing.T) {
 		"content synced":                   {false, true, false, "old"},
 		"all synced":                       {false, true, true, "new"},
 		"folder synced, content not":       {false, false, true, ""},
-		"journal, content synced":          {true, true, false, "old"}, // the rename followed the sync
+		"journal, content synced":          {true, true, false, "old"}, // the rename came after the sync, so it is not durable
 		"journal, folder synced":           {true, true, true, "new"},
 		"journal, folder synced, not file": {true, false, true, ""},
 	} {
@@ -219,7 +221,7 @@ func TestRandomCutKeepsWholeSectors(t *testing.T) {
 	}
 }
 
-func TestFullDisk(t *testing.T) {
+func TestFullDiskRejectsFileGrowth(t *testing.T) {
 	d, dir := mountDisk(t, false)
 	must(t, os.Mkdir(filepath.Join(dir, "log"), 0o700), os.Mkdir(filepath.Join(dir, "data"), 0o700))
 	name := filepath.Join(dir, "log", "f")
@@ -246,7 +248,7 @@ func TestFullDisk(t *testing.T) {
 	checkContent(t, name, "FULLmore")
 }
 
-func TestStuckAndFailingSyncs(t *testing.T) {
+func TestFaultsMakeSyncsBlockOrFail(t *testing.T) {
 	d, dir := mountDisk(t, false)
 	f, err := os.Create(filepath.Join(dir, "f"))
 	must(t, err)
@@ -274,7 +276,7 @@ func TestStuckAndFailingSyncs(t *testing.T) {
 		t.Errorf("a slow sync took %v", took)
 	}
 
-	// A power cut fails blocked requests.
+	// A power cut makes blocked requests fail.
 	d.Set("", Fault{Stuck: true})
 	_, err = f.WriteString(" and more")
 	must(t, err)
@@ -288,7 +290,7 @@ func TestStuckAndFailingSyncs(t *testing.T) {
 }
 
 // A frozen disk serves no request, so the power cut is simultaneous for all processes.
-func TestFreeze(t *testing.T) {
+func TestFrozenDiskBlocksAllRequests(t *testing.T) {
 	d, dir := mountDisk(t, false)
 	put(t, filepath.Join(dir, "f"), "text", true)
 	syncDir(t, dir)
@@ -317,8 +319,9 @@ func TestSupportsMmapSocketsLinksAndDirectIO(t *testing.T) {
 	}
 	m, err := unix.Mmap(int(f.Fd()), 0, 4096, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	must(t, err)
-	// Write to the mapping through a system call. A page fault in Go code would hold one of the
-	// runtime's processors, and the disk needs one to serve the fault.
+	// Write to the memory mapping through a system call rather than from Go code. A page fault in
+	// Go code would occupy one of the Go runtime's processors, and the disk needs a processor to
+	// serve the fault.
 	text := filepath.Join(t.TempDir(), "text")
 	put(t, text, "STILL", false)
 	from, err := os.Open(text)
@@ -362,8 +365,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// writeLog appends to a log until it is killed. It prints the initial last index, and then the
-// index of each synced record.
+// writeLog appends to a write-ahead log until its process is killed. It first prints the last index
+// that the log had when it was opened, and then prints the index of each record after syncing it.
 func writeLog(dir string) error {
 	l, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: dir, SegmentSize: 64 << 10})
 	if err != nil {
@@ -418,12 +421,12 @@ func TestWALKeepsSyncedRecordsAcrossPowerCuts(t *testing.T) {
 		}
 		d.Freeze()
 		must(t, cmd.Process.Kill(), d.Cut(rand.New(rand.NewPCG(seed, 2))))
-		for lines.Scan() { // output from before it was killed
+		for lines.Scan() { // read what the writer printed before it was killed
 			if i, err := strconv.ParseUint(lines.Text(), 10, 64); err == nil {
 				synced = max(synced, i)
 			}
 		}
-		_ = cmd.Wait() // it was killed
+		_ = cmd.Wait() // an error is expected, because the writer was killed
 	}
 }
 
@@ -435,8 +438,8 @@ func TestFrozenDiskDoesNotBlockOtherDisks(t *testing.T) {
 	must(t, d.Cut(nil))
 }
 
-// A child that inherited the FUSE descriptor would keep the disk of a dead process from failing,
-// and processes blocked on it could not be killed.
+// If a child process inherited the FUSE descriptor, the disk would hang instead of failing when the
+// serving process dies. Processes that are blocked on the disk could then not be killed.
 func TestChildrenDoNotInheritFuseDescriptor(t *testing.T) {
 	mountDisk(t, false)
 	cmd := exec.Command("sh", "-c", "ls -l /proc/$$/fd")

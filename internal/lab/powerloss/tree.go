@@ -24,7 +24,7 @@ type inode struct {
 	uid, gid uint32
 	changed  time.Time
 	link     string // target of a symbolic link
-	area     string // the top-level directory in which it was created
+	area     string // the top-level directory in which the inode was created
 	data     *content
 	names    map[string]*inode // directory entries that processes see
 	durable  map[string]*inode // directory entries that survive a power cut
@@ -41,7 +41,7 @@ type entry struct {
 	node *inode
 }
 
-// change is the directory updates of one system call, which become durable atomically.
+// change holds the directory updates of one system call, which become durable atomically.
 type change []entry
 
 func (c change) touches(dir *inode, name string) bool {
@@ -54,7 +54,7 @@ type tree struct {
 	journal []string
 	nodes   map[uint64]*inode
 	last    uint64
-	pending []change // not durable, oldest first
+	pending []change // directory changes that are not durable yet, oldest first
 	removed int      // names removed since the last sweep
 }
 
@@ -97,7 +97,7 @@ func (t *tree) create(dir *inode, name string, n *inode) (*inode, error) {
 	return n, nil
 }
 
-// apply makes a change visible; a sync makes it durable.
+// apply makes a directory change visible. The change becomes durable only at a later sync.
 func (t *tree) apply(c change) {
 	for _, e := range c {
 		if old := e.dir.names[e.name]; old != nil {
@@ -124,7 +124,7 @@ func (t *tree) apply(c change) {
 }
 
 // undoes reports whether c removes a name whose only pending change is its creation. If so, it
-// discards that change, because the two cancel out.
+// discards the pending creation, because the creation and the removal cancel out.
 func (t *tree) undoes(c change) bool {
 	if len(c) != 1 || c[0].node != nil || c[0].dir.durable[c[0].name] != nil {
 		return false
@@ -211,8 +211,9 @@ func (t *tree) commit(cs []change) {
 	t.sweep(false)
 }
 
-// sweep deletes the inodes that are not reachable by name, after a power cut, or through an open
-// file. Unless force is set, it runs only after enough removals.
+// sweep deletes unreachable inodes. An inode is reachable if it has a name now, would have a name
+// after a power cut, or is open. Unless force is set, sweep does nothing until enough names have
+// been removed.
 func (t *tree) sweep(force bool) {
 	if t.removed < 64 && !force {
 		return
