@@ -24,7 +24,8 @@ func (n Name) compare(o Name) int {
 // ImportUser is the administrator that the import command creates for itself.
 const ImportUser = "cluster-import"
 
-// reservedUsers belong to a server, to its operating system package or to a hosting service.
+// reservedUsers are the user names that belong to the MySQL server itself, to its operating system
+// package or to a hosting service.
 var reservedUsers = []string{
 	"mysql.sys", "mysql.session", "mysql.infoschema", "debian-sys-maint", "rdsadmin", "rdsrepladmin", "azure_superuser", ImportUser,
 }
@@ -50,17 +51,18 @@ type Account struct {
 	Name
 	Credentials
 	Locked, Expired bool
-	// Options are clauses of ALTER USER, the same ones in the same order for every account.
+	// Options are the account's ALTER USER clauses. Every account has the same kinds of clauses, in
+	// the same order.
 	Options []string
 	// Attribute is the JSON object of the ATTRIBUTE clause, or empty.
 	Attribute string
 	// Grants are sorted and unique.
 	Grants []Grant
-	// Patterns reports that the server matches wildcards in the schema names of grants.
+	// Patterns is true if the account's server matches wildcards in the schema names of grants.
 	Patterns bool
 }
 
-// Level is the kind of a Grant. The values are in the order in which they are granted.
+// Level is the kind of a Grant. The constants are declared in the order in which grants are made.
 type Level int
 
 // The levels of grants.
@@ -84,7 +86,7 @@ type Grant struct {
 	Level          Level
 	Schema, Object string
 	Role           Name
-	// Grantable is WITH GRANT OPTION of a dynamic privilege, or WITH ADMIN OPTION of a role.
+	// Grantable is true for a dynamic privilege WITH GRANT OPTION, or a role WITH ADMIN OPTION.
 	Grantable         bool
 	Privilege, Column string
 }
@@ -131,7 +133,7 @@ func (a *Account) grantsAt(level Level) []Grant {
 	return slices.DeleteFunc(slices.Clone(a.Grants), func(g Grant) bool { return g.Level != level })
 }
 
-// without returns the grants that another account lacks.
+// without returns the grants that this account has and the other account lacks.
 func (a *Account) without(other *Account) []Grant {
 	return slices.DeleteFunc(slices.Clone(a.Grants), other.has)
 }

@@ -11,7 +11,7 @@ import (
 type Finding struct {
 	Name     string // a stable identifier
 	What, Do string
-	// After replaces Do once the cut-over is complete.
+	// After is the advice to show instead of the Do field once the cut-over is complete.
 	After    string
 	Accounts []string
 	// Blocks means that the cut-over is refused unless the user accepts the finding.
@@ -73,7 +73,8 @@ var findingKinds = []Finding{
 	},
 }
 
-// findings returns the findings for a target. Failed lists the steps that could not be applied.
+// findings returns the findings for the current state of the cluster. The parameter failed lists
+// the steps that could not be applied.
 func (r *Reconciler) findings(j *Job, t *target, failed []step) []Finding {
 	accounts := map[string][]string{"dormant_grants": t.dormant}
 	reachable := map[string]bool{}
@@ -102,8 +103,8 @@ func (r *Reconciler) findings(j *Job, t *target, failed []step) []Finding {
 	return all
 }
 
-// classify returns the names of the findings about a source account. Reachable is true if clients
-// of the cluster can use at least one account with the same user name.
+// classify returns the names of the findings about a source account. The parameter reachable tells
+// whether the cluster's clients can use at least one account with the same user name.
 func (r *Reconciler) classify(j *Job, t *target, a *Account, reachable bool) (names []string) {
 	have := t.accounts[a.Name]
 	managed := j.manages(a, have)
@@ -150,9 +151,9 @@ func (t *target) matchesClients(host string) bool {
 	return strings.Contains(host, ":") || strings.Trim(host, "0123456789.%_/") == ""
 }
 
-// Forwarded returns a finding about the accounts that the source rejects when they connect through
-// the cluster's read-write port, because the source then sees the address of a member. Members can
-// be empty if the addresses are unknown.
+// Forwarded returns a finding about accounts that cannot log in through the cluster's read-write
+// port before the cut-over. The source rejects these logins because it sees a member's address
+// instead of the client's. The list of member addresses can be empty if they are unknown.
 func Forwarded(source []Account, members []string) []Finding {
 	f := Finding{
 		Name: "address_bound",

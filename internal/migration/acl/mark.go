@@ -11,7 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// These keys of an account's ATTRIBUTE belong to the cluster. Package mysqld maintains the second.
+// These keys in an account's ATTRIBUTE are reserved for the cluster. Package account maintains
+// patternsKey.
 const (
 	markKey     = "phxsql_import"
 	patternsKey = "phxsql_patterns"
@@ -20,9 +21,11 @@ const (
 // mark is the metadata that an import stores in an account's ATTRIBUTE. It is written by the same
 // statement as the change that it describes, so the two are atomic.
 type mark struct {
-	// Source is Job.ID if the import created the account after the initial copy.
+	// Source holds the Job.ID of the import, if the import created the account after the initial
+	// copy.
 	Source string `json:"source,omitempty"`
-	// Password is the fingerprint of converted credentials.
+	// Password is set if the account's credentials were converted to another authentication plugin.
+	// It holds their fingerprint.
 	Password string `json:"password,omitempty"`
 }
 
@@ -43,8 +46,9 @@ func withMark(attribute string, m mark) string {
 	return encode(object)
 }
 
-// secret identifies the password of an account on the source. With mysql_native_password, equal
-// hashes mean equal passwords, even across accounts.
+// secret returns a key that identifies the password of an account on the source. Accounts that use
+// mysql_native_password share a key if their hashes are equal, because they then have the same
+// password.
 func (a *Account) secret() string {
 	if a.Plugin == nativePassword {
 		return a.Hash
@@ -52,8 +56,9 @@ func (a *Account) secret() string {
 	return a.quoted() + a.Plugin + a.Hash
 }
 
-// fingerprint ties converted credentials to those of the source. It no longer matches when either
-// changes, and it is salted with the converted hash.
+// fingerprint returns a hash that links an account's converted credentials in the cluster to its
+// credentials on the source. The fingerprint changes if the credentials on either side change. The
+// converted password hash serves as its salt.
 func fingerprint(source *Account, converted Credentials) string {
 	sum := sha256.Sum256([]byte(converted.Hash + "\x00" + source.secret()))
 	return fmt.Sprintf("%x", sum[:16])
@@ -71,12 +76,12 @@ func decode(attribute string) map[string]any {
 func encode(object map[string]any) string {
 	b, err := json.Marshal(object)
 	if err != nil {
-		panic(fmt.Sprintf("acl: encode an attribute: %v", err)) // it was decoded from JSON
+		panic(fmt.Sprintf("acl: encode an attribute: %v", err)) // cannot happen, because the value was decoded from JSON
 	}
 	return string(b)
 }
 
-// mergePatch returns the JSON merge patch (RFC 7396) that turns have into want.
+// mergePatch returns the JSON merge patch (RFC 7396) that turns the first object into the second.
 func mergePatch(have, want map[string]any) map[string]any {
 	patch := map[string]any{}
 	for key, v := range have {
@@ -101,8 +106,8 @@ func removeAttribute(account Name, key string) string {
 	return "ALTER USER IF EXISTS " + account.quoted() + " ATTRIBUTE " + sqltext.Text(encode(map[string]any{key: nil}))
 }
 
-// Unmark returns the statements that remove the marks of a completed import. A leftover mark is
-// harmless.
+// Unmark returns the statements that remove a completed import's marks from the account attributes.
+// A leftover mark is harmless.
 func Unmark(ctx context.Context, cluster Queryer) ([]string, error) {
 	accounts, err := Read(ctx, cluster)
 	var statements []string
@@ -114,7 +119,8 @@ func Unmark(ctx context.Context, cluster Queryer) ([]string, error) {
 	return statements, err
 }
 
-// Created returns the accounts that the import with a Job.ID has created after its initial copy.
+// Created returns the accounts that an import, identified by its Job.ID, created after its initial
+// copy.
 func Created(ctx context.Context, cluster Queryer, id string) ([]Name, error) {
 	accounts, err := Read(ctx, cluster)
 	var names []Name

@@ -20,7 +20,8 @@ const (
 	rounds     = 5000
 )
 
-// noPassword matches no password. The server's own reserved accounts have the same hash.
+// noPassword holds credentials that no password matches. MySQL's own reserved accounts have the
+// same hash.
 var noPassword = Credentials{Plugin: sha2Password, Hash: "$A$005$THISISACOMBINATIONOFINVALIDSALTANDPASSWORDTHATMUSTNEVERBRBEUSED"}
 
 // verifiable reports whether the server stores a hash of the password.
@@ -54,8 +55,9 @@ func matches(plugin, hash, password string) bool {
 	return false
 }
 
-// hashPassword returns credentials of caching_sha2_password. They are computed here so that the
-// password stays out of the replicated log and all members store the same salt.
+// hashPassword returns caching_sha2_password credentials for a password. The hash is computed here
+// rather than by the server, so that the password stays out of the replicated log and all members
+// store the same salt.
 func hashPassword(password string) Credentials {
 	if password == "" {
 		return Credentials{Plugin: sha2Password}
@@ -89,7 +91,8 @@ func shaCrypt(password, salt string, rounds int) string {
 	return encodeDigest(digest)
 }
 
-// encodeDigest writes the bytes in the scheme's order, six bits at a time from the lowest.
+// encodeDigest encodes a digest as crypt(3) does: it takes the bytes in that scheme's order, and
+// writes six bits per character, lowest bits first.
 func encodeDigest(d []byte) string {
 	const alphabet = "./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 	var out []byte

@@ -8,8 +8,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// phase orders the statements of all accounts: a role exists before it is granted, and a role graph
-// loses its old edges before it gets new ones.
+// phase determines the order of statements across all accounts. A role must be created before it is
+// granted, and old role grants must be revoked before new ones are made.
 type phase int
 
 const (
@@ -27,14 +27,15 @@ type step struct {
 	text    string
 }
 
-// restricted is the definer that every cluster has. A grant made as this account inherits its partial
-// revokes on the mysql schema.
+// restricted is root@localhost, the definer account that every cluster has. A GRANT ... AS this
+// account passes the account's partial revokes on the mysql schema on to the grantee.
 var restricted = Name{"root", "localhost"}
 
 var routineTypes = map[Level]string{Function: "FUNCTION", Procedure: "PROCEDURE"}
 
-// plan returns statements that bring an account from have, which is nil if it does not exist, closer
-// to want. Some statements have side effects on other grants; the next plan corrects these.
+// plan returns statements that move an account from its current state (have) toward its desired
+// state (want). The current state is nil if the account does not exist. Some statements have side
+// effects on other grants, which the next call of plan corrects.
 func (t *target) plan(have, want *Account) []step {
 	var steps []step
 	add := func(p phase, texts ...string) {
@@ -51,8 +52,9 @@ func (t *target) plan(have, want *Account) []step {
 		}
 		add(creating, text)
 	}
-	// The global GRANT OPTION also changes dynamic privileges, and leaves duplicates of them in the
-	// server's cache, where they survive a REVOKE. They are therefore revoked first.
+	// If the global GRANT OPTION changes, revoke the dynamic privileges first. Changing that option
+	// also changes the dynamic privileges, and leaves duplicates of them in the server's cache,
+	// where they survive a REVOKE.
 	if have.HasGlobal(grantOption) != want.HasGlobal(grantOption) {
 		dynamic, static := &Account{Grants: have.grantsAt(Dynamic)}, *have
 		for _, group := range byScope(dynamic.Grants) {
@@ -61,9 +63,9 @@ func (t *target) plan(have, want *Account) []step {
 		static.Grants = have.without(dynamic)
 		have = &static
 	}
-	// The next master would use the recorded patterns to repeat a REVOKE on a pattern for all
-	// matching schemas, including those on which the privilege was granted directly. The record is
-	// therefore removed.
+	// Before revoking a grant on a pattern, remove the account's record of expanded patterns.
+	// Otherwise, the next master would use the record to repeat the REVOKE on all matching schemas,
+	// including schemas on which the privilege was granted directly.
 	if decode(have.Attribute)[patternsKey] != nil && slices.ContainsFunc(have.without(want), Grant.onPattern) {
 		add(revoking, removeAttribute(want.Name, patternsKey))
 	}
@@ -92,7 +94,7 @@ func byScope(grants []Grant) [][]Grant {
 	return groups
 }
 
-// subject returns the text between GRANT and TO.
+// subject returns the part of a GRANT statement between the keywords GRANT and TO.
 func subject(group []Grant) string {
 	var list []string
 	for _, g := range group {
@@ -143,7 +145,7 @@ func (t *target) addition(group []Grant, have *Account) []string {
 			return nil
 		}
 		return []string{"REVOKE " + subject(group) + " FROM " + have.quoted()}
-	case t.absent[g.scope()]: // the next plan revokes CREATE
+	case t.absent[g.scope()]: // a grant on a missing table must include CREATE; the next plan revokes it
 		group = sorted(append(group, perPrivilege(g.scope(), []string{"CREATE"})...))
 	case g.Level == Global && slices.ContainsFunc(group, inherits):
 		tail = " AS " + restricted.quoted()
@@ -171,8 +173,9 @@ func identified(c Credentials) string {
 	return " IDENTIFIED WITH " + sqltext.Text(c.Plugin) + " AS " + hash
 }
 
-// alter returns the statements for everything but privileges. One statement changes the credentials,
-// their mark and the lock.
+// alter returns the statements that change all properties of an account except its privileges. The
+// credentials, the import's mark that describes them, and the account lock change in a single
+// statement.
 func alter(have, want *Account) []string {
 	head, clauses := "ALTER USER "+want.quoted(), ""
 	var texts []string

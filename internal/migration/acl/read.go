@@ -13,10 +13,11 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// Queryer is a session or a pool whose character set is utf8mb4.
+// Queryer is a session or a connection pool whose character set is utf8mb4.
 type Queryer = table.Queryer
 
-// row maps lowercase column names to values. NULL and columns that a version lacks are empty.
+// row maps lowercase column names to values. The value is empty for NULL, and for a column that the
+// server's version lacks.
 type row map[string]string
 
 func query(ctx context.Context, q Queryer, text string, args ...any) ([]row, error) {
@@ -27,8 +28,8 @@ func (r row) name(prefix string) Name {
 	return Name{r[prefix+"user"], strings.ToLower(r[prefix+"host"])}
 }
 
-// grantTables are the grant tables other than mysql.user. The prefix selects the columns of the
-// grantee.
+// grantTables are the grant tables other than mysql.user. Each has a prefix for the names of the
+// columns that identify the grantee.
 var grantTables = []struct {
 	name, prefix string
 	grants       func(row) []Grant
@@ -71,7 +72,8 @@ func perPrivilege(g Grant, privileges []string) []Grant {
 	return all
 }
 
-// abbreviated are the privileges whose columns are not named after them.
+// abbreviated maps grant table columns to privilege names, for the columns whose names differ from
+// their privilege.
 var abbreviated = map[string]string{
 	"show_db": "SHOW DATABASES", "create_tmp_table": "CREATE TEMPORARY TABLES", "repl_slave": "REPLICATION SLAVE", "repl_client": "REPLICATION CLIENT",
 }
@@ -87,8 +89,8 @@ func (r row) privileges() []string {
 	return all
 }
 
-// allPrivileges reports whether a row of MySQL 5.7's mysql.user stands for ALL PRIVILEGES, which
-// includes more in later versions.
+// allPrivileges reports whether a row of mysql.user in MySQL 5.7 amounts to ALL PRIVILEGES. This
+// matters because ALL PRIVILEGES includes more privileges in later versions.
 func (r row) allPrivileges() bool {
 	for column, value := range r {
 		if column == "create_role_priv" || strings.HasSuffix(column, "_priv") && column != "grant_priv" && value != "Y" {
@@ -121,7 +123,7 @@ func (r row) account() (Account, error) {
 	}
 	a.Credentials = Credentials{r["plugin"], r["authentication_string"], attr.Secondary}
 	if len(attr.Factors) > 0 {
-		a.Plugin += " with further factors" // no server has this plugin, so the first factor alone never suffices
+		a.Plugin += " with further factors" // no server has a plugin of this name, so the first factor alone never allows a login
 	}
 	a.Options, a.Attribute = r.options(attr), string(attr.Metadata)
 	a.Grants = perPrivilege(Grant{}, r.privileges())
@@ -215,7 +217,7 @@ func readGrants(ctx context.Context, q Queryer) (map[Name][]Grant, error) {
 	grants := map[Name][]Grant{}
 	for _, t := range grantTables {
 		rows, err := query(ctx, q, "SELECT * FROM mysql."+t.name)
-		if err != nil && !wire.HasCode(err, wire.CodeNoSuchTable) { // older versions lack some
+		if err != nil && !wire.HasCode(err, wire.CodeNoSuchTable) { // older versions lack some of the grant tables
 			return nil, fmt.Errorf("read mysql.%s: %w", t.name, err)
 		}
 		for _, r := range rows {

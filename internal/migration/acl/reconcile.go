@@ -9,22 +9,24 @@ import (
 	"strings"
 )
 
-// Job describes both servers for one run.
+// Job describes the source server and the cluster for one run of a Reconciler.
 type Job struct {
-	// Source are the accounts of the source server; see Read.
+	// Source holds the accounts of the source server; see Read.
 	Source []Account
-	// Cluster reads the cluster's server. Only Examine accepts nil, for a cluster that does not exist.
+	// Cluster runs queries on the cluster's server. It may be nil only for Examine, if the cluster
+	// does not exist yet.
 	Cluster Queryer
 	// Execute executes a statement on the cluster, in utf8mb4 and with backslash escapes. It
 	// returns when the effect is visible through Cluster. Errors other than a Refusal end the run.
 	Execute func(ctx context.Context, statement string) error
-	// ID identifies the import, and Copied are the accounts of its initial copy.
+	// ID identifies the import. Copied holds the accounts that its initial copy created.
 	ID     string
 	Copied map[Name]bool
-	// Password is the password of the import's own account on the source, so that account is
-	// converted automatically.
+	// Password is the password of the account with which the import logs in to the source. Knowing
+	// it allows that account's credentials to be converted automatically.
 	Password string
-	// Self is the import's own account, if Password is not known. No finding asks for its password.
+	// Self names the account with which the import logs in, for when the Password field is not
+	// known. No finding asks the user for this account's password.
 	Self Name
 	// Replicated means that replication applies the source's account statements, so nothing is
 	// reconciled.
@@ -40,7 +42,7 @@ func (r Refusal) Error() string { return r.Err.Error() }
 // Unwrap returns the server's error.
 func (r Refusal) Unwrap() error { return r.Err }
 
-// owns reports whether the import has created an account of the cluster.
+// owns reports whether an account in the cluster was created by this import.
 func (j *Job) owns(a *Account) bool { return j.Copied[a.Name] || j.ID != "" && a.mark().Source == j.ID }
 
 // Imports reports whether a source account is imported automatically, without an explicit request.
@@ -49,15 +51,15 @@ func (a *Account) Imports() bool { return !a.root() }
 // Reconciler remembers failed statements and verified passwords between runs. The zero value is ready
 // for use by one goroutine.
 type Reconciler struct {
-	refused   map[string]error       // by statement
-	passwords map[string]Credentials // converted, by Account.secret
+	refused   map[string]error       // errors of rejected statements, by statement text
+	passwords map[string]Credentials // converted credentials, by Account.secret
 }
 
 // Retry makes the next run execute statements that have failed before.
 func (r *Reconciler) Retry() { r.refused = nil }
 
-// maxPasses limits the planning passes of one run. It exceeds what any account needs; see
-// target.plan.
+// maxPasses limits how often one run plans and executes statements. No account needs this many
+// passes; see target.plan.
 const maxPasses = 8
 
 var errNoEffect = errors.New("the statement does not have the intended effect")
@@ -138,7 +140,8 @@ func (r *Reconciler) steps(ctx context.Context, j *Job, t *target, requested map
 	return steps, nil
 }
 
-// manages reports whether the import creates an account of the source, or has created it.
+// manages reports whether the import is responsible for a source account: either it will create the
+// account in the cluster, or it has already done so.
 func (j *Job) manages(source, have *Account) bool {
 	if have == nil {
 		return source.Imports()
@@ -172,9 +175,9 @@ func (r *Reconciler) desired(ctx context.Context, j *Job, t *target, source *Acc
 	return &want, nil
 }
 
-// credentials returns the credentials with which the cluster accepts the password of a source
-// account, and their fingerprint if they are converted. If there are none yet, it returns
-// noPassword and false.
+// credentials returns the credentials that let a source account log in to the cluster with the same
+// password. If they were converted to another authentication plugin, it also returns their
+// fingerprint. If no such credentials are known yet, it returns noPassword and false.
 func (r *Reconciler) credentials(j *Job, t *target, source *Account) (c Credentials, mark string, ok bool) {
 	if t.plugins[source.Plugin] {
 		return source.Credentials, "", true
@@ -182,7 +185,7 @@ func (r *Reconciler) credentials(j *Job, t *target, source *Account) (c Credenti
 	if source.verifiable() && source.Hash == "" {
 		return hashPassword(""), "", true
 	}
-	candidates := t.converted // an account may have been renamed
+	candidates := t.converted // search all converted accounts, because the account may have been renamed
 	if have := t.accounts[source.Name]; have != nil && have.convertedFrom(source) {
 		candidates = []*Account{have}
 	}
@@ -216,11 +219,12 @@ var (
 	ErrWrongPassword = errors.New("it is not the account's password on the source server")
 )
 
-// SetPassword makes the cluster accept the password that an account has on the source. An empty host
-// selects all accounts of the user that have this password. It returns the accounts.
+// SetPassword makes the cluster accept the password that an account has on the source. If the host
+// is empty, it selects all of the user's accounts that have this password. It returns the selected
+// accounts.
 //
-// The password is verified against the source's hash. If the source stores none, any password is
-// accepted, but only for an account that is named unambiguously.
+// The password is verified against the source's hash. If the source stores no hash, any password is
+// accepted, but only if the name identifies a single account.
 func (r *Reconciler) SetPassword(ctx context.Context, j Job, name Name, password string) ([]Name, error) {
 	named := slices.DeleteFunc(slices.Clone(j.Source), func(a Account) bool {
 		return a.User != name.User || name.Host != "" && !strings.EqualFold(a.Host, name.Host) || name.Host == "" && a.Name == restricted

@@ -19,8 +19,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 )
 
-// fixture holds a source server and a cluster server, whose agent account has all privileges, like
-// the applier.
+// fixture holds a source server and a cluster server. The tests use the cluster server's agent
+// account, which has all privileges, as the replication applier does.
 type fixture struct {
 	t        *testing.T
 	series   string
@@ -50,10 +50,10 @@ func open(t *testing.T, socket, user, password string) *sql.DB {
 	return db
 }
 
-func TestReconcile(t *testing.T) { reconcileInto(t, mysqld.Config{}) }
+func TestClusterAccountsMatchSourceAfterReconciling(t *testing.T) { reconcileInto(t, mysqld.Config{}) }
 
-// MySQL 8.4 keeps the hashes of mysql_native_password.
-func TestReconcileInto84(t *testing.T) {
+// A cluster that runs MySQL 8.4 keeps mysql_native_password hashes instead of converting them.
+func TestClusterAccountsMatchSourceOnMySQL84(t *testing.T) {
 	testenv.OnlyLong(t)
 	reconcileInto(t, mysqld.Config{Install: mysqltest.Series(t, "8.4")})
 }
@@ -197,7 +197,8 @@ func (p *fixture) shown(db *sql.DB) (lines []string) {
 	return lines
 }
 
-// random compares the servers' SHOW statements after random changes that a cluster can represent.
+// random makes random account changes that a cluster can represent, reconciles them, and compares
+// the SHOW output of both servers.
 func (p *fixture) random() {
 	rng := rand.New(rand.NewPCG(testenv.Seed(p.t, 1), 0))
 	pick := func(list string) string { all := strings.Split(list, "|"); return all[rng.IntN(len(all))] }
@@ -340,7 +341,7 @@ func (p *fixture) existingAccounts() {
 	p.checkAccess(true, "local", "x", "DO 1")
 }
 
-func TestForwardedReportsAccountsThatRejectMemberAddresses(t *testing.T) {
+func TestAccountsThatCannotLogInFromMemberAddressesAreReported(t *testing.T) {
 	var source []Account
 	for _, host := range []string{"%", "10.1.%", "10.1.0.0/255.255.0.0", "10.1.0.0/16", "10.1.2.0/24", "10.1.2._", "10.2.%", "web.example.com"} {
 		source = append(source, Account{Name: Name{fmt.Sprint("u", len(source)), host}})

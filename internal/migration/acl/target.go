@@ -14,12 +14,12 @@ type target struct {
 	accounts   map[Name]*Account
 	converted  []*Account      // accounts whose mark records converted credentials
 	plugins    map[string]bool // active authentication plugins
-	privileges map[string]bool // nil if they are unknown
-	schemas    []string        // excluding system schemas
-	absent     map[Grant]bool  // scopes whose table does not exist; set by grantable
+	privileges map[string]bool // the privileges that the server supports; nil if they are unknown
+	schemas    []string        // all schemas except system schemas
+	absent     map[Grant]bool  // grant scopes whose table does not exist; set by the grantable method
 	dormant    []string        // grants that were omitted, because their column or routine does not exist
 	lowercase  bool            // lower_case_table_names
-	localhost  bool            // the server sees all clients come from localhost
+	localhost  bool            // true if all clients appear to the server to come from localhost
 }
 
 var systemSchemas = append([]string{"phxsql_import"}, catalog.SystemSchemas...)
@@ -61,8 +61,9 @@ func readTarget(ctx context.Context, q Queryer) (*target, error) {
 	return t, nil
 }
 
-// grantable reports whether a grant can be made on its object. The server keeps existing grants on
-// dropped objects but rejects new ones, except on a table and together with CREATE.
+// grantable reports whether the cluster's server would accept a grant, given that its object may
+// not exist. The server keeps existing grants on dropped objects, but rejects new grants on them.
+// The exception is a grant on a missing table that includes the CREATE privilege.
 func (t *target) grantable(ctx context.Context, q Queryer, g Grant) (bool, error) {
 	if g.Level != Table && routineTypes[g.Level] == "" {
 		return !g.Role.root() || t.accounts[g.Role] != nil, nil

@@ -52,13 +52,15 @@ func (t *target) globalGrants(a *Account) []Grant {
 			}
 		}
 	}
-	// Two privileges of the source can have the same equivalent.
+	// Remove redundant grants, because two privileges of the source can translate to the same
+	// privilege.
 	return slices.DeleteFunc(slices.Clone(all), func(g Grant) bool {
 		return g.Level == Dynamic && !g.Grantable && slices.Contains(all, Grant{Level: Dynamic, Privilege: g.Privilege, Grantable: true})
 	})
 }
 
-// allowed returns the privileges that replace a global privilege in a cluster.
+// allowed returns the privileges that an account gets in a cluster in place of a global privilege
+// of the source.
 func allowed(privilege string) []string {
 	if privilege == "SET_USER_ID" { // replaced in MySQL 8.2
 		return []string{"SET_ANY_DEFINER", "ALLOW_NONEXISTENT_DEFINER"}
@@ -111,7 +113,8 @@ func (t *target) schemaGrants(a *Account) []Grant {
 	return all
 }
 
-// specificity is the position of the first wildcard. The server prefers a later one, or none.
+// specificity returns the position of the first wildcard in a pattern, or a large number if it has
+// none. If several patterns match, the server prefers the one with the highest value.
 func specificity(pattern string) int {
 	for i := 0; i < len(pattern); i++ {
 		switch pattern[i] {
@@ -127,7 +130,7 @@ func specificity(pattern string) int {
 // like matches text against a pattern of LIKE, bytewise as the server does in its grant tables.
 func like(text, pattern string) bool {
 	t, p := 0, 0
-	retryText, retryPattern := 0, -1 // after the last %
+	retryText, retryPattern := 0, -1 // where to backtrack to: the positions just after the last %
 	for t < len(text) {
 		escaped := p+1 < len(pattern) && pattern[p] == '\\'
 		switch {
