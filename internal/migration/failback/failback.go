@@ -34,11 +34,12 @@ const (
 // pollInterval is how often the replica's status is read.
 const pollInterval = 50 * time.Millisecond
 
-// Server is the former source.
+// Server is the MySQL server that was the source of the migration.
 type Server struct {
 	db      *sql.DB
 	version importer.Version
-	// About holds the properties of the server that the cluster needs to serve it the binary log.
+	// About holds the server's properties, which the cluster needs in order to send it the binary
+	// log.
 	About api.FormerSource
 	// ReadOnly is the server's super_read_only.
 	ReadOnly bool
@@ -134,10 +135,11 @@ func (p Position) before(o Position) bool {
 type Replica struct {
 	Configured bool
 	User, Host string
-	// Running is set while both threads run and the receiver is connected.
+	// Running is true while the receiver and applier threads both run, and the receiver is
+	// connected.
 	Running bool
 	Applied Position
-	// Problem is the last error of either thread.
+	// Problem is the last error of the receiver or applier thread.
 	Problem string
 
 	receiverErrno           string
@@ -179,11 +181,12 @@ func replicaOf(row map[string]string) Replica {
 type Link struct {
 	Host     string
 	Port     int
-	Password string // of User
+	Password string // password of the failback account; see the constant User
 }
 
-// Start makes the server replicate starting at from, and returns when it has applied the log up to
-// through. It reports whether the connection uses TLS, which it does if both sides support it.
+// Start makes the server replicate from the first position, and returns when the server has applied
+// the log up to the second. It reports whether the connection uses TLS, which is the case if both
+// sides support TLS.
 func (s *Server) Start(ctx context.Context, l Link, from, through Position) (tls bool, err error) {
 	const errnoTLS = "2026"
 	change := "CHANGE REPLICATION SOURCE TO SOURCE_HOST = ?, SOURCE_PORT = ?, SOURCE_USER = ?, SOURCE_PASSWORD = ?, SOURCE_SSL = ?," +
@@ -217,7 +220,8 @@ func (s *Server) Pause(ctx context.Context) (Position, error) {
 	if err != nil || !r.applierFailed {
 		return r.Applied, err
 	}
-	// Parallel workers may have left gaps before the failed transaction, and then no position is exact.
+	// Close any gaps first. Parallel workers may have left transactions unapplied before the failed
+	// one, and then no position describes exactly what was applied.
 	if err := s.exec(ctx, "START REPLICA SQL_THREAD UNTIL SQL_AFTER_MTS_GAPS"); err != nil {
 		return Position{}, err
 	}
