@@ -41,8 +41,8 @@ func (f Filter) Table(schema, name string) bool {
 	return (len(f.Include) == 0 || f.any(f.Include, matches)) && !f.any(f.Exclude, matches)
 }
 
-// Schema reports whether a database may contain a selected table. The database itself, its stored
-// routines and its events are selected if so.
+// Schema reports whether a database may contain a selected table. In that case, the database
+// itself, its stored routines and its events are selected too.
 func (f Filter) Schema(name string) bool {
 	name = f.fold(name)
 	partly := func(p pattern) bool { return p.schema.matches(name) }

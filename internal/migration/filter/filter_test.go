@@ -36,7 +36,7 @@ func TestMalformedPatternsAreRejected(t *testing.T) {
 	}
 }
 
-func TestPatternsMatchLikeRegularExpressions(t *testing.T) {
+func TestPatternsAgreeWithEquivalentRegularExpressions(t *testing.T) {
 	names := rapid.StringOfN(rapid.RuneFrom([]rune("aab.*`é")), 1, 3, -1)
 	rapid.Check(t, func(t *rapid.T) {
 		var quoted, expression []string

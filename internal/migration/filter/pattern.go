@@ -22,7 +22,8 @@ func parse(text string) (pattern, error) {
 	return pattern{schema, table}, err
 }
 
-// parseGlob reads up to the first unquoted period, which begins rest.
+// parseGlob parses a name pattern up to the first unquoted period. It also returns the remaining
+// text, starting with that period.
 func parseGlob(text string) (g glob, rest string, err error) {
 	for part := ""; ; {
 		end := strings.IndexAny(text, "`*., ")
