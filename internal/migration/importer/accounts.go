@@ -14,7 +14,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// sourceAccount is the Text of an Object of kindAccount, as JSON.
+// sourceAccount describes an account of the source server. It is stored as JSON in the Text field
+// of an Object whose kind is kindAccount.
 type sourceAccount struct {
 	acl.Account
 	Self bool // true if the import connects to the source with this account
@@ -37,7 +38,7 @@ func (o *Source) accounts(ctx context.Context, conn *sql.Conn) ([]Object, error)
 	return all, nil
 }
 
-// readAccounts also returns the account of the session.
+// readAccounts returns all accounts of a server, and the name of the account that the session uses.
 func readAccounts(ctx context.Context, conn *sql.Conn) (all []acl.Account, self acl.Name, err error) {
 	var current string
 	if err = conn.QueryRowContext(ctx, "SELECT CURRENT_USER()").Scan(&current); err == nil {
@@ -56,10 +57,11 @@ func accountID(n acl.Name) catalog.ID {
 	return catalog.ID{Kind: kindAccount, Schema: n.Host, Name: n.User}
 }
 
-// Imported lists the accounts and events that the initial copy created in the cluster, which
-// replication needs to know.
+// Imported lists the accounts and events that the initial copy created in the cluster. The
+// replication that follows the copy needs these lists.
 type Imported struct {
-	// ID is acl.Job.ID. It is empty if the cluster has no record of a copy.
+	// ID identifies the import, and is used as acl.Job.ID. It is empty if the cluster has no record
+	// of a copy.
 	ID       string
 	Accounts map[acl.Name]bool
 	// Events are keyed by schema and lowercase name.

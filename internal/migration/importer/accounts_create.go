@@ -11,7 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// accounts creates the source's accounts. It returns those that stay locked until they get a password.
+// accounts creates the source's accounts in the cluster. It returns the accounts that stay locked
+// until they are given a password.
 func (m *objectCreator) accounts(ctx context.Context, objects []Object) (locked []string, err error) {
 	job := acl.Job{ID: m.record.Source}
 	for _, o := range objects {
@@ -51,7 +52,8 @@ func (m *objectCreator) accounts(ctx context.Context, objects []Object) (locked 
 	return locked, err
 }
 
-// claimAccounts records the accounts that the copy is about to create, and returns all recorded ones.
+// claimAccounts adds the accounts that the copy is about to create to the import's record. The
+// result tells, for each source account, whether it is in the record.
 func (m *objectCreator) claimAccounts(ctx context.Context, conn *sql.Conn, source []acl.Account) (map[acl.Name]bool, error) {
 	existing, err := table.Strings(ctx, conn, "SELECT user, host FROM mysql.user")
 	if err != nil {

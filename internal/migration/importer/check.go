@@ -15,7 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
-// Facts are the inputs of a check that neither server provides.
+// Facts are the inputs of Check that come from neither the source server nor the cluster's server.
 type Facts struct {
 	// Free is the smallest free disk space of any member, in bytes; 0 if unknown.
 	Free int64
@@ -23,25 +23,27 @@ type Facts struct {
 	Members []string
 	// CopyOnly means that no replication follows the copy.
 	CopyOnly bool
-	// Try enables a trial that creates the definitions in scratch schemas of the cluster.
+	// Try enables a trial run, which creates the source's definitions in scratch schemas of the
+	// cluster.
 	Try bool
 }
 
 // checker is the state of one check.
 type checker struct {
 	source *Source
-	conn   *sql.Conn // to the source server
+	conn   *sql.Conn // connection to the source server
 	target *Cluster  // nil if there is no cluster yet
 	facts  Facts
 	// variables are the cluster's global variables, or nil if they are unknown.
 	variables map[string]string
 	report    *Report
 	objects   []Object // the objects that the filter selects
-	// member means that the source server belongs to a PhxSQL cluster, whose node serves the binary log.
+	// member is true if the source server is a member of a PhxSQL cluster. In that case its node,
+	// not mysqld, serves the binary log.
 	member bool
 }
 
-// checks run in this order.
+// checks lists all checks in the order in which they run.
 var checks = []struct {
 	what string
 	run  func(*checker, context.Context) error
@@ -69,8 +71,8 @@ var checks = []struct {
 	{"definitions", (*checker).tryDefinitions},
 }
 
-// Check reports what affects a migration from the source server, and changes nothing there. If to is
-// nil, it omits the checks that need a cluster.
+// Check reports the properties of the source server that affect a migration. It changes nothing on
+// the source. If the cluster argument is nil, the checks that need a cluster are omitted.
 func Check(ctx context.Context, source *Source, to *Cluster, facts Facts) (Report, error) {
 	r := Report{Address: source.address, Version: source.variables["version"], Findings: []Finding{}}
 	if source.Version.MariaDB || source.Version.Before(5, 7, 0) {
@@ -88,7 +90,7 @@ func Check(ctx context.Context, source *Source, to *Cluster, facts Facts) (Repor
 			return r, fmt.Errorf("query the cluster: %w", err)
 		}
 	}
-	// A missing privilege is reported below.
+	// Ignore a missing privilege here, because a later check reports it.
 	agents, err := c.list(ctx, "SELECT user FROM mysql.user WHERE user = ?", sqladmin.AgentUser)
 	if err != nil && !wire.HasCode(err, denied...) {
 		return r, fmt.Errorf("read the accounts of the source server: %w", err)
@@ -123,7 +125,8 @@ func (c *checker) list(ctx context.Context, query string, args ...any) ([][]stri
 	return table.Strings(ctx, c.conn, query, args...)
 }
 
-// names queries the source server for names of one or two parts.
+// names runs a query on the source server, and returns each row as a simple or schema-qualified
+// name.
 func (c *checker) names(ctx context.Context, query string, args ...any) ([]string, error) {
 	rows, err := c.list(ctx, query, args...)
 	var all []string
@@ -144,7 +147,7 @@ func (c *checker) sizes(ctx context.Context) error {
 		r.Rows, r.Bytes = r.Rows+t.Rows, r.Bytes+t.DataBytes+t.IndexBytes
 	}
 	r.Schemas, r.Tables = len(schemas), len(tables)
-	// Each member stores the recent log beside the data.
+	// Each member needs space for the recent part of the replicated log, in addition to the data.
 	if need := r.Bytes + min(r.Bytes, 8<<30) + 1<<30; c.facts.Free > 0 && need > c.facts.Free {
 		r.add(Finding{
 			Name: "disk", Severity: Blocker, What: fmt.Sprintf("the data occupies %s; with the log, a member needs about %s, but one has only %s free",
@@ -280,7 +283,8 @@ func (c *checker) replica(ctx context.Context) (map[string]string, error) {
 	return table.FirstRecord(ctx, c.conn, "SHOW REPLICA STATUS")
 }
 
-// minCopyRate is a copy rate that even a busy cluster reaches, in bytes per second.
+// minCopyRate is a conservative estimate of the copy rate, in bytes per second. Even a busy cluster
+// reaches it.
 const minCopyRate = 5 << 20
 
 // retention compares the binary log retention with the estimated duration of the copy.

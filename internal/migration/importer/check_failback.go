@@ -49,8 +49,9 @@ func (c *checker) failback(ctx context.Context) error {
 	return err
 }
 
-// failbackJSON reports the tables in which MySQL 5.7 locates a row by comparing the bytes of a JSON
-// document. The cluster may encode an equal document differently.
+// failbackJSON reports tables whose changes may not replicate back to a MySQL 5.7 source. In these
+// tables, MySQL 5.7 locates a row by comparing the bytes of a JSON document, but the cluster may
+// encode the same document differently.
 func (c *checker) failbackJSON(ctx context.Context) error {
 	if !c.source.Version.Before(8, 0, 0) {
 		return nil
@@ -70,7 +71,8 @@ func (c *checker) failbackJSON(ctx context.Context) error {
 	return err
 }
 
-// unknownLogFormats returns the options of the cluster that produce events unknown to the source.
+// unknownLogFormats returns the cluster's options that produce binary log events which the source's
+// MySQL version cannot read.
 func (c *checker) unknownLogFormats() (options []string) {
 	if c.source.Version.Before(8, 0, 20) && strings.EqualFold(c.variables["binlog_transaction_compression"], "ON") {
 		options = append(options, "binlog_transaction_compression")
@@ -81,8 +83,9 @@ func (c *checker) unknownLogFormats() (options []string) {
 	return options
 }
 
-// MayFailBack reports whether the account of a session may configure replication and enable events.
-// Without the EVENT privilege, a server hides its events instead of reporting an error.
+// MayFailBack reports whether the session's account has the privileges to configure replication and
+// enable events. The privileges are checked explicitly, because a server hides its events from an
+// account without the EVENT privilege instead of reporting an error.
 func MayFailBack(ctx context.Context, server table.Queryer) (bool, error) {
 	has, err := globalPrivileges(ctx, server)
 	return has["ALL PRIVILEGES"] || has["RELOAD"] && has["EVENT"] && (has["SUPER"] || has["REPLICATION_SLAVE_ADMIN"]), err

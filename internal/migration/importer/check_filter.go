@@ -11,7 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// selection reports patterns that match nothing, and selected objects that need excluded tables.
+// selection reports filter patterns that match nothing, and selected objects that depend on
+// excluded tables.
 func (c *checker) selection(ctx context.Context) error {
 	if c.source.Filter.Empty() {
 		return nil

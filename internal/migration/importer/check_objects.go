@@ -11,7 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// unsupportedEngines store their rows elsewhere, or not at all.
+// unsupportedEngines are the storage engines that keep their rows outside the table, or store no
+// rows at all.
 var unsupportedEngines = []string{"BLACKHOLE", "FEDERATED", "MRG_MYISAM", "NDB", "NDBCLUSTER"}
 
 // definitions reads the objects that later checks examine.
@@ -22,7 +23,7 @@ func (c *checker) definitions(ctx context.Context) (err error) {
 	return err
 }
 
-// tables reports other storage engines, missing primary keys and encryption.
+// tables reports tables that do not use InnoDB, have no primary key, or are encrypted.
 func (c *checker) tables(ctx context.Context) error {
 	tables, err := c.source.tables(ctx, c.conn)
 	if err != nil {
@@ -76,7 +77,7 @@ func (c *checker) tables(ctx context.Context) error {
 	return err
 }
 
-// jsonColumns reports the limits of reading JSON documents from MySQL 5.7; see package table.
+// jsonColumns reports the limitations of copying JSON columns from MySQL 5.7; see package table.
 func (c *checker) jsonColumns(ctx context.Context) error {
 	if !c.source.Version.Before(8, 0, 0) {
 		return nil
@@ -130,7 +131,8 @@ func (c *checker) foreignKeys(ctx context.Context) error {
 	return nil
 }
 
-// storedPrograms reports stored programs that would fail when they run, and loadable functions.
+// storedPrograms reports loadable functions, and stored programs that would fail when they run in
+// the cluster.
 func (c *checker) storedPrograms(ctx context.Context) error {
 	var broken, collated []string
 	for _, o := range byKind(c.objects, catalog.Function, catalog.Procedure, catalog.View, catalog.Trigger, catalog.Event) {

@@ -14,13 +14,15 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
-// ignoredOptions are not compared, because they do not affect results or have their own check.
+// ignoredOptions are the server options that are not compared, because they do not affect query
+// results or are checked separately.
 var ignoredOptions = []string{
 	"innodb_page_size", "innodb_strict_mode", "max_allowed_packet", "innodb_native_foreign_keys", "restrict_fk_on_non_standard_key",
 	"default_table_encryption", "innodb_default_row_format", "lower_case_table_names",
 }
 
-// options compares the server options that affect results.
+// options compares the source's and the cluster's values of the server options that affect query
+// results.
 func (c *checker) options(context.Context) error {
 	if c.variables == nil {
 		return nil
@@ -76,7 +78,8 @@ func shellQuote(s string) string {
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
-// maxAllowedPacket compares the maximum size of a value.
+// maxAllowedPacket compares the source's and the cluster's max_allowed_packet, which limits the
+// size of a value.
 func (c *checker) maxAllowedPacket() {
 	theirs := c.source.number("max_allowed_packet")
 	if ours := (&Source{variables: c.variables}).number("max_allowed_packet"); theirs > ours {
@@ -105,8 +108,8 @@ func (c *checker) timeZones() {
 	}
 }
 
-// letterCase compares lower_case_table_names. The binary log has names as clients wrote them, so any
-// difference can stop replication.
+// letterCase compares the source's and the cluster's lower_case_table_names. Any difference can
+// stop replication, because the binary log contains table names as clients wrote them.
 func (c *checker) letterCase(context.Context) error {
 	theirs, ours := c.source.variables["lower_case_table_names"], c.variables["lower_case_table_names"]
 	want := strings.Replace(theirs, "2", "1", 1) // Linux does not support 2
@@ -142,7 +145,7 @@ func (c *checker) preparedTransactions(ctx context.Context) error {
 func (c *checker) longTransactions(ctx context.Context) error {
 	long, err := c.list(ctx,
 		`SELECT trx_mysql_thread_id, TIMESTAMPDIFF(SECOND, trx_started, NOW()) FROM information_schema.innodb_trx WHERE trx_started < NOW() - INTERVAL 1 MINUTE`)
-	if wire.HasCode(err, wire.CodeCannotConvert) { // see table.Inspect
+	if wire.HasCode(err, wire.CodeCannotConvert) { // a running statement contains a 4-byte character; see table.Inspect
 		c.report.addFor([]string{"information_schema.innodb_trx"}, Finding{Name: "transactions_unchecked", Severity: Note,
 			What: "the list of transactions is unreadable while a statement with a 4-byte character runs, so long-running transactions were not checked", Do: "repeat the check"})
 		return nil
@@ -179,8 +182,9 @@ func (c *checker) cluster(ctx context.Context) error {
 	return err
 }
 
-// schemaDefaults reports databases that the cluster already has with another default collation, which
-// tables created by replication would inherit.
+// schemaDefaults reports databases that already exist in the cluster with a different default
+// collation than on the source. Tables that replication creates in them would inherit the cluster's
+// collation.
 func (c *checker) schemaDefaults(ctx context.Context, record *Record) error {
 	existing, err := catalog.Schemas(ctx, c.target.db, catalog.Scope{})
 	var differ []string

@@ -19,7 +19,7 @@ import (
 const (
 	// sampleRows is the number of rows per table whose stored generated columns are recomputed.
 	sampleRows = 100
-	// scanMilliseconds limits the search for invalid values in one column.
+	// scanMilliseconds limits the duration of the search for invalid values in one column.
 	scanMilliseconds = "10000"
 	errTimedOut      = 3024
 )
@@ -60,8 +60,9 @@ func nonASCII(column string) string {
 	return "LENGTH(CONVERT(CONVERT(CAST(" + column + " AS BINARY) USING latin1) USING utf8)) <> LENGTH(" + column + ")"
 }
 
-// recomputed returns the tables for which the cluster's applier computes different values in stored
-// generated columns, based on a sample of their rows. The trial must have created the tables.
+// recomputed returns the tables whose stored generated columns would get different values in the
+// cluster, where the applier computes them again. It tests a sample of each table's rows. The trial
+// must already have created the tables.
 func (c *checker) recomputed(ctx context.Context, t *trial) (tables []string, err error) {
 	for _, o := range byKind(c.objects, catalog.Table) {
 		if !slices.ContainsFunc(o.Tokens(), func(t sqltext.Token) bool { return t.Is("stored") }) {
@@ -85,7 +86,7 @@ func (c *checker) recomputed(ctx context.Context, t *trial) (tables []string, er
 			return err
 		})
 		switch {
-		case wire.IsServerError(err), errors.Is(err, table.ErrInexact): // the table is rejected, or has been altered since
+		case wire.IsServerError(err), errors.Is(err, table.ErrInexact): // the cluster rejected the table, or the table was altered after the trial created it
 		case err != nil:
 			return nil, err
 		case !same:

@@ -43,8 +43,9 @@ func (c *Cluster) DropAccount(ctx context.Context, name string) error {
 	return nil
 }
 
-// clusterSession prepares a session of the cluster. Rows arrive in any order, so foreign keys are not
-// checked. SHOW CREATE TABLE assumes explicit_defaults_for_timestamp.
+// clusterSession is the statement that prepares a session of the cluster. It turns off foreign key
+// checks, because rows arrive in any order. It turns on explicit_defaults_for_timestamp, because
+// the output of SHOW CREATE TABLE assumes that setting.
 const clusterSession = table.Settings +
 	", autocommit = 1, foreign_key_checks = 0, unique_checks = 0, collation_connection = utf8mb4_bin, explicit_defaults_for_timestamp = ON"
 

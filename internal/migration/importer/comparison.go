@@ -18,8 +18,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 )
 
-// View holds snapshots of the source server (There) and of its replica (Here) that contain the same
-// transactions.
+// View is a pair of snapshots that contain the same transactions. The field There is the snapshot
+// of the source server, and Here is the snapshot of its replica.
 type View struct {
 	There *Reader
 	Here  *sql.Conn
@@ -27,31 +27,32 @@ type View struct {
 	Source *Source
 }
 
-// Comparison compares all selected rows of the source server with those of a replica, chunk by
-// chunk. Each chunk may be read in a different View. A difference is confirmed once it has been
-// seen in two views. The zero value starts with the first table.
+// Comparison compares all selected rows of the source server with a replica, chunk by chunk. Each
+// chunk may be read in a different View (pair of snapshots). A difference is confirmed once it has
+// been seen in two views. The zero value starts with the first table.
 type Comparison struct {
 	// Only, if set, limits the comparison to some of the tables.
 	Only func(table.Name) bool
-	// Rows and Tables count the rows and tables compared so far. About is the estimated total
-	// number of rows.
+	// Rows and Tables count the rows and tables compared so far. The field About is the estimated
+	// total number of rows.
 	Rows, About, Tables int64
-	// Differ holds the chunks that differ. The comparison ends early at MaxDiffer.
+	// Differ holds the chunks that differ. The comparison ends early once there are MaxDiffer such
+	// chunks.
 	Differ []Difference
 	// Skipped are tables that cannot be compared, with the reasons.
 	Skipped []string
 
 	remaining []catalog.TableStatus
 	listed    bool
-	cursor    table.Range // the rest of remaining[0]
+	cursor    table.Range // the key range of the current table, remaining[0], that is still to be compared
 	failures  int         // consecutive failures at this cursor
 }
 
 // Difference describes a chunk that differs.
 type Difference struct {
 	Table table.Name
-	// Rows counts the rows that differ, and Keys holds the primary keys of some of them. What
-	// describes a missing table or column.
+	// Rows counts the rows that differ, and Keys holds the primary keys of some of those rows. If a
+	// table or column is missing, the field What describes it.
 	Rows int
 	Keys []string
 	What string
@@ -63,11 +64,12 @@ type Difference struct {
 const (
 	// MaxDiffer is the number of differing chunks that ends a comparison.
 	MaxDiffer = 20
-	// maxKeys limits the rows named for a chunk, and maxKeyText the length of each value.
+	// maxKeys limits how many differing rows are listed for a chunk. maxKeyText limits the length
+	// of each listed key value.
 	maxKeys, maxKeyText = 5, 40
-	// maxCompared limits the rows of a chunk.
+	// maxCompared is the maximum number of rows in a compared chunk.
 	maxCompared = 10_000
-	// maxCompareFailures is the number of attempts at one chunk.
+	// maxCompareFailures is the maximum number of attempts to compare one chunk.
 	maxCompareFailures = 3
 )
 
@@ -104,7 +106,7 @@ func (d Difference) Report() api.RowDifference {
 // String formats the difference as Report does.
 func (d Difference) String() string { return d.Report().String() }
 
-// Recheck compares the differing chunks in a new view.
+// Recheck compares the chunks that differed again, in a new pair of snapshots.
 func (c *Comparison) Recheck(ctx context.Context, v View) error {
 	var still []Difference
 	for _, d := range c.Differ {
@@ -113,7 +115,7 @@ func (c *Comparison) Recheck(ctx context.Context, v View) error {
 			return err
 		}
 		if !hasAll(source.definition.Columns, d.task.chunk.Key) {
-			continue // dropped or replaced; the next comparison covers it
+			continue // the table was dropped or replaced; the next comparison covers it
 		}
 		var now Difference
 		err = v.use(ctx, d.Table, func(ctx context.Context) (err error) {
@@ -121,7 +123,7 @@ func (c *Comparison) Recheck(ctx context.Context, v View) error {
 			return err
 		})
 		if wire.IsServerError(err) {
-			still = append(still, d) // altered since the snapshot
+			still = append(still, d) // the table was altered after the snapshot, so keep the earlier result
 			continue
 		}
 		if err != nil {
@@ -146,8 +148,8 @@ func hasAll(columns []table.Column, key []string) bool {
 	return len(columns) > 0
 }
 
-// Next compares the next chunk, and returns its row count and whether more follow. After an error it
-// must be called with a new view.
+// Next compares the next chunk. It returns the chunk's row count, and whether more chunks follow.
+// After an error, the next call must pass a new View.
 func (c *Comparison) Next(ctx context.Context, v View) (rows int64, more bool, err error) {
 	if !c.listed {
 		if err := c.List(ctx, v); err != nil {
@@ -172,7 +174,8 @@ func (c *Comparison) Next(ctx context.Context, v View) (rows int64, more bool, e
 	return rows, len(c.remaining) > 0, err
 }
 
-// List finds the tables and sets About. Next calls it if necessary.
+// List finds the tables to compare, and stores their estimated row count in c.About. Next calls it
+// if necessary.
 func (c *Comparison) List(ctx context.Context, v View) (err error) {
 	if c.remaining, err = v.Source.sizes(ctx, v.There); err != nil {
 		return err
@@ -264,7 +267,7 @@ func (t task) missingOnReplica(ctx context.Context, replica *sql.Conn) (string, 
 	return "", nil
 }
 
-// use is Reader.use for both servers.
+// use calls f, and then releases the table's metadata lock on both servers; see Reader.use.
 func (v View) use(ctx context.Context, t table.Name, f func(context.Context) error) error {
 	err := v.There.use(ctx, t, f)
 	return cmp.Or(err, releaseTables(ctx, v.Here))
@@ -277,7 +280,7 @@ func (t task) diffRows(ctx context.Context, v View) (Difference, error) {
 	if d.What, err = t.missingOnReplica(ctx, v.Here); err != nil || d.What != "" {
 		return d, err
 	}
-	left := map[table.Digest]int{} // rows on the source server minus rows on the replica
+	left := map[table.Digest]int{} // for each row digest, its count on the source server minus its count on the replica
 	keys := map[table.Digest]string{}
 	for side, conn := range []*sql.Conn{v.There.Conn, v.Here} {
 		err := t.definition.Digests(ctx, conn, t.chunk.Filter(), func(row table.Row, sum table.Digest) {
@@ -296,7 +299,8 @@ func (t task) diffRows(ctx context.Context, v View) (Difference, error) {
 	return d, nil
 }
 
-// count sets Rows and Keys from the unmatched rows. A changed row is unmatched on both servers.
+// count sets d.Rows and d.Keys from the rows that have no match on the other server. A changed row
+// appears as an unmatched row on both servers.
 func (d *Difference) count(left map[table.Digest]int, keys map[table.Digest]string) {
 	there, here := 0, 0
 	for _, n := range left {

@@ -61,7 +61,7 @@ func TestComparisonReportsConfirmedDifferences(t *testing.T) {
 	if len(c.Confirmed()) > 0 || !c.HasUnconfirmed() {
 		t.Errorf("after one pass: %+v", c.Confirmed())
 	}
-	run(t, to.db, "UPDATE shop.many SET v = 10987 / 7 WHERE a = 10987") // simulates a change that arrived late
+	run(t, to.db, "UPDATE shop.many SET v = 10987 / 7 WHERE a = 10987") // simulates a replicated change that arrives late
 	if err := c.Recheck(testContext(t), view()); err != nil {
 		t.Fatal(err)
 	}

@@ -20,7 +20,8 @@ type Options struct {
 	Workers int
 	// Verify compares all rows by checksum after they are written.
 	Verify bool
-	// LeaveOut continues without the views and stored programs that the cluster rejects.
+	// LeaveOut lets the copy continue without the views and stored programs that the cluster
+	// rejects.
 	LeaveOut bool
 	// OnProgress receives the progress every second.
 	OnProgress func(Progress)
@@ -31,7 +32,7 @@ type Options struct {
 // Progress is the state of a running copy.
 type Progress struct {
 	Rows, About int64 // rows in the cluster so far, and the estimated total
-	Bytes       int64 // written so far
+	Bytes       int64 // bytes written so far
 	Round       int
 }
 
@@ -40,12 +41,14 @@ type Result struct {
 	Position Position `json:"position"`
 	Tables   int      `json:"tables"`
 	Rows     int64    `json:"rows"`
-	// Same counts the rows that an earlier run or round had already copied.
+	// Same counts the rows that were not written again, because an earlier run or round had already
+	// copied them.
 	Same int64 `json:"same_rows"`
-	// WritePause is the longest time that writes on the source server were paused for a snapshot
-	// that was used.
+	// WritePause is the longest time for which writes on the source server were paused to start a
+	// snapshot. Failed attempts at a snapshot are not counted.
 	WritePause time.Duration `json:"-"`
-	// Generated reports that a table has stored generated columns, which each member computes itself.
+	// Generated is true if any table has stored generated columns, whose values each member
+	// computes itself.
 	Generated bool `json:"-"`
 	// Locked lists the accounts that need a new password, and LeftOut the objects that the cluster
 	// rejected.
@@ -68,10 +71,10 @@ type copier struct {
 	main          *reconnect.Session
 	creator       *objectCreator
 	done          counter
-	estimatedRows int64 // total of all tables
+	estimatedRows int64 // estimated number of rows in all tables
 	tables        []catalog.TableStatus
 	round         int
-	unstable      int // rounds in which a nontransactional table changed
+	unstable      int // number of rounds in which a nontransactional table changed
 	res           Result
 }
 
@@ -91,7 +94,7 @@ func Copy(ctx context.Context, source *Source, to *Cluster, o Options) (Result, 
 	for c.round = 1; ; c.round++ {
 		err := c.runRound(ctx)
 		if err != nil && ctx.Err() != nil {
-			return c.res, context.Cause(ctx) // the cancellation caused err
+			return c.res, context.Cause(ctx) // err is only a consequence of the cancellation
 		}
 		if !isSnapshotLost(err) || c.round == maxRounds {
 			return c.res, err
@@ -103,7 +106,8 @@ func Copy(ctx context.Context, source *Source, to *Cluster, o Options) (Result, 
 	}
 }
 
-// begin returns the record to resume. It refuses the record of another source server.
+// begin returns the import record with which the copy starts or resumes. It fails if the cluster
+// has a record of an import from another source server.
 func (c *copier) begin(ctx context.Context) (*Record, error) {
 	check := c.to.session("check")
 	defer check.Close()
@@ -126,7 +130,7 @@ func (c *copier) begin(ctx context.Context) (*Record, error) {
 	return r, r.write(ctx, c.main)
 }
 
-// runRound runs one round.
+// runRound runs one round of the copy, which uses a single snapshot of the source server.
 func (c *copier) runRound(ctx context.Context) error {
 	before, err := c.readUnversioned(ctx)
 	if err != nil {
@@ -155,7 +159,7 @@ func (c *copier) runRound(ctx context.Context) error {
 		return rejected(c.creator.failed, rejectedObjectsHint)
 	}
 	err = c.copyRows(ctx, s)
-	s.close() // the source server can purge old row versions again
+	s.close() // close early, so that the source server can purge old row versions again
 	if err == nil {
 		err = c.verifyUnversioned(ctx, before)
 	}
@@ -169,8 +173,8 @@ func (c *copier) runRound(ctx context.Context) error {
 	return c.finish(ctx, all, s.at)
 }
 
-// lostIfTransient wraps a transient error of the source server, such as a restart, so that the copy
-// starts another round.
+// lostIfTransient turns a transient error of the source server, such as a restart, into a
+// snapshotLostError, so that the copy starts another round.
 func lostIfTransient(err error) error {
 	if isTransient(err) && !errors.Is(err, errUnreadable) && !errors.Is(err, errBusy) {
 		return &snapshotLostError{err}
@@ -178,9 +182,9 @@ func lostIfTransient(err error) error {
 	return err
 }
 
-// lostIfAltered wraps an error that DDL since the snapshot may have caused, so that the copy starts
-// another round. A snapshot survives DDL that does not rebuild the table, such as renaming a
-// column.
+// lostIfAltered turns an error into a snapshotLostError if DDL after the start of the snapshot may
+// have caused it, so that the copy starts another round. This is needed because DDL that does not
+// rebuild the table, such as renaming a column, does not invalidate the snapshot itself.
 func (c *copier) lostIfAltered(ctx context.Context, tables []Object, failure error) error {
 	if !isSnapshotLost(failure) {
 		if now, err := c.source.definitions(ctx); err == nil && checksumAll(byKind(now, catalog.Table)) != checksumAll(tables) {
@@ -221,7 +225,8 @@ func (c *copier) snapshotWithDefinitions(ctx context.Context) ([]Object, *snapsh
 	return nil, nil, hint.Add(errors.New("definitions on the source server keep changing"), "wait until the DDL has ended, then run the same command again")
 }
 
-// finish creates the objects that must follow the rows, and records the binary log position.
+// finish creates the objects that can be created only after the rows are copied, and records the
+// binary log position.
 func (c *copier) finish(ctx context.Context, all []Object, at Position) error {
 	if err := c.creator.advanceCounters(ctx, byKind(all, catalog.Table)); err != nil {
 		return err

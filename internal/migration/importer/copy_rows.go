@@ -17,16 +17,18 @@ import (
 )
 
 const (
-	// A chunk has between minChunkRows and maxChunkRows rows, and about chunkBytes.
+	// A chunk holds about chunkBytes bytes, but at least minChunkRows and at most maxChunkRows
+	// rows.
 	minChunkRows, maxChunkRows = 500, 50_000
 	chunkBytes                 = 8 << 20
-	// resumeChunkRows limits the chunks of a table that has rows in the cluster, where one changed row
-	// causes a whole chunk to be copied again.
+	// resumeChunkRows is the maximum number of rows in a chunk if the cluster already has rows of
+	// the table. Such chunks are smaller, because one changed row causes the whole chunk to be
+	// copied again.
 	resumeChunkRows = 2000
 )
 
-// copyRows copies the rows of all tables. One reader splits the tables into chunks while the others
-// copy them. If there is only one reader, it splits first and copies afterward.
+// copyRows copies the rows of all tables. One reader splits the tables into chunks while the other
+// readers copy the chunks. If there is only one reader, it splits first and copies afterward.
 func (c *copier) copyRows(ctx context.Context, s *snapshot) error {
 	divide := func(ctx context.Context, emit func(task) error) error { return c.splitTables(ctx, s.readers[0], emit) }
 	readers := s.readers[1:]
@@ -96,8 +98,8 @@ func (c *copier) reportProgress() (stop func()) {
 	return func() { close(done); <-ended }
 }
 
-// sizes lists the selected tables in copy order: first those that a snapshot does not cover, then
-// by descending size.
+// sizes lists the selected tables in copy order. Tables that a snapshot does not cover (non-InnoDB
+// tables) come first, and the rest follow by descending size.
 func (o *Source) sizes(ctx context.Context, from table.Queryer) ([]catalog.TableStatus, error) {
 	tables, err := o.tables(ctx, from)
 	slices.SortStableFunc(tables, func(a, b catalog.TableStatus) int {
@@ -176,7 +178,7 @@ func (c *copier) splitTables(ctx context.Context, from *Reader, emit func(task) 
 	return nil
 }
 
-// chunkRows returns the number of rows in a chunk, given their average length.
+// chunkRows returns how many rows a chunk should have, given the average row length.
 func chunkRows(length, limit int64) int {
 	return int(min(max(chunkBytes/max(length, 1), minChunkRows), limit))
 }

@@ -198,7 +198,8 @@ func TestInterruptedCopyResumesConsistently(t *testing.T) {
 	}
 }
 
-// transfers moves amounts between the tables of a bank until it is stopped.
+// transfers moves money between the tables of a test bank in the background, until the returned
+// function is called.
 func transfers(t *testing.T, db *sql.DB) (stop func()) {
 	ctx, cancel := context.WithCancel(testContext(t))
 	rng := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
@@ -241,7 +242,7 @@ func runInterruptedCopy(t *testing.T, from *Source, to *Cluster, interrupt func(
 	ended := make(chan error, 1)
 	go func() {
 		o := testOptions(t)
-		o.Workers = 2 // each gets one of the first two chunks
+		o.Workers = 2 // each worker gets one of the first two chunks
 		_, err := Copy(ctx, from, to, o)
 		ended <- err
 	}()
@@ -254,8 +255,8 @@ func runInterruptedCopy(t *testing.T, from *Source, to *Cluster, interrupt func(
 	}
 }
 
-// A running copy does not block DDL on a table that it has already read, and is complete in the
-// end.
+// A running copy does not block DDL on a table that it has already read, and the finished copy is
+// still complete.
 func TestCopyDoesNotBlockDDLOnSource(t *testing.T) {
 	t.Parallel()
 	old := startSource(t)

@@ -13,13 +13,16 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// A snapshot covers only InnoDB tables. Any other table is read once before the snapshot starts. If
-// its copy, which is made afterward, has the same rows, those are the rows at the snapshot's position.
+// A snapshot covers only InnoDB tables. Each other table is therefore read twice: once before the
+// snapshot starts, and again when it is copied. If both reads return the same rows, the table also
+// had these rows at the snapshot's position.
 
-// maxUnstableRounds is the number of rounds in which such a table may change.
+// maxUnstableRounds is the number of rounds in which a non-InnoDB table may change before the copy
+// fails.
 const maxUnstableRounds = 5
 
-// unversioned is a table outside InnoDB, with the sum of its rows' digests.
+// unversioned is a non-InnoDB table, which snapshots do not cover, together with the sum of its row
+// digests.
 type unversioned struct {
 	*sourceTable
 	digest table.Digest
@@ -30,7 +33,7 @@ func (c *copier) readUnversioned(ctx context.Context) ([]unversioned, error) {
 	if tables = slices.DeleteFunc(tables, catalog.TableStatus.IsInnoDB); err != nil || len(tables) == 0 {
 		return nil, err
 	}
-	s, err := c.source.awaitSnapshot(ctx, 1, c.o.OnMessage) // needed for its watchdog, because a SELECT locks such a table
+	s, err := c.source.awaitSnapshot(ctx, 1, c.o.OnMessage) // the snapshot is needed only for its watchdog, because a SELECT locks a non-InnoDB table
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +59,8 @@ func (c *copier) readUnversioned(ctx context.Context) ([]unversioned, error) {
 	return all, nil
 }
 
-// verifyUnversioned checks that the cluster has the rows that these tables had before the snapshot.
+// verifyUnversioned checks that the cluster's copies of the non-InnoDB tables have the rows that
+// were read before the snapshot started.
 func (c *copier) verifyUnversioned(ctx context.Context, before []unversioned) error {
 	var changed []string
 	for _, t := range c.tables {

@@ -24,11 +24,12 @@ type objectCreator struct {
 	failed []string
 }
 
-// creationOrder lists the kinds so that an object depends only on its own kind or earlier ones.
+// creationOrder lists the kinds of objects in the order of their creation. An object depends only
+// on objects of the same kind or of an earlier kind.
 var creationOrder = []catalog.Kind{catalog.Schema, catalog.Table, catalog.Function, catalog.Procedure, catalog.View, catalog.Event}
 
-// prepare creates everything except triggers and accounts, which follow the rows. It finds all
-// rejected definitions before a row is copied.
+// prepare creates all objects except triggers and accounts, which are created after the rows are
+// copied. It detects every definition that the cluster rejects before any row is copied.
 func (m *objectCreator) prepare(ctx context.Context, all []Object) error {
 	if err := m.removeStale(ctx, all); err != nil {
 		return err
@@ -44,8 +45,8 @@ func (m *objectCreator) prepare(ctx context.Context, all []Object) error {
 	return m.tryTriggers(ctx, byKind(all, catalog.Trigger))
 }
 
-// removeStale drops all triggers of an earlier round, and its objects that no longer exist on the
-// source server or are no longer selected.
+// removeStale cleans up after an earlier round. It drops all triggers that the round created, and
+// any other object that no longer exists on the source server or is no longer selected.
 func (m *objectCreator) removeStale(ctx context.Context, all []Object) error {
 	keep := map[catalog.ID]bool{}
 	for _, o := range all {
@@ -73,7 +74,8 @@ func (m *objectCreator) removeAll(ctx context.Context, all []catalog.ID) error {
 	return nil
 }
 
-// remove drops an object, except a schema that contains objects which no import has created.
+// remove drops an object. A schema is kept if it contains objects that were not created by an
+// import.
 func (m *objectCreator) remove(ctx context.Context, p catalog.ID) error {
 	return m.to.Retry(ctx, "remove "+p.String(), func(conn *sql.Conn) error {
 		if p.Kind == catalog.Schema {
@@ -134,7 +136,7 @@ func (m *objectCreator) create(ctx context.Context, o Object) error {
 		return m.record.put(ctx, conn, p, sum)
 	})
 	if err != nil && !isTransient(err) {
-		m.to.Close() // the session may still have the object's settings
+		m.to.Close() // discard the session, which may still have the object's session settings
 	}
 	return err
 }
@@ -184,7 +186,8 @@ func replace(ctx context.Context, conn *sql.Conn, o Object) error {
 	return nil
 }
 
-// tryTriggers finds the triggers that the cluster rejects. None may exist while rows are copied.
+// tryTriggers creates the triggers to find out which ones the cluster rejects, and then drops them
+// again, because no trigger may exist while rows are copied.
 func (m *objectCreator) tryTriggers(ctx context.Context, triggers []Object) error {
 	if err := m.createObjects(ctx, triggers); err != nil {
 		return err
@@ -197,9 +200,9 @@ func (m *objectCreator) tryTriggers(ctx context.Context, triggers []Object) erro
 	return nil
 }
 
-// advanceCounters sets the tables' AUTO_INCREMENT values to those of the source server. A table
-// created in an earlier round has an older value, and copying the rows does not account for deleted
-// rows.
+// advanceCounters copies each table's AUTO_INCREMENT value from the source server. The cluster's
+// value can be too low: the table may have been created in an earlier round, and copying the rows
+// does not account for deleted rows.
 func (m *objectCreator) advanceCounters(ctx context.Context, tables []Object) error {
 	for _, t := range tables {
 		next := autoIncrement(t).At(2).Text

@@ -22,10 +22,12 @@ import (
 // definition.
 type Object = catalog.Object
 
-// kindAccount is the kind of an account. Its Schema is the host.
+// kindAccount is the kind of an Object that represents an account. Its Schema field holds the
+// account's host.
 const kindAccount catalog.Kind = "account"
 
-// checksum identifies a definition. Inserting rows does not change it.
+// checksum returns a hash of an object's definition. Inserting rows into a table does not change
+// the hash.
 func checksum(o Object) string {
 	if o.Kind == catalog.Table {
 		o.Text = withoutAutoIncrement(o)
@@ -59,7 +61,8 @@ func (o *Source) definitions(ctx context.Context) ([]Object, error) {
 	return append(all, accounts...), err
 }
 
-// objects reads the selected schemas and their contents. It also lists unreadable objects and why.
+// objects reads the selected schemas and their contents. It also returns the objects that could not
+// be read, each with the reason.
 func (o *Source) objects(ctx context.Context, conn *sql.Conn) (all []Object, unreadable []string, err error) {
 	if all, err = o.schemas(ctx, conn); err != nil {
 		return nil, nil, err
@@ -100,19 +103,21 @@ func (o *Source) schemas(ctx context.Context, conn *sql.Conn) ([]Object, error) 
 
 func schemaID(name string) catalog.ID { return catalog.ID{Kind: catalog.Schema, Name: name} }
 
-// selects reports whether a table or view is migrated. With an empty name, it reports this for the
-// schema itself, its routines and its events.
+// selects reports whether a table or view is migrated. If name is empty, it reports whether the
+// schema itself, including its routines and events, is migrated.
 func (o *Source) selects(schema, name string) bool {
 	return !isScratch(schema) && o.Filter.Schema(schema) && (name == "" || o.Filter.Table(schema, name))
 }
 
-// listSelected returns the rows of a query whose first two columns name a selected table.
+// listSelected runs a query whose first two columns are a schema and a table name, and returns only
+// the rows for selected tables.
 func (o *Source) listSelected(ctx context.Context, db table.Queryer, query string) ([][]string, error) {
 	rows, err := table.Strings(ctx, db, query)
 	return slices.DeleteFunc(rows, func(r []string) bool { return !o.selects(r[0], r[1]) }), err
 }
 
-// listObjects lists the objects in the schemas of a server. See Source.selects for the predicate.
+// listObjects lists the objects in the schemas of a server. The selects function filters them, and
+// takes the same arguments as Source.selects.
 func listObjects(ctx context.Context, db table.Queryer, selects func(schema, name string) bool) (all []catalog.ID, err error) {
 	entries, err := catalog.List(ctx, db, migrated, catalog.Contents...)
 	for _, e := range entries {
@@ -143,7 +148,7 @@ func byKind(all []Object, kinds ...catalog.Kind) []Object {
 	return slices.DeleteFunc(slices.Clone(all), func(o Object) bool { return !slices.Contains(kinds, o.Kind) })
 }
 
-// checksumAll identifies a list of definitions.
+// checksumAll returns one hash for a list of definitions.
 func checksumAll(all []Object) string {
 	h := sha256.New()
 	for _, o := range all {

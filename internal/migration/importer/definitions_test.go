@@ -10,7 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 )
 
-// lossy are definitions that SHOW CREATE prints inexactly, or in a form that later versions reject.
+// lossy holds statements that create objects which are hard to copy: SHOW CREATE prints them
+// inexactly, or in a form that later MySQL versions reject.
 var lossy = []string{
 	"CREATE DATABASE app CHARSET utf8mb4", "USE app",
 	`CREATE TABLE defaults (id INT AUTO_INCREMENT PRIMARY KEY, mask BINARY(4) NOT NULL DEFAULT x'ffffff00', quote VARBINARY(4) DEFAULT x'e2275c0a',
@@ -32,7 +33,7 @@ var lossy = []string{
 	"CREATE EVENT other.`e\xe9` ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' COMMENT '\xe9' DO SET @s = '\xe9'", "SET NAMES utf8mb4",
 }
 
-func TestDefinitionsOfOlderServers(t *testing.T) {
+func TestDefinitionsAreCopiedFromOlderMySQLVersions(t *testing.T) {
 	t.Parallel()
 	config, _ := newCluster(t)
 	for _, series := range []string{"5.7", "8.0"} {
@@ -113,7 +114,7 @@ func checkFilter(t *testing.T, from *Source, to *Cluster) {
 		}
 	}
 	from.Select(filter.Filter{Include: []string{"app"}, Exclude: []string{"*.a", "app.count*"}})
-	mustCopy(t, from, to) // resumes a copy of everything
+	mustCopy(t, from, to) // resumes an earlier, unfiltered copy
 	places, err := listObjects(testContext(t), to.db, func(string, string) bool { return true })
 	want := []catalog.ID{
 		{Kind: catalog.Table, Schema: "app", Name: "defaults"}, {Kind: catalog.Table, Schema: "app", Name: "heap"},
@@ -125,7 +126,8 @@ func checkFilter(t *testing.T, from *Source, to *Cluster) {
 	}
 }
 
-// checkUnversioned changes a MEMORY table after the snapshot has started.
+// checkUnversioned verifies that the copy detects a change to a MEMORY table, which snapshots do
+// not cover.
 func checkUnversioned(t *testing.T, old *sourceServer, from *Source, to *Cluster) {
 	ctx := testContext(t)
 	c := &copier{o: testOptions(t), source: from, to: to, main: to.session("test"), unstable: maxUnstableRounds}
@@ -180,7 +182,8 @@ func checkValues(t *testing.T, old *sourceServer, from *Source, to *Cluster) {
 	}
 }
 
-// checkPrediction compares the findings with the errors of the import.
+// checkPrediction verifies that Check reports the same rejected definitions that make the import
+// fail.
 func checkPrediction(t *testing.T, old *sourceServer, from *Source, to *Cluster) {
 	run(t, old.db, "CREATE TABLE app.wide (a INT, id INT AUTO_INCREMENT, PRIMARY KEY (a, id)) ENGINE = MyISAM",
 		"CREATE VIEW other.on_wide AS SELECT a FROM app.wide",

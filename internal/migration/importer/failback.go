@@ -8,11 +8,12 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// RecordSchema holds the record of an import in the cluster.
+// RecordSchema is the name of the schema in the cluster that holds the record of an import.
 const RecordSchema = recordSchema
 
-// CreateReplicaAccount creates an account that may only read the cluster's binary log, or changes its
-// password. It returns the end position of that log after the change.
+// CreateReplicaAccount creates an account that may only read the cluster's binary log. If the
+// account exists, its password is changed. It returns the end position of the binary log after the
+// change.
 func (c *Cluster) CreateReplicaAccount(ctx context.Context, user, password string) (end Position, err error) {
 	for _, s := range []struct {
 		text string

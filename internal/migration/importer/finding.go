@@ -12,7 +12,8 @@ const (
 	Note    Severity = "note"    // for information
 )
 
-// AcceptLeftOut names the finding about views and stored programs that cannot be copied.
+// AcceptLeftOut is the name of the finding that lists the views and stored programs that cannot be
+// copied.
 const AcceptLeftOut = "left_out"
 
 // Finding is a property of the source server that affects the migration.
@@ -37,8 +38,8 @@ type Report struct {
 	Version string `json:"version"`
 	Schemas int    `json:"schemas"`
 	Tables  int    `json:"tables"`
-	Rows    int64  `json:"rows"`  // estimated
-	Bytes   int64  `json:"bytes"` // with indexes
+	Rows    int64  `json:"rows"`  // estimated row count
+	Bytes   int64  `json:"bytes"` // size of the data, including indexes
 	// Series is the recommended MySQL series for the cluster, such as "8.4".
 	Series string `json:"recommended_series,omitempty"`
 	// Findings are sorted by descending severity.

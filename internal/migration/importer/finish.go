@@ -13,8 +13,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// Finish completes a copy without subsequent replication: it enables the events that run on the
-// source, and calls Forget.
+// Finish completes an import that only copies and does not replicate. It enables the events that
+// are running on the source, and then calls Forget.
 func Finish(ctx context.Context, c *Cluster) error {
 	r, err := c.ReadRecord(ctx)
 	if err != nil || r == nil {
@@ -27,8 +27,8 @@ func Finish(ctx context.Context, c *Cluster) error {
 	return Forget(ctx, c)
 }
 
-// Forget removes the record of an import and its marks on accounts after the cut-over. It is
-// idempotent.
+// Forget removes the import's record from the cluster after the cut-over, along with the marks that
+// the import put on accounts. It is idempotent.
 func Forget(ctx context.Context, c *Cluster) error {
 	s := c.session("0")
 	defer s.Close()
@@ -41,7 +41,8 @@ func removeRecord(ctx context.Context, s *reconnect.Session) error {
 		if err != nil {
 			return err
 		}
-		// Even a DROP DATABASE without effect is logged, and replicas of the cluster would get it.
+		// Check that the schema exists first. MySQL logs a DROP DATABASE even if it has no effect,
+		// and replicas of the cluster would receive it.
 		if collation, err := catalog.SchemaCollation(ctx, conn, recordSchema); err != nil {
 			return err
 		} else if collation != "" {

@@ -11,26 +11,29 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// Secondary indexes of large tables are created after the rows, when the server can sort them once.
-// Unique keys and foreign keys exist from the start.
+// The secondary indexes of large tables are created after the rows are copied, so that the server
+// can build each index with a single sort. Unique keys and foreign keys are created with the table.
 
 const (
 	// deferIndexesRows is the row count from which deferring the indexes is worthwhile.
 	deferIndexesRows = 50_000
-	// withoutIndexes marks, in the record, a table whose indexes are still missing.
+	// withoutIndexes is the marker in the import's record for a table whose deferred indexes have
+	// not been created yet.
 	withoutIndexes = "rows:"
-	// errDuplicateKey is the error for an index that exists.
+	// errDuplicateKey is the MySQL error for creating an index that already exists.
 	errDuplicateKey = 1061
 )
 
-// splitIndexes removes the indexes that can be created later from the output of SHOW CREATE TABLE.
+// splitIndexes splits the output of SHOW CREATE TABLE into the indexes that can be created later
+// and the rest of the definition.
 func splitIndexes(text string) (rest string, indexes []string) {
 	s, e := sqltext.Tokenize(text, sqltext.Mode{}), sqltext.Editor{Text: text}
 	s = s.From(s.Find(0, "(") + 1)
 	s = s[:s.Find(0, ")")+1]
 	var firstKeyColumn, autoIncrement string
 	for previous, n := 0, s.Find(0, ",", ")"); n > 0; n = s.Find(0, ",", ")") {
-		// An element extends to its separator, since it can end in an executable comment.
+		// A column or index definition extends up to its separator, not just to its last token,
+		// because it can end in an executable comment.
 		element, end := s[:n], len(strings.TrimSuffix(text[:s[n].From], "\n"))
 		switch {
 		case element.Is(0, "constraint"):
@@ -46,7 +49,7 @@ func splitIndexes(text string) (rest string, indexes []string) {
 		previous, s = end, s[n+1:]
 	}
 	if firstKeyColumn == "" || autoIncrement != "" && autoIncrement != firstKeyColumn {
-		return text, nil // an AUTO_INCREMENT column needs its index at once
+		return text, nil // defer nothing, because an AUTO_INCREMENT column needs its index when the table is created
 	}
 	return e.String(), indexes
 }

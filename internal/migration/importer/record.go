@@ -14,7 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// recordSchema holds the Record in the cluster until the import ends.
+// recordSchema is the schema in the cluster that holds the Record until the import ends.
 const recordSchema = "phxsql_import"
 
 const (
@@ -34,8 +34,9 @@ type Record struct {
 	Position *Position `json:"position,omitempty"`
 	// Events lists the events to enable after a copy without subsequent replication.
 	Events []string `json:"events,omitempty"`
-	// Kept lists the objects in the cluster that did not belong to the import when the copy
-	// completed. It is nil before that, after Adopt, and in the records of earlier releases.
+	// Kept lists the cluster's objects that did not belong to the import when the copy completed.
+	// It is nil until the copy completes, after a call of Adopt, and in records written by earlier
+	// releases.
 	Kept []string `json:"kept"`
 	// created holds the checksum of each created definition, or "" if the definition is unknown.
 	created map[catalog.ID]string
@@ -65,7 +66,8 @@ func (c *Cluster) ReadRecord(ctx context.Context) (*Record, error) {
 	return r, nil
 }
 
-// recordTables create the record. Names are case-sensitive.
+// recordTables are the statements that create the schema and tables for the record. Object names in
+// these tables are case-sensitive.
 var recordTables = []string{
 	"CREATE DATABASE IF NOT EXISTS " + recordSchema,
 	"CREATE TABLE IF NOT EXISTS " + recordSchema +
@@ -73,7 +75,7 @@ var recordTables = []string{
 	"CREATE TABLE IF NOT EXISTS " + recordSchema + ".state (id INT PRIMARY KEY, v LONGTEXT NOT NULL) COLLATE utf8mb4_bin",
 }
 
-// write stores the record, except for the created map.
+// write stores the record in the cluster, except for the field r.created.
 func (r *Record) write(ctx context.Context, s *reconnect.Session) error {
 	text, err := json.Marshal(r)
 	if err != nil {
@@ -114,8 +116,8 @@ func dropStatement(p catalog.ID) string {
 	return p.Drop()
 }
 
-// foreign lists the objects in the cluster that no import has created. Those with the same name as
-// a source object are returned in taken, and the rest in others.
+// foreign lists the cluster's objects that were not created by an import. The first result holds
+// the objects whose names collide with a source object, and the second holds the rest.
 func (r *Record) foreign(ctx context.Context, cluster table.Queryer, source []Object) (taken, others []string, err error) {
 	wanted := map[catalog.ID]bool{}
 	for _, o := range source {
@@ -134,8 +136,8 @@ func (r *Record) foreign(ctx context.Context, cluster table.Queryer, source []Ob
 	return taken, others, err
 }
 
-// NotImported returns, by schema, the names of the objects on a member's server that the initial copy
-// has not created. It returns none if there is no record of a copy.
+// NotImported lists the objects on a member's server that the initial copy did not create, by
+// schema. The result is empty if there is no record of a copy.
 func NotImported(ctx context.Context, server table.Queryer) (map[string][]string, error) {
 	rows, err := table.Strings(ctx, server, "SELECT kind, sch, name FROM "+recordSchema+".objects")
 	if wire.HasCode(err, errUnknownTable, errUnknownSchema) {

@@ -10,9 +10,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// Adopt updates the record with the objects that replication has created and dropped since the copy,
-// so that another import can reuse them and Remove drops them. It must be called right after
-// replication is aborted, before clients create objects.
+// Adopt updates the record with the objects that replication has created and dropped since the
+// copy. Another import can then reuse the created objects, and Remove drops them. Adopt must be
+// called right after replication is aborted, before clients create objects.
 func Adopt(ctx context.Context, c *Cluster) error {
 	r, err := c.ReadRecord(ctx)
 	if err != nil || r == nil || r.Kept == nil {
@@ -44,7 +44,8 @@ func Adopt(ctx context.Context, c *Cluster) error {
 // keptKey identifies an object in Record.Kept.
 func keptKey(p catalog.ID) string { return fmt.Sprintf("%s %q.%q", p.Kind, p.Schema, p.Name) }
 
-// changes compares the record with the cluster's schemas and their contents.
+// changes compares the record with the cluster. It returns the objects that exist but are not
+// recorded, and the objects that are recorded but no longer exist.
 func (r *Record) changes(ctx context.Context, cluster table.Queryer) (unrecorded, missing []catalog.ID, err error) {
 	places, err := listObjects(ctx, cluster, func(string, string) bool { return true })
 	if err != nil {

@@ -18,7 +18,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// batchBytes is the approximate size of a transaction. A larger row gets its own.
+// batchBytes is the approximate size of a transaction that writes copied rows. A larger row is
+// written in a transaction by itself.
 const batchBytes = 4 << 20
 
 // errNoLocalData means that LOAD DATA LOCAL is disabled.
@@ -34,12 +35,13 @@ func (e *snapshotLostError) Unwrap() error { return e.error }
 type sourceTable struct {
 	Table      table.Name
 	definition table.Definition // on the source server
-	fresh      bool             // the cluster had no rows of it when the round began
+	fresh      bool             // true if the table was empty in the cluster when the round began
 	size       int              // approximate number of rows in a chunk
 	exclusive  sync.Mutex       // serializes the chunks of a table that must be reopened; see table.Group
 }
 
-// describe reads the definition of a table. It has no columns if the table does not exist.
+// describe reads the definition of a table. If the table does not exist, the returned definition
+// has no columns.
 func describe(ctx context.Context, s table.Session, name table.Name) (*sourceTable, error) {
 	d, err := table.Describe(ctx, s, name)
 	if errors.Is(err, table.ErrNotFound) {
@@ -52,7 +54,7 @@ func (t *sourceTable) String() string { return t.Table.String() }
 
 func (t *sourceTable) quoted() string { return t.definition.Name.Quoted() }
 
-// task is a chunk of a table.
+// task is one chunk of a table to copy or compare.
 type task struct {
 	*sourceTable
 	chunk table.Range
@@ -71,11 +73,11 @@ func (t task) chunkMatches(ctx context.Context, from, conn *sql.Conn) (same bool
 type chunkCopier struct {
 	from   *Reader
 	to     *reconnect.Session
-	reader string // name of the driver's reader handler that serves buf
+	reader string // name under which buf is registered with the driver for LOAD DATA LOCAL
 	buf    []byte
 	verify bool
 	done   *counter
-	rows   int64 // added to done by the current attempt at a chunk
+	rows   int64 // rows that the current attempt at a chunk has added to the totals in done
 }
 
 // counter holds the totals of all chunk copiers.
@@ -93,7 +95,7 @@ func (m *chunkCopier) close() {
 	m.to.Close()
 }
 
-// copy makes the cluster's rows of a chunk equal to those in the snapshot.
+// copy makes a chunk in the cluster identical to the same chunk in the source's snapshot.
 func (m *chunkCopier) copy(ctx context.Context, t task) error {
 	if t.definition.Divides() {
 		t.exclusive.Lock()
@@ -104,12 +106,13 @@ func (m *chunkCopier) copy(ctx context.Context, t task) error {
 	return m.to.Retry(ctx, "copy rows of "+t.String(), func(conn *sql.Conn) error {
 		m.done.rows.Add(-m.rows)
 		m.rows = 0
-		defer func() { clean = false }() // a failed attempt can leave rows
+		defer func() { clean = false }() // a failed attempt can leave rows behind in the cluster
 		return m.from.use(ctx, t.Table, func(ctx context.Context) error { return m.attempt(ctx, conn, t, clean) })
 	})
 }
 
-// attempt copies a chunk. If clean is true, the cluster is known to have none of its rows.
+// attempt makes one attempt to copy a chunk. If clean is true, the cluster is known to have no rows
+// in the chunk.
 func (m *chunkCopier) attempt(ctx context.Context, conn *sql.Conn, t task, clean bool) error {
 	if !clean {
 		same, rows, err := t.chunkMatches(ctx, m.from.Conn, conn)
@@ -147,8 +150,9 @@ func deleteChunk(ctx context.Context, conn *sql.Conn, t task) error {
 	return err
 }
 
-// writeRows copies the rows of a chunk in batches. If the cluster may have stored different values,
-// it returns the reason, and the caller must compare the rows.
+// writeRows copies the rows of a chunk in batches. If the cluster may have stored values that
+// differ from the source's, it returns a warning that says why. The caller must then compare the
+// rows.
 func (m *chunkCopier) writeRows(ctx context.Context, conn *sql.Conn, t task) (warning string, err error) {
 	b := &batch{copier: m, conn: conn, table: t.definition, format: t.definition.LoadFormat(), planner: table.NewPlanner(t.definition)}
 	if slices.ContainsFunc(t.definition.Columns, table.Column.HasAmbiguousMembers) {

@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// batch collects rows for the cluster. Most go into the chunk copier's buffer for LOAD DATA; rows
-// that its text format cannot represent are written with INSERT.
+// batch collects rows to write to the cluster. Most rows go into the chunk copier's buffer for LOAD
+// DATA. Rows that the LOAD DATA text format cannot represent are written with INSERT.
 type batch struct {
 	copier  *chunkCopier
 	conn    *sql.Conn
@@ -23,7 +23,7 @@ type batch struct {
 	buffered    int64 // rows in the chunk copier's buffer
 	inserts     []table.Row
 	insertBytes int
-	warning     string // see chunkCopier.writeRows
+	warning     string // why the cluster may have stored different values; see chunkCopier.writeRows
 }
 
 func (b *batch) add(ctx context.Context, row table.Row) error {
@@ -57,7 +57,8 @@ func (b *batch) flush(ctx context.Context) error {
 	return nil
 }
 
-// load writes the buffer. LOAD DATA LOCAL adjusts or skips what it cannot store, with a warning.
+// load writes the buffered rows with LOAD DATA LOCAL. That statement does not fail on values that
+// it cannot store: it adjusts or skips them, and issues a warning.
 func (b *batch) load(ctx context.Context) error {
 	if b.buffered == 0 {
 		return nil

@@ -21,8 +21,9 @@ func connect(t *testing.T, db *sql.DB) *sql.Conn {
 	return conn
 }
 
-// Imported rows have the row images of the source.
-func TestImportOfGeneratedTables(t *testing.T) {
+// Imported rows have the same binary log row images as the rows on the source. The tables are
+// generated randomly.
+func TestImportPreservesRowsOfRandomTables(t *testing.T) {
 	t.Parallel()
 	source, target := mysqltest.Start(t, mysqltest.Options{}), mysqltest.Start(t, mysqltest.Options{Args: []string{"--local-infile"}})
 	there, here := connect(t, source.DB), connect(t, target.DB)
@@ -40,7 +41,7 @@ func TestImportOfGeneratedTables(t *testing.T) {
 		if err := errors.Join(err, table.Exec(t.Context(), there, table.Settings, startSnapshot, setSavepoint)); err != nil {
 			t.Fatal(err)
 		}
-		for _, change := range []string{"DO 0", g.Changes("shop")[0]} { // a repeated copy finds the change
+		for _, change := range []string{"DO 0", g.Changes("shop")[0]} { // the second copy must detect and repair a changed row
 			tablegen.Exec(t, here, change)
 			if err := m.copy(t.Context(), task{sourceTable: described}); err != nil {
 				t.Fatal(err)
@@ -50,9 +51,9 @@ func TestImportOfGeneratedTables(t *testing.T) {
 	})
 }
 
-// Values that the LOAD DATA text format cannot represent are copied unchanged from every source
-// version, or the import fails.
-func TestImportOfTypedValues(t *testing.T) {
+// Some values cannot be represented in the LOAD DATA text format. For every source version, the
+// import must either copy them unchanged or fail.
+func TestImportCopiesTypedValuesExactlyOrFails(t *testing.T) {
 	t.Parallel()
 	old := startSource(t)
 	run(t, old.db, "CREATE DATABASE shop CHARSET utf8mb4", "SET time_zone = '+08:00'",

@@ -18,8 +18,9 @@ import (
 )
 
 // snapshot is a set of sessions that all see the source server at one binary log position. No lock
-// establishes that: the sessions start their transactions, and the server's state before and after
-// proves that nothing was committed meanwhile. A pause of the writers only makes that likely.
+// is used to achieve this. Instead, the sessions start their transactions, and the server's state
+// before and after must prove that nothing was committed in between. Pausing the writers only makes
+// such an attempt more likely to succeed.
 type snapshot struct {
 	readers    []*Reader
 	at         Position
@@ -38,7 +39,8 @@ func (s *snapshot) close() {
 }
 
 const (
-	// unpausedAttempts is the number of attempts, attemptInterval apart, before writers are paused.
+	// unpausedAttempts is how many attempts at a snapshot are made before the source's writers are
+	// paused. The delay between these attempts is attemptInterval.
 	unpausedAttempts = 10
 	attemptInterval  = 5 * time.Millisecond
 	// pauseInterval is the delay between two pauses of the writers. Attempts end after
@@ -50,7 +52,7 @@ const (
 // errBusy means that every attempt at a snapshot overlapped a commit.
 var errBusy = errors.New("the source server was committing transactions during every attempt at a consistent snapshot")
 
-// awaitSnapshot retries snapshot while the source server is too busy.
+// awaitSnapshot starts a snapshot, and retries while the source server is too busy.
 func (o *Source) awaitSnapshot(ctx context.Context, n int, notify func(string)) (*snapshot, error) {
 	for began := time.Now(); ; {
 		s, err := o.snapshot(ctx, n)
@@ -68,8 +70,8 @@ func (o *Source) awaitSnapshot(ctx context.Context, n int, notify func(string)) 
 	}
 }
 
-// snapshot starts a snapshot with n readers. Without a binary log nothing proves that two sessions
-// see the same data, so it has one reader.
+// snapshot starts a snapshot with n readers. If the server has no binary log, the snapshot has only
+// one reader, because nothing can prove that two sessions see the same data.
 func (o *Source) snapshot(ctx context.Context, n int) (*snapshot, error) {
 	if !o.on("log_bin") {
 		n = 1
@@ -116,15 +118,18 @@ func (o *Source) begin(ctx context.Context, s *snapshot) error {
 	}
 }
 
-// attempt starts the readers' transactions, and returns errBusy unless they provably see exactly
-// the transactions before s.at. A transaction is written to the binary log before InnoDB commits
-// it, and owns its GTID, even an anonymous one, from before the write until after the commit:
+// attempt starts the readers' transactions. It returns errBusy unless it can prove that the readers
+// see exactly the transactions before the position s.at. The proof relies on two facts. A
+// transaction is written to the binary log before InnoDB commits it. It also owns its GTID, even an
+// anonymous GTID, from before that write until after the commit. Therefore:
 //
-//   - If none is owned after the position was read, all transactions before it are visible.
-//   - If the position has not moved since, no later transaction is visible.
+//   - If no GTID is owned after the position was read, all transactions before the position are
+//     visible.
+//   - If the position has not moved since then, no later transaction is visible.
 //
-// A PhxSQL cluster reports the position of its last committed transaction instead. The second test
-// for owners covers a transaction that is visible but not yet reported.
+// A PhxSQL cluster reports the position of its last committed transaction, not the end of its
+// binary log. A transaction can thus be visible before it is reported. The second check for GTID
+// owners detects this case.
 func (o *Source) attempt(ctx context.Context, s *snapshot) error {
 	start := func(r *Reader) error {
 		if _, err := r.ExecContext(ctx, startSnapshot); err != nil {
@@ -180,7 +185,9 @@ const waitingAppliersQuery = `SELECT id FROM information_schema.processlist WHER
 func (s *snapshot) noCommits(ctx context.Context) error {
 	owners, err := s.owners(ctx)
 	if err == nil && owners > 0 {
-		// An applier that waits now still owns its GTID at the next count, unless the position moves.
+		// Waiting appliers own a GTID but are not committing, so count again and subtract them. An
+		// applier that is waiting now still owns its GTID at the second count, unless the binary
+		// log position moves.
 		var waiting [][]string
 		if waiting, err = table.Strings(ctx, s.control, waitingAppliersQuery); len(waiting) > 0 {
 			owners, err = s.owners(ctx)
@@ -228,7 +235,8 @@ func preparedXA(ctx context.Context, conn *sql.Conn) (int, error) {
 
 const (
 	startSnapshot = "START TRANSACTION WITH CONSISTENT SNAPSHOT"
-	// setSavepoint marks the point at which a snapshot has not yet read any table.
+	// setSavepoint sets a savepoint before a snapshot has read any table. Rolling back to it
+	// releases the metadata locks.
 	setSavepoint = "SAVEPOINT phxsql_untouched"
 )
 
@@ -240,8 +248,8 @@ func releaseTables(ctx context.Context, conn *sql.Conn) error {
 	return nil
 }
 
-// StartSnapshot starts a snapshot with one reader. The caller closes it by calling end. Unlike a
-// copy, it does not retry if the source server is too busy.
+// StartSnapshot starts a snapshot with one reader. The caller must call the returned function to
+// close the snapshot. Unlike Copy, StartSnapshot does not retry if the source server is too busy.
 func (o *Source) StartSnapshot(ctx context.Context) (reader *Reader, at Position, end func(), err error) {
 	s, err := o.snapshot(ctx, 1)
 	if err != nil {

@@ -16,20 +16,23 @@ const (
 	// pauseLimit is the maximum duration of a pause. If the import hangs or is disconnected, the
 	// server's own timeouts end the pause after one second.
 	pauseLimit = 600 * time.Millisecond
-	// maxLockedTables limits the sessions of a pause without the RELOAD privilege.
+	// maxLockedTables limits how many tables, each with its own session, a pause locks if the
+	// account lacks the RELOAD privilege.
 	maxLockedTables = 16
 )
 
-// pause delays the source server's writers, so that its commits cease for a moment. It does not
-// guarantee that they do.
+// pause delays the source server's writers, so that commits are likely to stop for a moment. This
+// is not guaranteed.
 //
-// A granted FLUSH TABLES WITH READ LOCK marks all open tables for reopening, and their users then
-// wait for the longest running SELECT, even if the statement is killed. The pause therefore uses only
-// the request: while it is pending, new write statements queue behind it. A blocker, which the server
-// treats as a running write statement, keeps it from being granted.
+// The pause requests FLUSH TABLES WITH READ LOCK, but never lets the server grant it. While the
+// request is pending, new write statements queue behind it. A blocker statement, which the server
+// treats as a running write, keeps the request pending. A granted lock would be harmful: it marks
+// all open tables for reopening, so that their users wait for the longest running SELECT, even if
+// the FLUSH is killed.
 //
-// Without the privilege for that, the most recently written tables are locked for reading, each by a
-// session of its own. No session waits while it holds a lock, so no writer becomes a deadlock victim.
+// If the account lacks the privilege for FLUSH, the pause instead locks the most recently written
+// tables for reading, each in a separate session. No session waits while it holds a lock, so no
+// writer becomes a deadlock victim.
 type pause struct {
 	source   *Source
 	killer   *session
@@ -46,7 +49,7 @@ type pause struct {
 type request struct {
 	*session
 	done chan struct{}
-	err  error // valid when done is closed
+	err  error // valid only after the done channel is closed
 }
 
 // requestTimeout limits the wait for a server that does not respond.
@@ -72,8 +75,8 @@ func (r *request) ended() bool {
 	}
 }
 
-// lockTimeouts make the server time out a pending lock request, and close a session that holds a
-// granted lock.
+// lockTimeouts is a statement that limits a pause on the server side. After one second, the server
+// times out a pending lock request, and closes an idle session that holds a lock.
 const lockTimeouts = "SET SESSION lock_wait_timeout = 1, wait_timeout = 1"
 
 // pauseWriters begins a pause, which the caller must end.
@@ -96,11 +99,14 @@ func (o *Source) pauseWriters(ctx context.Context, control *session) (*pause, er
 	return p, nil
 }
 
-// blockerStatement holds the global intention lock of a write statement, and no row locks. It keeps
-// running if its client disconnects, and outlasts the request's lock_wait_timeout.
+// blockerStatement keeps FLUSH TABLES WITH READ LOCK from being granted. Like a write statement, it
+// holds the global intention lock, but it takes no row locks. It keeps running if its client
+// disconnects, and runs longer than the lock_wait_timeout of the FLUSH.
 const blockerStatement = "SELECT SLEEP(4), (SELECT 1 FROM %s WHERE FALSE FOR UPDATE)"
 
-// requestGlobalLock reports false if the account or a read-only server does not allow the request.
+// requestGlobalLock starts the blocker statement and requests the global read lock. It reports
+// false if the request is not possible because the account lacks a privilege or the server is
+// read-only.
 func (p *pause) requestGlobalLock(ctx context.Context, control *session) (bool, error) {
 	tables, err := table.Strings(ctx, control,
 		"SELECT table_schema, table_name FROM information_schema.tables WHERE engine = 'InnoDB' AND table_schema NOT IN ("+systemSchemas+") LIMIT 1")
@@ -126,8 +132,10 @@ func (p *pause) requestGlobalLock(ctx context.Context, control *session) (bool, 
 	return p.requests[0].awaitState(ctx, control, "Waiting for global read lock")
 }
 
-// safeToRequest returns errBusy if the blocker could end before the request, or if a statement waits
-// for the metadata lock of a transaction: delaying that transaction would cause a deadlock.
+// safeToRequest returns errBusy if requesting the global read lock is unsafe now. It is unsafe if
+// the blocker statement could end before the request does. It is also unsafe if a statement is
+// waiting for a transaction's metadata lock, because delaying that transaction would cause a
+// deadlock.
 func (p *pause) safeToRequest(ctx context.Context, control *session, blockerStarted time.Time) error {
 	waiting, err := table.Strings(ctx, control, "SELECT id FROM information_schema.processlist WHERE state = 'Waiting for table metadata lock' LIMIT 1")
 	switch {
@@ -141,8 +149,8 @@ func (p *pause) safeToRequest(ctx context.Context, control *session, blockerStar
 	return nil
 }
 
-// awaitState waits until the request has the given processlist state, and reports false if it ends
-// first.
+// awaitState waits until the request has the given processlist state. It reports false if the
+// request ends before it reaches that state.
 func (r *request) awaitState(ctx context.Context, control *session, state string) (bool, error) {
 	for !r.ended() {
 		found, err := table.Strings(ctx, control, "SELECT 1 FROM information_schema.processlist WHERE id = ? AND state = ?", r.id, state)
@@ -151,7 +159,7 @@ func (r *request) awaitState(ctx context.Context, control *session, state string
 		}
 		_ = retry.Sleep(ctx, time.Millisecond)
 	}
-	reconnect.Discard(r.Conn) // releases the lock, should a server ever grant it
+	reconnect.Discard(r.Conn) // closing the connection releases the lock, in case the server did grant it
 	return false, nil
 }
 
@@ -185,7 +193,8 @@ func (p *pause) resume() {
 	})
 }
 
-// withdrawAll interrupts the blocker only after the server has answered the request that it blocks.
+// withdrawAll interrupts the lock requests, and then the blocker statement. The blocker is
+// interrupted only after the server has answered the requests, so that the lock is never granted.
 func (p *pause) withdrawAll() {
 	answered := p.withdraw(p.requests)
 	p.duration = time.Since(p.began)
@@ -200,8 +209,9 @@ func (p *pause) withdrawAll() {
 	p.blocker, p.requests = nil, nil
 }
 
-// withdraw interrupts requests and closes their sessions. It reports whether the server has answered
-// all of them. KILL QUERY is repeated, because it can overtake the statement.
+// withdraw interrupts requests and closes their sessions. It reports whether the server has
+// answered all of them. It repeats KILL QUERY, because the KILL can reach the server before the
+// statement that it targets.
 func (p *pause) withdraw(requests []*request) (answered bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
@@ -211,7 +221,7 @@ func (p *pause) withdraw(requests []*request) (answered bool) {
 		all.Go(func() {
 			for !r.ended() {
 				killing.Lock()
-				_ = p.killer.kill(ctx, "QUERY", r.session) // the request also ends by itself
+				_ = p.killer.kill(ctx, "QUERY", r.session) // if the KILL fails, the request still ends by itself
 				killing.Unlock()
 				select {
 				case <-r.done:

@@ -131,8 +131,10 @@ func (s *snapshot) killBlockingReaders(ctx context.Context) error {
 	return nil
 }
 
-// mayBlock reports whether a row of waitersQuery may wait for the table. MySQL 5.7 does not show by
-// default which lock a session waits for, so the statement's text decides, unless it is truncated.
+// mayBlock reports whether this table read may be blocking another session, given that session's
+// row of waitersQuery. By default, MySQL 5.7 does not show which lock a session waits for, so
+// mayBlock looks for the table's name in the statement text. If the text is truncated, it assumes
+// that the session is blocked.
 func (r *tableRead) mayBlock(waiter []string) bool {
 	s := sqltext.Tokenize(waiter[2], sqltext.Mode{})
 	d := ddl.Parse(s)

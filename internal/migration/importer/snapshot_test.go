@@ -32,8 +32,9 @@ func openAs(t *testing.T, old *sourceServer, user, privileges string) *Source {
 	return o
 }
 
-// insertConcurrently has each writer insert one row per transaction until stop is called. A write
-// that waits for a metadata lock for more than two seconds fails the test.
+// insertConcurrently starts writers that each insert one row per transaction, until the returned
+// function is called. A write that waits for a metadata lock for more than two seconds fails the
+// test.
 func insertConcurrently(t *testing.T, db *sql.DB, writers int) (stop func()) {
 	ctx, cancel := context.WithCancel(testContext(t))
 	var all sync.WaitGroup
@@ -85,8 +86,9 @@ func awaitState(t *testing.T, db *sql.DB, state string) (id string) {
 	return id
 }
 
-// The delay keeps transactions in the binary log but uncommitted for most of the time, and makes the
-// commits of several writers overlap without a gap.
+// The source runs with binlog_group_commit_sync_delay. As a result, transactions spend most of
+// their time written to the binary log but not yet committed, and the commits of several writers
+// overlap without a gap.
 func TestSnapshotsMatchTheirPositionAndDoNotStallWriters(t *testing.T) {
 	t.Parallel()
 	for series, options := range map[string][]string{
@@ -143,7 +145,8 @@ func checkSnapshots(t *testing.T, old *sourceServer, from *Source, write func() 
 	}
 }
 
-// A paused applier owns a GTID although it is not committing.
+// checkReplica takes snapshots of a read-only replica. While its applier is paused, the applier
+// owns a GTID even though it is not committing.
 func checkReplica(t *testing.T, primary *sourceServer, series string, options []string) {
 	testenv.OnlyLong(t)
 	replica := startSeries(t, series, append(options, "--server-id=8", "--log-slave-updates", "--sync-binlog=1", "--binlog-group-commit-sync-delay=30000")...)
@@ -181,7 +184,8 @@ func checkYield(t *testing.T, old *sourceServer, from *Source) {
 	}
 }
 
-// checkAbandonedPause does not end the pause, as if the import had been disconnected.
+// checkAbandonedPause verifies that writers resume even if the import never ends its pause, as
+// happens when the import is disconnected.
 func checkAbandonedPause(t *testing.T, old *sourceServer, from *Source) {
 	sessions, err := from.sessions(testContext(t), 2)
 	if err != nil {
@@ -200,7 +204,7 @@ func checkAbandonedPause(t *testing.T, old *sourceServer, from *Source) {
 	}
 }
 
-func TestReadersYieldOnlyToWaitersForTheirTable(t *testing.T) {
+func TestReadersAreInterruptedOnlyForSessionsWaitingOnTheirTable(t *testing.T) {
 	r := tableRead{table: table.Name{Schema: "app", Name: "t"}}
 	for text, want := range map[string]bool{
 		"ALTER TABLE app.T ADD c INT": true, "LOCK TABLES `t` WRITE": true, "DROP DATABASE app": true, "DROP TRIGGER app.audit": true,
@@ -212,8 +216,9 @@ func TestReadersYieldOnlyToWaitersForTheirTable(t *testing.T) {
 	}
 }
 
-// While such a statement runs, MySQL 9.7 fails every query of information_schema.processlist.
-func TestSnapshotWhileStatementWithEmojiRuns(t *testing.T) {
+// While a statement that contains a 4-byte character runs, MySQL 9.7 fails every query of
+// information_schema.processlist. A snapshot must still succeed.
+func TestSnapshotSucceedsWhileStatementWithEmojiRuns(t *testing.T) {
 	t.Parallel()
 	old := startSource(t)
 	run(t, old.db, "CREATE DATABASE app", "CREATE TABLE app.t (id INT AUTO_INCREMENT PRIMARY KEY)", "INSERT INTO app.t VALUES ()")

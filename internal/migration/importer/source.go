@@ -20,13 +20,14 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// migrated omits the schemas that are never migrated. systemSchemas lists them for a query.
+// migrated is the scope of a migration: all schemas except the system schemas and the import's
+// record. systemSchemas lists the excluded schemas for use in a query.
 var (
 	migrated      = catalog.Scope{Except: append([]string{"ndbinfo", recordSchema}, catalog.SystemSchemas...)}
 	systemSchemas = sqltext.TextList(migrated.Except)
 )
 
-// IsSystemSchema reports whether a schema belongs to each server itself, and is never migrated.
+// IsSystemSchema reports whether a schema is local to each server, and is therefore never migrated.
 func IsSystemSchema(name string) bool { return slices.Contains(migrated.Except, name) }
 
 // Source is the source server of a migration.
@@ -40,7 +41,8 @@ type Source struct {
 	Filter filter.Filter
 }
 
-// Select restricts the migration to what a filter selects. Names are matched as the server does.
+// Select restricts the migration to the objects that a filter selects. Letter case in names is
+// ignored if the source server ignores it.
 func (o *Source) Select(f filter.Filter) {
 	f.IgnoreCase = o.number("lower_case_table_names") != 0
 	o.Filter = f
@@ -102,10 +104,10 @@ func variablesOf(ctx context.Context, db table.Queryer) (map[string]string, erro
 	return all, nil
 }
 
-// unknownVariable is the error for a variable that the version does not have.
+// unknownVariable is the MySQL error for a system variable that the server's version does not have.
 const unknownVariable = 1193
 
-// denied are the errors for a missing privilege.
+// denied lists the MySQL errors that indicate a missing privilege.
 var denied = []uint16{wire.CodeDatabaseAccessDenied, wire.CodeAccessDenied, wire.CodeTableAccessDenied, wire.CodePrivilegeNeeded}
 
 func (o *Source) on(variable string) bool {
@@ -138,7 +140,8 @@ func (o *Source) hasExecuted(set string) bool {
 
 // Position is a point in the binary log of the source server. The copy has all transactions before it.
 type Position struct {
-	// GTIDs is the set of those transactions, if the server uses GTIDs.
+	// GTIDs is the set of transactions before the position. It is empty if the server does not use
+	// GTIDs.
 	GTIDs string `json:"gtids,omitempty"`
 	// File and Offset are empty if the server has no binary log.
 	File   string `json:"file,omitempty"`

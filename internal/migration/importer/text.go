@@ -66,7 +66,8 @@ func withoutLocations(o Object) string {
 	return e.String()
 }
 
-// unsupportedFunctions were removed from MySQL, or read files of the server.
+// unsupportedFunctions are built-in functions that were removed from MySQL, or that read files on
+// the server.
 var unsupportedFunctions = strings.Fields(`
 	password old_password encrypt encode decode des_encrypt des_decrypt geomfromtext geomfromwkb astext
 	aswkt asbinary glength contains mbrequal wait_until_sql_thread_after_gtids master_pos_wait load_file`)

@@ -45,8 +45,8 @@ func TestDefinitionChecksumIgnoresAutoIncrement(t *testing.T) {
 	}
 }
 
-// Indexes that the server requires from the start stay in the definition.
-func TestSplitIndexes(t *testing.T) {
+// Indexes that the server requires when it creates the table stay in the table's definition.
+func TestOnlyDeferrableIndexesAreSplitFromDefinition(t *testing.T) {
 	const head, tail = "CREATE TABLE `t` (\n  `a` int NOT NULL AUTO_INCREMENT,\n  `b` int DEFAULT NULL COMMENT 'KEY',\n", "\n) ENGINE=InnoDB"
 	for keys, want := range map[string]string{
 		"  PRIMARY KEY (`a`),\n  UNIQUE KEY `u` (`b`),\n  KEY `x` (`b`,`a`),\n  KEY `y` (`b`) COMMENT 'b, c'": "  PRIMARY KEY (`a`),\n  UNIQUE KEY `u` (`b`)|KEY `x` (`b`,`a`)|KEY `y` (`b`) COMMENT 'b, c'",
@@ -64,7 +64,7 @@ func TestSplitIndexes(t *testing.T) {
 	}
 }
 
-func TestUnsupportedSyntax(t *testing.T) {
+func TestUnsupportedSyntaxIsDetected(t *testing.T) {
 	for text, want := range map[string]string{
 		"SELECT Password /* x */ ('a')": "Password", "SELECT 1 INTO\nOUTFILE 'f'": "INTO OUTFILE",
 		"SELECT 'password(', app.decode(1), @sql_cache -- encrypt(": "",

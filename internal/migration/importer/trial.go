@@ -16,11 +16,12 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// trial creates the definitions of the source server in scratch schemas of the cluster, with the
-// statements of the real import. Nothing in them runs: tables stay empty, and events are disabled.
+// trial creates the source server's definitions in scratch schemas of the cluster, using the same
+// statements as the real import. No code runs in these schemas: tables stay empty, and events are
+// disabled.
 type trial struct {
 	to      *reconnect.Session
-	scratch map[string]string  // by source schema
+	scratch map[string]string  // name of the scratch schema for each source schema
 	known   map[[2]string]bool // schema and name of everything that is created
 }
 
@@ -35,8 +36,9 @@ var scratchName = regexp.MustCompile(scratchPrefix + `\d+`)
 
 func isScratch(schema string) bool { return schema != "" && scratchName.FindString(schema) == schema }
 
-// try returns the tables and the other objects that the cluster rejects, each with the error. It
-// calls examine while the accepted ones exist.
+// try creates the objects in scratch schemas, and returns the tables and other objects that the
+// cluster rejects, each with its error. It calls the examine function before it drops the accepted
+// objects again.
 func (c *Cluster) try(ctx context.Context, objects []Object, examine func(*trial) error) (tables, others []string, err error) {
 	t := &trial{to: c.session("check"), scratch: map[string]string{}, known: map[[2]string]bool{}}
 	defer t.to.Close()
@@ -78,13 +80,14 @@ func (t *trial) create(ctx context.Context, o Object) error {
 		return replace(ctx, conn, moved)
 	})
 	if err != nil {
-		t.to.Close() // it may have the object's settings
+		t.to.Close() // discard the session, which may still have the object's session settings
 	}
 	return err
 }
 
-// inScratchSchema returns the object in its scratch schema. The server resolves the references of tables and
-// views when it creates them, but not those in the body of a stored program.
+// inScratchSchema rewrites an object's definition for its scratch schema. References to other
+// objects matter only in tables and views: the server resolves those at creation, but does not
+// resolve references in the body of a stored program.
 func (t *trial) inScratchSchema(o Object) Object {
 	s, e := o.Tokens(), sqltext.Editor{Text: o.Text}
 	d := ddl.Parse(s)
@@ -130,8 +133,9 @@ func dropScratch(ctx context.Context, to *reconnect.Session) error {
 	})
 }
 
-// tryDefinitions reports the definitions that the cluster rejects. An import needs no trial: it
-// creates them all before it copies a row.
+// tryDefinitions runs a trial, and reports the definitions that the cluster rejects. Only a
+// standalone check needs the trial, because an import creates all definitions before it copies any
+// row.
 func (c *checker) tryDefinitions(ctx context.Context) error {
 	if !c.facts.Try || c.target == nil || c.variables["server_uuid"] == c.source.variables["server_uuid"] {
 		return nil // during replication, the cluster's read-write port leads to the source server
