@@ -23,8 +23,8 @@ import (
 // Source specifies the server or cluster to replicate from.
 type Source struct {
 	Config *mysql.Config
-	CA     string   // the PEM certificate that has signed the server's, if it is verified
-	Others []string // addresses of the further members, if the source is a cluster
+	CA     string   // PEM certificate of the CA that signed the server's certificate; empty if it is not verified
+	Others []string // addresses of the other members, if the source is a cluster
 }
 
 // NewSource returns a source that connects to the first address that answers.
@@ -35,7 +35,8 @@ func NewSource(config *mysql.Config, others []string) Source {
 	return Source{Config: config, Others: others}
 }
 
-// startReplication completes req with the source and the position, and sends it.
+// startReplication fills in the source and the start position in req, and sends the request to the
+// cluster.
 func (s Source) startReplication(ctx context.Context, c *api.Client, at importer.Position, req api.FollowStart) (api.FollowStatus, error) {
 	host, port, err := net.SplitHostPort(s.Config.Addr)
 	if err != nil {
@@ -55,7 +56,8 @@ func (s Source) startReplication(ctx context.Context, c *api.Client, at importer
 // importAccount is an administrator of the cluster that exists only while a command needs it.
 const importAccount = acl.ImportUser
 
-// withTarget calls f with the cluster's read-write port, using a temporary account.
+// withTarget connects to the cluster's read-write port with a temporary account, and calls f with
+// the connection.
 func withTarget(ctx context.Context, c *api.Client, f func(*importer.Cluster) error) error {
 	st, err := c.Status(ctx)
 	if err != nil {
@@ -81,11 +83,12 @@ func withTarget(ctx context.Context, c *api.Client, f func(*importer.Cluster) er
 	return errors.Join(err, to.Close())
 }
 
-// masterWaitTimeout is how long a command waits for a failover, or for the restart of a sole
-// member.
+// masterWaitTimeout is how long a command waits for a failover, or for the only member of a cluster
+// to restart.
 const masterWaitTimeout = 30 * time.Second
 
-// createImportAccount retries its request while there is no master or the master does not respond.
+// createImportAccount creates the temporary importAccount. It retries while there is no master or
+// the master does not respond.
 func createImportAccount(ctx context.Context, c *api.Client, password string) error {
 	for began := time.Now(); ; {
 		_, err := api.ResetAccount.Call(ctx, c, api.ResetRequest{Account: importAccount, Password: password, Admin: true, By: c.By})
@@ -94,22 +97,22 @@ func createImportAccount(ctx context.Context, c *api.Client, password string) er
 			retry.Sleep(ctx, 200*time.Millisecond) != nil {
 			return err
 		}
-		if err := refuseReplicating(ctx, c); err != nil { // a restarted member may not have known this at the first check
+		if err := refuseReplicating(ctx, c); err != nil { // check again, because a member that just restarted may not have known about the import
 			return err
 		}
 	}
 }
 
-// dropAccountTimeout limits the removal of the account, which also runs after Ctrl-C. If the
-// account is left behind, its random password is not stored anywhere, and the next command reuses
-// the account.
+// dropAccountTimeout limits how long dropping the temporary account may take. The account is
+// dropped even after Ctrl-C. An account that is left behind is harmless: its random password is not
+// stored anywhere, and the next command reuses the account.
 const dropAccountTimeout = 5 * time.Second
 
 // refuseReplicating returns an error if the cluster replicates from a source server, and so has no master.
 func refuseReplicating(ctx context.Context, c *api.Client) error {
 	st, err := api.GetFollowStatus.Call(ctx, c)
 	if refused, ok := errors.AsType[*api.Error](err); ok && refused.Status == http.StatusNotFound {
-		return nil // a node that cannot replicate; --copy-only does not need it
+		return nil // the node does not support replication from a source, which --copy-only does not need
 	}
 	if err == nil && st.State != api.FollowNone {
 		err = hint.Usage("the cluster is already replicating from "+st.Source, "'phxsql import status' shows its progress; 'phxsql import abort' stops it")
@@ -117,7 +120,8 @@ func refuseReplicating(ctx context.Context, c *api.Client) error {
 	return err
 }
 
-// dialMembers connects to the first member that answers, the master before the others.
+// dialMembers returns a dial function that connects to the first member that answers. It tries the
+// master first.
 func dialMembers(members []api.MemberStatus) func(context.Context, string, string) (net.Conn, error) {
 	var addrs []string
 	for _, m := range members {

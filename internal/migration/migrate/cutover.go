@@ -14,9 +14,9 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/binlogserver"
 )
 
-// Finish cuts over to the cluster, and then removes the import's bookkeeping from it. If the cluster
-// is not replicating, it does only the latter. onWait is called while the cut-over waits for the
-// comparison of the rows.
+// Finish cuts over to the cluster, and then removes the import's bookkeeping from the cluster. If
+// the cluster is not replicating, it only removes the bookkeeping. The callback onWait is called
+// while the cut-over waits for the rows to be compared.
 func Finish(ctx context.Context, c *api.Client, req api.FollowFinish, onWait func(*api.FollowCompared)) (res api.FollowResult, err error) {
 	st, err := api.GetFollowStatus.Call(ctx, c)
 	if err != nil {
@@ -34,7 +34,9 @@ func Finish(ctx context.Context, c *api.Client, req api.FollowFinish, onWait fun
 // compareStallTimeout is how long the cut-over waits for a comparison that makes no progress.
 const compareStallTimeout = 2 * time.Minute
 
-// finishWhenCompared repeats the request while the rows are being compared. Each refusal takes seconds.
+// finishWhenCompared requests the cut-over, and repeats the request for as long as it is refused
+// because rows are still being compared. It needs no delay of its own, because each refusal takes
+// seconds.
 func finishWhenCompared(ctx context.Context, f *api.Client, req api.FollowFinish, onWait func(*api.FollowCompared)) (api.FollowResult, error) {
 	for rows, lastProgress := int64(0), time.Now(); ; {
 		res, err := api.FinishFollow.Call(ctx, f, req)
@@ -85,7 +87,8 @@ func Abort(ctx context.Context, c *api.Client, remove bool, warn func(error)) (d
 }
 
 // Reverse makes a former primary cluster replicate from the cluster that has taken over from it.
-// gtids is the other cluster's GTID set at the cut-over. If it is empty, it is read from there.
+// The parameter gtids is the new primary's GTID set at the cut-over. If it is empty, Reverse asks
+// the new primary for the set.
 func Reverse(ctx context.Context, c *api.Client, source Source, gtids string) (st api.FollowStatus, err error) {
 	if gtids == "" {
 		if gtids, err = cutoverGTIDs(ctx, source.Config); err != nil {
@@ -101,7 +104,7 @@ func cutoverGTIDs(ctx context.Context, source *mysql.Config) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defer other.Close() //nolint:errcheck // only read
+	defer other.Close() //nolint:errcheck // the connection was only used for reading
 	set, err := other.Value(ctx, binlogserver.CutoverQuery)
 	switch {
 	case err != nil:

@@ -21,13 +21,14 @@ import (
 
 // FailbackLink describes the replication from the cluster to the former source server.
 type FailbackLink struct {
-	Addr      string // the cluster's address, as the server reaches it
+	Addr      string // the address at which the former source server reaches the cluster
 	Encrypted bool
 }
 
-// StartFailback makes the former source server a replica of the cluster, and returns when it has
-// caught up. via is the cluster's address, by default the master's. With force, it accepts a server
-// that has committed transactions since the cut-over.
+// StartFailback makes the former source server a replica of the cluster, and returns when that
+// server has caught up. The parameter via is the address at which the server reaches the cluster;
+// it defaults to the master's address. If force is true, the server is accepted even if it has
+// committed transactions since the cut-over.
 func StartFailback(ctx context.Context, c *api.Client, s *failback.Server, via string, force bool) (res FailbackLink, err error) {
 	link, err := failbackLink(ctx, c, via)
 	if err != nil {
@@ -102,7 +103,8 @@ func readsCluster(ctx context.Context, c *api.Client, s *failback.Server) bool {
 	return err == nil && slices.ContainsFunc(list.Readers, func(r api.Reader) bool { return r.Name == s.About.UUID })
 }
 
-// failbackLink returns the address for the source server, and a new password.
+// failbackLink returns the address and a new password with which the former source server connects
+// to the cluster.
 func failbackLink(ctx context.Context, c *api.Client, via string) (failback.Link, error) {
 	if via == "" {
 		st, err := c.Status(ctx)
@@ -120,11 +122,12 @@ func failbackLink(ctx context.Context, c *api.Client, via string) (failback.Link
 	if err != nil || host == "" {
 		return failback.Link{}, hint.Usage(fmt.Sprintf("--via is %q", via), "use HOST:PORT")
 	}
-	return failback.Link{Host: host, Port: int(n), Password: "Fb1-" + rand.Text()}, nil // at most 32 characters
+	return failback.Link{Host: host, Port: int(n), Password: "Fb1-" + rand.Text()}, nil // MySQL limits a replication password to 32 characters
 }
 
-// FinishFailback makes the cluster read-only, and the former source server writable once it has all
-// transactions. If that takes longer than limit, the cluster accepts writes again.
+// FinishFailback makes the cluster read-only, waits until the former source server has all
+// transactions, and then makes that server writable. If the wait exceeds the time limit, the
+// cluster accepts writes again.
 func FinishFailback(ctx context.Context, c *api.Client, s *failback.Server, limit time.Duration) error {
 	st, err := c.Status(ctx)
 	if err != nil {
@@ -171,8 +174,9 @@ func FinishFailback(ctx context.Context, c *api.Client, s *failback.Server, limi
 	return s.Detach(ctx)
 }
 
-// StopFailback gives up the failback. It reports whether it has dropped the server's account, which
-// is not possible while the cluster is read-only.
+// StopFailback cancels the failback, and drops the former source server's replication account in
+// the cluster. It reports whether the account was dropped, which is not possible while the cluster
+// is read-only.
 func StopFailback(ctx context.Context, c *api.Client) (dropped bool, err error) {
 	st, err := c.Status(ctx)
 	if err = errors.Join(err, forgetFailback(ctx, c)); err != nil || st.ReadOnly {

@@ -18,14 +18,14 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// Options are the settings of an import. All functions are required.
+// Options are the settings of an import. All callback fields must be set.
 type Options struct {
 	Source   Source
 	Filter   filter.Filter
 	Workers  int
 	Accept   []string // names of the findings that must not stop the import
 	CopyOnly bool     // do not replicate after the copy
-	NoCopy   bool     // the cluster was restored from backups of the source
+	NoCopy   bool     // skip the copy, because the cluster was restored from backups of the source
 	Verify   bool     // compare all rows after the copy
 
 	OnReport   func(importer.Report) error // called with the findings of the check
@@ -38,7 +38,7 @@ type Options struct {
 type Result struct {
 	importer.Result
 	Seconds api.Seconds       `json:"seconds"`
-	Follow  *api.FollowStatus `json:"follow,omitempty"` // nil with CopyOnly
+	Follow  *api.FollowStatus `json:"follow,omitempty"` // nil if Options.CopyOnly is set
 }
 
 // BlockedError lists the names of the findings that prevent an import.
@@ -73,8 +73,9 @@ func Open(ctx context.Context, o Options) (*Import, error) {
 // Close disconnects from the source server.
 func (i *Import) Close() error { return i.src.Close() }
 
-// Check checks the source server and tries its definitions in the cluster, without copying rows.
-// c is nil if there is no cluster yet. The error is a BlockedError if a finding prevents the import.
+// Check checks the source server, and tests whether the cluster accepts its definitions, without
+// copying rows. The client c is nil if there is no cluster yet. The error is a BlockedError if a
+// finding prevents the import.
 func (i *Import) Check(ctx context.Context, c *api.Client) error {
 	if c == nil {
 		return i.check(ctx, nil, importer.Facts{CopyOnly: i.CopyOnly})
@@ -176,15 +177,16 @@ func (i *Import) copy(ctx context.Context, to *importer.Cluster, res *Result) (e
 	return nil
 }
 
-// checkMembers repairs the followers after a copy. They recompute stored generated columns, without
-// the session settings with which the master has reproduced the source's values.
+// checkMembers runs a consistency check after a copy, which repairs followers that differ from the
+// master. They can differ in stored generated columns: followers compute these again, but without
+// the session settings that the master used to reproduce the source's values.
 func (i *Import) checkMembers(ctx context.Context, c *api.Client) error {
 	st, err := c.Status(ctx)
 	if err != nil || len(st.Members) < 2 {
 		return err
 	}
 	i.OnMessage("checking the stored generated columns on all members")
-	res, err := api.RunAudit.Call(ctx, c, api.AuditRequest{AcceptMaster: []string{api.AllTables}}) // the master's rows come from the source
+	res, err := api.RunAudit.Call(ctx, c, api.AuditRequest{AcceptMaster: []string{api.AllTables}}) // the master's rows are correct, because they come from the source
 	for _, d := range res.Diverged {
 		if d.Failed != "" || d.Undecided {
 			err = errors.Join(err, fmt.Errorf("node %d differs from the master in %s; %s", d.Node, strings.Join(d.Tables, ", "), d.Outcome()))
