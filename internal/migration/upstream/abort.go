@@ -53,8 +53,9 @@ func (f *Replicator) onAbort(ctx context.Context, _ paxos.NodeID, req api.Follow
 	})
 }
 
-// abort performs the abort on the leader. The import ends only after the leader's server has
-// applied the whole log, because a transaction that fails after that can no longer be voided.
+// abort performs the abort on the leader. It ends the import only after the leader's server has
+// applied the whole log, because once the import has ended, a transaction that fails can no longer
+// be voided.
 func (f *Replicator) abort(ctx context.Context, st State) error {
 	if st.Release {
 		if err := f.cutover.release(ctx, st); err == nil || time.Since(st.Since) < releaseTimeout {
@@ -64,7 +65,7 @@ func (f *Replicator) abort(ctx context.Context, st State) error {
 	if err := f.applier.writer.interrupt(func() error { return nil }); err != nil {
 		return err
 	}
-	_ = f.applyNow(ctx, readyTimeout, f.voidedAt()) // checked below
+	_ = f.applyNow(ctx, readyTimeout, f.voidedAt()) // the result is checked below, against gtid_executed
 	have, err := f.o.Server.Executed(ctx)
 	if err != nil {
 		return err
@@ -78,7 +79,7 @@ func (f *Replicator) abort(ctx context.Context, st State) error {
 		return c, err
 	})
 	if errors.Is(err, errNotApplied) {
-		return nil // the next step checks again
+		return nil // the next call of leaderStep tries again
 	}
 	if err == nil {
 		f.o.Logger.Info("import aborted", telemetry.KeyAddr, st.Addr())

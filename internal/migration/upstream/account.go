@@ -17,7 +17,8 @@ import (
 // stored in the log, encrypted with the cluster secret.
 type sourceAccount struct {
 	o *Options
-	// addrOffset counts the addresses that have failed, so that the next address is tried first.
+	// addrOffset counts the failed attempts to replicate. It selects which of the source's
+	// addresses is tried first, so that each retry begins with the next address.
 	addrOffset atomic.Uint32
 }
 
@@ -41,7 +42,7 @@ func (a *sourceAccount) reseal(ctx context.Context, st State) {
 	}
 	password, err := a.o.Secret.Open(passwordLabel, st.Password)
 	if err != nil {
-		return // login reports the error
+		return // the login method reports this error
 	}
 	sealed, err := a.o.Secret.Seal(passwordLabel, password)
 	if err == nil {

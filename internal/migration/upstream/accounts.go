@@ -19,7 +19,8 @@ func (m *mirror) registerAccounts() {
 	peers.Handle(m.o.Peers, accounts.CallResetOfSource, m.onReset)
 }
 
-// denied reports whether the import's account may not read a table of the source.
+// denied reports whether err means that the import's account lacks the privilege to read a table of
+// the source.
 func denied(err error) bool {
 	return wire.HasCode(err, wire.CodeTableAccessDenied, wire.CodeDatabaseAccessDenied)
 }
@@ -53,8 +54,8 @@ func (m *mirror) executeMirrored(ctx context.Context, s Statement) error {
 	return m.applier.execute(ctx, s)
 }
 
-// onReset sets the password of the matching accounts in the cluster to the one that they have on
-// the source.
+// onReset copies the passwords of the accounts that match the request from the source to the
+// cluster.
 func (m *mirror) onReset(ctx context.Context, _ paxos.NodeID, req api.ResetRequest) (res api.ResetResult, err error) {
 	st, ok := m.state()
 	if !ok {
@@ -71,7 +72,7 @@ func (m *mirror) onReset(ctx context.Context, _ paxos.NodeID, req api.ResetReque
 		if names, err = m.reconciler.SetPassword(ctx, s.job, acl.Name{User: user, Host: host}, req.Password); err != nil {
 			return err
 		}
-		return m.reconcile(ctx, s, false) // so that the status is current
+		return m.reconcile(ctx, s, false) // reconcile now, so that the status reflects the reset
 	})
 	switch {
 	case errors.Is(err, acl.ErrNoAccount):

@@ -24,7 +24,7 @@ import (
 
 const (
 	// The interval between two reconciliations is mirrorIdleFactor times the duration of the last
-	// one, within these limits.
+	// reconciliation, but at least minMirrorInterval and at most maxMirrorInterval.
 	minMirrorInterval, maxMirrorInterval = 2 * time.Second, time.Minute
 	mirrorIdleFactor                     = 20
 	// mirrorTimeout bounds a reconciliation that a command waits for.
@@ -36,22 +36,23 @@ const (
 	AcceptLockedAccounts = "locked_accounts"
 )
 
-// mirror keeps the accounts and the status of events equal to the source's. The binary log cannot do
-// that: see package acl and eventState.
+// mirror periodically reconciles the cluster's accounts, and the status of its scheduled events,
+// with the source. Replicating the binary log is not sufficient for this; see package acl and
+// eventState.
 type mirror struct {
 	*node
 	account *sourceAccount
 	applier *applier
 
-	waited atomic.Int64 // nanoseconds spent executing statements in the cluster, which puts no load on the source
+	waited atomic.Int64 // nanoseconds spent executing statements in the cluster; this time puts no load on the source
 
 	sem          chan struct{} // held while a reconciliation runs; guards the next three fields
 	reconciler   acl.Reconciler
 	refused      map[string]error // errors of rejected ALTER EVENT statements, by statement text
-	sawScheduler bool             // the last reconciliation did not find the source's event scheduler turned off
+	sawScheduler bool             // true unless the last reconciliation found the source's event scheduler turned off
 
 	mu       sync.Mutex
-	findings []acl.Finding // of the last reconciliation
+	findings []acl.Finding // findings of the last reconciliation
 	events   []api.Problem
 }
 
@@ -93,7 +94,8 @@ type mirrorSessions struct {
 	job           acl.Job
 }
 
-// withSessions opens both sessions and calls do. Only one reconciliation runs at a time.
+// withSessions opens a session on the source and a session on this node's server, and passes them
+// to the callback. Only one reconciliation runs at a time.
 func (m *mirror) withSessions(ctx context.Context, creds login, src *source, do func(*mirrorSessions) error) error {
 	select {
 	case m.sem <- struct{}{}:
@@ -156,7 +158,7 @@ func (m *mirror) start(ctx context.Context, creds login) (stop func()) {
 	running.Go(func() {
 		src, err := openSource(creds)
 		if err != nil {
-			return // replication reports it
+			return // the replication stream reports this error
 		}
 		defer src.close()
 		for pause, lastLogged := time.Duration(0), ""; retry.Sleep(ctx, pause) == nil; {
@@ -186,8 +188,9 @@ func (m *mirror) reconcile(ctx context.Context, s *mirrorSessions, final bool) e
 	return err
 }
 
-// checkAccounts rejects a cut-over that would lock accounts out. It also reconciles in advance, so
-// that the final reconciliation, during which writes are blocked, has no work left.
+// checkAccounts rejects a cut-over after which some accounts could not log in. It also runs a
+// reconciliation in advance. This leaves no work for the final reconciliation, during which writes
+// are blocked.
 func (m *mirror) checkAccounts(ctx context.Context, st State, accept []string) error {
 	err := m.withNewConn(ctx, st, func(ctx context.Context, s *mirrorSessions) error {
 		m.reconciler.Retry()
@@ -223,8 +226,8 @@ type handover struct {
 	apply func(now *journal.Settings, c *entry.Change) error
 }
 
-// synchronize performs the final reconciliation. If stopped is true, the source no longer accepts
-// writes.
+// synchronize performs the final reconciliation. The parameter stopped tells whether the source has
+// stopped accepting writes.
 func (m *mirror) synchronize(ctx context.Context, st State, stopped bool) (handover, error) {
 	err := m.withNewConn(ctx, st, func(ctx context.Context, s *mirrorSessions) error { return m.reconcile(ctx, s, true) })
 	if reason, do := lockedOut(m.lastFindings(), st.Accept); err == nil && reason != "" && !st.Force {
@@ -241,8 +244,8 @@ func (m *mirror) withoutSource(ctx context.Context) handover {
 	return m.handOver(ctx, true, errors.New("it cannot be reached"))
 }
 
-// handOver builds the handover after the final reconciliation. Failed is the error of that
-// reconciliation, or nil.
+// handOver builds the handover after the final reconciliation. The parameter failed is the error
+// that the reconciliation returned, or nil.
 func (m *mirror) handOver(ctx context.Context, stopped bool, failed error) handover {
 	h := m.handOverEvents(ctx, stopped)
 	for _, a := range m.lastFindings() {

@@ -13,9 +13,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// Each server computes the values that table DDL stores, and different releases can compute
-// different values. A cut-over therefore compares the tables that were altered after the last
-// complete comparison started.
+// When DDL stores values in a table, each server computes those values itself, and different MySQL
+// releases can get different results. A cut-over therefore compares the rows of all tables that
+// were altered after the last complete comparison started.
 
 const (
 	// maxFinalCompareRows and finalCompareTimeout limit the comparison that runs while writes are
@@ -30,8 +30,8 @@ type alterations struct {
 	epoch   atomic.Uint64
 }
 
-// beginEpoch is called when this node starts to read the binary log. In a new epoch, all tables
-// count as altered, because another leader may have read DDL in between.
+// beginEpoch is called when this node starts to read the source's binary log. If the epoch is new,
+// it marks all tables as altered, because another leader may have read DDL in the meantime.
 func (a *alterations) beginEpoch(epoch uint64) {
 	if a.epoch.Swap(epoch) != epoch {
 		a.record(nil)
@@ -44,8 +44,8 @@ func (a *alterations) record(tables []ddl.Name) { a.tracker.Record(tables, time.
 // last returns when the newest DDL was read.
 func (a *alterations) last() time.Time { return a.tracker.Last() }
 
-// since returns a predicate for the tables that may have been altered at or after t, or nil if
-// there are none.
+// since returns a function that reports whether a table may have been altered at or after time t.
+// It returns nil if no table was altered.
 func (a *alterations) since(t time.Time) func(table.Name) bool {
 	if a.last().Before(t) {
 		return nil
@@ -58,8 +58,9 @@ func (c *cutover) comparesRows(accept []string) bool {
 	return c.o.Audit().Enabled && !slices.Contains(accept, api.NotCompared)
 }
 
-// compareAltered compares the tables that were altered after the last complete comparison had started.
-// Writes have stopped, and this node's server has applied them all. The notices name skipped tables.
+// compareAltered compares the tables that were altered after the last complete comparison started.
+// Writes must have stopped, and this node's server must have applied all of them. The returned
+// notices name the tables that were skipped.
 func (c *cutover) compareAltered(ctx context.Context, st State) ([]api.Problem, error) {
 	rows := importer.Comparison{Only: c.altered.since(c.comparison.coveredFrom(st))}
 	if rows.Only == nil || st.Force || !c.comparesRows(st.Accept) {
@@ -99,7 +100,7 @@ func (c *cutover) withStoppedSource(ctx context.Context, st State, f func(import
 	if err != nil {
 		return err
 	}
-	defer src.Close() //nolint:errcheck // it was only read
+	defer src.Close() //nolint:errcheck // the connection was only used for reading
 	src.Select(st.Filter)
 	reader, _, closeSource, err := src.StartSnapshot(ctx)
 	if err != nil {

@@ -8,12 +8,13 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/notify"
 )
 
-// barrier holds back transactions after a binary log position from the cluster's log, while snapshots
-// of both servers start. The zero value holds nothing back. It is safe for concurrent use.
+// barrier keeps transactions out of the cluster's log if they come after a given position in the
+// source's binary log. It is used while snapshots are started on both servers. The zero value lets
+// all transactions pass. It is safe for concurrent use.
 type barrier struct {
 	mu      sync.Mutex
 	closed  bool
-	through binlogPos        // the last position that may pass
+	through binlogPos        // transactions that end at or before this position may pass
 	changed notify.Broadcast // sent when the fields above change
 }
 

@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 )
 
-// A transaction that ends at or before the barrier passes, including one in an older file. A later
-// one waits until the barrier advances or opens, and buffered transactions are flushed before it
-// waits.
+// A transaction that ends at or before the barrier's position passes, even if it is in an older
+// binary log file. A later transaction waits until the barrier advances or opens. Buffered
+// transactions are flushed before the wait.
 func TestBarrierBlocksLaterTransactions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var b barrier

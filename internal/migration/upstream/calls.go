@@ -18,7 +18,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// RPCs to the leader. Each returns the paxos.Instance of the settings change that it made.
+// These are the names of the RPCs to the leader, with their request types. Each RPC returns the log
+// position (paxos.Instance) of the settings change that it made.
 const (
 	callStart  = "follow_start"  // api.FollowStart
 	callFinish = "follow_finish" // api.FollowFinish
@@ -138,9 +139,9 @@ func (f *Replicator) probeSource(ctx context.Context, st State, req *api.FollowS
 	st.UUID, st.Numbers = a.uuid, newUUID().String()
 	r, err := f.dump(ctx, st, creds, src)
 	if err == nil {
-		defer r.conn.Close() //nolint:errcheck // only a probe
+		defer r.conn.Close() //nolint:errcheck // the connection was only used as a probe
 		_ = r.conn.SetDeadline(time.Now().Add(dialTimeout))
-		for range 2 { // the server reports an unreadable position in place of the first events
+		for range 2 { // if the position is unreadable, the server sends an error instead of one of the first two events
 			var h binlog.Header
 			var head []byte
 			if h, head, err = r.events.header(); err == nil {
@@ -160,8 +161,8 @@ func (f *Replicator) probeSource(ctx context.Context, st State, req *api.FollowS
 	return a, nil
 }
 
-// checkNoErrantTransactions refuses to replicate from a cluster that was promoted without some of
-// this cluster's transactions.
+// checkNoErrantTransactions refuses to replicate from another cluster if that cluster was promoted
+// while it lacked some of this cluster's transactions.
 func (f *Replicator) checkNoErrantTransactions(ctx context.Context, st State, src *source) error {
 	has, err := src.end(ctx)
 	if err != nil {
@@ -193,9 +194,9 @@ func (f *Replicator) FollowStatus(context.Context) (api.FollowStatus, error) {
 		}
 	}
 	res := *status
-	if res.Paused = f.paused(); res.Paused != nil { // too large for announcements
+	if res.Paused = f.paused(); res.Paused != nil { // read from the log, because the details of a pause are too large for announcements
 		res.Problem = pausedProblem(res.Paused)
-	} else if res.Problem != nil && res.Problem.Name == problemPaused { // the announcement is out of date
+	} else if res.Problem != nil && res.Problem.Name == problemPaused { // the import has resumed since the leader's last announcement
 		res.Problem = nil
 	}
 	return res, nil

@@ -19,9 +19,10 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// The leader compares the rows of the source server with those of its own server, in snapshots at the
-// same position. It starts a snapshot on the source server, and holds later transactions back from the
-// log until its own server has applied the earlier ones and started a snapshot too.
+// The leader compares the source server's rows with the rows on its own server, using snapshots at
+// the same position. It first starts a snapshot on the source server. It then keeps later
+// transactions out of the log until its own server has applied all earlier transactions and has
+// started a snapshot too.
 
 const (
 	// maxSnapshotAge limits the lifetime of a pair of snapshots, during which both servers keep old
@@ -30,8 +31,8 @@ const (
 	// alignTimeout limits how long transactions are held back to start both snapshots at the same
 	// position.
 	alignTimeout = 5 * time.Second
-	// minAlignBackoff is the initial delay between two attempts. It doubles up to maxAlignBackoff,
-	// because each attempt can delay replication.
+	// minAlignBackoff is the initial delay between two attempts to align the snapshots. The delay
+	// doubles up to maxAlignBackoff, because each attempt can hold up replication.
 	minAlignBackoff, maxAlignBackoff = time.Second, time.Minute
 	// comparePollInterval is the interval at which the leader checks whether a comparison is due.
 	comparePollInterval = 200 * time.Millisecond
@@ -46,16 +47,16 @@ type comparison struct {
 	source    State               // the source that is being compared
 	rows      importer.Comparison // owned by the comparing goroutine
 	status    api.FollowCompared
-	inherited []api.RowDifference // an earlier leader's differences, valid until this comparison ends
-	rechecked notify.Broadcast    // sent when the differences have been compared again; waiting requests a recheck
+	inherited []api.RowDifference // differences that an earlier leader found; reported until this comparison ends
+	rechecked notify.Broadcast    // signals that the differences were compared again; waiting on it requests such a recheck
 
 	began    time.Time // the start of the running pass; zero between passes
 	covered  time.Time // the start of the last complete pass
-	demanded time.Time // see demand
+	demanded time.Time // a complete pass must start after this time; set by the demand method
 }
 
-// demand requests an immediate complete pass that starts after since and runs at the audit's
-// VerifyRate. A running pass that started earlier is restarted.
+// demand requests an immediate, complete pass over all rows, at the audit's VerifyRate. The pass
+// must start after the given time, so a running pass that started earlier is restarted.
 func (c *comparison) demand(since time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -64,7 +65,8 @@ func (c *comparison) demand(since time.Time) {
 	}
 }
 
-// coveredFrom returns the start of the last complete pass, or zero if there is none for this source.
+// coveredFrom returns the start time of the last complete pass, or zero if no pass has completed
+// for this source.
 func (c *comparison) coveredFrom(st State) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -74,21 +76,22 @@ func (c *comparison) coveredFrom(st State) time.Time {
 	return c.covered
 }
 
-// urgent reports whether a demand is unmet.
+// urgent reports whether a pass that was requested with demand has not completed yet.
 func (c *comparison) urgent() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.demanded.After(c.covered)
 }
 
-// outdated reports whether the running pass cannot meet the demand.
+// outdated reports whether the running pass started too early to satisfy the latest call of demand.
 func (c *comparison) outdated() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.demanded.After(c.began)
 }
 
-// startPass starts a pass, unless one that meets the demand is running. Known differences are kept.
+// startPass starts a pass over all rows, unless a running pass already satisfies the latest call of
+// demand. Known differences are kept.
 func (c *comparison) startPass() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -97,7 +100,7 @@ func (c *comparison) startPass() {
 	}
 }
 
-// compared returns the status, or nil if there is none for this source.
+// compared returns the status of the comparison, or nil if this source has not been compared.
 func (c *comparison) compared(st State) *api.FollowCompared {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -108,7 +111,8 @@ func (c *comparison) compared(st State) *api.FollowCompared {
 	return &s
 }
 
-// begin resumes the comparison, or resets it for another source.
+// begin prepares the comparison for a source. It keeps the progress if the source is unchanged, and
+// resets it otherwise.
 func (c *comparison) begin(st State, inherited []api.RowDifference) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -119,7 +123,7 @@ func (c *comparison) begin(st State, inherited []api.RowDifference) {
 	}
 }
 
-// publish publishes the progress.
+// publish copies the progress of the comparison into the reported status.
 func (c *comparison) publish(done bool, problem error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -149,7 +153,7 @@ func (c *comparison) finishRecheck() {
 	c.rechecked.Send()
 }
 
-// recheck requests another comparison of the known differences, and returns those that remain.
+// recheck has the known differences compared again, and returns the differences that remain.
 func (c *comparison) recheck(ctx context.Context, st State) []string {
 	status := c.compared(st)
 	if status == nil || len(status.Differ) == 0 {
@@ -176,7 +180,8 @@ type comparer struct {
 	r   *stream
 	src *importer.Source // nil until connected
 
-	// sent is the log's GTID set at the time since; nil if it has not been sampled.
+	// sent is the GTID set of the cluster's log, sampled at the time in the field since. It is nil
+	// before the first sample.
 	sent  *gtid.Set
 	since time.Time
 }
@@ -232,11 +237,12 @@ func openImporterSource(ctx context.Context, creds login) (*importer.Source, err
 	if err != nil {
 		return nil, err
 	}
-	c.ReadTimeout = 0 // a checksum can take long
+	c.ReadTimeout = 0 // no timeout, because computing a checksum can take a long time
 	return importer.OpenSource(ctx, c)
 }
 
-// due reports whether to compare rows now: immediately at first, then at the audit interval.
+// due reports whether a comparison should run now. The first comparison runs immediately, and later
+// ones run at the audit interval.
 func (c *comparer) due() bool {
 	status, o := c.compared(c.st), c.f.o.Audit()
 	return c.recheckRequested() || c.urgent() ||
@@ -300,7 +306,8 @@ func (c *comparer) compareOnce(ctx context.Context) error {
 	return nil
 }
 
-// finishPass publishes the result of a complete comparison. Differences are kept for the next one.
+// finishPass publishes the result of a complete comparison. The differences that it found are kept
+// for the next comparison.
 func (c *comparer) finishPass() {
 	c.publish(true, nil)
 	if confirmed := c.rows.Confirmed(); len(confirmed) > 0 {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestDemandRestartsAnEarlierPass(t *testing.T) {
+func TestRequestedComparisonRestartsPassThatStartedEarlier(t *testing.T) {
 	var c comparison
 	var st State
 	c.startPass()

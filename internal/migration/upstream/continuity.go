@@ -13,22 +13,24 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// errDiverged means that the primary cluster no longer has the history that this one replicated.
+// errDiverged means that the primary cluster no longer has transactions that this standby cluster
+// replicated from it.
 var errDiverged = errors.New("the history of the primary cluster differs from this standby's; its disks were probably reverted")
 
 const divergedHint = "both clusters keep their data: promote this one with 'phxsql import finish --force', or recreate it and import again"
 
 const (
-	// sourceLagLimit is how long a member of the primary cluster may lack a transaction that another
-	// member has sent.
+	// sourceLagLimit is how long to wait for a member of the primary cluster to execute a
+	// transaction that this cluster has already received from another member.
 	sourceLagLimit = 3 * time.Second
 	// resendTimeout is how long the primary cluster may take to send one transaction again.
 	resendTimeout = time.Minute
 )
 
-// checkContinuity verifies that a primary cluster still has the last transaction that was replicated
-// from it. GTIDs cannot show that, because a cluster with reverted disks assigns them again. So the
-// transaction is read a second time, and its commit time in microseconds must be the same.
+// checkContinuity verifies that a primary cluster still has the last transaction that was
+// replicated from it. Comparing GTIDs is not enough, because a cluster whose disks were reverted
+// reuses them for new transactions. The transaction is therefore read a second time, and its commit
+// time must match to the microsecond.
 func (f *Replicator) checkContinuity(ctx context.Context, st State, creds login, src *source) error {
 	if st.byPosition() {
 		return nil
@@ -51,7 +53,7 @@ func (f *Replicator) checkContinuity(ctx context.Context, st State, creds login,
 	if err := f.request(ctx, r, creds, dumpStart{executed: executed}); err != nil {
 		return err
 	}
-	defer r.conn.Close() //nolint:errcheck // only read
+	defer r.conn.Close() //nolint:errcheck // the connection was only used for reading
 	defer context.AfterFunc(ctx, func() { _ = r.conn.Close() })()
 	err = r.expect(last, want, present)
 	if errors.Is(err, ErrPurged) {
@@ -61,7 +63,8 @@ func (f *Replicator) checkContinuity(ctx context.Context, st State, creds login,
 	return err
 }
 
-// executedWith returns the source's GTID set, after waiting briefly for it to contain a transaction.
+// executedWith waits briefly for the source to execute transaction g, and then returns the source's
+// executed GTID set.
 func (s *source) executedWith(ctx context.Context, g gtid.GTID) (*gtid.Set, error) {
 	for began := time.Now(); ; {
 		e, err := s.end(ctx)
@@ -74,9 +77,10 @@ func (s *source) executedWith(ctx context.Context, g gtid.GTID) (*gtid.Set, erro
 	}
 }
 
-// expect verifies that a dump begins with transaction g and has the expected commit time. Present
-// tells whether the source has g. Any dump from a plain MySQL server is accepted, because its
-// replicas have different commit times for the same transaction.
+// expect verifies that a binary log dump begins with transaction g, and that g has the expected
+// commit time. The parameter present tells whether the source has executed g. The check always
+// passes for a plain MySQL server, because such servers and their replicas record different commit
+// times for the same transaction.
 func (r *stream) expect(g gtid.GTID, committed time.Time, present bool) error {
 	_ = r.conn.SetDeadline(time.Now().Add(resendTimeout))
 	for {

@@ -11,8 +11,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// Definitions can differ although replication has reported no error: after DDL with sql_log_bin = 0,
-// or a skipped or replaced statement. Their texts differ between releases, so only names are compared.
+// The definitions on the source and in the cluster can differ even though replication reported no
+// error. This happens after DDL with sql_log_bin = 0, or after a statement was skipped or replaced.
+// Only the names of objects are compared, because the text of a definition differs between MySQL
+// releases.
 
 // definition names an object, or a part of a table.
 type definition struct {
@@ -66,9 +68,9 @@ func readDefinitions(ctx context.Context, s table.Session, selected filter.Filte
 	return all, nil
 }
 
-// differingDefinitions describes the definitions that only one side has. Parts of a table are
-// reported only if both sides have the table. Other objects are reported only if the cluster lacks
-// them, because it may have its own data.
+// differingDefinitions describes the definitions that exist only on the source or only in the
+// cluster. Columns and indexes are reported only if both sides have their table. Other objects are
+// reported only if they are missing from the cluster, because the cluster may have data of its own.
 func differingDefinitions(source, cluster map[definition]bool) (differ []string) {
 	shared := func(d definition) bool {
 		t := definition{"table", d.schema, d.table, ""}

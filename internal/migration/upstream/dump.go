@@ -20,9 +20,9 @@ const (
 	heartbeatPeriod = time.Second
 	readTimeout     = 15 * time.Second
 
-	// replicaID is the server ID with which the leader registers as a replica. No real server
-	// should have it, and it differs from the IDs that PhxSQL uses for replication within the
-	// cluster.
+	// replicaID is the server ID with which the leader registers as a replica of the source. It is
+	// unlikely to collide with the ID of a real server, and it differs from the IDs that PhxSQL
+	// uses for replication within the cluster.
 	replicaID = 1<<32 - 4
 )
 
@@ -49,7 +49,7 @@ func startDump(c *client.Conn, at dumpStart, uuid gtid.UUID) error {
 	}
 	le := binary.LittleEndian
 	id := le.AppendUint32(nil, replicaID)
-	register := append(id, make([]byte, 13)...) // no host, user, password, port, rank, source's id
+	register := append(id, make([]byte, 13)...) // zero bytes for host, user, password, port, rank and source ID
 	if err := c.Do(append([]byte{wire.ComRegisterReplica}, register...)); err != nil {
 		return fmt.Errorf("register as a replica: %w", err)
 	}
@@ -62,7 +62,7 @@ func startDump(c *client.Conn, at dumpStart, uuid gtid.UUID) error {
 		return c.Send(append(b, at.file...))
 	}
 	b := append([]byte{wire.ComBinlogDumpGTID, 0, 0}, id[:4]...)
-	b = le.AppendUint32(b, 0) // no file
+	b = le.AppendUint32(b, 0) // length of the file name, which is empty
 	b = le.AppendUint64(b, 4)
 	set := at.executed.AppendBinary(nil)
 	return c.Send(append(le.AppendUint32(b, uint32(len(set))), set...))

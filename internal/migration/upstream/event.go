@@ -11,22 +11,23 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 )
 
-// maxStatement limits the events that are held in memory, in bytes.
+// maxStatement is the maximum size of an event that is read into memory, in bytes.
 const maxStatement = 64 << 20
 
 // eventReader reads the source's events and assembles transactions.
 type eventReader struct {
 	p         packetReader
-	unpacked  io.Reader // replaces p inside a compressed transaction
+	unpacked  io.Reader // read instead of p while inside a compressed transaction
 	checksum  bool      // the events have checksums
 	trusted   bool      // the source is a PhxSQL cluster, whose statements need no rewriting
-	version   int       // of the server that wrote the events; see sqltext.ParseVersion
+	version   int       // version of the server that wrote the events; see sqltext.ParseVersion
 	filter    filter.Filter
 	protected protected
 	dir       string
 	txn       *transaction
 
-	// foreignKeys returns the cluster's foreign keys as of before the current transaction.
+	// foreignKeys returns the foreign keys that the cluster has just before the current
+	// transaction.
 	foreignKeys func() (foreignKeys, error)
 }
 
@@ -119,8 +120,9 @@ func (r *eventReader) verify(h binlog.Header, sum uint32) error {
 	return r.p.checkEnd()
 }
 
-// copyEvent copies an event of any size to w and appends a checksum. Prefix is the part that has
-// already been read. RowFlags are set in the copy of a row event.
+// copyEvent copies an event of any size to w and appends a checksum. The parameter prefix holds the
+// bytes of the event that were already read. For a row event, the bits in rowFlags are set in the
+// copy.
 func (r *eventReader) copyEvent(w io.Writer, h binlog.Header, prefix []byte, rowFlags byte) error {
 	n, err := r.size(h)
 	if err != nil {

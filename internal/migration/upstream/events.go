@@ -15,7 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// enabled reports whether the next master would run an event.
+// enabled reports whether the next master would run a scheduled event.
 func (m *mirror) enabled(e sqladmin.Event) bool {
 	return e.Status != "DISABLED" && !m.o.Journal.Disabled().Has(e.Schema, e.Name)
 }
@@ -41,8 +41,9 @@ func (m *mirror) eventsAtStart(ctx context.Context) (es eventState, err error) {
 	return es, err
 }
 
-// readScheduler updates eventState.SchedulerOff. A primary cluster also stops its scheduler while
-// it is read-only, and briefly before and after; such stops are ignored.
+// readScheduler reads whether the source's event scheduler is off, and stores the result in
+// eventState.SchedulerOff. If the source is a PhxSQL cluster, it also stops its scheduler while it
+// is read-only, and briefly before and after. These temporary stops are ignored.
 func (m *mirror) readScheduler(ctx context.Context, s *mirrorSessions) (eventState, error) {
 	var off, readOnly bool
 	if err := s.source.QueryRowContext(ctx, "SELECT @@GLOBAL.event_scheduler <> 'ON', @@GLOBAL.super_read_only").Scan(&off, &readOnly); err != nil {
@@ -79,8 +80,9 @@ func sourceEvents(ctx context.Context, source *sql.Conn) (map[eventName]string, 
 	return statuses, nil
 }
 
-// reconcileEvents gives each imported event the status that it has on the source. Until the final
-// call, an event that the source lacks may be about to be dropped or renamed by replication.
+// reconcileEvents gives each imported event the status that it has on the source. An event that is
+// missing on the source is left alone unless final is true, because replication may be about to
+// drop or rename it.
 func (m *mirror) reconcileEvents(ctx context.Context, s *mirrorSessions, final bool) (notices []api.Problem, err error) {
 	es, err := m.readScheduler(ctx, s)
 	if err != nil {

@@ -14,11 +14,12 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// settleTimeout is how long a command waits for the master to disable held events.
+// settleTimeout is how long a command waits for the master to disable the imported events; see
+// holdEvents.
 const settleTimeout = 10 * time.Second
 
-// handOverEvents decides whether the imported events run after the cut-over. If stopped is true,
-// the source can no longer run them.
+// handOverEvents decides whether the imported events run in the cluster after the cut-over. The
+// parameter stopped tells whether the source can no longer run them.
 func (m *mirror) handOverEvents(ctx context.Context, stopped bool) handover {
 	now, _ := m.o.Journal.Settings()
 	es := eventsKey.Get(now)
@@ -37,7 +38,7 @@ func (m *mirror) handOverEvents(ctx context.Context, stopped bool) handover {
 	case !es.SchedulerOff:
 		n = notice("events_disabled", "the source still accepts writes and runs its events, so they are disabled in the cluster", enabled,
 			"stop them on the source, then run "+enable)
-	case len(es.Own) > 0: // the scheduler is needed
+	case len(es.Own) > 0: // the cluster's own events need the scheduler, so it cannot stay off
 		n = notice(schedulerOff, "the source's event scheduler was off, so its events are disabled in the cluster", enabled, "to run them: "+enable)
 	default:
 		h.apply = releaseEvents("false")
@@ -70,8 +71,9 @@ func (m *mirror) importedEvents(ctx context.Context, es eventState) (enabled []s
 	return enabled, len(events) > 0, err
 }
 
-// releaseEvents leaves the events as they are, and changes engine.run_events unless run is empty.
-// It starts the scheduler only if an import or a restore, and not the user, has stopped it.
+// releaseEvents returns a settings change that keeps the status of each event, and sets
+// engine.run_events to the given value unless that is empty. The change starts the scheduler only
+// if an import or a restore stopped it, never if the user did.
 func releaseEvents(run string) func(*journal.Settings, *entry.Change) error {
 	return func(now *journal.Settings, c *entry.Change) error {
 		eventsKey.Unset(c, now)
@@ -83,8 +85,9 @@ func releaseEvents(run string) func(*journal.Settings, *entry.Change) error {
 	}
 }
 
-// holdEvents keeps the imported events from running when an import ends. It stops the scheduler in
-// the same change of the settings, which works in any state; settleEvents does the rest.
+// holdEvents keeps the imported events from running when an import ends. It turns the scheduler off
+// in the same settings change that ends the import, which is possible in any state. Later,
+// settleEvents disables the events and restores the scheduler.
 func holdEvents(now *journal.Settings, c *entry.Change) error {
 	es := eventsKey.Get(now)
 	if es.Held, es.RunEvents = true, now.Values[config.RunEventsKey].Value; es.RunEvents != "false" {
@@ -93,8 +96,9 @@ func holdEvents(now *journal.Settings, c *entry.Change) error {
 	return eventsKey.Set(c, es)
 }
 
-// settleEvents is called while no import is replicating. On the master, it disables held events and
-// then restores the scheduler. It reports whether this work is still pending.
+// settleEvents completes the work of holdEvents: on the master, it disables the imported events and
+// then restores the scheduler. It reports whether this work is still pending. It is called while no
+// import is replicating.
 func (m *mirror) settleEvents(ctx context.Context) (pending bool) {
 	m.setFindings(nil, nil)
 	now, _ := m.o.Journal.Settings()
@@ -134,7 +138,7 @@ func restoreScheduler(now *journal.Settings) (entry.Change, error) {
 	}
 	c := entry.Change{By: systemAuthor, Unset: []string{string(eventsKey)}}
 	switch {
-	case now.Values[config.RunEventsKey].Instance != eventsKey.ChangedAt(now): // holdEvents did not set it
+	case now.Values[config.RunEventsKey].Instance != eventsKey.ChangedAt(now): // the current value of engine.run_events was not set by holdEvents
 	case es.RunEvents == "":
 		c.Unset = append(c.Unset, config.RunEventsKey)
 	default:
@@ -143,8 +147,8 @@ func restoreScheduler(now *journal.Settings) (entry.Change, error) {
 	return c, nil
 }
 
-// awaitEvents waits for settleEvents, so that it does not disable an event which the user creates
-// after the command has returned.
+// awaitEvents waits until settleEvents has finished. Otherwise, settleEvents could disable an event
+// that the user creates after the command has returned.
 func (m *mirror) awaitEvents(ctx context.Context) {
 	_ = await(ctx, settleTimeout, func() bool { // after a timeout, the master keeps retrying
 		now, _ := m.o.Journal.Settings()

@@ -8,9 +8,9 @@ import (
 // eventsKey is the setting that holds the state of the imported events.
 const eventsKey journal.Key[eventState] = "follow.events"
 
-// SchedulerOffAsOnSource reports whether a cut-over left the event scheduler off because it was off
-// on the source. A master then sets the status of events as usual, but does not start the
-// scheduler.
+// SchedulerOffAsOnSource reports whether a cut-over left the event scheduler off because the
+// source's scheduler was off. In that case, a master sets the status of each event as usual, but
+// does not start the scheduler.
 func SchedulerOffAsOnSource(s *journal.Settings) bool {
 	run := s.Values[config.RunEventsKey]
 	return !eventsKey.IsSet(s) && run.Value == "false" && run.By == systemAuthor

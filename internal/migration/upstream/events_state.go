@@ -9,22 +9,25 @@ import (
 
 // eventState is the replicated state of scheduled events during an import.
 //
-// No event runs while the cluster replicates, because it has no master. The next master enables all
-// events that the log does not list as disabled (journal.DisabledEvents), so the leader keeps that
-// list in sync with the source. The cut-over then depends on neither the source nor the command
-// that requested it. An import that ends without a cut-over must undo this; see holdEvents.
+// No event runs during an import, because the cluster has no master. The next master enables all
+// events except those that the log lists as disabled (journal.DisabledEvents). The leader therefore
+// keeps that list in sync with the source. As a result, the cut-over needs neither the source nor
+// the requesting command to enable the right events. If an import ends without a cut-over, the
+// imported events must be disabled again; see holdEvents.
 type eventState struct {
-	// Own are the enabled events that the cluster had before the import.
+	// Own lists the enabled events that the cluster had before the import.
 	Own []eventName `json:"own,omitempty"`
 	// SchedulerOff is the last known state of the source's scheduler.
 	SchedulerOff bool `json:"scheduler_off,omitempty"`
-	// Held means that the import has ended and the master must disable all events except Own.
+	// Held means that the import has ended, and that the master must disable all events except
+	// those listed in Own.
 	Held bool `json:"held,omitempty"`
-	// RunEvents is the setting that the master restores afterward, or empty for none.
+	// RunEvents is the value of engine.run_events that the master restores after disabling the
+	// events. It is empty if the setting had no value.
 	RunEvents string `json:"run_events,omitempty"`
 }
 
-// eventName is a schema and a lowercase name.
+// eventName identifies a scheduled event by its schema and its lowercase name.
 type eventName = [2]string
 
 func nameOf(e sqladmin.Event) eventName { return eventName{e.Schema, strings.ToLower(e.Name)} }

@@ -17,17 +17,18 @@ import (
 // formerKey is the setting that describes the source of the last cut-over.
 const formerKey journal.Key[formerSource] = "follow.former"
 
-// callFormer asks the leader to update it: api.FormerSource -> paxos.Instance.
+// callFormer is the RPC that asks the leader to update formerKey. It takes an api.FormerSource and
+// returns a paxos.Instance.
 const callFormer = "follow_former"
 
 type formerSource struct {
 	api.FormerSource
-	User string `json:"user,omitempty"` // the account of the import
+	User string `json:"user,omitempty"` // the account with which the import logged in
 }
 
-// recordCutover adds the information that a failback needs to the settings change that ends
-// replication. It also ends read-only mode, in which a former primary cluster stays until it is
-// promoted again.
+// recordCutover extends the settings change that ends replication with the information that a
+// failback needs. It also turns off read-only mode, because a former primary cluster stays
+// read-only until it is promoted again.
 func recordCutover(f *cutover, st State, now *journal.Settings, c *entry.Change) error {
 	settings.ReadOnlyKey.Unset(c, now)
 	former := formerSource{FormerSource: api.FormerSource{GTIDs: !st.byPosition()}, User: st.User}

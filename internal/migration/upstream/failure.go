@@ -20,17 +20,20 @@ import (
 )
 
 // A transaction of the source enters the log before any member has applied it, so it can fail on
-// all members. The leader then voids it and all later transactions (see journal.VoidKey) and pauses
-// the import. It does so only after every running server has failed at that transaction repeatedly.
-// If any server has applied it, the failure is local to a member, and is handled like any other
-// applier error.
+// all members. In that case, the leader voids the transaction and all later transactions (see
+// journal.VoidKey), and pauses the import. The leader does this only after every running server has
+// repeatedly failed to apply the transaction. If any server has applied it, the failure is local to
+// one member, and is handled like any other applier error.
 
 const (
-	// callFailure asks a member about a transaction: its GTID -> verdict.
+	// callFailure is the RPC that asks a member whether it has applied a transaction. It takes a
+	// GTID and returns a verdict.
 	callFailure = "follow_failure"
-	// persistsAfter is how long a server must keep failing, while it retries, for the failure to count.
+	// persistsAfter is how long a server's retries must keep failing before the failure is
+	// considered permanent.
 	persistsAfter = time.Second
-	// maxVoidedText limits the set of voided transactions, which is one setting.
+	// maxVoidedText limits the text of the voided GTID set, in bytes, because the set must fit into
+	// one setting.
 	maxVoidedText = 48 << 10
 )
 
@@ -43,12 +46,13 @@ type applyFailure struct {
 	persists         bool
 	errno            int
 	message          string
-	txn              gtid.GTID // the first transaction that it lacks; zero until that is looked up
+	txn              gtid.GTID // the first transaction that the server has not applied; zero until it is looked up
 	appliedElsewhere bool      // another member has applied txn
 }
 
-// setError records the latest error. A restart of the applier clears the worker's message, which
-// gives the cause, so the coordinator's generic message must not overwrite it.
+// setError records the applier's latest error, but does not replace a worker's message with the
+// coordinator's generic message. Only the worker's message gives the cause, and the server clears
+// it when the applier restarts.
 func (f *applyFailure) setError(errno int, message string) {
 	if errno != f.errno || !strings.HasPrefix(message, "Coordinator stopped") {
 		f.errno, f.message = errno, message
@@ -69,7 +73,8 @@ func (f *failureTracker) get() applyFailure {
 
 func (f *failureTracker) persists() bool { return f.get().persists }
 
-// update calls change on the current failure if it is still the one with the given executed set.
+// update calls the given function to modify the current failure. It does nothing if the current
+// failure no longer has the given executed GTID set.
 func (f *failureTracker) update(executed *gtid.Set, change func(*applyFailure)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -78,8 +83,8 @@ func (f *failureTracker) update(executed *gtid.Set, change func(*applyFailure)) 
 	}
 }
 
-// applier makes all members apply transactions: it writes them to the log, and voids those that
-// fail.
+// applier gets transactions applied on all members: it writes them to the log, and voids any
+// transaction that fails.
 type applier struct {
 	*node
 	writer   writer
@@ -87,9 +92,10 @@ type applier struct {
 	failure  failureTracker
 }
 
-// Retries must be called with every observation of this node's server: its executed GTID set, and
-// the error that stopped its applier, if any. It reports whether the caller should only restart the
-// applier, because the error may come from a source transaction that fails on all members.
+// Retries reports whether the caller should respond to an applier error by simply restarting the
+// applier. This is the case if the error may come from a source transaction that fails on all
+// members. It must be called each time this node's server is observed, with the server's executed
+// GTID set and the error that stopped its applier, if any.
 func (f *Replicator) Retries(executed *gtid.Set, errno int, message string) bool {
 	return f.applier.observe(executed, errno, message)
 }
@@ -108,7 +114,7 @@ func (a *applier) observe(executed *gtid.Set, errno int, message string) bool {
 	}
 	if g, ok := failedGTID(message); ok && voided.Contains(g) && !executed.Contains(g) {
 		*cur = applyFailure{}
-		return true // the next attempt gets an empty transaction
+		return true // the transaction is voided, so the restarted applier receives it as an empty transaction
 	}
 	if !importing {
 		*cur = applyFailure{}
@@ -122,7 +128,7 @@ func (a *applier) observe(executed *gtid.Set, errno int, message string) bool {
 	return !cur.appliedElsewhere
 }
 
-// The parts of an applier's error message.
+// These patterns match the parts of an applier's error message.
 var (
 	failedTransaction = regexp.MustCompile(`executing transaction '([^']+)'`)
 	messagePreamble   = regexp.MustCompile(`(?s)^.*?end_log_pos \d+; `)
@@ -139,7 +145,8 @@ func failedGTID(message string) (gtid.GTID, bool) {
 	return g, err == nil
 }
 
-// causeOf removes positions and the statement, which can hold credentials, from an applier's error.
+// causeOf returns the cause from an applier's error message. It removes the log positions and the
+// statement text, which can contain credentials.
 func causeOf(message string) string {
 	message = messagePreamble.ReplaceAllString(message, "")
 	return strings.TrimSpace(messageOfRows.ReplaceAllString(messageOfQuery.ReplaceAllString(message, "$1"), ""))
@@ -148,7 +155,8 @@ func causeOf(message string) string {
 // verdict is a member's report on whether it has applied a transaction.
 type verdict struct {
 	Applied bool `json:"applied,omitempty"`
-	// Pending means that its server runs, and has neither applied the transaction nor failed at it.
+	// Pending means that the member's server is running, but has neither applied the transaction
+	// nor failed to apply it.
 	Pending bool `json:"pending,omitempty"`
 }
 
@@ -165,7 +173,8 @@ func (a *applier) onFailure(ctx context.Context, _ paxos.NodeID, text string) (v
 	return verdict{Pending: !cur.persists || cur.txn != g}, nil
 }
 
-// watchFailures resolves the failures of this node's server until ctx ends.
+// watchFailures periodically calls resolve while this node's server fails to apply a transaction.
+// It returns when ctx ends.
 func (a *applier) watchFailures(ctx context.Context) {
 	for retry.Sleep(ctx, checkInterval) == nil {
 		if cur := a.failure.get(); cur.executed != nil {
@@ -185,7 +194,7 @@ func (a *applier) resolve(ctx context.Context, cur applyFailure) error {
 		return err
 	}
 	if g, named := failedGTID(cur.message); named && g != first.GTID || journal.Voided(a.o.Journal).Contains(first.GTID) {
-		return nil // the next attempt gets further
+		return nil // the applier will get past this transaction when it restarts
 	}
 	verdicts, _ := peers.AskOthers[verdict](ctx, a.o.Peers, callFailure, first.GTID.String())
 	var all verdict
@@ -202,14 +211,16 @@ func (a *applier) resolve(ctx context.Context, cur applyFailure) error {
 	return a.writer.interrupt(func() error { return a.void(ctx, st, epoch, cur, first) })
 }
 
-// refusal is the error of the most recently voided statement that the import itself issued.
+// refusal records why the servers rejected a statement that the import itself issued. Only the most
+// recent rejection is kept.
 type refusal struct {
 	GTID  string `json:"gtid"`
 	Errno uint16 `json:"errno"`
 	Error string `json:"error"`
 }
 
-// void records why a transaction has failed, and then voids it and all later ones.
+// void records why a transaction has failed, and then voids that transaction and all later
+// transactions.
 func (a *applier) void(ctx context.Context, st State, epoch uint64, cur applyFailure, first journal.Missing) error {
 	var err error
 	if first.GTID.UUID.String() == st.Own {

@@ -44,12 +44,12 @@ type feed struct {
 	fail        context.CancelCauseFunc
 
 	builder entry.Builder
-	end     binlogPos // of the newest transaction in builder
-	txns    int       // transactions in builder
+	end     binlogPos // end position of the newest transaction in builder
+	txns    int       // number of transactions in builder
 
 	mu       sync.Mutex
-	buffered bool       // builder holds transactions
-	inFlight []proposal // proposed, oldest first
+	buffered bool       // true if builder holds transactions
+	inFlight []proposal // proposals whose outcome is not known yet, oldest first
 	chosen   proposal   // the newest chosen proposal; its txns field is the total so far
 	at       paxos.Instance
 	drained  notify.Broadcast // sent when no proposal is in flight
@@ -135,7 +135,7 @@ func (f *feed) propose(data []byte, fl proposal) error {
 	return nil
 }
 
-// done is called once for each value, in proposal order.
+// done receives the outcome of a proposal. It is called once for each value, in proposal order.
 func (f *feed) done(i paxos.Instance, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -18,13 +18,15 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// This file implements the cut-over on the leader. Each step is idempotent, so a new leader
-// continues where the previous one failed. Only conclude cannot be undone.
+// This file implements the cut-over on the leader. Each step is idempotent, so a new leader can
+// continue where the previous leader stopped. Only the last step, cutover.conclude, cannot be
+// undone.
 
 const (
-	// cutoverTimeout limits each wait of a cut-over, during which writes are blocked.
+	// cutoverTimeout limits each wait during a cut-over, because writes are blocked meanwhile.
 	cutoverTimeout = 30 * time.Second
-	// idleTimeout bounds the wait for a source that stays writable to become idle.
+	// idleTimeout limits how long a forced cut-over waits for the source to become idle, if the
+	// cluster has not made the source read-only.
 	idleTimeout = 10 * time.Second
 )
 
@@ -35,7 +37,8 @@ type Ended struct {
 	File     string    `json:"file"`
 	Position uint64    `json:"position"`
 	At       time.Time `json:"at"` // when writes stopped
-	// GTIDs are all transactions that the cluster had, including those of the initial copy.
+	// GTIDs is the set of all transactions that the cluster had at the cut-over, including the
+	// initial copy.
 	GTIDs   string        `json:"gtids"`
 	Lost    string        `json:"lost,omitempty"`
 	Notices []api.Problem `json:"notices,omitempty"`
@@ -52,17 +55,18 @@ type cutover struct {
 	altered    alterations
 
 	mu        sync.Mutex
-	demanded  time.Time // the cut-over waits for a comparison that starts after this
-	requested time.Time // when it was last requested
+	demanded  time.Time // the cut-over waits for a comparison that starts after this time
+	requested time.Time // when a cut-over was last refused because the comparison was incomplete
 }
 
 // takeOver performs the cut-over: it stops writes on the source, waits until this node's server has
-// applied the last transaction, and ends the import in the log. The leader is then promoted as usual.
-// After a failure the log first records that replication continues; see release.
+// applied the last transaction, and ends the import in the log. The leader is then promoted as
+// usual. If the cut-over fails, the log first records that replication continues, and only then is
+// the source made writable again; see release.
 func (c *cutover) takeOver(ctx context.Context, st State, r *stream, src *source, done <-chan error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	go func() { // an abort must release the source at once
+	go func() { // cancel the cut-over on an abort, which must make the source writable again at once
 		if _, active, err := c.awaitState(ctx, func(st State) bool { return st.Aborting }); active && err == nil {
 			cancel(errStateChanged)
 		}
@@ -97,8 +101,8 @@ func (c *cutover) takeOver(ctx context.Context, st State, r *stream, src *source
 	return errors.Join(errStateChanged, err)
 }
 
-// drain returns when this node's server has applied everything that the source has committed.
-// Stopped means that the source accepts no more writes.
+// drain returns when this node's server has applied everything that the source has committed. The
+// result stopped tells whether the source has stopped accepting writes.
 func (c *cutover) drain(ctx context.Context, st State, r *stream, src *source, done <-chan error) (stopped bool, err error) {
 	if stopped, err = c.awaitLastTransaction(ctx, st, r, src); err != nil {
 		return false, err
@@ -137,7 +141,7 @@ func (c *cutover) awaitLastTransaction(ctx context.Context, st State, r *stream,
 	if st.Force && (st.ReadOnly || err != nil) { // the operator has stopped the applications
 		begun := time.Now()
 		err := await(ctx, idleTimeout, func() bool { return r.idleSince(begun) })
-		_ = c.progress.pollSource(ctx, src) // record its GTID set, to report what is missing if it still accepts writes
+		_ = c.progress.pollSource(ctx, src) // record the source's GTID set, to report missing transactions if it still accepts writes
 		a, queryErr := src.info(ctx)
 		return queryErr == nil && a.readOnly, wrapWaitError(err)
 	}
@@ -158,7 +162,8 @@ func wrapWaitError(err error) error {
 	return fmt.Errorf("wait for the source's last transaction: %w", err)
 }
 
-// release makes the source writable after a cut-over that did not take place, and records that.
+// release makes the source writable again after a failed or aborted cut-over, and then clears
+// State.Release.
 func (c *cutover) release(ctx context.Context, st State) error {
 	if err := c.account.withSource(st, func(src *source) error { return src.release(ctx, st) }); err != nil {
 		return err
@@ -170,7 +175,8 @@ func (c *cutover) release(ctx context.Context, st State) error {
 	})
 }
 
-// logContains reports whether the log holds everything before a position of the source.
+// logContains reports whether the cluster's log holds all transactions up to the given position in
+// the source's binary log.
 func (n *node) logContains(st State, last binlogEnd, r *stream) bool {
 	if st.byPosition() {
 		file, pos := r.reached()
@@ -194,7 +200,8 @@ func await(ctx context.Context, limit time.Duration, met func() bool) error {
 	return nil
 }
 
-// maxSetText limits the GTID sets in Ended: a longer one must not prevent the cut-over.
+// maxSetText limits the text of each GTID set in Ended, in bytes, so that a very large set cannot
+// prevent the cut-over.
 const maxSetText = 24 << 10
 
 func truncateSet(set string) string {
@@ -204,7 +211,8 @@ func truncateSet(set string) string {
 	return set
 }
 
-// conclude ends the import in the log. Complete means that no transaction of the source is missing.
+// conclude ends the import in the log. The parameter complete tells whether the cluster has every
+// transaction of the source.
 func (c *cutover) conclude(ctx context.Context, st State, complete bool, h handover) error {
 	if err := c.canServe(); err != nil {
 		return err
@@ -236,14 +244,14 @@ func (c *cutover) conclude(ctx context.Context, st State, complete bool, h hando
 	return err
 }
 
-// lost describes the transactions that the cluster lacks and that, as far as any member knows, the
-// source had.
+// lost describes the source's transactions that the cluster lacks. It can include only transactions
+// that some member knows about.
 func (c *cutover) lost(st State, have *gtid.Set) string {
 	s, _ := c.o.Journal.Settings()
 	if st.byPosition() {
 		return st.mark(s).unread(have)
 	}
-	known := c.o.Journal.Executed() // includes what is voided
+	known := c.o.Journal.Executed() // includes voided transactions
 	c.progress.mu.Lock()
 	known.Union(c.progress.known)
 	c.progress.mu.Unlock()
@@ -269,7 +277,8 @@ func (c *cutover) lost(st State, have *gtid.Set) string {
 	return known.String()
 }
 
-// fail ends a cut-over that has failed. Replication continues, and the source is released.
+// fail records that a cut-over has failed. Replication then continues, and the source is made
+// writable again.
 func (c *cutover) fail(ctx context.Context, why error) {
 	c.o.Logger.Warn("cut-over failed", telemetry.KeyReason, why)
 	err := c.update(ctx, func(st *State) bool {
@@ -297,7 +306,7 @@ func (c *cutover) finishWithoutSource(ctx context.Context, st State, epoch uint6
 		return
 	}
 	if !st.ReadOnly && time.Since(st.Since) < cutoverTimeout {
-		return // it was reachable when the cut-over began, so this may be a short partition
+		return // the source was reachable when the cut-over began, so this may be a short partition
 	}
 	voidedAt := c.voidedAt()
 	err := c.o.Journal.Confirm(ctx, epoch, c.o.Journal.Through())
@@ -313,8 +322,8 @@ func (c *cutover) finishWithoutSource(ctx context.Context, st State, epoch uint6
 }
 
 // finishPaused handles a cut-over while the import is paused at a transaction that cannot be
-// applied. Only a forced cut-over with an unreachable source proceeds, because otherwise the
-// operator can still resolve that transaction without losing data.
+// applied. The cut-over proceeds only if it is forced and the source is unreachable. In all other
+// cases, the operator can still resolve that transaction without losing data.
 func (c *cutover) finishPaused(ctx context.Context, st State, epoch uint64, p *api.FollowPause) {
 	if st.Force {
 		if err := c.account.ping(ctx, st); err != nil {

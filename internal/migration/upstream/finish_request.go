@@ -17,14 +17,14 @@ import (
 const (
 	// masterTimeout is how long to wait for a master after the import has ended.
 	masterTimeout = 2 * time.Minute
-	// maxUnapplied and maxLag limit the backlog at the start of a cut-over, because it is applied
-	// while writes are blocked.
+	// maxUnapplied (in transactions) and maxLag limit the backlog at the start of a cut-over,
+	// because writes are blocked while the backlog is applied.
 	maxUnapplied = 5000
 	maxLag       = 10 * time.Second
 	// readyTimeout bounds each wait of the checks before a cut-over, while the source is still writable.
 	readyTimeout = 10 * time.Second
-	// fewRows is the number of rows that can be compared in about a second. For repeatedWithin, see
-	// cutover.requireComparison.
+	// fewRows is the number of rows that can be compared in about a second.
+	// cutover.requireComparison explains how fewRows and repeatedWithin are used.
 	fewRows        = 100_000
 	repeatedWithin = 15 * time.Second
 )
@@ -39,7 +39,7 @@ func (f *Replicator) FinishFollow(ctx context.Context, req api.FollowFinish) (ap
 		return api.FollowResult{}, err
 	}
 	if active {
-		_ = await(ctx, readyTimeout, func() bool { st, _ := f.state(); return !st.Release }) // the status reports a failure
+		_ = await(ctx, readyTimeout, func() bool { st, _ := f.state(); return !st.Release }) // if the source stays read-only, the status reports it
 		return api.FollowResult{}, api.Refused("not_taken_over", st.Refused, st.Hint)
 	}
 	if err := f.awaitMaster(ctx); err != nil {
@@ -91,9 +91,9 @@ func (c *cutover) onFinish(ctx context.Context, _ paxos.NodeID, req api.FollowFi
 	})
 }
 
-// fencing determines how writes on the source will be stopped. If readOnly is true, the operator
-// has already stopped them: with super_read_only, or with read_only if no account has the privilege
-// to bypass it, as on a hosted service.
+// fencing determines how writes on the source will be stopped. The result readOnly is true if the
+// operator has already stopped them. This is the case if super_read_only is on. It is also the case
+// if read_only is on and no account has the privilege to bypass it, as on a hosted service.
 func (c *cutover) fencing(ctx context.Context, st State, force bool) (readOnly, hadReadOnly bool, err error) {
 	err = c.account.withSource(st, func(src *source) error {
 		if replica, err := src.replicates(ctx); err != nil && !force {
@@ -148,9 +148,11 @@ func (c *cutover) checkReady(ctx context.Context, st State, accept []string) err
 	return c.checkRowsMatch(ctx, st)
 }
 
-// requireComparison requires a complete comparison that started after the last table DDL, or after
-// this request if there are few rows. A request that is repeated within repeatedWithin keeps the
-// earlier start time, so that continual DDL cannot postpone the cut-over forever.
+// requireComparison waits for a complete comparison of all rows, and refuses the cut-over if none
+// finishes in time. The comparison must have started after the last table DDL. With fewer than
+// fewRows rows, it must have started after this request. A request that is repeated within
+// repeatedWithin reuses the start time that the earlier request required, so that continual DDL
+// cannot postpone the cut-over forever.
 func (c *cutover) requireComparison(ctx context.Context, st State) error {
 	status := c.comparison.compared(st)
 	c.mu.Lock()

@@ -7,12 +7,13 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// A voided transaction has used up its GTID in the cluster's log. When it is read from the source
-// again, it gets an alias: the same transaction number under a UUID derived from the original one.
-// If the alias is voided too, it gets an alias in turn. The log alone therefore determines which of
-// the source's transactions are in effect.
+// A voided transaction has used up its GTID in the cluster's log. When the transaction is read from
+// the source again, it enters the log under an alias: the same transaction number with a UUID that
+// is derived from the original UUID. If the alias is voided too, it gets an alias in turn. The log
+// alone therefore determines which of the source's transactions are in effect.
 
-// aliasOf returns the GTID source under which voided transactions of s are repeated.
+// aliasOf returns the GTID source (UUID and tag) under which voided transactions of s enter the log
+// again.
 func aliasOf(s gtid.Source) gtid.Source {
 	sum := sha256.Sum256([]byte("phxsql alias " + s.UUID.String() + ":" + s.Tag))
 	return gtid.Source{UUID: gtid.UUID(sum[:16])}
@@ -27,7 +28,8 @@ func historyOf(j *journal.Journal) history {
 	return history{executed: j.Executed(), voided: journal.Voided(j)}
 }
 
-// inEffect returns the transactions in the log, without those that are voided and not yet repeated.
+// inEffect returns the GTID set of the log, minus the voided transactions that have not entered the
+// log again under an alias.
 func (h history) inEffect() *gtid.Set {
 	set := h.executed.Clone()
 	for s := range h.voided.Sources() {
@@ -36,7 +38,8 @@ func (h history) inEffect() *gtid.Set {
 	return set
 }
 
-// pending returns the transactions of one source that are voided and not yet repeated.
+// pending returns the voided transactions of one GTID source that have not entered the log again
+// under an alias.
 func (h history) pending(s gtid.Source) *gtid.Set {
 	set := renamed(h.voided, s, s)
 	if set.Empty() {
@@ -49,8 +52,8 @@ func (h history) pending(s gtid.Source) *gtid.Set {
 	return set
 }
 
-// renamed returns the transactions of the GTID source from in a set, with that source replaced by
-// to.
+// renamed selects the transactions of one GTID source (from) in a set, and returns them under
+// another GTID source (to).
 func renamed(set *gtid.Set, from, to gtid.Source) *gtid.Set {
 	out := &gtid.Set{}
 	for s, intervals := range set.Sources() {
@@ -64,8 +67,8 @@ func renamed(set *gtid.Set, from, to gtid.Source) *gtid.Set {
 	return out
 }
 
-// next returns the GTID under which a transaction of the source enters the log, and false if it is
-// in effect already.
+// next returns the GTID under which a transaction of the source enters the log. It returns false if
+// the transaction is already in effect.
 func (h history) next(g gtid.GTID) (gtid.GTID, bool) {
 	for h.voided.Contains(g) {
 		g = alias(g)
@@ -73,7 +76,8 @@ func (h history) next(g gtid.GTID) (gtid.GTID, bool) {
 	return g, !h.executed.Contains(g)
 }
 
-// original returns the source's GTID for one in the log.
+// original maps a GTID in the cluster's log, which may be an alias, to the transaction's GTID on
+// the source.
 func (h history) original(g gtid.GTID) gtid.GTID {
 	for s := range h.voided.Sources() {
 		if aliasOf(s) == g.Source {

@@ -29,7 +29,7 @@ type Statement struct {
 	Client, Collation uint16
 }
 
-// injector numbers the import's own transactions.
+// injector assigns GTID numbers to the transactions that the import itself issues.
 type injector struct {
 	mu   sync.Mutex
 	last int64 // the highest number that this process has proposed
@@ -75,7 +75,7 @@ func (a *applier) inject(ctx context.Context, s Statement) (gtid.GTID, error) {
 	a.injector.last = g.GNO
 	now := time.Now()
 	session := queryevent.Session{Schema: s.Schema, SQLMode: s.SQLMode, TimeZone: s.TimeZone, Client: s.Client, Collation: s.Collation}
-	session.Effective = ddl.ParseText(s.Text, sqltext.Mode{}).Is(ddl.Alter, ddl.Event) // for journal.Disabled
+	session.Effective = ddl.ParseText(s.Text, sqltext.Mode{}).Is(ddl.Alter, ddl.Event) // lets journal.Disabled track the effect of an ALTER EVENT
 	event := queryevent.AppendIn(nil, session, s.Text, replicaID, now)
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
@@ -91,7 +91,7 @@ func (a *applier) inject(ctx context.Context, s Statement) (gtid.GTID, error) {
 func (a *applier) outcome(ctx context.Context, g gtid.GTID) error {
 	for {
 		have, err := a.o.Server.Executed(ctx)
-		if journal.Voided(a.o.Journal).Contains(g) { // checked after have, because a server's executed set also includes voided transactions
+		if journal.Voided(a.o.Journal).Contains(g) { // must follow the query of the executed set, which also includes voided transactions
 			s, _ := a.o.Journal.Settings()
 			r := refusalKey.Get(s)
 			if r.GTID != g.String() {

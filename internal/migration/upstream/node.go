@@ -34,7 +34,7 @@ func (n *node) callLeader(ctx context.Context, call string, req any) error {
 	return n.o.Journal.WaitThrough(ctx, at)
 }
 
-// change changes the replicated settings, and returns the log position of the change.
+// change modifies the replicated settings, and returns the log position of the modification.
 func (n *node) change(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (paxos.Instance, error) {
 	s, err := n.o.Change(ctx, change)
 	if err != nil {
@@ -125,7 +125,8 @@ func (n *node) awaitApplied(ctx context.Context, limit time.Duration, voidedAt p
 	return nil
 }
 
-// confirm returns when the journal has everything that was added to a feed.
+// confirm flushes a feed, and waits until this node's journal has all transactions that were added
+// to the feed.
 func (n *node) confirm(ctx context.Context, to *feed) error {
 	if err := to.flush(); err != nil {
 		return err
@@ -137,8 +138,8 @@ func (n *node) confirm(ctx context.Context, to *feed) error {
 	return n.o.Journal.Confirm(ctx, to.epoch, at)
 }
 
-// applyNow is like awaitApplied, for use while clients are waiting for a master. As before a
-// promotion, it closes sessions on the read-only port that block the applier.
+// applyNow is like awaitApplied, but also closes the sessions on the read-only port that block the
+// applier, as a promotion does. It is used while clients are waiting for a master.
 func (n *node) applyNow(ctx context.Context, limit time.Duration, voidedAt paxos.Instance) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var expediting sync.WaitGroup

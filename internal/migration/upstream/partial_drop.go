@@ -14,9 +14,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// MySQL 5.7 executes DROP TABLE table by table, and keeps those that a foreign key still references.
-// It logs the whole list with an error code, and a replica of 5.7 repeats the failure. Later releases
-// drop all tables or none, so the members get only the tables that the source has dropped.
+// MySQL 5.7 executes DROP TABLE one table at a time, and keeps the tables that a foreign key still
+// references. It logs the whole statement with an error code, and a 5.7 replica fails in the same
+// way. Later releases drop either all tables or none. The statement is therefore rewritten for the
+// members to name only the tables that the source actually dropped.
 
 // Error codes of statements that the source has logged although they failed.
 const (
@@ -30,7 +31,7 @@ const foreignKeysTimeout = 10 * time.Minute
 
 // foreignKeys holds the foreign keys of a server at one log position.
 type foreignKeys struct {
-	children map[table.Name][]table.Name // by referenced table
+	children map[table.Name][]table.Name // the referencing tables, by referenced table
 	fold     bool                        // names are stored in lowercase
 }
 
@@ -41,8 +42,8 @@ func (f foreignKeys) name(schema, name string) table.Name {
 	return table.Name{Schema: schema, Name: name}
 }
 
-// foreignKeysAfter returns the foreign keys as of after the transactions that a stream has added to
-// the log.
+// foreignKeysAfter waits until this node's server has applied the transactions that a stream has
+// added to the log, and then returns the server's foreign keys.
 func (n *node) foreignKeysAfter(ctx context.Context, r *stream) (foreignKeys, error) {
 	keys := foreignKeys{children: map[table.Name][]table.Name{}}
 	if err := n.confirm(ctx, r.feed); err != nil {
@@ -67,14 +68,16 @@ func (n *node) foreignKeysAfter(ctx context.Context, r *stream) (foreignKeys, er
 	return keys, err
 }
 
-// effectOfDrop reduces a DROP TABLE that has failed at a foreign key to the tables that it dropped. It
-// reports false if there are none. If they cannot be determined, the statement keeps its error code,
-// and pauses the import. Other statements are returned unchanged.
+// effectOfDrop rewrites a DROP TABLE that partly failed because of a foreign key, so that it names
+// only the tables that were dropped. It reports false if no table was dropped. If the dropped
+// tables cannot be determined, the statement keeps its error code, which pauses the import. Other
+// statements are returned unchanged.
 func (r *eventReader) effectOfDrop(q query) (effect query, changes bool, err error) {
 	t := r.txn
 	undecided := t.logGTID.GNO != 0 && !t.skip && t.replacement == ""
 	dropsTables := q.ddl.Is(ddl.Drop, ddl.Table) && !q.ddl.Temporary && !q.ddl.Unknown
-	// With a filter, the cluster may lack the referencing table.
+	// If a filter is set, the dropped tables cannot be determined, because the cluster may lack the
+	// referencing table.
 	if queryevent.ErrorCode(q.event) != errReferenced || !dropsTables || !undecided || !r.filter.Empty() {
 		return q, true, nil
 	}

@@ -60,7 +60,8 @@ func pausedProblem(p *api.FollowPause) *api.Problem {
 	return &api.Problem{Name: problemPaused, Reason: string("a transaction of the source cannot be applied: " + p.Reason), Hint: pausedHint}
 }
 
-// pauseAt describes a statement that cannot be applied. The query may be the zero value.
+// pauseAt returns the description of a pause at a statement that cannot be applied. The query may
+// be the zero value.
 func pauseAt(q query, reason string) *api.FollowPause {
 	p := &api.FollowPause{Reason: rowdata.Message(reason)}
 	if q.event != nil {
@@ -71,10 +72,11 @@ func pauseAt(q query, reason string) *api.FollowPause {
 
 func isDefinition(s sqltext.Tokens) bool { return ddl.Parse(s).Verb != ddl.NotDDL }
 
-// The errors of a row event that finds different rows than it did on the source.
+// A row event fails with these MySQL errors if the cluster's rows differ from the source's.
 const errRowNotFound, errDuplicateKey = 1032, 1062
 
-// pauseAfter describes a transaction in the log that the servers have refused.
+// pauseAfter returns the description of a pause at a transaction that entered the log, but that the
+// servers failed to apply.
 func pauseAfter(first journal.Missing, original gtid.GTID, failure applyFailure) api.FollowPause {
 	p := pauseAt(firstStatement(first.Events), fmt.Sprintf("error %d: %s", failure.errno, causeOf(failure.message)))
 	p.GTID, p.RowsDiffer = original.String(), p.Statement == "" && (failure.errno == errRowNotFound || failure.errno == errDuplicateKey)
@@ -95,7 +97,7 @@ func firstStatement(events []byte) query {
 	return query{}
 }
 
-// pause stops replication until the operator decides.
+// pause stops replication until the operator decides what to do with the failed transaction.
 func (n *node) pause(ctx context.Context, p api.FollowPause) error {
 	if p.Since = time.Now().UTC(); p.Committed.IsZero() {
 		p.Committed = p.Since
@@ -120,7 +122,7 @@ func (f *Replicator) ResumeFollow(ctx context.Context, req api.FollowResume) (ap
 		return api.FollowStatus{}, err
 	}
 	if before != nil {
-		g, _ := gtid.Parse(before.GTID) // the leader has accepted it
+		g, _ := gtid.Parse(before.GTID) // cannot fail, because the leader has accepted this GTID
 		_ = await(ctx, startTimeout, func() bool { return f.paused() != nil || f.hasApplied(ctx, g) })
 	}
 	return f.FollowStatus(ctx)
@@ -195,7 +197,7 @@ func (f *Replicator) checkResume(p *api.FollowPause, req api.FollowResume) error
 	return nil
 }
 
-// skipped reports a statement that members have not applied.
+// skipped records that a statement of the source was omitted, so that the operator can see it.
 func (f *Replicator) skipped(statement, why string) {
 	if len(statement) > maxSkippedText {
 		statement = strings.ToValidUTF8(statement[:maxSkippedText], "") + " [truncated]"

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// callReach asks a member whether it can reach the source server: peers.Nothing ->
-	// reachResponse.
+	// callReach is the RPC that asks a member whether it can reach the source server. It takes
+	// peers.Nothing and returns a reachResponse.
 	callReach = "follow_reach"
 	// transferAfter is how long the source must be unreachable before the leader looks for a member
 	// that can reach it.
@@ -34,8 +34,9 @@ func (f *Replicator) onReach(ctx context.Context, _ paxos.NodeID, _ peers.Nothin
 	return reachResponse{f.o.Self}, nil
 }
 
-// transferIfUnreachable transfers leadership to a member that can reach the source, if this node
-// has been unable to for transferAfter. Only the leader reads from the source.
+// transferIfUnreachable transfers leadership to a member that can reach the source, once the source
+// has been unreachable from this node for the duration transferAfter. The transfer is needed
+// because only the leader reads from the source.
 func (f *Replicator) transferIfUnreachable(ctx context.Context) {
 	if f.unreachableFor() < transferAfter {
 		return

@@ -15,7 +15,7 @@ const (
 	endsRowsFlag = 1 // STMT_END_F, on the last row event of a statement
 )
 
-// tableMaps are the tables of the statement whose row events are being read.
+// tableMaps holds the table map events of the statement whose row events are being read.
 type tableMaps struct {
 	events   []byte          // the table map events of replicated tables
 	written  bool            // the events have already been written for the next row event
@@ -46,8 +46,9 @@ func (r *eventReader) tableMap(h binlog.Header, head []byte) error {
 	return nil
 }
 
-// rows processes a row event. In a statement that also changes excluded tables, any row event may
-// turn out to be the last replicated one, so each becomes a statement of its own.
+// rows processes a row event. If the statement also changes excluded tables, each replicated row
+// event is marked as the end of a statement, because it is not yet known whether another replicated
+// row event follows.
 func (r *eventReader) rows(h binlog.Header, head []byte) error {
 	prefix := make([]byte, rowsPrefix)
 	if n, err := r.size(h); err != nil || n < rowsPrefix {
@@ -76,7 +77,7 @@ func (r *eventReader) rows(h binlog.Header, head []byte) error {
 	return r.copyEvent(&t.body, h, append(head, prefix...), flags)
 }
 
-// payload processes the events of a compressed transaction like any others.
+// payload decompresses a compressed transaction, and processes its events like uncompressed events.
 func (r *eventReader) payload(h binlog.Header, head []byte) error {
 	n, err := r.size(h)
 	if err != nil || r.unpacked != nil {

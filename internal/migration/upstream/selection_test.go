@@ -17,7 +17,7 @@ func selectionOf(text string) selection {
 	}
 }
 
-func TestDefinitionsAreFiltered(t *testing.T) {
+func TestDDLIsReducedToReplicatedObjects(t *testing.T) {
 	const same, omitted, refused = "same", "omitted", "refused"
 	for text, want := range map[string]string{
 		"CREATE TABLE t LIKE mysql.user":                           same,
@@ -67,7 +67,7 @@ func TestDefinitionsAreFiltered(t *testing.T) {
 	}
 }
 
-func TestOnlyStatementsWithOneExcludedTargetAreOmitted(t *testing.T) {
+func TestDMLIsOmittedOnlyIfItsSingleTargetIsExcluded(t *testing.T) {
 	for text, want := range map[string]bool{
 		"INSERT INTO mysql.rds_heartbeat2(id, value) VALUES (1, 2) ON DUPLICATE KEY UPDATE value = 2": true,
 		"REPLACE LOW_PRIORITY x SELECT * FROM t":                                                      true,

@@ -30,9 +30,9 @@ func Descriptions() map[string]func(value string) string {
 // systemAuthor is the author of settings changes that no operator requested.
 const systemAuthor = "phxsql"
 
-// fitsSetting reports whether one change can hold a pause.
+// fitsSetting reports whether the description of a pause is small enough for one settings change.
 func fitsSetting(p api.FollowPause) bool {
-	c, _ := pausedKey.Change("", p) // store reports the error
+	c, _ := pausedKey.Change("", p) // an error here is reported later, by the store function
 	quoted, _ := json.Marshal(c.Set[string(pausedKey)])
 	return len(quoted) < entry.MaxChange-1024
 }
@@ -48,7 +48,8 @@ func store[T any](ctx context.Context, change journal.ChangeFunc, key journal.Ke
 	return err
 }
 
-// update changes the state of the import. It does nothing if there is none, or edit reports false.
+// update modifies the state of the import with the function edit. It does nothing if no import is
+// active, or if edit returns false.
 func (n *node) update(ctx context.Context, edit func(*State) bool) error {
 	_, err := n.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		st, ok := Followed(now)

@@ -71,7 +71,7 @@ func (s *source) close() { _ = s.db.Close() }
 // sourceInfo holds the global variables of the source that matter for replication.
 type sourceInfo struct {
 	version, uuid     string
-	gtids             bool // it writes GTIDs
+	gtids             bool // true if the source writes GTIDs
 	binlog            bool
 	format, image     string
 	readOnly, superRO bool
@@ -105,7 +105,7 @@ func (s *source) end(ctx context.Context) (binlogEnd, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	e, err := s.status(ctx, "SHOW BINARY LOG STATUS")
-	if wire.HasCode(err, wire.CodeSyntax) { // before 8.2
+	if wire.HasCode(err, wire.CodeSyntax) { // MySQL before 8.2 has only the older statement
 		e, err = s.status(ctx, "SHOW MASTER STATUS")
 	}
 	return e, err
@@ -129,7 +129,7 @@ func (s *source) status(ctx context.Context, statement string) (binlogEnd, error
 
 // quiesce makes the source read-only for all accounts. When it returns, every committed transaction
 // is in the source's binary log. It cannot be canceled, because an abandoned statement could take
-// effect after release.
+// effect after the source has been made writable again.
 func (s *source) quiesce(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*lockTimeout)
 	defer cancel()
@@ -141,12 +141,12 @@ func (s *source) quiesce(ctx context.Context) error {
 	return nil
 }
 
-// persistReadOnly keeps the source read-only across restarts. Otherwise an application that still
-// uses its address could make writes that are never replicated. Releases before 8.0 do not support
-// this.
+// persistReadOnly keeps the source read-only across restarts. Otherwise, an application that still
+// connects to the source could make writes that are never replicated. MySQL releases before 8.0
+// cannot persist the setting.
 func (s *source) persistReadOnly(ctx context.Context, st State) error {
 	if st.ReadOnly {
-		return nil // the cluster did not make it read-only
+		return nil // the source was not made read-only by the cluster
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
@@ -156,13 +156,13 @@ func (s *source) persistReadOnly(ctx context.Context, st State) error {
 	return nil
 }
 
-// replicates reports whether the server applies another server's transactions, which no read-only
-// setting prevents.
+// replicates reports whether the source is itself a running replica. No read-only setting stops a
+// replica from applying transactions.
 func (s *source) replicates(ctx context.Context) (running bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	channels, err := table.Records[map[string]string](ctx, s.db, "SHOW REPLICA STATUS")
-	if wire.HasCode(err, wire.CodeSyntax) { // before 8.0.22
+	if wire.HasCode(err, wire.CodeSyntax) { // MySQL before 8.0.22 has only the older statement
 		channels, err = table.Records[map[string]string](ctx, s.db, "SHOW SLAVE STATUS")
 	}
 	if err != nil {
@@ -173,8 +173,8 @@ func (s *source) replicates(ctx context.Context) (running bool, err error) {
 	}), nil
 }
 
-// checkIdle returns an error if a write has been running for several seconds. Quiesce would wait
-// for that write, and would block all other writers meanwhile.
+// checkIdle returns an error if a write has been running on the source for several seconds. The
+// quiesce method would wait for that write, and would block all other writers meanwhile.
 func (s *source) checkIdle(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
@@ -199,7 +199,7 @@ func (s *source) mayQuiesce(ctx context.Context) error {
 	return err
 }
 
-// release undoes quiesce.
+// release makes the source writable again after a call of quiesce.
 func (s *source) release(ctx context.Context, st State) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), queryTimeout)
 	defer cancel()
@@ -207,7 +207,7 @@ func (s *source) release(ctx context.Context, st State) error {
 	if st.HadReadOnly {
 		statement = "SET GLOBAL super_read_only = OFF"
 	}
-	if _, err := s.db.ExecContext(ctx, statement); err != nil && !wire.HasCode(err, wire.CodePrivilegeNeeded) { // then quiesce was denied too
+	if _, err := s.db.ExecContext(ctx, statement); err != nil && !wire.HasCode(err, wire.CodePrivilegeNeeded) { // without the privilege, quiesce failed too, so there is nothing to undo
 		return hint.Add(fmt.Errorf("make the source writable again: %w", err), "this is retried; or run '"+statement+"' on the source")
 	}
 	return nil

@@ -13,7 +13,7 @@ const maxMemory = 16 << 20
 
 // spool buffers the events of one transaction. It is reused for the next transaction.
 type spool struct {
-	dir  string // for the temporary file of a large transaction
+	dir  string // directory for the temporary file of a large transaction
 	mem  bytes.Buffer
 	file *os.File // already unlinked; nil while the transaction is in memory
 	size uint64

@@ -20,16 +20,16 @@ type State struct {
 	User     string `json:"user"`
 	Password []byte `json:"password"`     // encrypted with the cluster secret
 	CA       string `json:"ca,omitempty"` // PEM of the CA that signed the source's certificate
-	// Others are the host:port addresses of the other members if the source is a cluster. Any of
-	// them can be used.
+	// Others holds the host:port addresses of the source's other members, if the source is a
+	// cluster. The leader can replicate from any of them.
 	Others []string `json:"others,omitempty"`
 
 	// GTIDs is the GTID set that the data contained when replication began; empty if the source has
 	// no GTIDs.
 	GTIDs string `json:"gtids,omitempty"`
-	// File and Position are where replication began, for a source without GTIDs. UUID is then the
-	// source's server_uuid, and Numbers is the UUID of the GTIDs that the cluster assigns to its
-	// transactions.
+	// File and Position are where replication began, if the source has no GTIDs. In that case, UUID
+	// is the source's server_uuid, and the cluster assigns GTIDs to the source's transactions,
+	// using the UUID in Numbers.
 	File     string `json:"file,omitempty"`
 	Position uint64 `json:"position,omitempty"`
 	UUID     string `json:"uuid,omitempty"`
@@ -38,8 +38,9 @@ type State struct {
 	// Filter selects what is replicated.
 	Filter    filter.Filter `json:"filter,omitzero"`
 	Protected protected     `json:"protected,omitempty"`
-	// From is the log position that separates earlier transactions from those of this import. Own
-	// is the UUID of the statements that the import itself issues. The first leader sets both.
+	// From is the log position that separates earlier transactions from the transactions of this
+	// import. Own is the UUID in the GTIDs of statements that the import itself issues. The first
+	// leader of the import sets both fields.
 	From paxos.Instance `json:"from,omitempty"`
 	Own  string         `json:"own,omitempty"`
 	// Overridden counts the transactions that the operator has skipped or replaced.
@@ -49,15 +50,18 @@ type State struct {
 	// source.
 	Finishing bool `json:"finishing,omitempty"`
 	Force     bool `json:"force,omitempty"`
-	// Since is when the cut-over began. ReadOnly means that the source was already read-only, or
-	// was unreachable in a forced cut-over; the cluster then does not change its read-only mode.
+	// Since is when the cut-over began. ReadOnly means that the cluster does not change the
+	// source's read-only mode, because the source was already read-only or was unreachable in a
+	// forced cut-over.
 	Since    time.Time `json:"since,omitzero"`
 	ReadOnly bool      `json:"read_only,omitempty"`
 	// Accept names the cut-over checks that the operator has waived.
 	Accept []string `json:"accept,omitempty"`
-	// Notices are the findings of the checks before the cut-over that did not prevent it.
+	// Notices are the problems that the checks before the cut-over found, but that did not prevent
+	// the cut-over.
 	Notices []api.Problem `json:"notices,omitempty"`
-	// HadReadOnly means that read_only, but not super_read_only, was on before; it stays on.
+	// HadReadOnly means that the source had read_only on, but not super_read_only, before the
+	// cut-over. If the cut-over is undone, read_only stays on.
 	HadReadOnly bool `json:"had_read_only,omitempty"`
 	// Aborting means that the import ends once the members have applied the log.
 	Aborting bool `json:"aborting,omitempty"`
@@ -71,9 +75,9 @@ type State struct {
 	at paxos.Instance // log position of this setting
 }
 
-// Mark is a checkpoint for a source without GTIDs: the transaction with the assigned Number ends at
-// File and Position. A leader resumes reading there, and skips the transactions that the log
-// already has.
+// Mark is a checkpoint for a source without GTIDs. It records the file and position at which a
+// transaction ends, and the GTID number that the cluster assigned to that transaction. A leader
+// resumes reading at the checkpoint, and skips the transactions that the log already has.
 type Mark struct {
 	Numbers  string `json:"numbers"` // State.Numbers of the import that the mark belongs to
 	Number   int64  `json:"number"`
@@ -109,13 +113,15 @@ func (st State) Addrs() []string { return append([]string{st.Addr()}, st.Others.
 // the GTIDs.
 func (st State) byPosition() bool { return st.GTIDs == "" }
 
-// sameSource reports whether both describe one import, with no transaction overridden in between.
+// sameSource reports whether st and o describe the same import, and the operator has not skipped or
+// replaced a transaction between the two states.
 func (st State) sameSource(o State) bool {
 	return st.Addr() == o.Addr() && st.Numbers == o.Numbers && st.GTIDs == o.GTIDs && st.File == o.File && st.Position == o.Position &&
 		st.Overridden == o.Overridden
 }
 
-// mark returns the latest checkpoint of this import, or its start position if there is none.
+// mark returns the latest checkpoint of this import, or the import's start position if no
+// checkpoint has been recorded.
 func (st State) mark(s *journal.Settings) Mark {
 	if m := markKey.Get(s); m.Numbers == st.Numbers && m.File != "" {
 		return m
@@ -134,7 +140,8 @@ func (m Mark) unread(executed *gtid.Set) string {
 	return text
 }
 
-// numbered returns how many transactions a set has under a UUID, counting from 1 up to the first gap.
+// numbered counts the consecutive GTIDs with the given UUID in a set, from number 1 up to the first
+// gap.
 func numbered(executed *gtid.Set, uuid gtid.UUID) int64 {
 	for s, list := range executed.Sources() {
 		if s.UUID == uuid && s.Tag == "" && len(list) > 0 && list[0].First == 1 {

@@ -7,9 +7,9 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// A new leader resumes at the latest mark of the current import, and ignores the marks of earlier
-// imports.
-func TestMarksOfOtherImportsAreIgnored(t *testing.T) {
+// A new leader resumes at the latest checkpoint (Mark) of the current import, and ignores the
+// checkpoints of earlier imports.
+func TestCheckpointsOfOtherImportsAreIgnored(t *testing.T) {
 	st := State{Host: "old", Port: 3306, File: "old.000001", Position: 4, Numbers: "a"}
 	for text, want := range map[string]Mark{
 		"": {Numbers: "a", File: "old.000001", Position: 4},
@@ -23,7 +23,8 @@ func TestMarksOfOtherImportsAreIgnored(t *testing.T) {
 	}
 }
 
-// A setting that cannot be read still keeps every member from becoming the master.
+// An import setting that cannot be decoded counts as an active import, so that no member becomes
+// the master.
 func TestUnreadableStateCountsAsActiveImport(t *testing.T) {
 	s := &journal.Settings{Values: map[string]journal.Setting{string(stateKey): {Value: "from a newer release"}}}
 	if _, ok := Followed(s); !ok {
@@ -34,7 +35,7 @@ func TestUnreadableStateCountsAsActiveImport(t *testing.T) {
 	}
 }
 
-func TestNumberedCountsAssignedGTIDs(t *testing.T) {
+func TestAssignedGTIDsAreCounted(t *testing.T) {
 	set, err := gtid.ParseSet(numbersText + ":1-77,22222222-1111-4111-8111-111111111111:1-5")
 	if err != nil {
 		t.Fatal(err)
@@ -49,7 +50,7 @@ func TestNumberedCountsAssignedGTIDs(t *testing.T) {
 
 // After a forced cut-over, the operator is told which part of the source's binary log may be
 // missing.
-func TestUnreadDescribesMissingBinlogRange(t *testing.T) {
+func TestPossiblyMissingBinlogRangeIsDescribed(t *testing.T) {
 	m := Mark{Numbers: numbersText, Number: 70, File: "old.000002", Position: 8}
 	for set, want := range map[string]string{
 		numbersText + ":1-70": "the source's binary log after old.000002:8",

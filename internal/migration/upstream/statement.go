@@ -13,7 +13,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// maxTokens limits the memory for one statement. All relevant names occur within that many tokens.
+// maxTokens limits how many tokens of a statement are parsed, which bounds memory use. All relevant
+// object names occur within this limit.
 const maxTokens = 1 << 17
 
 const statementFormat = "the source logged the statement instead of the rows that it changes; set binlog_format to ROW in all sessions"
@@ -23,7 +24,7 @@ type query struct {
 	queryevent.Query
 	event []byte
 	s     sqltext.Tokens
-	ddl   ddl.Statement // its names are in UTF-8 and have a schema
+	ddl   ddl.Statement // the parsed statement; object names are in UTF-8 and qualified with a schema
 }
 
 func parseQuery(event []byte) (query, bool) {
@@ -51,7 +52,7 @@ func (r *eventReader) statement(h binlog.Header, head []byte) error {
 	t := r.txn
 	switch s := q.s; {
 	case !t.open && (s.Is(0, "begin") || s.Is(0, "xa") && s.Is(1, "start", "begin")):
-		t.open, t.changes = true, s.Is(0, "xa") // XA COMMIT needs its XA PREPARE, even an empty one
+		t.open, t.changes = true, s.Is(0, "xa") // keep even an empty XA transaction, because XA COMMIT needs its XA PREPARE
 	case t.open && s.Is(0, "commit", "rollback", "savepoint", "release", "xa"):
 		t.ended = s.Is(0, "commit", "rollback") && !s.Is(s.Skip(1, "work"), "to")
 	default:
@@ -68,7 +69,8 @@ func (r *eventReader) statement(h binlog.Header, head []byte) error {
 	return err
 }
 
-// storesRows reports whether DDL can compute values, or move rows to a name that is not compared yet.
+// storesRows reports whether a DDL statement calls for a new comparison of rows. This is the case
+// if it can compute stored values, or move rows to a table name that has not been compared yet.
 func (q query) storesRows() bool {
 	return q.ddl.Unknown || q.ddl.Kind == ddl.Table && slices.Contains([]ddl.Verb{ddl.Create, ddl.Alter, ddl.Rename}, q.ddl.Verb)
 }
@@ -101,7 +103,7 @@ var emptiesMemoryTable = regexp.MustCompile("^DELETE FROM (`(?:[^`]|``)+`\\.`(?:
 
 // dataStatement processes DML in statement format, which members do not apply.
 func (r *eventReader) dataStatement(q query) {
-	if r.selection(q).changesOnlyExcluded() { // such as the heartbeat of a hosted service
+	if r.selection(q).changesOnlyExcluded() { // omit the statement; an example is the heartbeat of a hosted service
 		return
 	}
 	if m := emptiesMemoryTable.FindStringSubmatch(q.Text); m != nil && !r.txn.changes {
@@ -141,8 +143,9 @@ func (r *eventReader) definition(q query) []byte {
 	}
 	failed := queryevent.ErrorCode(q.event)
 	if q.ddl.Is(ddl.Drop, droppable...) && (!r.trusted || !r.filter.Empty()) {
-		// The cluster may lack an object that was excluded, left out or skipped. MySQL 5.7 also logs a
-		// DROP of which some objects did not exist, with its error.
+		// Make the DROP tolerate missing objects. The cluster may lack an object that was excluded
+		// by the filter, left out of the copy or skipped. Also, if some objects of a DROP did not
+		// exist, MySQL 5.7 logs the statement with an error code.
 		if failed == errUnknownTable || failed == errNotAView {
 			failed = 0
 		}
@@ -168,13 +171,14 @@ func (r *eventReader) definition(q query) []byte {
 	} else {
 		queryevent.RepairCharset(event)
 	}
-	if q.ddl.Is(ddl.Create, ddl.Table) { // for CREATE TABLE ... SELECT, MySQL 5.7 logs defaults that it would refuse
+	if q.ddl.Is(ddl.Create, ddl.Table) { // for CREATE TABLE ... SELECT, MySQL 5.7 logs zero-date defaults that it would itself reject
 		event = queryevent.AllowingZeroDates(event)
 	}
 	return event
 }
 
-// rewrite adapts a statement to the members' servers. If why is not empty, they must omit it.
+// rewrite adapts a statement to the members' servers. If the members must omit the statement, the
+// second result gives the reason.
 func (r *eventReader) rewrite(q query, text string) (instead, why string) {
 	if r.trusted {
 		return text, rewrite.FollowedCluster(text, q.Mode)
@@ -182,9 +186,10 @@ func (r *eventReader) rewrite(q query, text string) (instead, why string) {
 	return rewrite.Followed(q.Schema, rewrite.Older(text, q.Mode, r.version), q.Mode)
 }
 
-// credentials matches anywhere in a statement, not only keywords. The server logs account
-// statements with its own quoting, regardless of the event's SQL mode, and redacting too much is
-// harmless.
+// credentials matches the part of a statement that may contain a password. It matches the two words
+// anywhere, even where they are not keywords. Tokenizing would be unreliable, because the server
+// logs account statements with its own quoting, regardless of the event's SQL mode. Redacting too
+// much is harmless.
 var credentials = regexp.MustCompile(`(?is)(IDENTIFIED|PASSWORD).*`)
 
 // display returns the statement for an operator: in UTF-8, and without credentials.

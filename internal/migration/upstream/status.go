@@ -15,7 +15,7 @@ import (
 // progress is this node's view of replication from the source. It is safe for concurrent use.
 type progress struct {
 	mu               sync.Mutex
-	status           api.FollowStatus // of the current stream, or of the last one if none is open
+	status           api.FollowStatus // status of the current stream, or of the last stream if none is open
 	known            *gtid.Set        // the source's executed GTID set at the last poll
 	unreachableSince time.Time        // when the source became unreachable for this leader; zero if it is reachable
 }

@@ -30,20 +30,20 @@ type stream struct {
 	pos          uint64         // end position of the newest event
 	number       int64          // number of the newest transaction, if the cluster assigns GTIDs
 	assignedUUID gtid.UUID      // UUID of the GTIDs that the cluster assigns; zero if the source has GTIDs
-	history      history        // state of the log when the stream began
-	voidedAt     paxos.Instance // log position of history.voided
+	history      history        // state of the cluster's log when the stream began
+	voidedAt     paxos.Instance // log position at which the voided GTID set in history was last changed
 	decision     decision
 	altered      func([]ddl.Name) // called for table DDL
 	skipped      func(statement, why string)
-	fresh        bool // the next transaction is the first of this connection
+	fresh        bool // true until the first transaction of this connection is read
 	barrier      barrier
 	ended        context.Context // canceled when the stream ends, with the reason as its cause
 
 	mu           sync.Mutex
-	done         binlogPos // everything before it was added to the feed
+	done         binlogPos // all transactions before this position have been added to the feed
 	lag          time.Duration
 	lastReceived time.Time // arrival time of the last heartbeat or transaction
-	idle         bool      // that was a heartbeat, so nothing was left to read
+	idle         bool      // true if a heartbeat arrived last, which means that nothing was left to read
 }
 
 // run reads until the connection ends.
@@ -141,9 +141,10 @@ func (r *stream) readFormatDescription(h binlog.Header, head []byte) error {
 	return nil
 }
 
-// readRotate processes a rotate event, which names the file of the following events: position u64,
-// name. An artificial event that was generated for this connection may or may not have a checksum,
-// regardless of the other events.
+// readRotate processes a rotate event, which names the file that holds the following events. Its
+// body is a position (u64) followed by the file name. An artificial rotate event, which the server
+// generates for this connection, may or may not have a checksum, regardless of whether other events
+// do.
 func (r *stream) readRotate(h binlog.Header, head []byte) error {
 	event, err := r.events.readRaw(h, head)
 	if err != nil {
@@ -160,8 +161,8 @@ func (r *stream) readRotate(h binlog.Header, head []byte) error {
 	return nil
 }
 
-// currentGTID returns the GTID of the current transaction: the source's GTID, or the next one that
-// the cluster assigns.
+// currentGTID returns the GTID of the current transaction. If the source has no GTIDs, this is the
+// next GTID that the cluster assigns.
 func (r *stream) currentGTID() gtid.GTID {
 	if r.assignedUUID.IsZero() {
 		return r.events.txn.tx.GTID
@@ -188,7 +189,7 @@ func (r *stream) begin(h binlog.Header, head []byte) error {
 	return nil
 }
 
-// committed adds the transaction that has ended to the feed.
+// committed adds the current transaction to the feed, after its last event has been read.
 func (r *stream) committed() error {
 	t, g := r.events.txn, r.currentGTID()
 	if !r.assignedUUID.IsZero() {
@@ -237,14 +238,16 @@ func (r *stream) recordLag(lag time.Duration, idle bool) {
 	r.lag, r.lastReceived, r.idle = max(0, lag), time.Now(), idle
 }
 
-// idleSince reports whether the source was last seen idle, at a time after t.
+// idleSince reports whether the last message from the source was a heartbeat that arrived after
+// time t.
 func (r *stream) idleSince(t time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.idle && r.lastReceived.After(t)
 }
 
-// age returns how old the latest transaction was on arrival, and whether the source was idle since.
+// age returns how old the latest transaction was on arrival, and whether the source has been idle
+// since then.
 func (r *stream) age() (lag time.Duration, idle bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

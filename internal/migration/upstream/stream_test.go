@@ -107,7 +107,8 @@ func (l *fakeLog) Propose(data []byte, done func(paxos.Instance, error)) error {
 	return nil
 }
 
-// read reads a binary log to its end.
+// read feeds a whole binary log dump through a stream, which proposes the transactions to a
+// fakeLog.
 func read(t testing.TB, in []byte, to *fakeLog, r *stream) error {
 	t.Helper()
 	client, server := net.Pipe()
@@ -177,8 +178,8 @@ func numbers(t testing.TB) gtid.UUID {
 	return u
 }
 
-// Transactions without GTIDs are assigned GTIDs, and those that the log already has are skipped,
-// with and without checksums.
+// Transactions without GTIDs are assigned GTIDs, and transactions that the log already has are
+// skipped. The test runs with and without event checksums.
 func TestAnonymousTransactionsAreAssignedGTIDs(t *testing.T) {
 	for _, checksum := range []bool{true, false} {
 		o := newFakeBinlog(checksum)
@@ -207,7 +208,7 @@ func TestAnonymousTransactionsAreAssignedGTIDs(t *testing.T) {
 	}
 }
 
-// A compressed transaction is logged as the events that it contains.
+// A compressed transaction enters the cluster's log as uncompressed events.
 func TestCompressedTransactionsAreExpanded(t *testing.T) {
 	encoder, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1))
 	if err != nil {
@@ -219,11 +220,11 @@ func TestCompressedTransactionsAreExpanded(t *testing.T) {
 		inner.rows("shop", size)
 		var events []byte
 		for packets := inner.out.Bytes(); len(packets) > 0; {
-			end := wire.HeaderSize + int(binary.LittleEndian.Uint32(packets)) // the sequence number is 0
+			end := wire.HeaderSize + int(binary.LittleEndian.Uint32(packets)) // the four header bytes equal the payload length, because the sequence number is 0
 			events, packets = append(events, packets[wire.HeaderSize+1:end]...), packets[end:]
 		}
 		o.gtid(binlog.GTID, uint64(i+1))
-		o.event(binlog.TransactionPayload, encoder.EncodeAll(events, []byte{2, 1, 0, 0})) // compression type zstd, end of the fields
+		o.event(binlog.TransactionPayload, encoder.EncodeAll(events, []byte{2, 1, 0, 0})) // header fields: compression type zstd, then the end marker
 	}
 	l := &fakeLog{}
 	if err := read(t, o.out.Bytes(), l, &stream{fresh: true}); !errors.Is(err, io.EOF) {

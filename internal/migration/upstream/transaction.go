@@ -13,7 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 )
 
-// Event types that package binlog does not name.
+// These binary log event types have no constant in package binlog.
 const (
 	intVar       binlog.Type = 5
 	appendBlock  binlog.Type = 9
@@ -34,26 +34,26 @@ var ErrUnusableBinlog = errors.New("the source's binary log cannot be replicated
 
 // transaction is a source transaction that is being assembled from its events.
 type transaction struct {
-	tagged   []byte             // its GTID event, if the GTID has a tag
-	tx       binlog.Transaction // without a GTID the number is 0
+	tagged   []byte             // the GTID event, if the GTID has a tag
+	tx       binlog.Transaction // the parsed GTID event; the transaction number is 0 if the source has no GTIDs
 	serverID uint32
-	at       time.Time // when it was committed
+	at       time.Time // commit time on the source
 
-	logGTID     gtid.GTID // its GTID in the cluster's log; zero if the log has it already
-	skip        bool      // the operator chose to skip it
-	replacement string    // the operator's statement, in UTF-8
+	logGTID     gtid.GTID // the GTID to use in the cluster's log; zero if the log already has the transaction
+	skip        bool      // true if the operator chose to skip the transaction
+	replacement string    // the statement that the operator supplied as a replacement, in UTF-8
 
-	open      bool // it has a BEGIN
+	open      bool // true if the transaction started with BEGIN or an XA statement
 	ended     bool
-	complete  bool // all of it has been read
-	changes   bool // it changes something that is replicated
+	complete  bool // true once all events have been read
+	changes   bool // true if the transaction changes a replicated object
 	tableDDL  bool
-	named     []ddl.Name // the objects that its statements name
-	context   bool       // session state for the next statement was omitted
+	named     []ddl.Name // the objects that the transaction's statements refer to
+	context   bool       // true if an event with session state for the next statement was omitted
 	maps      tableMaps
 	soleEvent []byte           // a query event that replaces the whole body
 	omitted   [2]string        // a statement that was omitted, and why
-	refused   *api.FollowPause // why members cannot apply it
+	refused   *api.FollowPause // why members cannot apply the transaction; nil if they can
 
 	body spool
 }
@@ -102,7 +102,7 @@ func (r *eventReader) examine(h binlog.Header, head []byte) error {
 		t.ended = true
 		return r.copyEvent(&t.body, h, head, 0)
 	case binlog.RowsQuery:
-		if r.filter.Empty() { // otherwise it may hold values of excluded tables
+		if r.filter.Empty() { // with a filter, omit the event, because it may hold values of excluded tables
 			return r.copyEvent(&t.body, h, head, 0)
 		}
 	case intVar, random, userVar:
@@ -113,7 +113,7 @@ func (r *eventReader) examine(h binlog.Header, head []byte) error {
 		t.refuse(query{}, "the source logged version 1 row events; turn off log_bin_use_v1_row_events")
 	case incident:
 		return fmt.Errorf("%w: an incident event reports that changes are missing from it", ErrUnusableBinlog)
-	case viewChange: // of Group Replication
+	case viewChange: // written by Group Replication
 	default:
 		if h.Flags&binlog.FlagIgnorable == 0 {
 			t.refuse(query{}, fmt.Sprintf("the transaction has an unsupported event: %v", h.Type))
@@ -122,8 +122,9 @@ func (r *eventReader) examine(h binlog.Header, head []byte) error {
 	return r.copyEvent(io.Discard, h, head, 0)
 }
 
-// finish returns the transaction's first events; its body follows them. A transaction of which
-// nothing is applied keeps only its GTID. Isolated makes members apply it after all earlier ones.
+// finish returns the events that precede the transaction's body. If no part of the transaction is
+// applied, it becomes an empty transaction with the same GTID. If isolated is true, members apply
+// the transaction only after all earlier transactions.
 func (t *transaction) finish(isolated bool) ([]byte, error) {
 	empty := t.skip || !t.changes && t.soleEvent == nil
 	if empty || t.soleEvent != nil {
@@ -134,7 +135,7 @@ func (t *transaction) finish(isolated bool) ([]byte, error) {
 			return nil, err
 		}
 	}
-	head := t.tagged // keeps its length field: replicas find the end of a transaction by its events
+	head := t.tagged // the length field is not updated, because replicas find the end of a transaction from its events
 	if t.logGTID.Tag == "" {
 		tx := t.tx
 		if tx.GTID = t.logGTID; isolated || t.soleEvent != nil {

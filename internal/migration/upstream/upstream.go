@@ -29,7 +29,7 @@ const (
 	retryDelay         = time.Second            // delay before reconnecting
 	// permanentErrorDelay replaces retryDelay for errors that need an operator.
 	permanentErrorDelay = 30 * time.Second
-	pollInterval        = 5 * time.Millisecond // while clients may be waiting
+	pollInterval        = 5 * time.Millisecond // polling interval while clients may be waiting
 	// The status lists at most maxSkipped statements that were not applied, each truncated to
 	// maxSkippedText bytes.
 	maxSkipped, maxSkippedText = 20, 2 << 10
@@ -38,9 +38,9 @@ const (
 // Options configure a Replicator.
 type Options struct {
 	Self    paxos.NodeID
-	Dir     string    // for large transactions
-	UUID    gtid.UUID // with which the cluster registers as a replica
-	Log     Proposer  // see package flowcontrol
+	Dir     string    // directory for the temporary files of large transactions
+	UUID    gtid.UUID // the UUID with which the cluster registers as a replica
+	Log     Proposer  // accepts values for the replicated log; see package flowcontrol
 	Journal *journal.Journal
 	Peers   *peers.Peers
 	Secret  *identity.Secret
@@ -66,8 +66,8 @@ type Options struct {
 	Unfit func() string
 	// Change changes the replicated settings. It succeeds only on the leader.
 	Change journal.ChangeFunc
-	// Able returns an error if any member may not support replication from a source. If filtered is
-	// true, members must also support filters.
+	// Able returns an error unless all members are known to support replication from a source. If
+	// filtered is true, they must also support filters.
 	Able func(filtered bool) error
 	// Own reports whether an address is a client port of a member of this cluster.
 	Own    func(addr string) bool
@@ -144,7 +144,8 @@ func (f *Replicator) Run(ctx context.Context) {
 	}
 }
 
-// leaderStep performs the leader's next step, and returns the delay before the following one.
+// leaderStep performs the leader's next step of the import, and returns how long to wait before the
+// step after that.
 func (f *Replicator) leaderStep(ctx context.Context, st State, epoch uint64) time.Duration {
 	var err error
 	switch p := f.paused(); {
@@ -157,7 +158,7 @@ func (f *Replicator) leaderStep(ctx context.Context, st State, epoch uint64) tim
 		err = f.abort(ctx, st)
 	case st.Release:
 		err = f.cutover.release(ctx, st)
-	case f.applier.failure.persists(): // until it is voided; see resolve
+	case f.applier.failure.persists(): // wait until the failing transaction is voided; see applier.resolve
 		f.cutover.checkDeadline(ctx, st, errNotApplied)
 	case p != nil && st.Finishing:
 		f.cutover.finishPaused(ctx, st, epoch, p)
@@ -257,7 +258,7 @@ func (f *Replicator) open(ctx context.Context, st State, creds login, epoch uint
 	if err != nil {
 		return nil, nil, err
 	}
-	to := f.applier.writer.newFeed(epoch, f.o.Self, fail) // created first, so that it is interrupted if anything is voided later
+	to := f.applier.writer.newFeed(epoch, f.o.Self, fail) // create the feed first, so that voiding a transaction from now on interrupts it
 	var r *stream
 	if err = f.checkContinuity(ctx, st, creds, src); err == nil {
 		r, err = f.dump(ctx, st, creds, src)
@@ -338,13 +339,13 @@ func (f *Replicator) watch(ctx context.Context, st State, r *stream, src *source
 		f.account.reseal(ctx, now)
 		switch {
 		case now.Finishing:
-			endComparing() // the comparison sometimes holds transactions back
+			endComparing() // stop the comparison, because it can hold transactions back
 			return f.cutover.takeOver(ctx, now, r, src, done)
 		case time.Since(asked) >= sourcePollInterval:
 			asked = time.Now()
 			if err := f.pollSource(ctx, src); err == nil || len(st.Others) == 0 && !isUnreachable(err) {
 				answered = asked
-			} else if asked.Sub(answered) > readTimeout { // a member that is partitioned from its cluster has no new transactions
+			} else if asked.Sub(answered) > readTimeout { // reconnect, because a partitioned member of a source cluster gets no new transactions
 				return fmt.Errorf("the source no longer reports its position: %w", err)
 			}
 		case time.Since(marked) >= markInterval:
@@ -356,8 +357,9 @@ func (f *Replicator) watch(ctx context.Context, st State, r *stream, src *source
 	}
 }
 
-// pendingMark is a position that is recorded only after this node's server has applied the log up
-// to it. Transactions before a mark are never read again, so they must not be voided later.
+// pendingMark is a checkpoint that is not recorded in the log until this node's server has applied
+// all transactions before it. The delay ensures that none of those transactions is voided later,
+// because transactions before a recorded Mark are never read again.
 type pendingMark struct {
 	Mark
 	log *gtid.Set // nil if no mark is pending

@@ -25,7 +25,8 @@ func (w *writer) newFeed(epoch uint64, node paxos.NodeID, fail context.CancelCau
 	return &feed{to: w, generation: w.generation, epoch: epoch, node: uint64(node), fail: fail}
 }
 
-// exclusively calls f, which may call propose, unless the feeds of a generation were interrupted.
+// exclusively calls f while no other goroutine can propose, so f may call propose. It returns
+// errStateChanged instead if the feeds of the given generation were interrupted.
 func (w *writer) exclusively(generation uint64, f func() error) error {
 	w.order.Lock()
 	defer w.order.Unlock()
@@ -36,7 +37,7 @@ func (w *writer) exclusively(generation uint64, f func() error) error {
 }
 
 func (w *writer) propose(data []byte, done func(paxos.Instance, error)) error {
-	var once sync.Once // a refused value may or may not be reported to done
+	var once sync.Once // reports the outcome only once, because the callback may or may not run for a refused value
 	w.inFlight.Add(1)
 	err := w.to.Propose(data, func(i paxos.Instance, err error) {
 		done(i, err)
@@ -48,8 +49,8 @@ func (w *writer) propose(data []byte, done func(paxos.Instance, error)) error {
 	return err
 }
 
-// interrupt ends all feeds, and calls f when the outcome of each of their values is known. No new
-// feed begins before f returns.
+// interrupt ends all feeds, waits until the outcome of every proposed value is known, and then
+// calls f. No new feed begins before f returns.
 func (w *writer) interrupt(f func() error) error {
 	w.order.Lock()
 	defer w.order.Unlock()
