@@ -22,10 +22,10 @@ type Agents struct {
 	supervisor sqladmin.Supervisor
 	files      Files
 
-	twoPasswords atomic.Bool // the server still accepts the old passwords; see Rotate
-	// copies is non-nil while CopyUser can log in, and holds the function that resumes batches.
-	// Batches are suspended because a member of an earlier release cannot complete the GTID set of
-	// a clone that contains one.
+	twoPasswords atomic.Bool // true while the server accepts both the old and the new passwords; see Rotate
+	// copies is non-nil while CopyUser can log in. During that time, batched apply is suspended,
+	// and copies holds the function that resumes it. The reason is that a member running an earlier
+	// release cannot complete the GTID set of a clone that contains a batch.
 	copies atomic.Pointer[func()]
 
 	mu     sync.Mutex
@@ -67,17 +67,17 @@ func (a *Agents) Password() string {
 	return a.secret
 }
 
-// Rotate changes the passwords of the agent accounts. The password of AgentUser becomes secret,
-// which is SecretSize bytes of lowercase hex, and that of CopyUser is derived from it. The agent
-// can log in throughout: the server accepts both the old and the new passwords until ForgetOld, and
-// the new ones are written to the file for the next start before they are used. Rotate can be
-// interrupted at any point and retried.
+// Rotate changes the passwords of the agent accounts. The parameter secret, which is SecretSize
+// bytes of lowercase hex, becomes the password of AgentUser. The password of CopyUser is derived
+// from it. The agent can log in throughout: the server accepts both the old and the new passwords
+// until ForgetOld is called, and the new passwords are saved for the next start before they are
+// used. Rotate can be interrupted at any point and retried.
 //
 // Nothing is written to the binary log. On a replica, super_read_only is cleared briefly, while
-// read_only stays set. If a client still writes in that window, its commit waits for an
+// read_only stays set. If a client still writes in that window, its commit waits for a semi-sync
 // acknowledgement that never arrives. Then super_read_only cannot be set again, so the server is
-// killed, and its next start rolls the write back. The caller must ensure that no tail is attached
-// and that the server keeps its role during the call.
+// killed, and its next start rolls the write back. The caller must ensure that the relay's tail
+// (the semi-sync replica) is not attached, and that the server keeps its role during the call.
 func (a *Agents) Rotate(ctx context.Context, secret string) error {
 	if len(secret) != SecretSize || !isHex(secret) {
 		return fmt.Errorf("rotate passwords: the new password is malformed")
@@ -101,7 +101,7 @@ func (a *Agents) ForgetOld(ctx context.Context) error {
 	}
 	return a.change(ctx, "discard old passwords", func(conn *sql.Conn) error {
 		if conn == nil {
-			a.twoPasswords.Store(false) // the next start discards them
+			a.twoPasswords.Store(false) // the server discards the old passwords at its next start
 			return nil
 		}
 		for _, user := range []string{sqladmin.AgentUser, sqladmin.CopyUser} {
@@ -118,15 +118,16 @@ func (a *Agents) ForgetOld(ctx context.Context) error {
 // CopiesAllowed reports whether CopyUser can log in.
 func (a *Agents) CopiesAllowed() bool { return a.copies.Load() != nil }
 
-// EndCopies records that CopyUser is locked. Call it when a server process starts.
+// EndCopies records that the account CopyUser is locked. Call it when a server process starts,
+// because every start locks the account.
 func (a *Agents) EndCopies() {
 	if resume := a.copies.Swap(nil); resume != nil {
 		(*resume)()
 	}
 }
 
-// AllowCopies unlocks or locks CopyUser. Every start locks it. The conditions described at Rotate
-// apply here too.
+// AllowCopies unlocks or locks the account CopyUser, with which other nodes clone this server.
+// Every server start locks the account. The caller must meet the same conditions as for Rotate.
 func (a *Agents) AllowCopies(ctx context.Context, on bool) error {
 	if a.CopiesAllowed() == on {
 		return nil
@@ -157,9 +158,10 @@ func (a *Agents) AllowCopies(ctx context.Context, on bool) error {
 	})
 }
 
-// setLocked updates mysql.user directly, because ALTER USER is blocked while a client holds the
-// backup lock, although cloning still works then. It is only a fallback: FLUSH PRIVILEGES clears
-// the authentication cache, so clients must do a full authentication again.
+// setLocked locks or unlocks CopyUser by updating mysql.user directly. It is a fallback for when a
+// client holds the backup lock, which blocks ALTER USER but not cloning. It is not used otherwise,
+// because its FLUSH PRIVILEGES clears the authentication cache, so clients must do a full
+// authentication again.
 func setLocked(ctx context.Context, conn *sql.Conn, locked bool) error {
 	flag := "N"
 	if locked {
@@ -200,7 +202,7 @@ func (a *Agents) change(ctx context.Context, what string, f func(*sql.Conn) erro
 	return nil
 }
 
-// storePassword makes secret the password that the agent uses, now and after the next start.
+// storePassword saves a new password, which the agent uses from now on and after the next start.
 func (a *Agents) storePassword(secret string) error {
 	if err := writeSecret(a.files.Secret, secret+"\n"); err != nil {
 		return fmt.Errorf("write the agent's secret: %w", err)
@@ -244,7 +246,7 @@ func (a *Agents) addPasswords(ctx context.Context, conn *sql.Conn, secret string
 		{sqladmin.AgentUser, old, secret}, {sqladmin.CopyUser, copySecret(old), copySecret(secret)},
 	} {
 		if a.accepts(ctx, change.user, change.after) == nil {
-			continue // set by an interrupted rotation; setting it again would discard the old password
+			continue // an interrupted rotation already set it; setting it again would discard the old password
 		}
 		err := sqladmin.ExecOn(ctx, conn, "set a new password", fmt.Sprintf(
 			"ALTER USER '%s'@'%s' IDENTIFIED WITH caching_sha2_password BY ? RETAIN CURRENT PASSWORD", change.user, sqladmin.AgentHost), change.after)
@@ -262,7 +264,7 @@ func (a *Agents) addPasswords(ctx context.Context, conn *sql.Conn, secret string
 // errAccountLocked is the error code for a login to a locked account with the correct password.
 const errAccountLocked = 3118
 
-// accepts returns nil if an account can log in with a password, or could if it were not locked.
+// accepts returns nil if the password is correct for an account, even if the account is locked.
 func (a *Agents) accepts(ctx context.Context, user, password string) error {
 	if err := a.server.TestLogin(ctx, user, password); !wire.HasCode(err, errAccountLocked) {
 		return err

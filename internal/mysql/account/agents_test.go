@@ -52,6 +52,7 @@ func rotate(t *testing.T, s *Server, secret string) {
 	}
 }
 
+// Rotate changes the passwords of the agent accounts without locking the agent out.
 func TestRotate(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
@@ -106,8 +107,8 @@ func TestRotate(t *testing.T) {
 	}
 }
 
-// Accounts can be changed while a replica is replicating, but not while its applier waits for a
-// lock, because super_read_only could not be set again.
+// Accounts can be changed while a replica is replicating. The change is rejected while the applier
+// waits for a lock, because super_read_only could then not be turned back on.
 func TestAccountChangeRejectedWhileApplierWaitsForLock(t *testing.T) {
 	t.Parallel()
 	source, replica := pair(t)
@@ -152,9 +153,9 @@ func TestAccountChangeRejectedWhileApplierWaitsForLock(t *testing.T) {
 	}
 }
 
-// A client's backup lock does not prevent cloning. Neither the lock nor a canceled caller causes
-// the server to be killed.
-func TestAccountChangesUnderClientLocks(t *testing.T) {
+// While a client holds the backup lock, cloning can still be enabled. The server is not killed if
+// an account change is blocked by a client's lock, or if the caller cancels the change.
+func TestAccountChangesBlockedByClientLocksDoNotKillServer(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
 	if err := s.Replica.Start(sqltest.Context(t), sqladmin.Source{Host: "127.0.0.1", Port: 1, User: "u", Password: "p"}); err != nil {

@@ -38,14 +38,15 @@ func CheckUserName(name string) error {
 // Clients manages client accounts.
 type Clients struct{ server *sqladmin.Client }
 
-// NewClients returns the client accounts of a server.
+// NewClients returns a Clients that manages the client accounts of a server.
 func NewClients(server *sqladmin.Client) *Clients { return &Clients{server} }
 
 // Create creates a client account with GRANT OPTION and every privilege that does not endanger the
-// cluster. The statements are written to the binary log, so call it only on the master, with the
-// tail attached. The account's host is '%', because the server sees all clients on its Unix socket.
-// The account stays locked until it is complete, and Create completes one that an interrupted call
-// left behind. If it returns ErrUserExists, nothing was changed.
+// cluster. The statements are written to the binary log, so call it only on the master, while the
+// relay's tail (the semi-sync replica) is attached. The account's host is '%', because the server
+// sees all clients on its Unix socket. The account stays locked until it has all its privileges. If
+// an interrupted call left an incomplete account behind, Create completes it. If Create returns
+// ErrUserExists, nothing was changed.
 func (a *Clients) Create(ctx context.Context, name, password string) error {
 	if err := CheckUserName(name); err != nil {
 		return err

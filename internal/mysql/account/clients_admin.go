@@ -31,7 +31,7 @@ func (a *Clients) List(ctx context.Context) ([]Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list accounts: %w", err)
 	}
-	return append([]Client{}, accounts...), nil // an empty list is not null in JSON
+	return append([]Client{}, accounts...), nil // never nil, so that an empty list is not encoded as null in JSON
 }
 
 // SetPassword changes the password of a client account and unlocks it. Like Create, it writes to
@@ -40,7 +40,7 @@ func (a *Clients) SetPassword(ctx context.Context, user, host, password string) 
 	return a.server.Exec(ctx, "set password", "ALTER USER ?@? IDENTIFIED BY ? ACCOUNT UNLOCK", user, host, password)
 }
 
-// MakeAdmin grants an account the same privileges as Create.
+// MakeAdmin grants an existing account the privileges that Create gives to a new account.
 func (a *Clients) MakeAdmin(ctx context.Context, user, host string) error {
 	dynamic, err := a.knownPrivileges(ctx, rewrite.AdminDynamic)
 	if err != nil {
@@ -53,8 +53,9 @@ func (a *Clients) MakeAdmin(ctx context.Context, user, host string) error {
 	return a.server.Exec(ctx, "revoke privileges", "REVOKE IF EXISTS "+rewrite.SystemRevoked+" ON mysql.* FROM ?@?", user, host)
 }
 
-// RenewAdmins grants the current privileges to administrators that an earlier release created. It
-// identifies them by their partial revokes on the mysql schema. It writes to the binary log.
+// RenewAdmins grants the current set of administrator privileges to the administrators that an
+// earlier release created. It recognizes these accounts by their partial revokes on the mysql
+// schema. It writes to the binary log.
 func (a *Clients) RenewAdmins(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, sqladmin.QueryTimeout)
 	defer cancel()
@@ -77,8 +78,8 @@ func (a *Clients) RenewAdmins(ctx context.Context) error {
 	return nil
 }
 
-// OfLocalhost returns the accounts whose host is localhost, except locked accounts and those of the
-// server and the agent.
+// OfLocalhost returns the unlocked accounts whose host is localhost, except the server's and the
+// agent's own accounts.
 func (a *Clients) OfLocalhost(ctx context.Context) ([]string, error) {
 	all, err := table.Values[string](ctx, a.server.DB(), `SELECT CONCAT(QUOTE(user), '@', QUOTE(host)) FROM mysql.user WHERE host = 'localhost'
 		AND account_locked = 'N' AND user <> 'root' AND user NOT LIKE 'mysql.%' AND user NOT LIKE 'phxsql\\_%' ORDER BY user`)

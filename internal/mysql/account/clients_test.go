@@ -13,9 +13,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// An account left incomplete by an interrupted call could write to the mysql schema, so it stays
-// locked and is not counted until it is complete.
-func TestClientAccountPrivileges(t *testing.T) {
+// An interrupted Create can leave an incomplete account that could write to the mysql schema. Such
+// an account stays locked, and does not count as a client account, until it is complete.
+func TestClientAccountGetsOnlySafePrivileges(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
 	sqltest.SetWritable(t, s, true)
@@ -48,7 +48,7 @@ func TestClientAccountPrivileges(t *testing.T) {
 		"CREATE EVENT d.e ON SCHEDULE EVERY 1 DAY DO CALL d.p()",
 		"CALL d.p()",
 		"CREATE TABLE d.defaults (a INT, b INT)",
-		"INSERT INTO d.defaults VALUES (), ()", // rows without any value cannot be logged as MINIMAL ones
+		"INSERT INTO d.defaults VALUES (), ()", // rows without any value cannot be logged with the MINIMAL row image
 		"SHOW PROCESSLIST",
 		"FLUSH TABLES",
 		// Statements that dumps and tools need.
@@ -112,8 +112,9 @@ func TestClientAccountPrivileges(t *testing.T) {
 	}
 }
 
-// settableVariables sets the variables that clients may set despite lacking the privilege. The
-// values must apply to the session, not only within the procedure that sets them.
+// settableVariables checks the session variables that clients may set through a stored procedure,
+// although they lack the privilege to set them directly. The values must apply to the whole
+// session, not only within the procedure.
 func settableVariables(t *testing.T, db *sql.DB) {
 	t.Helper()
 	conn, err := db.Conn(sqltest.Context(t))
@@ -139,7 +140,7 @@ func settableVariables(t *testing.T, db *sql.DB) {
 }
 
 // A restart removes all grants and changes to the agent accounts, whether they were made on this
-// server or on the donor of its data.
+// server or on the server from which its data was cloned.
 func TestStartRecreatesAgentAccounts(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
@@ -169,7 +170,7 @@ func TestStartRecreatesAgentAccounts(t *testing.T) {
 }
 
 // An administrator created by the previous release gets the same privileges as a new one.
-func TestRenewAdmins(t *testing.T) {
+func TestAdminsFromEarlierReleaseGetCurrentPrivileges(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
 	sqltest.SetWritable(t, s, true)
@@ -216,7 +217,7 @@ func grants(t *testing.T, s *Server, user string) string {
 }
 
 // A pattern applies both to schemas that exist at the time of the GRANT and to those created later.
-func TestGrantsOnPatterns(t *testing.T) {
+func TestPatternGrantsApplyToExistingAndFutureSchemas(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
 	sqltest.SetWritable(t, s, true)
@@ -274,8 +275,10 @@ func TestGrantsOnPatterns(t *testing.T) {
 	revokesHold(t, s, db)
 }
 
-// revokesHold runs scripts as the proxy would, on an account u and the schemas joe_1 and joe_2. "agent"
-// stands for a pass of the agent. Afterwards u has the same privileges as after the second script.
+// revokesHold checks that revoked privileges stay revoked. It runs SQL scripts for the account u
+// and the schemas joe_1 and joe_2, rewritten as the proxy would rewrite them. In a script, the word
+// "agent" stands for a call of GrantPatterns. Where a case has two scripts, both must leave u with
+// the same privileges.
 func revokesHold(t *testing.T, s *Server, db *sql.DB) {
 	const pattern = "GRANT SELECT ON `joe\\_%`.* TO u; "
 	const unpattern = "REVOKE SELECT ON `joe\\_%`.* FROM u"
@@ -365,8 +368,8 @@ func TestSetPasswordUnlocksAccount(t *testing.T) {
 	}
 }
 
-// A commit that did not wait could be lost silently, so not even the agent can uninstall the
-// semi-sync plugin.
+// Not even the agent can uninstall the semi-sync plugin, because a commit that does not wait for
+// its acknowledgement could be lost silently.
 func TestSemiSyncCannotBeUnloaded(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
@@ -376,7 +379,7 @@ func TestSemiSyncCannotBeUnloaded(t *testing.T) {
 	}
 }
 
-func TestReservedUserNames(t *testing.T) {
+func TestReservedAndInvalidUserNamesAreRejected(t *testing.T) {
 	for _, name := range []string{"", "root", "phxsql_agent", "mysql.sys", strings.Repeat("x", 33)} {
 		if CheckUserName(name) == nil {
 			t.Errorf("%q is allowed", name)

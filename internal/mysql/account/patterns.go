@@ -13,41 +13,51 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// With partial_revokes the server does not match schema patterns, so a grant on a pattern is
-// expanded into a grant on each schema. The account's attribute patternAttribute records that, so
-// that a later REVOKE holds however it reaches the server and whichever node is the master:
+// With partial_revokes on, the server does not match schema patterns in grants. A grant on a
+// pattern is therefore expanded into a grant on each matching schema. The expansions are recorded
+// in the account attribute named by patternAttribute. A later REVOKE thus stays in effect, no
+// matter how it reaches the server or which node is the master. The attribute has three kinds of
+// keys:
 //
-//	k<hash>:        1. This pattern has been expanded for this schema, and is not expanded again.
-//	p<hex pattern>: the privileges that the pattern had. Those that it has lost since then must be
-//	                revoked from the matching schemas. It is written before any expansion.
-//	o<hex schema>:  the schema's own privileges, which it had before a pattern gave them. They stay.
+//	k<hash>:        always 1. The hash identifies a pattern and a schema. The pattern has been
+//	                expanded for that schema, and is not expanded for it again.
+//	p<hex pattern>: the privileges that the pattern had. Any that it has lost since then must be
+//	                revoked from the matching schemas. The key is written before any expansion.
+//	o<hex schema>:  the privileges that the schema had before a pattern granted them too. They are
+//	                kept when the pattern is revoked.
 //
-// Privileges are a mask with a bit for each of schemaPrivileges.
+// Privileges are stored as a mask, with one bit for each entry of schemaPrivileges.
 const (
 	patternAttribute = "phxsql_patterns"
-	// recordProcedure revokes what patterns have lost and updates that attribute, for all accounts.
+	// recordProcedure names the stored procedure that propagates a REVOKE on a pattern to the
+	// matching schemas, and updates patternAttribute. It processes all accounts.
 	recordProcedure = "phxsql_record_patterns"
-	// keepProcedure records the direct grants on schemas before a pattern is granted.
+	// keepProcedure names the stored procedure that records the direct grants on schemas before a
+	// pattern is granted.
 	keepProcedure = "phxsql_keep_grants"
 
 	systemSchemas = "('mysql', 'sys', 'information_schema', 'performance_schema')"
-	// patternMatches joins each pattern grant d of an account u with each matching schema s.
+	// patternMatches is an SQL FROM clause that joins each grant on a pattern (alias d) with its
+	// account (u) and with each matching schema (s).
 	patternMatches = ` FROM mysql.db d JOIN mysql.user u ON u.user = d.user AND u.host = d.host
 		JOIN information_schema.schemata s ON s.schema_name LIKE d.db AND s.schema_name <> d.db
 		WHERE (INSTR(d.db, '%') OR INSTR(d.db, CHAR(92))) AND s.schema_name NOT IN ` + systemSchemas
 
-	// These are expressions on a row of patternMatches.
+	// These are SQL expressions on a row of the join patternMatches.
 	matchKey      = "CONVERT(CONCAT('k', LEFT(SHA2(CONCAT(HEX(d.db), '.', HEX(s.schema_name)), 256), 16)) USING ascii)"
 	matchRecorded = "IFNULL(JSON_CONTAINS_PATH(u.user_attributes, 'one', CONCAT('$.metadata." + patternAttribute + ".', " + matchKey + ")), FALSE)"
-	// matchDecided is true if the schema has a grant or a partial revoke of its own.
+	// matchDecided is true if the account already has a grant or a partial revoke on the schema
+	// itself.
 	matchDecided = `(EXISTS (SELECT 1 FROM mysql.db e WHERE e.user = d.user AND e.host = d.host AND e.db = s.schema_name)
 		OR IFNULL(JSON_CONTAINS(u.user_attributes, JSON_OBJECT('Database', s.schema_name), '$.Restrictions'), FALSE))`
 )
 
 const exactText = " TEXT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin"
 
-// grantProcedure executes the statement for the pattern itself, which records it for future
-// schemas. It then executes a GRANT for each matching schema; recordProcedure completes a REVOKE.
+// grantProcedure returns the stored procedure for a GRANT or REVOKE on a schema pattern. The
+// procedure first executes the statement on the pattern itself, which records the pattern for
+// future schemas. It then repeats a GRANT for each matching schema. A REVOKE is propagated to the
+// schemas by recordProcedure instead.
 func grantProcedure() string {
 	const (
 		next = " SET s = (SELECT MIN(schema_name) FROM information_schema.schemata WHERE schema_name > s AND schema_name LIKE pattern" +
@@ -62,8 +72,9 @@ func grantProcedure() string {
 		" ELSE" + onPattern + " END IF;" + record + commitAndEnd
 }
 
-// patternTables returns a WITH clause. Its table grants is mysql.db with privileges as a mask, and
-// notes has the keys p and o of patternAttribute.
+// patternTables returns a WITH clause that defines common table expressions. The table "grants" is
+// mysql.db with the privileges as a bit mask. The table "notes" has a row for each p or o key of
+// patternAttribute.
 func patternTables() string {
 	return `WITH grants AS (SELECT d.user, d.host, CONVERT(d.db USING utf8mb4) COLLATE utf8mb4_bin db, ` + privilegeMask() + ` mask,
 			INSTR(d.db, '%') OR INSTR(d.db, CHAR(92)) is_pattern FROM mysql.db d),
@@ -73,13 +84,14 @@ func patternTables() string {
 			FROM attribute_keys WHERE k REGEXP '^[po][0-9A-F]+$')`
 }
 
-// maskOf returns an SQL expression for the privileges in those rows x of a table of patternTables that
-// belong to the account of the row e and meet a condition.
+// maskOf returns an SQL subquery that combines the privilege masks of several rows. It reads one of
+// the tables that patternTables defines, under the alias x. It selects the rows that meet the
+// condition and belong to the same account as the outer row e.
 func maskOf(table, condition string) string {
 	return "(SELECT BIT_OR(x.mask) FROM " + table + " x WHERE x.user = e.user AND x.host = e.host AND " + condition + ")"
 }
 
-// These are expressions on a row e of patternTables.
+// These are SQL expressions on a row, with the alias e, of a table that patternTables defines.
 var (
 	heldMask     = maskOf("grants", "x.db = e.db")
 	ownMask      = maskOf("notes", "x.kind = 'o' AND x.db = e.db")
@@ -88,8 +100,9 @@ var (
 	accountName  = "CONCAT(" + identifierOf("user") + ", '@', " + identifierOf("host") + ")"
 )
 
-// alterAttributes returns a query for the statements that apply changes, which have the columns user,
-// host, k and v. They follow the revocations of step 1.
+// alterAttributes returns a query that generates ALTER USER statements to update patternAttribute.
+// The parameter changes is a query with the columns user, host, k (key) and v (value). The
+// statements have step number 2, so executeEach runs them after the REVOKE statements of step 1.
 // The server merges attributes, so concurrent calls do not overwrite each other's keys.
 func alterAttributes(changes string) string {
 	return "SELECT 2 step, CONCAT('ALTER USER IF EXISTS ', " + accountName + ", ' ATTRIBUTE ', QUOTE(JSON_OBJECT('" + patternAttribute +
@@ -97,11 +110,13 @@ func alterAttributes(changes string) string {
 		" FROM (" + changes + ") c GROUP BY user, host"
 }
 
-// executeEach returns the body of a procedure that executes the statements q of a query on
-// patternTables, in the order of its column step. Each ? in the query stands for one of the
-// procedure's parameters.
+// executeEach returns the body of a stored procedure that runs a query and executes the statements
+// which the query generates. The query may read the tables of patternTables. It returns each
+// statement in column q, and the execution order in column step. Each ? in the query stands for one
+// of the procedure's parameters.
 //
-// The query is prepared at each call: MySQL 8.4 loses rows when a session executes it again.
+// The query is prepared anew at each call, because MySQL 8.4 loses rows when a session executes it
+// a second time.
 func executeEach(with, query string, parameters ...string) string {
 	text := patternTables() + with + " SELECT JSON_ARRAYAGG(JSON_ARRAY(step, q)) INTO @phxsql FROM (" + query + ") steps"
 	text = strings.ReplaceAll(strings.Join(strings.Fields(text), " "), "?", "(CONVERT(X'?' USING utf8mb4) COLLATE utf8mb4_bin)")
@@ -117,9 +132,10 @@ func executeEach(with, query string, parameters ...string) string {
 		" OPEN statements; LOOP FETCH statements INTO next_statement;" + executeConcat("next_statement") + " END LOOP; END"
 }
 
-// recordPatternsProcedure returns a procedure that takes no input and grants nothing. One query
-// finds both the privileges to revoke and the keys to update, so a key never loses privileges that
-// have not been revoked. This includes dropped schemas, whose grants the server keeps.
+// recordPatternsProcedure returns the definition of recordProcedure, which takes no input and
+// grants nothing. A single query finds both the privileges to revoke and the attribute keys to
+// update. A privilege is therefore never removed from a key without being revoked. The procedure
+// also covers dropped schemas, because the server keeps their grants.
 func recordPatternsProcedure() string {
 	var names []string
 	for _, p := range schemaPrivileges {
@@ -142,9 +158,9 @@ func recordPatternsProcedure() string {
 		revokes+" UNION ALL "+alterAttributes(strings.Join(changes, " UNION ALL ")))
 }
 
-// keepGrantsProcedure returns a procedure that records the privileges that do not come from a
-// pattern. It is correct for any arguments; they only limit it to the schemas and accounts that a
-// GRANT may affect.
+// keepGrantsProcedure returns the definition of keepProcedure, which records the privileges that do
+// not come from a pattern. The procedure's arguments only narrow its work to the schemas and
+// accounts that a GRANT may affect, so no argument can make it record anything wrong.
 func keepGrantsProcedure() string {
 	own := "e.mask & ~" + patternsMask + " & ~" + recordedMask
 	return "(pattern" + exactText + ", accounts" + exactText + ") SQL SECURITY DEFINER " + executeEach("", alterAttributes(
@@ -152,7 +168,8 @@ func keepGrantsProcedure() string {
 			" WHERE db LIKE ? AND db <> ? AND db NOT IN "+systemSchemas+" AND INSTR(?, user) AND "+own+" & ~"+ownMask+" <> 0"), "pattern", "pattern", "accounts")
 }
 
-// noteKey returns an SQL expression for a key p or o.
+// noteKey returns an SQL expression for a key of patternAttribute that begins with p (pattern) or o
+// (schema).
 func noteKey(kind, name string) string {
 	return "CONVERT(CONCAT('" + kind + "', HEX(" + name + ")) USING ascii)"
 }
@@ -167,7 +184,8 @@ var schemaPrivileges = []struct{ column, name string }{
 	{"grant_priv", "GRANT OPTION"},
 }
 
-// privilegeList returns an SQL expression that lists the privileges of the row d of mysql.db.
+// privilegeList returns an SQL expression that lists the privileges in a row of mysql.db with the
+// alias d.
 func privilegeList() string {
 	list := "CONCAT_WS(','"
 	for _, p := range schemaPrivileges {
@@ -185,8 +203,9 @@ func privilegeMask() string {
 	return "(" + strings.Join(terms, " | ") + ")"
 }
 
-// RevokeExpansions revokes from each schema the privileges that it had only through patterns which
-// have lost them. It is written to the binary log.
+// RevokeExpansions propagates REVOKE statements on patterns to the matching schemas. A schema loses
+// a privilege if it had that privilege only through patterns that no longer grant it. The
+// statements are written to the binary log.
 func (a *Clients) RevokeExpansions(ctx context.Context) error {
 	return a.server.Exec(ctx, "update grants on patterns", "CALL mysql."+recordProcedure+"()")
 }
@@ -206,12 +225,14 @@ func (a *Clients) CheckRevoked(ctx context.Context, r rewrite.PatternRevoke) err
 	return nil
 }
 
-// patternMatch is a schema for which a pattern grant has not been expanded.
+// patternMatch is a grant on a pattern, together with a matching schema to which the grant has not
+// been expanded yet.
 type patternMatch struct{ user, host, pattern, schema, key, privileges string }
 
-// GrantPatterns expands grants on schema patterns, such as `joe\_%` or `my\_app`, to matching
-// schemas that never had a grant of their own: schemas created after the GRANT, and those of grants
-// that bypassed package rewrite. It calls RevokeExpansions first, and writes to the binary log.
+// GrantPatterns expands grants on schema patterns, such as `joe\_%` or `my\_app`, to the matching
+// schemas that never had a grant of their own. This is needed for schemas that were created after
+// the GRANT, and for GRANT statements that bypassed package rewrite. It calls RevokeExpansions
+// first, and writes to the binary log.
 func (a *Clients) GrantPatterns(ctx context.Context) error {
 	var used bool // this runs often, and most clusters have no patterns
 	err := a.server.QueryRow(ctx, "look for grants on patterns", `SELECT EXISTS (SELECT 1 FROM mysql.db WHERE INSTR(db, '%') OR INSTR(db, CHAR(92)))
@@ -245,8 +266,9 @@ func (a *Clients) unexpanded(ctx context.Context) ([]patternMatch, error) {
 		})
 }
 
-// expand grants the privileges of a match, and then revokes those that a client has revoked from
-// the pattern since the match was read. It is not canceled between the two.
+// expand grants a pattern's privileges on one matching schema. It then revokes any privileges that
+// a client has revoked from the pattern since the match was read. Canceling ctx does not interrupt
+// it between these two steps.
 func (a *Clients) expand(ctx context.Context, m patternMatch) error {
 	if err := ctx.Err(); err != nil {
 		return err

@@ -15,7 +15,7 @@ import (
 // grantModel holds the grants of an account by schema or pattern, and by privilege.
 type grantModel map[[2]string]bool
 
-// modelMatches lists the schemas that each target of a grant stands for.
+// modelMatches lists the schemas that each schema name or pattern in a grant matches.
 var modelMatches = map[string]string{"m_a": "m_a", "m_b": "m_b", "m%": "m_a m_b", "m%b": "m_b", `m\_%`: "m_a m_b"}
 
 // gives reports whether any grant gives a privilege on a schema.
@@ -28,14 +28,15 @@ func (m grantModel) gives(schema, privilege string) bool {
 	return false
 }
 
-// patternsFollowModel grants and revokes at random. A schema must have the union of the grants that
-// match it. Half of the REVOKE statements are not rewritten.
+// patternsFollowModel runs random GRANT and REVOKE statements, and compares the result with a
+// grantModel. Each schema must have the union of all grants that match it. Half of the REVOKE
+// statements bypass package rewrite.
 func patternsFollowModel(t *testing.T, s *Server, db *sql.DB) {
 	seed := testenv.Seed(t, 1)
 	random, model := rand.New(rand.NewPCG(seed, 0)), grantModel{}
 	for _, q := range []string{
 		"CREATE DATABASE m_a", "CREATE DATABASE m_b", "CREATE USER model",
-		// Another account's malformed keys must not disturb anything.
+		// Malformed attribute keys on another account must have no effect.
 		`CREATE USER junk ATTRIBUTE '{"phxsql_patterns": {"pFF": "x", "o1": [1], "p25": -1, "a \\" b": {}, "é": 1}}'`,
 	} {
 		sqltest.Exec(t, s, q)
@@ -46,7 +47,7 @@ func patternsFollowModel(t *testing.T, s *Server, db *sql.DB) {
 		privilege := []string{"SELECT", "INSERT"}[random.IntN(2)]
 		key, byName := [2]string{target, privilege}, !strings.Contains(target, "%")
 		had, q := model[key], fmt.Sprintf("GRANT %s ON `%s`.* TO model", privilege, target)
-		if model[key] = false; byName && model.gives(target, privilege) { // the documented differences
+		if model[key] = false; byName && model.gives(target, privilege) { // skip the cases in which the cluster is documented to differ from the model
 			model[key] = had
 			continue
 		}
@@ -72,7 +73,8 @@ func patternsFollowModel(t *testing.T, s *Server, db *sql.DB) {
 	}
 }
 
-// The previous release has expanded patterns without recording it.
+// unrecordedExpansionIsRevoked checks that a REVOKE also removes grants that the previous release
+// expanded from a pattern without recording the expansion.
 func unrecordedExpansionIsRevoked(t *testing.T, s *Server) {
 	for _, q := range []string{"CREATE USER older", "GRANT SELECT ON `m%`.* TO older", "GRANT SELECT ON m_a.* TO older", "",
 		"REVOKE SELECT ON `m%`.* FROM older", ""} {
@@ -87,7 +89,7 @@ func unrecordedExpansionIsRevoked(t *testing.T, s *Server) {
 	}
 }
 
-func TestRevokingPatterns(t *testing.T) {
+func TestRevokingPatternRevokesItFromMatchingSchemas(t *testing.T) {
 	t.Parallel()
 	s, db := withClient(t)
 	patternsFollowModel(t, s, db)

@@ -37,19 +37,23 @@ func executeConcat(expressions ...string) string {
 	return " SET @phxsql = CONCAT(" + strings.Join(expressions, ", ") + "); PREPARE phxsql FROM @phxsql; EXECUTE phxsql; DEALLOCATE PREPARE phxsql;"
 }
 
-// identifierOf returns an SQL expression that quotes the value of another as an identifier.
+// identifierOf returns an SQL expression that quotes the value of the given expression as an
+// identifier.
 func identifierOf(expression string) string {
 	return "CONCAT('`', REPLACE(" + expression + ", '`', '``'), '`')"
 }
 
-// commitAndEnd ends a procedure without an open transaction, as GRANT and REVOKE end.
+// commitAndEnd is the end of a stored procedure's body. It commits, so that the procedure leaves no
+// transaction open, just like GRANT and REVOKE.
 const commitAndEnd = " COMMIT AND NO CHAIN NO RELEASE; END"
 
-// whereAccount selects the rows of the account in the variables u and h.
+// whereAccount is a WHERE clause that selects the account whose user and host are in the SQL
+// variables u and h.
 const whereAccount = " WHERE user = u AND host = h"
 
-// revokeAllProcedure checks all accounts before it changes one, as the server does. A second pass
-// revokes what the agent has expanded from a pattern during the first.
+// revokeAllProcedure returns the stored procedure that implements REVOKE ALL. Like the server, it
+// checks that all named accounts exist before it changes any. It revokes in two passes, because the
+// agent may expand a pattern into new grants during the first pass.
 func revokeAllProcedure() string {
 	const exists = " EXISTS (SELECT 1 FROM mysql.user" + whereAccount + ")"
 	forEach := func(statement string) string {
@@ -67,9 +71,11 @@ func revokeAllProcedure() string {
 		commitAndEnd
 }
 
-// revokeAccount revokes global privileges first: while they are held, revoking at the schema level
-// would add partial revokes. Of the privileges that the caller lacks on the mysql schema, the server
-// accepts only those that the account holds.
+// revokeAccount returns an SQL block that revokes all privileges of one account. It revokes global
+// privileges first, because revoking at the schema level while they are held would add partial
+// revokes. Some global privileges are restricted: the caller lacks them on the mysql schema. The
+// block names a restricted privilege only if the account holds it, because the server rejects the
+// statement otherwise.
 func revokeAccount() string {
 	restricted := strings.Split(rewrite.SystemRevoked, ", ")
 	others := slices.DeleteFunc(slices.Concat(rewrite.AdminPrivileges, rewrite.AdminDynamic), func(p string) bool { return slices.Contains(restricted, p) })
@@ -90,22 +96,25 @@ func revokeAccount() string {
 		" SELECT CONCAT(" + db + ", '.*')" + all("SELECT, LOCK TABLES, EXECUTE, SHOW VIEW, EVENT, TRIGGER") + " FROM mysql.db" + whereAccount +
 		" UNION ALL SELECT CONCAT(" + db + ", '.', " + identifierOf("table_name") + ")" + all("SELECT, SHOW VIEW, TRIGGER") + " FROM mysql.tables_priv" + whereAccount +
 		" UNION ALL SELECT CONCAT(routine_type, ' ', " + db + ", '.', " + identifierOf("routine_name") + ")" + all("EXECUTE") + " FROM mysql.procs_priv" + whereAccount + ";" +
-		// MySQL 8.4 refuses to revoke any restricted privilege by name, but accepts this statement.
+		// MySQL 8.4 fails with error 3879 when a restricted privilege is revoked by name, but it
+		// accepts REVOKE ALL.
 		" DECLARE EXIT HANDLER FOR 3879 BEGIN" + executeConcat("'REVOKE ALL, GRANT OPTION FROM '", identifierOf("u"), "'@'", identifierOf("h")) + " END;" +
 		" DECLARE EXIT HANDLER FOR NOT FOUND BEGIN END; OPEN targets;" +
 		revoke(global) +
 		" LOOP" + revoke("'IF EXISTS GRANT OPTION'") + " FETCH targets INTO target, held;" + revoke("'IF EXISTS ', held") + " END LOOP; END"
 }
 
-// fillers are static privileges that administrators hold without a partial revoke, with their
-// columns in mysql.user.
+// fillers are the privileges that revokeDynamicProcedure can add to a REVOKE, with their columns in
+// mysql.user. They are static privileges that administrators hold without a partial revoke.
 var fillers = []struct{ column, name string }{
 	{"drop_role_priv", "DROP ROLE"}, {"create_role_priv", "CREATE ROLE"}, {"show_db_priv", "SHOW DATABASES"},
 	{"repl_client_priv", "REPLICATION CLIENT"}, {"process_priv", "PROCESS"}, {"create_user_priv", "CREATE USER"},
 }
 
-// revokeDynamicProcedure executes the statement. If the server refuses it with error 3879, it adds
-// a static privilege that none of the accounts holds, which changes nothing else.
+// revokeDynamicProcedure returns a stored procedure that executes a REVOKE of dynamic privileges.
+// If the server refuses the statement with error 3879, the procedure retries with a static
+// privilege added to the list. It picks a privilege that none of the accounts holds, so the effect
+// is the same.
 func revokeDynamicProcedure() string {
 	filler := "CASE"
 	for _, p := range fillers {

@@ -49,7 +49,8 @@ func caughtUp(t *testing.T, source, replica *Server) {
 	}
 }
 
-// withClient starts a writable server with the table d.t and a client of it.
+// withClient starts a writable server that has the table d.t, and returns the server and a client
+// connection pool.
 func withClient(t *testing.T) (*Server, *sql.DB) {
 	t.Helper()
 	s := startServer(t, sqltest.Config{})

@@ -9,8 +9,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// agentAccountOptions follows the password in CREATE USER for the agent accounts. It exempts them
-// from user-configured account policies, which could lock the agent out.
+// agentAccountOptions are the clauses that follow the password in CREATE USER for the agent
+// accounts. They exempt these accounts from user-configured policies, which could lock the agent
+// out.
 const agentAccountOptions = " REQUIRE NONE WITH MAX_USER_CONNECTIONS 100000 PASSWORD EXPIRE NEVER PASSWORD HISTORY 0" +
 	" PASSWORD REUSE INTERVAL 0 DAY PASSWORD REQUIRE CURRENT OPTIONAL"
 
@@ -31,12 +32,12 @@ func initScript(secret string) string {
 	return "delimiter " + end + strings.Join(append(lines, procedures()...), end) + end
 }
 
-// agentAccounts returns statements that recreate the agent accounts. This removes any grants to
-// them and any use of them as roles, also in data cloned from another node. SYSTEM_USER prevents
-// accounts without that privilege from altering them, using them as roles, or naming them as the
-// definer of a routine.
+// agentAccounts returns statements that recreate the agent accounts. Recreating them removes any
+// privileges granted to them and any use of them as roles, even in data cloned from another node.
+// The accounts have the SYSTEM_USER privilege, so accounts without it cannot alter them, use them
+// as roles, or name them as the definer of a routine.
 func agentAccounts(secret string) []string {
-	by := " IDENTIFIED WITH caching_sha2_password BY '" // hex: needs no quoting
+	by := " IDENTIFIED WITH caching_sha2_password BY '" // the password is hexadecimal, so it needs no escaping
 	return []string{
 		"DROP USER IF EXISTS " + copyAccount,
 		"CREATE USER " + copyAccount + by + copySecret(secret) + "'" + agentAccountOptions + " ACCOUNT LOCK", // see AllowCopies
@@ -47,9 +48,10 @@ func agentAccounts(secret string) []string {
 	}
 }
 
-// rootAsDefiner returns statements that lock the all-powerful root account of a new data directory
-// and reduce it to client privileges. Views and routines in a dump can then name root@localhost as
-// their definer. The statements take effect only once; afterward root is an ordinary account.
+// rootAsDefiner returns statements that lock the root account of a new data directory, and reduce
+// its privileges to what clients may have. Views and routines in a dump can then name
+// root@localhost as their definer. The statements take effect only once; afterward root is an
+// ordinary account.
 func rootAsDefiner() []string {
 	const root = "'root'@'localhost'"
 	lines := []string{"SET @phxsql_root = (SELECT COUNT(*) FROM mysql.global_grants WHERE user = 'root' AND host = 'localhost' AND priv = 'SYSTEM_USER')"}
