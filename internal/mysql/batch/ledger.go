@@ -12,25 +12,29 @@ import (
 )
 
 const (
-	// behindAfter is the age of an uncommitted batch beyond which the applier is considered to be
+	// behindAfter is how long a batch may stay uncommitted before the applier is considered to be
 	// lagging.
 	behindAfter = 500 * time.Millisecond
 	// urgentFor is how long the source keeps sending without delay after a caller has waited for
 	// the replica.
 	urgentFor = 100 * time.Millisecond
-	// maxIdle is how long an applier may stay without work while a backlog waits for a pause to end.
+	// maxIdle is how long the applier may be left without work while a backlog is held back by
+	// Ledger.Pause.
 	maxIdle = 500 * time.Millisecond
-	// A pause has met a backlog once it has split maxSplit transactions from batches of at least
-	// minHeld. Applying that many separately takes about as long as the pause. A follower that keeps
-	// up accumulates no transactions during a pause, so its batches are smaller.
+	// minHeld and maxSplit detect a backlog during a pause. Batches of at least minHeld
+	// transactions are split into separate transactions until maxSplit transactions have been sent
+	// this way; further such batches are held back. Applying maxSplit transactions separately takes
+	// about as long as a pause. A follower that keeps up has no backlog, so its batches are smaller
+	// than minHeld and are never held back.
 	minHeld, maxSplit = 64, 1024
 )
 
 // Errors returned by Ledger.Reserve.
 var (
-	// ErrFull means that all rows of Table are in use. Changed reports when to try again.
+	// ErrFull means that all rows of Table are in use. Ledger.Changed signals when to try again.
 	ErrFull = errors.New("too many batches are in progress")
-	// ErrPaused means that the batch must wait for a pause to end. Changed reports when to try again.
+	// ErrPaused means that the batch must wait for a pause to end. Ledger.Changed signals when to
+	// try again.
 	ErrPaused = errors.New("batches are paused")
 	// ErrSuspended means that transactions must be sent separately.
 	ErrSuspended = errors.New("batches are suspended")
@@ -39,7 +43,8 @@ var (
 // Stream identifies one connection of the replica to its source.
 type Stream uint64
 
-// pending is a batch that has been sent, and whose GTIDs the server may lack.
+// pending is a batch that has been sent to the server, but whose GTIDs may still be missing from
+// gtid_executed.
 type pending struct {
 	label gtid.GTID
 	all   *gtid.Set
@@ -49,25 +54,27 @@ type pending struct {
 
 // Ledger tracks the pending batches of one server. It is safe for concurrent use.
 //
-// Invariant: the server's data contains exactly the transactions of its gtid_executed, and those of
-// the pending batches whose label is in that set. A row of Table is reused only after the server
-// has stored its GTIDs, so after a crash the complete set can be recovered from Table.
+// Invariant: the server's data contains exactly the transactions in its gtid_executed, plus the
+// transactions of each pending batch whose label (last GTID) is in gtid_executed. A row of Table is
+// reused only after the server has stored that row's GTIDs in gtid_executed. After a crash, the
+// complete GTID set can therefore be recovered from Table.
 type Ledger struct {
-	// reading is held from a query of gtid_executed until its result is completed; see Executed.
+	// reading is read-locked while Executed queries gtid_executed and adds the GTIDs of batches to
+	// the result.
 	reading sync.RWMutex
 
 	mu      sync.Mutex
 	pending []pending // in the order of the log
-	stored  []pending // no longer pending, but a concurrent query may return a set from before they were stored
-	used    uint64    // bitmap of the slots of pending batches
+	stored  []pending // batches that are no longer pending, but that a concurrent query of gtid_executed may still miss
+	used    uint64    // bitmap of the rows of Table that pending batches use
 	stream  Stream
 	changed notify.Broadcast
 
 	suspended   int       // calls of Suspend that have not ended
 	paused      int       // calls of Pause that have not ended
-	split       uint64    // transactions of large batches that were sent separately during this pause
+	split       uint64    // number of transactions from large batches that were sent separately during this pause
 	idleSince   time.Time // when the last batch was removed or the first pause began, whichever is later
-	failed      *gtid.Set // transactions to apply separately
+	failed      *gtid.Set // transactions to apply separately after an applier error; see Fail
 	serialUntil time.Time
 	waiters     int
 	urgentUntil time.Time
@@ -78,9 +85,10 @@ type Ledger struct {
 // begins or ends, or Hurry is called.
 func (l *Ledger) Changed() <-chan struct{} { return l.changed.Wait() }
 
-// Attach begins a new stream and ends all earlier ones. The set received holds the GTIDs that the
-// replica has executed or received. Attach adds the other GTIDs of the replica's batches to it, and
-// discards the batches that the replica has lost.
+// Attach begins a new stream and ends all earlier streams. The parameter received holds the GTIDs
+// that the replica has executed or received. For each batch whose label is in that set, Attach adds
+// the batch's other GTIDs to the set. It discards the remaining batches, which the replica has
+// lost.
 func (l *Ledger) Attach(received *gtid.Set) Stream {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -102,7 +110,8 @@ func (l *Ledger) remove(which func(pending) bool) {
 	l.changed.Send()
 }
 
-// complete adds the transactions of the batches whose label is in a set. The caller holds mu.
+// complete extends a GTID set: for each batch whose label is in the set, it adds the batch's other
+// GTIDs. The caller holds mu.
 func (l *Ledger) complete(set *gtid.Set) {
 	for _, list := range [][]pending{l.stored, l.pending} {
 		for _, p := range list {
@@ -113,7 +122,8 @@ func (l *Ledger) complete(set *gtid.Set) {
 	}
 }
 
-// Reserve records a batch before it is sent, and returns its row of Table.
+// Reserve records a batch before it is sent, and returns the row of Table in which the batch stores
+// its GTIDs.
 func (l *Ledger) Reserve(s Stream, label gtid.GTID, all *gtid.Set) (slot int, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -131,7 +141,8 @@ func (l *Ledger) Reserve(s Stream, label gtid.GTID, all *gtid.Set) (slot int, er
 	return slot, nil
 }
 
-// holdOrSplit returns the result of Reserve during a pause. The caller holds mu.
+// holdOrSplit decides what happens to a batch during a pause. It returns ErrPaused to hold the
+// batch back, or ErrSuspended to have its transactions sent separately. The caller holds mu.
 func (l *Ledger) holdOrSplit(transactions uint64) error {
 	if transactions < minHeld {
 		return ErrSuspended
@@ -143,8 +154,9 @@ func (l *Ledger) holdOrSplit(transactions uint64) error {
 	return ErrSuspended
 }
 
-// Executed calls query for the server's gtid_executed. It returns the transactions that the data contains,
-// and those of them that the server's set lacks.
+// Executed reads the server's gtid_executed with the given function, and adds the GTIDs of
+// committed batches. It returns all transactions that the server's data contains, and the subset
+// that is still missing from gtid_executed.
 func (l *Ledger) Executed(query func() (*gtid.Set, error)) (all, missing *gtid.Set, err error) {
 	l.reading.RLock()
 	defer l.reading.RUnlock()
@@ -160,8 +172,8 @@ func (l *Ledger) Executed(query func() (*gtid.Set, error)) (all, missing *gtid.S
 	return all, missing, nil
 }
 
-// Stored records that the server's gtid_executed now contains executed, which is a result of
-// Executed.
+// Stored records that the given GTID set has been added to the server's gtid_executed. The set must
+// be a result of Executed.
 func (l *Ledger) Stored(executed *gtid.Set) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -181,7 +193,8 @@ func (l *Ledger) Stored(executed *gtid.Set) {
 	}
 }
 
-// Next returns the label to wait for before storing GTIDs, and false if no batch is pending.
+// Next returns the label of the batch whose commit the caller should wait for before it adds GTIDs
+// to gtid_executed. It returns false if no batch is pending.
 func (l *Ledger) Next() (label gtid.GTID, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -194,8 +207,8 @@ func (l *Ledger) Next() (label gtid.GTID, ok bool) {
 	return gtid.GTID{}, false
 }
 
-// Pressed reports whether GTIDs should be stored without delay, because a caller is waiting for
-// them or the source will soon run out of rows in Table.
+// Pressed reports whether the GTIDs of committed batches should be added to gtid_executed without
+// delay. This is the case if a caller is waiting for them, or if Table will soon have no free rows.
 func (l *Ledger) Pressed() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -223,10 +236,10 @@ func (l *Ledger) Suspend() (resume func()) {
 	return l.increment(&l.suspended)
 }
 
-// Pause is like Suspend, but must end within a fraction of a second. A backlog is held until then,
-// because the source could otherwise send more separate transactions than the applier can execute
-// in many seconds. If overlapping pauses last longer than maxIdle, the backlog is sent as separate
-// transactions.
+// Pause is like Suspend, but the caller must resume within a fraction of a second. Unlike Suspend,
+// it holds back a backlog until then. Otherwise, the source could send so many separate
+// transactions that the applier would need many seconds to execute them. If overlapping pauses last
+// longer than maxIdle, the backlog is sent as separate transactions after all.
 func (l *Ledger) Pause() (resume func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -295,8 +308,8 @@ func (l *Ledger) Hurry() (done func()) {
 
 func (l *Ledger) urgent() bool { return l.waiters > 0 || time.Now().Before(l.urgentUntil) }
 
-// Urgent returns a channel that the next call of Hurry closes, or nil if the source should not wait
-// for more transactions now.
+// Urgent returns a channel that is closed at the next call of Hurry. It returns nil if the source
+// should send now instead of waiting for more transactions.
 func (l *Ledger) Urgent() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -306,7 +319,8 @@ func (l *Ledger) Urgent() <-chan struct{} {
 	return l.wake.Wait()
 }
 
-// Applier returns the applier's state. The caller must set Workers and DiskBound.
+// Applier returns the applier's state, except for the fields Workers and DiskBound, which the
+// caller must fill in.
 func (l *Ledger) Applier() Applier {
 	l.mu.Lock()
 	defer l.mu.Unlock()

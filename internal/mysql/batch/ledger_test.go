@@ -21,7 +21,8 @@ func reserve(l *Ledger, s Stream, first, last int64) (int, error) {
 	return l.Reserve(s, gtid.GTID{Source: source, GNO: last}, span(first, last))
 }
 
-// A set with gaps would be mistaken for that of a follower that has skipped transactions.
+// Executed must never return a GTID set with gaps, because that would look as if the follower had
+// skipped transactions.
 func TestExecutedHasNoGapsDuringConcurrentStore(t *testing.T) {
 	var l Ledger
 	if _, err := reserve(&l, l.Attach(&gtid.Set{}), 1, 10); err != nil {
@@ -36,7 +37,7 @@ func TestExecutedHasNoGapsDuringConcurrentStore(t *testing.T) {
 	}
 }
 
-func TestRowIsReusedOnlyAfterItsBatchIsStoredOrLost(t *testing.T) {
+func TestTableRowIsReusedOnlyAfterItsGTIDsAreStoredOrItsBatchIsLost(t *testing.T) {
 	var l Ledger
 	old := l.Attach(&gtid.Set{})
 	for i := range int64(slots) {

@@ -6,12 +6,13 @@ import (
 )
 
 const (
-	// maxTransactions and maxBytes limit a batch. Larger ones save nothing more.
+	// maxTransactions and maxBytes limit the size of a batch. Larger batches save no further CPU
+	// time.
 	maxTransactions = 256
 	maxBytes        = 512 << 10
-	// minTransactions is the smallest batch that saves more than its GTID bookkeeping costs. While
-	// a caller is waiting for the replica, the bookkeeping is done for each batch, so minUrgent
-	// applies instead.
+	// minTransactions is the smallest batch size at which the savings exceed the cost of the GTID
+	// bookkeeping. While a caller is waiting for the replica, the bookkeeping is done separately
+	// for each batch, so the higher minimum minUrgent applies.
 	minTransactions = 4
 	minUrgent       = 16
 )
@@ -19,28 +20,29 @@ const (
 // The applier's costs in microseconds. Only their proportions matter.
 const (
 	commitCost    = 200
-	recordCost    = 100 // of a batch's row in Table
+	recordCost    = 100 // cost of updating a batch's row in Table
 	statementCost = 15  // per row event that is not part of a batch
 	eventCost     = 25
 	bytesPerCost  = 20
 	diskReadCost  = 500 // per row event
 )
 
-// Applier describes the replica for which transactions are divided.
+// Applier describes the replica's applier, for which transactions are divided into batches.
 type Applier struct {
 	Workers   int  // number of transactions applied in parallel
-	DiskBound bool // it reads rows from the disk
-	Behind    bool // it has not kept up with the batches so far
-	Urgent    bool // a caller is waiting for it
+	DiskBound bool // the applier reads rows from disk
+	Behind    bool // the applier has not kept up with the batches so far
+	Urgent    bool // a caller is waiting for the applier
 	Serial    bool // batches must not overlap with other transactions
 }
 
 // unit is a batch or a single transaction, as the index range [from, to).
 type unit struct{ from, to int }
 
-// plan divides transactions into units. Large batches need the least CPU time, but are more likely
-// to depend on each other. For an applier that needs parallelism, plan therefore picks the largest
-// size that is not clearly slower than a smaller one, down to single transactions.
+// plan divides transactions into units (batches or single transactions). Large batches need the
+// least CPU time, but are more likely to depend on each other. If the applier needs parallelism,
+// plan therefore picks the largest batch size that is not clearly slower than a smaller size. The
+// result may be no batches at all.
 func plan(txns []transaction, a Applier) []unit {
 	minSize := minTransactions
 	if a.Urgent {
@@ -108,7 +110,8 @@ func duration(txns []transaction, units []unit, a Applier) int {
 			cost += t.rowEvents*perEvent + len(t.statements)/bytesPerCost
 			after = max(after, t.order.After)
 		}
-		// needed is the number of earlier units that contain a sequence number <= after.
+		// Count the earlier units that must commit before this unit starts: the units that contain
+		// a sequence number no higher than the variable after.
 		needed, _ := slices.BinarySearchFunc(units[:i], after+1, func(u unit, sequence int64) int {
 			return int(txns[u.from].order.Sequence - sequence)
 		})

@@ -17,7 +17,7 @@ func chain(n int, distance int64) []transaction {
 	return txns
 }
 
-func TestPlanKeepsParallelismWhereItIsNeeded(t *testing.T) {
+func TestPlanKeepsParallelismIfApplierNeedsIt(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		distance int64

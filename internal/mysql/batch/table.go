@@ -11,15 +11,16 @@ import (
 
 const (
 	tableSchema, tableName = "mysql", "phxsql_batches"
-	// Table has one row for each batch that can be in progress, so that batches never wait for each other.
+	// Table is the name of the table in which batches store their GTIDs. It has one row for each
+	// batch that can be in progress, so that batches never wait for each other.
 	Table = tableSchema + "." + tableName
-	// slots is the number of its rows.
+	// slots is the number of rows in Table.
 	slots = 64
 )
 
 // StartStatements returns the statements that a server must execute at each start, without binary
-// logging. They create Table, and add the GTIDs of batches that were committed just before the
-// server crashed or its data was copied.
+// logging. They create Table. They also add to gtid_executed the GTIDs of batches that were
+// committed just before the server crashed or its data was copied.
 func StartStatements() []string {
 	rows := make([]string, slots)
 	for slot := range rows {
@@ -45,19 +46,19 @@ func appendRecord(b []byte, h binlog.Header, slot int, set *gtid.Set) []byte {
 		exactLengths       = 1
 	)
 	le := binary.LittleEndian
-	id := []byte{0xf0, 0xff, 0xff, 0xff, 0, 0} // valid only within the statement
+	id := []byte{0xf0, 0xff, 0xff, 0xff, 0, 0} // the table ID, which is valid only within this statement
 
 	body := le.AppendUint16(id, exactLengths)
 	for _, name := range []string{tableSchema, tableName} {
 		body = append(append(append(body, byte(len(name))), name...), 0)
 	}
-	body = append(body, 2, typeLong, typeBlob, 1, blobLengthBytes, 0) // types, their metadata, no nullable column
+	body = append(body, 2, typeLong, typeBlob, 1, blobLengthBytes, 0) // column types, their metadata, and no nullable columns
 	h.Type = binlog.TableMap
 	b = binlog.AppendEvent(b, h, body, 0)
 
 	text := set.String()
 	body = le.AppendUint16(le.AppendUint16(id, statementEnd), 2) // no extra data
-	body = append(body, 2, 0b01, 0b10)                           // two columns: the before image has the first, the after image the second
+	body = append(body, 2, 0b01, 0b10)                           // two columns: the first is in the before image, the second in the after image
 	body = le.AppendUint32(append(body, 0), uint32(slot))
 	body = append(le.AppendUint16(append(body, 0), uint16(len(text))), text...)
 	h.Type = binlog.UpdateRows

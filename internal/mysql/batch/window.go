@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 )
 
-// A window holds enough batches to plan for many workers.
+// These limits make a Window large enough to plan batches for many applier workers.
 const (
 	windowTransactions = 16 * maxTransactions
 	windowBytes        = 8 * maxBytes
@@ -17,7 +17,7 @@ const (
 type transaction struct {
 	gtid                           gtid.GTID
 	gtidEvent, rest                []byte
-	begin, statements, commitEvent []byte // the parts of rest
+	begin, statements, commitEvent []byte // subslices of the events that follow the GTID event
 	session                        queryevent.RowSession
 	rowEvents                      int
 	order                          binlog.Order
@@ -39,9 +39,9 @@ func (w *Window) Len() int { return len(w.txns) }
 // Full reports whether the window should be written now.
 func (w *Window) Full() bool { return len(w.txns) >= windowTransactions || w.size >= windowBytes }
 
-// Add copies a complete transaction into the window, and reports false if it cannot be part of a
-// batch. It must consist of an untagged GTID event, BEGIN, row events that can be merged, and an
-// XID event.
+// Add copies a complete transaction into the window. It reports false if the transaction cannot be
+// part of a batch. To qualify, a transaction must consist of an untagged GTID event, BEGIN, row
+// events that can be merged, and an XID event.
 func (w *Window) Add(events []byte) bool {
 	const blockSize = 256 << 10
 	if cap(w.block)-len(w.block) < len(events) {
@@ -94,7 +94,8 @@ type Output interface {
 	Write(gtidEvent, rest []byte) error
 }
 
-// Flush empties the window into out, in order. The window is empty before out is first called.
+// Flush divides the window's transactions into batches, and writes them to the Output in order. The
+// window is already empty when the first method of the Output is called.
 func (w *Window) Flush(clock *binlog.Clock, a Applier, out Output) error {
 	txns := w.txns
 	w.txns, w.block, w.size = nil, w.block[:0], 0
