@@ -29,17 +29,17 @@ var postHeaderLengths = [42]byte{
 
 const (
 	serverVersionSize = 50
-	checksumCRC32     = 1 // the id of the only checksum algorithm
+	checksumCRC32     = 1 // the ID of CRC32, the only checksum algorithm
 )
 
-// open appends a header whose size is not known yet, and returns the offset of the event. seal
-// completes the event.
+// open starts a new event by appending its header, whose size field is not known yet. It also
+// returns the offset of the event in b. The caller appends the body, and then calls seal.
 func open(b []byte, h Header) ([]byte, int) {
 	return h.appendTo(b), len(b)
 }
 
-// seal fills in the size and end position of the event at start, and appends its CRC32. A pos of 0
-// means that the event belongs to no file.
+// seal completes the event that begins at b[start]: it fills in the size and end position, and
+// appends the CRC32. A position of 0 means that the event belongs to no file.
 func seal(b []byte, start int, pos uint32) []byte {
 	le := binary.LittleEndian
 	size := uint32(len(b) - start + ChecksumSize)
@@ -55,10 +55,10 @@ func seal(b []byte, start int, pos uint32) []byte {
 	return le.AppendUint32(b, sum)
 }
 
-// AppendFormatDescription appends the event that describes the encoding of all later events.
-// Position is the offset of the event in its file, or 0 if it is generated for a connection.
-// Created is the file's creation time, or zero if the reader must not interpret the event as a
-// server start.
+// AppendFormatDescription appends the event that describes the encoding of all later events. The
+// parameter position is the event's offset in its file, or 0 if the event is generated for a
+// connection. The parameter created is the file's creation time, or zero if the reader must not
+// interpret the event as a server start.
 //
 //	+---------+----------------+---------+-------------+---------------------+----------+-------+
 //	| version | server version | created | header size | post-header lengths | checksum | CRC32 |
@@ -79,8 +79,8 @@ func AppendFormatDescription(b []byte, serverVersion string, serverID uint32, no
 	return seal(b, start, position)
 }
 
-// AppendPreviousGTIDs appends the event that lists the GTIDs of all earlier files. Set is a
-// binary-encoded GTID set; the empty set is 8 zero bytes.
+// AppendPreviousGTIDs appends the event that lists the GTIDs of all earlier files. The GTID set
+// must be in its binary encoding, in which the empty set is 8 zero bytes.
 func AppendPreviousGTIDs(b []byte, set []byte, serverID uint32, now time.Time, position uint32) []byte {
 	h := Header{Timestamp: unix(now), Type: PreviousGTIDs, ServerID: serverID, Flags: FlagIgnorable}
 	b, start := open(b, h)
@@ -115,10 +115,11 @@ func (x XAID) String() string {
 	return fmt.Sprintf("X'%x',X'%x',%d", x.Global, x.Branch, uint32(x.Format))
 }
 
-// PreparedFile returns the contents of a binary log file that makes a starting server keep the
-// given XA transactions, which are prepared in its storage engine, and roll back all others. The
-// server then treats them as its own, and writes their XA COMMIT or XA ROLLBACK to its binary log.
-// Executed is the server's GTID set.
+// PreparedFile returns the contents of a binary log file that controls crash recovery. A server
+// that starts with this file keeps the given XA transactions, which are prepared in its storage
+// engine, and rolls back all other prepared transactions. It then treats the kept transactions as
+// its own, and writes their XA COMMIT or XA ROLLBACK to its binary log. The parameter executed is
+// the server's GTID set.
 //
 //	magic | format description, in use | previous GTIDs: executed
 //	for each: GTID | XA START | XA END | XA_PREPARE
@@ -161,7 +162,7 @@ func PreparedFile(serverVersion string, serverID uint32, now time.Time, executed
 			body = append(append(body, x.Global...), x.Branch...)
 			return AppendEvent(b, Header{Timestamp: unix(now), Type: XAPrepare, ServerID: serverID}, body, at+uint32(len(b)))
 		}
-		for size := uint64(1); size != t.Length; { // the length includes its own variable-length encoding
+		for size := uint64(1); size != t.Length; { // repeat until stable, because the length includes its own variable-length encoding
 			t.Length = size
 			size = uint64(len(group(nil, 0)))
 		}
@@ -171,7 +172,7 @@ func PreparedFile(serverVersion string, serverID uint32, now time.Time, executed
 }
 
 func appendQuery(b []byte, sql string, serverID uint32, now time.Time, position uint32) []byte {
-	const fixed = 13 // the post-header; an empty, NUL-terminated database name follows
+	const fixed = 13 // size of the post-header; an empty, NUL-terminated database name follows
 	return AppendEvent(b, Header{Timestamp: unix(now), Type: Query, ServerID: serverID}, append(make([]byte, fixed+1), sql...), position)
 }
 

@@ -3,42 +3,45 @@ package binlog
 import "encoding/binary"
 
 // Clock renumbers the logical clock (last_committed and sequence_number) of a stream of
-// transactions, which replicas use to schedule parallel apply. A master restarts at 1 in each
-// binary log, but a replica treats consecutive logs, of one master or several, as a single log.
-// Without renumbering, MySQL 8.4 stops at a sequence number that does not increase (error 1755),
-// and transactions from different logs appear independent of each other.
+// transactions. Replicas use these numbers to schedule parallel apply. A master restarts the
+// numbers at 1 in each binary log, but a replica sees consecutive logs, from one master or several,
+// as a single log. Without renumbering, MySQL 8.4 stops at a sequence number that does not increase
+// (error 1755), and transactions from different logs appear independent of each other.
 //
-// A transaction with statements, such as DDL, is applied serially. The master's clock ignores the
-// lock on the privilege cache: GRANT can deadlock with ALTER EVENT over the commit order, and the
-// applier then stalls, or omits the retried statement from gtid_executed.
+// Clock also makes the replica apply a transaction serially if it contains statements, such as DDL.
+// This is needed because the master's numbers do not reflect the lock on the privilege cache. On
+// the replica, a GRANT and an ALTER EVENT can therefore deadlock over the commit order. The applier
+// then stalls, or omits the retried statement from gtid_executed.
 type Clock struct {
-	// Workers limits how many transactions are applied concurrently: each one waits until all
-	// earlier ones except the last Workers-1 have committed. Zero means no limit.
+	// Workers limits how many transactions are applied concurrently. Each transaction waits until
+	// all earlier transactions, except the last Workers-1, have committed. Zero means no limit.
 	Workers int64
 
 	server uint32 // server ID of the previous transaction
-	last   int64  // its sequence number in the stream
-	offset int64  // added to the sequence numbers of its binary log
-	first  int64  // the first stream sequence number of that log
+	last   int64  // the previous transaction's sequence number in the stream
+	offset int64  // added to the current binary log's sequence numbers to get stream numbers
+	first  int64  // stream sequence number of the first transaction of the current binary log
 
 	event   []byte // the last result of Write
 	barrier int64  // the replica's sequence number of the last serially applied transaction
-	merged  int64  // sequence numbers saved by merging transactions into batches
-	// recent has the latest transactions that were written. Workers covers any dependency on an older one.
+	merged  int64  // how many sequence numbers were eliminated by merging transactions into batches
+	// recent holds the latest transactions that were written. Dependencies on older transactions
+	// need no entry, because the Workers limit already enforces them.
 	recent  [64]written
 	written int
 }
 
-// written is a transaction as the replica receives it.
+// written describes a transaction as the replica receives it, which may be a batch of several
+// original transactions.
 type written struct {
-	first  int64 // the number in the stream of the first transaction that it contains
-	number int64 // its number for the replica
+	first  int64 // stream sequence number of the first original transaction in the batch
+	number int64 // the sequence number that the replica sees
 }
 
 // Order is the position of a transaction in the stream. The zero value stands for a transaction
 // without a logical clock, which a replica applies serially.
 type Order struct {
-	After    int64 // the newest transaction that must be committed before it starts
+	After    int64 // sequence number of the newest transaction that must commit before this one starts
 	Sequence int64
 }
 
@@ -51,9 +54,10 @@ const (
 // NextAlone is like Next, for a transaction that must not overlap with any other.
 func (c *Clock) NextAlone(events []byte) (gtid, rest []byte) { return c.next(events, true) }
 
-// Next takes the leading events of the next transaction in the stream. It returns a renumbered copy
-// of the GTID event, valid until the next call, and the remaining events. It does not modify
-// events, which has other readers. If the GTID event is incomplete, all input is returned as rest.
+// Next renumbers the next transaction in the stream, given its leading events. It returns a
+// renumbered copy of the GTID event, valid until the next call, and the remaining events. It does
+// not modify its input, which other readers share. If the GTID event is incomplete, the whole input
+// is returned as the remaining events.
 func (c *Clock) Next(events []byte) (gtid, rest []byte) { return c.next(events, false) }
 
 func (c *Clock) next(events []byte, alone bool) (gtid, rest []byte) {
@@ -64,7 +68,8 @@ func (c *Clock) next(events []byte, alone bool) (gtid, rest []byte) {
 	return c.Write(event, alone, c.Read(event)), rest
 }
 
-// Read takes the GTID event of the next transaction in the stream. Its result must later be passed to Write.
+// Read returns the position in the stream of the next transaction, given its GTID event. The result
+// must later be passed to Write.
 func (c *Clock) Read(event []byte) Order {
 	t, err := ParseGTID(event)
 	if err != nil || t.SequenceNumber <= 0 {
@@ -78,9 +83,10 @@ func (c *Clock) Read(event []byte) Order {
 	return Order{After: max(t.LastCommitted+c.offset, c.first-1, 0), Sequence: c.last}
 }
 
-// Write returns a copy of a GTID event, valid until the next call, renumbered as one transaction
-// that contains the given consecutive ones. The size is unchanged. A replica waits for all its
-// workers at a gap in the sequence numbers, so later transactions are renumbered to close the gap.
+// Write returns a renumbered copy of a GTID event, valid until the next call. The copy has the same
+// size, and stands for one transaction that merges the consecutive transactions listed in
+// contained. Later transactions are renumbered to close the gap that merging leaves, because at a
+// gap in the sequence numbers a replica waits for all its workers.
 func (c *Clock) Write(event []byte, alone bool, contained ...Order) []byte {
 	c.event = append(c.event[:0], event...)
 	first, last := contained[0].Sequence, contained[len(contained)-1].Sequence
@@ -105,8 +111,10 @@ func (c *Clock) Write(event []byte, alone bool, contained ...Order) []byte {
 	return c.event
 }
 
-// numberOf translates a dependency of the transaction being written, which starts at first and is
-// assigned number. A dependency inside that transaction may hide one on any earlier transaction.
+// numberOf translates a dependency from a stream sequence number to the number that the replica
+// sees. The parameters first and number describe the batch being written, as in the type written.
+// If the dependency lies inside that batch, it may hide a dependency on any earlier transaction, so
+// the batch must wait for all of them.
 func (c *Clock) numberOf(sequence, first, number int64) int64 {
 	if c.merged == 0 {
 		return sequence
@@ -124,7 +132,7 @@ func (c *Clock) numberOf(sequence, first, number int64) int64 {
 }
 
 func setNumbers(event Event, after, sequence int64) {
-	t, _ := ParseGTID(event)                                                        // Read has parsed it
+	t, _ := ParseGTID(event)                                                        // cannot fail, because Clock.Read has already parsed the event
 	if after == t.LastCommitted && sequence == t.SequenceNumber || !Verify(event) { // a corrupt event must keep its bad checksum
 		return
 	}
@@ -147,8 +155,8 @@ func HasStatements(event []byte) bool {
 	return len(flags) > 0 && flags[0]&mayHaveStatements != 0
 }
 
-// putTagged overwrites the logical clock of a tagged GTID event, and reports whether the values
-// fit.
+// putTagged overwrites the logical clock of a tagged GTID event in place. It reports whether the
+// new values fit into the existing variable-length fields.
 func putTagged(b []byte, lastCommitted, sequence int64) bool {
 	last, ok1 := taggedField(b, fieldLastCommitted)
 	seq, ok2 := taggedField(b, fieldSequenceNumber)

@@ -22,8 +22,8 @@ func renumber(c *Clock, event []byte) bool {
 	return changed
 }
 
-// Sequence numbers restart at each failover and each binary log rotation. Without renumbering,
-// MySQL 8.4 stops there.
+// Sequence numbers restart at each failover and each binary log rotation. Without renumbering, a
+// MySQL 8.4 replica stops with an error at such a restart.
 func TestSequenceNumbersIncreaseAcrossLogs(t *testing.T) {
 	type step struct {
 		server    uint32
@@ -42,7 +42,7 @@ func TestSequenceNumbersIncreaseAcrossLogs(t *testing.T) {
 			{1, numbers{2, 3}, numbers{16, 17}},
 			{1, numbers{0, 1}, numbers{17, 18}},
 		},
-		"a master of before comes back": { // its numbers increase, but ignore the other master's transactions
+		"a master of before comes back": { // its sequence numbers increase, but do not account for the other master's transactions
 			{1, numbers{12, 14}, numbers{12, 14}},
 			{2, numbers{0, 1}, numbers{14, 15}},
 			{1, numbers{3, 20}, numbers{15, 16}},
@@ -70,7 +70,7 @@ func TestSequenceNumbersIncreaseAcrossLogs(t *testing.T) {
 
 func TestStatementsAreAppliedSerially(t *testing.T) {
 	var c Clock
-	for i, want := range []int64{0, 0, 2, 3, 3} { // the third has statements
+	for i, want := range []int64{0, 0, 2, 3, 3} { // the third transaction contains statements
 		event := AppendGTID(nil, Transaction{
 			GTID: gtid.GTID{Source: gtid.Source{UUID: gtid.UUID{1}}, GNO: 7}, Length: 1 << 10, SequenceNumber: int64(i + 1), Statements: i == 2,
 		}, 1, time.Unix(1_700_000_000, 0), 0)
@@ -81,7 +81,8 @@ func TestStatementsAreAppliedSerially(t *testing.T) {
 	}
 }
 
-// A replica detects corruption by the checksum, so a corrupt event must not get a new one.
+// A replica detects corruption by the checksum, so renumbering must not give a corrupt event a
+// valid checksum.
 func TestCorruptEventKeepsBadChecksum(t *testing.T) {
 	event := AppendGTID(nil, Transaction{GTID: gtid.GTID{Source: gtid.Source{UUID: gtid.UUID{1}}, GNO: 7}, Length: 1 << 10, SequenceNumber: 1},
 		1, time.Unix(1, 0), 0)
@@ -91,9 +92,9 @@ func TestCorruptEventKeepsBadChecksum(t *testing.T) {
 	}
 }
 
-// A tagged GTID event has variable-length numbers. If the new ones do not fit, they are zeroed, so
-// the transaction is applied serially.
-func TestRenumberTaggedTransactions(t *testing.T) {
+// A tagged GTID event encodes its logical clock as variable-length integers. If the new values do
+// not fit, the clock is set to zero, so that the transaction is applied serially.
+func TestTaggedGTIDEventsAreRenumberedOrZeroed(t *testing.T) {
 	file, err := os.ReadFile("testdata/mixed-9.7.4.binlog")
 	if err != nil {
 		t.Fatal(err)
@@ -135,13 +136,13 @@ func TestRenumberTaggedTransactions(t *testing.T) {
 	}
 }
 
-// However transactions are merged, the sequence numbers have no gaps and all dependencies are
+// No matter how transactions are merged, the sequence numbers have no gaps and all dependencies are
 // preserved.
 func TestMergedTransactionsKeepTheirDependencies(t *testing.T) {
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		c := Clock{Workers: int64(rng.IntN(33))}
-		numberOf := []int64{0} // for the replica, by the master's number
+		numberOf := []int64{0} // the replica's sequence number, indexed by the master's sequence number
 		for unit := int64(1); unit <= 150; unit++ {
 			var orders []Order
 			var event []byte
@@ -156,7 +157,8 @@ func TestMergedTransactionsKeepTheirDependencies(t *testing.T) {
 				needed = max(needed, min(numberOf[after], unit-1))
 			}
 			got, err := ParseGTID(c.Write(event, false, orders...))
-			// Only the limits of the workers and of the remembered transactions may add a dependency.
+			// An extra dependency may come only from the Workers limit, or from the limited size of
+			// Clock.recent.
 			most := max(needed, unit-cmp.Or(c.Workers, int64(len(c.recent))+1))
 			if err != nil || got.SequenceNumber != unit || got.LastCommitted < needed || got.LastCommitted > most {
 				t.Fatalf("seed %d: transaction %d has %+v (%v), and needs %d", seed, unit, got, err, needed)

@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// The header has the second in which a transaction began. For these short transactions from a real
-// server, tagged or not, the commit time must follow shortly after.
+// An event header holds the second in which its transaction began. The test data has only short
+// transactions from a real server, with and without GTID tags, so each commit time must be shortly
+// after that second.
 func TestCommitTimeMatchesServerEvents(t *testing.T) {
 	found := map[Type]int{}
 	for _, e := range mixed(t) {

@@ -54,8 +54,8 @@ func AppendRotate(b []byte, file string, position uint64, serverID uint32) []byt
 }
 
 // AppendHeartbeat appends the event that an idle source sends, with the replica's current file and
-// position. Position must not be lower than the replica's own, and must fit in 32 bits. Use
-// AppendHeartbeatV2 if the replica requested it.
+// position. The position must fit in 32 bits, and must not be lower than the position that the
+// replica has reached. Use AppendHeartbeatV2 if the replica requested that version.
 func AppendHeartbeat(b []byte, file string, position uint32, serverID uint32) []byte {
 	h := Header{Type: Heartbeat, ServerID: serverID, LogPos: position}
 	b, start := open(b, h)
@@ -63,7 +63,8 @@ func AppendHeartbeat(b []byte, file string, position uint32, serverID uint32) []
 	return seal(b, start, 0)
 }
 
-// The fields of a version 2 heartbeat: id, length, value each.
+// These are the field IDs of a version 2 heartbeat. Each field is encoded as its ID, length and
+// value.
 const (
 	heartbeatEnd      = 0
 	heartbeatFile     = 1
@@ -89,7 +90,7 @@ func AppendHeartbeatV2(b []byte, file string, position uint64, serverID uint32) 
 	return seal(b, start, 0)
 }
 
-// ParseHeartbeat reads either version of the event.
+// ParseHeartbeat reads a heartbeat event of version 1 or 2.
 func ParseHeartbeat(event []byte) (file string, position uint64, err error) {
 	b, err := body(event, Heartbeat, HeartbeatV2)
 	if err != nil {

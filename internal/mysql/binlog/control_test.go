@@ -28,7 +28,7 @@ func mixed(t testing.TB) [][]byte {
 	return events
 }
 
-func TestVerifyServerEventChecksums(t *testing.T) {
+func TestEventsFromRealServerHaveValidChecksums(t *testing.T) {
 	for i, e := range mixed(t) {
 		if !Verify(e) {
 			t.Errorf("checksum of event %d (%v) was rejected", i, Type(e[4]))

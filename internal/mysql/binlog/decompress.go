@@ -9,10 +9,12 @@ import (
 )
 
 const (
-	// maxWindow limits the memory for reading a compressed payload. It suffices for the highest
-	// compression level; a larger window is an error.
+	// maxWindow limits the zstd window, and thus the memory for reading a compressed payload. It is
+	// large enough for the highest compression level. A payload that needs a larger window causes
+	// an error.
 	maxWindow = 128 << 20
-	// maxPayloadHeader limits the fields that precede the events of a payload.
+	// maxPayloadHeader is the maximum total size, in bytes, of the fields that precede the events
+	// in a payload.
 	maxPayloadHeader = 128
 	// maxUncompressed limits the result of Uncompressed, in bytes.
 	maxUncompressed = 16 << 20
@@ -22,8 +24,9 @@ const (
 // zero value is ready, and must be closed after use.
 type Decompressor struct{ zstd *zstd.Decoder }
 
-// Open returns the events in a payload, which have no checksums. The next size bytes of r are the body
-// of the payload event.
+// Open returns a reader for the events inside a transaction payload. These events have no
+// checksums. The reader r must be at the start of the payload event's body, and size is the length
+// of that body.
 func (d *Decompressor) Open(r io.Reader, size int64) (io.Reader, error) {
 	body, head := io.LimitReader(r, size), make([]byte, min(size, maxPayloadHeader))
 	if _, err := io.ReadFull(body, head); err != nil {
@@ -50,17 +53,19 @@ func (d *Decompressor) Close() {
 func newDecoder(limit zstd.DOption) *zstd.Decoder {
 	d, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), limit)
 	if err != nil {
-		panic("binlog: create a zstd reader: " + err.Error()) // the options are invalid
+		panic("binlog: create a zstd reader: " + err.Error()) // happens only if the options are invalid
 	}
 	return d
 }
 
-// sharedDecoder returns the decoder of Uncompressed, which is safe for concurrent use.
+// sharedDecoder returns the zstd decoder that the function Uncompressed uses. The decoder is safe
+// for concurrent use.
 var sharedDecoder = sync.OnceValue(func() *zstd.Decoder { return newDecoder(zstd.WithDecoderMaxMemory(maxUncompressed)) })
 
-// Uncompressed takes the events of a transaction after its GTID event. If they are a transaction
-// payload, it returns the events within it, with checksums. It returns its input if that is not a
-// payload, is malformed, or expands to more than 16 MiB.
+// Uncompressed expands a compressed transaction. Its input is the events that follow the GTID
+// event. If the input is a transaction payload event, the result is the events inside it, with
+// checksums added. The input is returned unchanged if it is not a payload, is malformed, or expands
+// to more than 16 MiB.
 func Uncompressed(events []byte) []byte {
 	payload, rest, err := Cut(events)
 	if err != nil || payload.Type() != TransactionPayload || len(rest) > 0 || !Verify(payload) {

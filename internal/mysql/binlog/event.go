@@ -10,7 +10,8 @@ import (
 // ErrTruncated reports that the input ends inside an event. It wraps ErrMalformed.
 var ErrTruncated = fmt.Errorf("%w: it is truncated", ErrMalformed)
 
-// These errors are constant, so that examining a prefix of a transaction does not allocate.
+// These errors are preallocated, so that examining an incomplete transaction does not allocate
+// memory.
 var (
 	errEventSize = fmt.Errorf("%w: its size is out of range", ErrMalformed)
 	errNotGTID   = fmt.Errorf("%w: the transaction does not begin with a GTID event", ErrMalformed)
@@ -38,7 +39,8 @@ func (e Event) UpdateChecksum() {
 	binary.LittleEndian.PutUint32(e[end:], crc32.ChecksumIEEE(e[:end]))
 }
 
-// Cut returns the event at the start of b, and the bytes after it. After an error, both are nil.
+// Cut returns the event at the start of b, and the bytes after that event. On error, both slices
+// are nil.
 func Cut(b []byte) (event Event, rest []byte, err error) { return cut(b, minEventSize) }
 
 func cut(b []byte, minSize int) (event, rest []byte, err error) {
@@ -95,8 +97,8 @@ func Events(b []byte) iter.Seq2[Event, error] {
 	}
 }
 
-// LeadingEvents yields the complete events at the start of b, and ignores what follows them. It is for
-// a prefix of a transaction, and for events that have already been checked.
+// LeadingEvents yields the complete events at the start of b, and ignores any bytes after them. Use
+// it for the first part of a transaction, or for events that have already been validated.
 func LeadingEvents(b []byte) iter.Seq[Event] {
 	return func(yield func(Event) bool) {
 		for rest := b; ; {

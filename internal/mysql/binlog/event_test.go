@@ -18,7 +18,8 @@ func collect(b []byte) (events []Event, last error) {
 	return events, last
 }
 
-// pull returns the bodies that a Reader finds in b, and the error that ends them.
+// pull returns the event bodies that a Reader finds in b, and the error at which the Reader
+// stopped.
 func pull(b []byte) (bodies [][]byte, err error) {
 	for r := NewReader(bytes.NewReader(b)); ; {
 		if _, err := r.Next(); err != nil {
@@ -35,11 +36,12 @@ func pull(b []byte) (bodies [][]byte, err error) {
 	}
 }
 
-// Every prefix of a real binary log has its complete events, and an error unless it ends with one.
+// For every prefix of a real binary log, Events yields the complete events in the prefix. It then
+// yields an error, unless the prefix ends at an event boundary.
 func TestEventsReportTruncation(t *testing.T) {
 	want := mixed(t)[:8]
 	stream := slices.Concat(want...)
-	complete, end := 0, 0 // the events within the prefix, and their size
+	complete, end := 0, 0 // number and total size of the complete events in the prefix
 	for n := range len(stream) + 1 {
 		if n == end+len(want[complete]) {
 			complete, end = complete+1, n

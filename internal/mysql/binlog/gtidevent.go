@@ -12,8 +12,9 @@ import (
 
 // Transaction holds the fields of the GTID event that starts a transaction.
 type Transaction struct {
-	// Statements makes AppendGTID announce events other than rows. Without that, a replica applies
-	// the transaction in READ COMMITTED and refuses most statements. Parsing does not set it.
+	// Statements makes AppendGTID flag the transaction as possibly containing statements, not only
+	// row events. Without the flag, a replica applies the transaction in READ COMMITTED and refuses
+	// most statements. The parsing functions do not set this field.
 	Statements bool
 	GTID       gtid.GTID
 	// Length is the total size in bytes of the transaction's events, including the GTID event and
@@ -99,10 +100,10 @@ func parseClassic(b []byte) (Transaction, error) {
 	return t, nil
 }
 
-// The body of a tagged GTID event is a message of the library
-// mysql::serialization: version, size, and the id of the last field that a
-// reader must know, then fields, each its id and its value, ascending by id.
-// All integers but the bytes of the UUID and the flags are variable-length.
+// The body of a tagged GTID event is a message in the format of the mysql::serialization library.
+// The message begins with its version, its size, and the ID of the last field that a reader must
+// understand. The fields follow in ascending order of ID, each as its ID and its value. All
+// integers have a variable-length encoding, except the flags and the bytes of the UUID.
 const (
 	fieldFlags          = 0
 	fieldUUID           = 1
@@ -121,7 +122,7 @@ func parseTagged(b []byte) (Transaction, error) {
 		return Transaction{}, fmt.Errorf("serialization version %d: %w", v, ErrMalformed)
 	}
 	r.unsigned() // size of the message
-	r.unsigned() // last field that must be known
+	r.unsigned() // ID of the last field that a reader must understand
 	var t Transaction
 	seen := 0
 	for !r.bad && len(r.b) > 0 {
@@ -146,7 +147,7 @@ func parseTagged(b []byte) (Transaction, error) {
 			seen |= 1 << id
 		}
 		if id >= fieldLength {
-			break // nothing after it is needed
+			break // the later fields are not needed
 		}
 	}
 	const needed = 1<<fieldUUID | 1<<fieldGNO | 1<<fieldTag | 1<<fieldLength
@@ -160,7 +161,7 @@ func parseTagged(b []byte) (Transaction, error) {
 // event.
 func taggedField(b []byte, field uint64) (number []byte, ok bool) {
 	r := serialReader{b: b}
-	for range 3 { // version, size, last field that must be known
+	for range 3 { // skip the version, the size, and the ID of the last field that a reader must understand
 		r.unsigned()
 	}
 	for !r.bad && len(r.b) > 0 {
@@ -171,8 +172,8 @@ func taggedField(b []byte, field uint64) (number []byte, ok bool) {
 	return nil, false
 }
 
-// serialReader reads mysql::serialization values. After the first truncated or invalid value, bad
-// is set and all reads return zero.
+// serialReader reads values in the mysql::serialization format. After the first truncated or
+// invalid value, it sets its bad field, and all reads return zero.
 type serialReader struct {
 	b   []byte
 	bad bool
@@ -197,8 +198,8 @@ func (r *serialReader) field() (id uint64, value serialReader) {
 	return id, serialReader{b: from[:len(from)-len(r.b)]}
 }
 
-// unsigned reads a variable-length integer. The number of trailing 1 bits in the first byte is the
-// number of bytes that follow. A 0 bit ends them, unless all 8 are set.
+// unsigned reads a variable-length integer. The number of trailing 1 bits in the first byte tells
+// how many more bytes follow. A 0 bit terminates the run of 1 bits, unless all 8 bits are set.
 func (r *serialReader) unsigned() uint64 {
 	if r.bad || len(r.b) == 0 {
 		r.bad = true
@@ -270,8 +271,8 @@ func (r *serialReader) text() string {
 	return s
 }
 
-// AppendGTID appends a classic GTID event. Position is the offset of the event in its file, or 0
-// for none. The GTID must have no tag.
+// AppendGTID appends a classic (untagged) GTID event, so the GTID must have no tag. The parameter
+// position is the offset of the event in its file, or 0 if the event belongs to no file.
 func AppendGTID(b []byte, t Transaction, serverID uint32, now time.Time, position uint32) []byte {
 	if t.GTID.Tag != "" {
 		panic("binlog: a classic GTID event cannot hold the tag " + t.GTID.Tag)

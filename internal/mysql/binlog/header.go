@@ -32,10 +32,10 @@ const (
 	GTIDTagged         Type = 42
 )
 
-// IsGTID reports whether the type is that of a GTID event, with or without a tag.
+// IsGTID reports whether t is a GTID event type, with or without a tag.
 func (t Type) IsGTID() bool { return t == GTID || t == GTIDTagged }
 
-// IsRows reports whether the type is that of a row event.
+// IsRows reports whether t is a row event type.
 func (t Type) IsRows() bool {
 	return t == WriteRows || t == UpdateRows || t == DeleteRows || t == PartialUpdateRows
 }
@@ -72,9 +72,9 @@ func (t Type) String() string {
 
 // The flags of an event header.
 const (
-	FlagInUse      uint16 = 0x0001 // format description: the file was not closed
+	FlagInUse      uint16 = 0x0001 // in a format description event: the file was not closed
 	FlagArtificial uint16 = 0x0020 // generated for one connection; not in any file
-	FlagIgnorable  uint16 = 0x0080 // a reader that does not know the type may skip it
+	FlagIgnorable  uint16 = 0x0080 // a reader that does not know the event type may skip the event
 )
 
 // Sizes of the parts of an event, in bytes.
@@ -99,7 +99,7 @@ type Header struct {
 	Timestamp uint32 // seconds since 1970
 	Type      Type
 	ServerID  uint32
-	Size      uint32 // of the whole event: header, body and CRC32
+	Size      uint32 // size of the whole event: header, body and CRC32
 	LogPos    uint32 // position of the event's end in its file; it wraps above 4 GiB
 	Flags     uint16
 }
@@ -153,8 +153,9 @@ func Verify(event []byte) bool {
 	return sum == binary.LittleEndian.Uint32(event[n:])
 }
 
-// inUseChecksum is the CRC32 of a format description whose in-use flag is set.
-// The flag is cleared in place when a file is closed, so the checksum excludes it.
+// inUseChecksum computes the CRC32 of a format description event whose in-use flag is set. The
+// checksum is computed as if the flag were clear, because the server clears the flag in place when
+// it closes the file.
 func inUseChecksum(event []byte) uint32 {
 	sum := crc32.ChecksumIEEE(event[:17])
 	sum = crc32.Update(sum, crc32.IEEETable, []byte{event[17] &^ byte(FlagInUse)})

@@ -7,10 +7,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// The fields before the events of a transaction payload. Each has its id, the size of its value and
-// its value, all of them packed integers.
+// These are the IDs of the fields that precede the events in a transaction payload. Each field
+// consists of its ID, the size of its value, and the value, all as packed integers.
 const (
-	payloadEnd         = 0 // has neither size nor value
+	payloadEnd         = 0 // ends the fields; has no size or value
 	payloadSize        = 1
 	payloadCompression = 2
 )
@@ -38,10 +38,10 @@ func parsePayload(body []byte) (compression uint64, events []byte, err error) {
 	return compression, c.Rest, nil
 }
 
-// Pack appends a row-based transaction as two events: its GTID event, and an uncompressed payload
-// event that contains all the others. A replica passes each event between threads, which costs more
-// than applying most events. For any other or incomplete transaction, Pack appends nothing and
-// returns false.
+// Pack appends a row-based transaction as just two events: its GTID event, and an uncompressed
+// payload event that contains all its other events. This saves CPU time on the replica, where
+// handing an event from one thread to another usually costs more than applying it. If the
+// transaction is incomplete or not row-based, Pack appends nothing and returns false.
 //
 // The body of the payload:
 //
@@ -63,7 +63,7 @@ func Pack(b, gtidEvent, others []byte) ([]byte, bool) {
 	le := binary.LittleEndian
 	b, start := open(b, Header{Timestamp: le.Uint32(b[begin:]), Type: TransactionPayload, ServerID: le.Uint32(b[begin+5:])})
 	b = append(b, head...)
-	for event := range LeadingEvents(others) { // packedSize has checked them
+	for event := range LeadingEvents(others) { // packedSize has already validated these events
 		at, n := len(b), len(event)-ChecksumSize
 		b = append(b, event[:n]...)
 		le.PutUint32(b[at+9:], uint32(n))
@@ -71,8 +71,8 @@ func Pack(b, gtidEvent, others []byte) ([]byte, bool) {
 	return seal(b, start, 0), true
 }
 
-// packedSize returns the size of events without their checksums, if they are BEGIN, changes of rows
-// and a commit.
+// packedSize returns the total size of the events without their checksums. It reports false unless
+// the events are a BEGIN, row changes and a commit.
 func packedSize(events []byte) (size int, ok bool) {
 	var last Type
 	for event, err := range Events(events) {
@@ -104,8 +104,9 @@ func appendField(b []byte, id byte, value uint64) []byte {
 	return b
 }
 
-// AppendWithLength appends a classic GTID event, with its transaction length updated for rest bytes
-// of following events. For any other event, it appends nothing and returns false.
+// AppendWithLength appends a copy of a classic GTID event with an updated transaction length. The
+// parameter rest is the size in bytes of the transaction's other events. If the event is not a
+// classic GTID event, it appends nothing and returns false.
 func AppendWithLength(b, event []byte, rest int) ([]byte, bool) {
 	if len(event) < HeaderSize+classicMinSize+ChecksumSize || Type(event[4]) != GTID {
 		return b, false
@@ -119,7 +120,7 @@ func AppendWithLength(b, event []byte, rest int) ([]byte, bool) {
 	start := len(b)
 	b = append(b, event[:at]...)
 	others := uint64(at + len(c.Rest) + ChecksumSize + rest)
-	n := uint64(1) // size of the encoded length, which is included in the length
+	n := uint64(1) // size of the encoded length field, which counts toward the transaction length
 	for uint64(len(wire.AppendLenenc(b, others+n))-len(b)) > n {
 		n++
 	}

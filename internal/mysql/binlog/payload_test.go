@@ -24,8 +24,8 @@ func eventsOf(size int, types ...Type) (b []byte) {
 	return b
 }
 
-// A replica checks the transaction length, which includes its own encoding. The sizes cover the
-// points at which that encoding grows.
+// A replica checks the transaction length, which includes the size of the length field itself. The
+// tested sizes cover the points at which that field grows.
 func TestPackPreservesEventsAndUpdatesLength(t *testing.T) {
 	for size := range 400 {
 		others := eventsOf(size, Query, TableMap, WriteRows, XID)
@@ -85,7 +85,7 @@ func unpacked(t *testing.T, event []byte) (out []byte) {
 	return out
 }
 
-func TestOtherTransactionsAreNotPacked(t *testing.T) {
+func TestPackRejectsUnsupportedOrIncompleteTransactions(t *testing.T) {
 	rows := eventsOf(10, Query, TableMap, WriteRows, XID)
 	tagged := gtidOf(500)
 	tagged[4] = byte(GTIDTagged)

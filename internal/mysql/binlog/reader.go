@@ -6,7 +6,7 @@ import (
 	"io"
 )
 
-// maxGTIDEvent exceeds the size of any GTID event, in bytes.
+// maxGTIDEvent is an upper bound on the size of a GTID event, in bytes.
 const maxGTIDEvent = 4 << 10
 
 // Reader reads events from a stream in constant memory. It does not read ahead. If the stream ends
@@ -66,8 +66,8 @@ func (r *Reader) GTIDEvent() (Event, error) {
 	return event, r.read(event[copy(event, r.head[:]):])
 }
 
-// Payload returns a Reader for the events within the current event, which must be a transaction payload
-// whose body is still unread. R must not be used afterward.
+// Payload returns a new Reader for the events inside the current event. The current event must be a
+// transaction payload whose body is still unread. The original Reader must not be used afterward.
 func (r *Reader) Payload(d *Decompressor) (*Reader, error) {
 	if r.checksum == 0 {
 		return nil, fmt.Errorf("read payload: nested in another payload: %w", ErrMalformed)

@@ -9,8 +9,8 @@ import (
 // posAt is the offset of the end position in an event header.
 const posAt = 13
 
-// Move sets the end position in the event header head, and returns the value to XOR into the
-// event's CRC32. It does not need the body. The checksum is adjusted rather than recomputed, so
+// Move sets the end position in an event's header, and returns the value to XOR into the event's
+// CRC32. It does not need the event's body. The checksum is adjusted rather than recomputed, so
 // corruption in the body remains detectable.
 func Move(head []byte, pos uint32) (checksum uint32) {
 	le := binary.LittleEndian

@@ -9,7 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// A moved event has a valid checksum at its new position, and corruption is still detected.
+// After Move changes an event's position, the event has a valid checksum, and corruption is still
+// detected.
 func TestMoveAdjustsChecksum(t *testing.T) {
 	r := rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
 	for _, n := range []int{0, 1, 3, 13, 100, 4096, 70_001, 3 << 20} {

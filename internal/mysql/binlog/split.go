@@ -13,8 +13,10 @@ func (s *Splitter) Inside() bool { return s.left > 0 || s.nhead > 0 }
 // Left returns the number of remaining bytes of the current event.
 func (s *Splitter) Left() uint32 { return s.left }
 
-// Split calls begin with the header of each event, in a buffer that begin may modify, and body with
-// each chunk of the bytes after the header. Left is updated after body returns.
+// Split processes the next chunk of the stream. For each event, it first passes the header to the
+// begin callback, which may modify the header's bytes. It then passes the rest of the event to the
+// body callback, in one or more pieces. The result of Left changes only after that callback
+// returns.
 func (s *Splitter) Split(b []byte, begin func(h Header, head []byte) error, body func([]byte) error) error {
 	for len(b) > 0 {
 		if s.left > 0 {

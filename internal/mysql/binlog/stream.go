@@ -9,8 +9,8 @@ import (
 // streamBuffer is the size of the parts in which StreamEvent writes, in bytes.
 const streamBuffer = 32 << 10
 
-// StreamEvent writes an event whose body is the concatenation of parts, without assembling it in
-// memory. It iterates twice, and fills in the size and the CRC32.
+// StreamEvent writes an event whose body is the concatenation of parts, without assembling the
+// event in memory. It iterates over the parts twice, and fills in the size and the CRC32.
 func StreamEvent(write func([]byte) error, h Header, parts iter.Seq[[]byte]) error {
 	size := HeaderSize + ChecksumSize
 	for part := range parts {

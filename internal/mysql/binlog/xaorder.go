@@ -9,21 +9,25 @@ import (
 	"strings"
 )
 
-// maxRecoveryEntries limits the result of recoveryOrder, to a file of about 200 MiB.
+// maxRecoveryEntries limits the number of identifiers that recoveryOrder returns. The limit
+// corresponds to a binary log file of about 200 MiB.
 const maxRecoveryEntries = 1 << 18
 
-// recoveryOrder returns the identifiers, with placeholders, in an order in which crash recovery finds
-// each of them again. It rolls back a transaction that it does not find.
+// recoveryOrder orders XA identifiers, and adds placeholders, so that MySQL's crash recovery can
+// look up each identifier again. Recovery rolls back any transaction that it fails to look up.
 //
-// Recovery inserts them into a red-black tree. Its comparison (8.0.29 to 9.7) is not a strict weak ordering: x is less
-// than y if its format ID is lower, or if its data is. It is consistent within one format ID, and with
-// placeholders whose data is higher than any other and grows with the format ID. So the result describes a
-// perfect tree with a subtree for each format ID, whose root and right half are such placeholders, as are
-// all nodes above. Inserting a perfect tree level by level causes no rotation.
+// Recovery inserts the identifiers into a red-black tree. In MySQL 8.0.29 to 9.7, the tree's
+// comparison is not a strict weak ordering: x is less than y if x has a lower format ID or lower
+// data. The comparison is consistent only within one format ID, and against placeholders whose data
+// is higher than all real data and grows with the format ID.
+//
+// The result therefore describes a perfect tree with one subtree for each format ID. The root and
+// right half of each subtree are placeholders, and so are all nodes above the subtrees. The nodes
+// are listed level by level, because inserting a perfect tree in that order causes no rotation.
 func recoveryOrder(ids []XAID) ([]XAID, error) {
 	byFormat, largest := map[int32][]XAID{}, 0
 	for _, x := range ids {
-		if x.Format < 0 { // recovery compares it with an unsigned value
+		if x.Format < 0 { // recovery compares the format ID with an unsigned value
 			return nil, fmt.Errorf("keep XA transaction %v: its format ID is above 2147483647", x)
 		}
 		byFormat[x.Format] = append(byFormat[x.Format], x)
@@ -33,7 +37,7 @@ func recoveryOrder(ids []XAID) ([]XAID, error) {
 	if len(formats) <= 1 {
 		return ids, nil
 	}
-	subtreeSize := 2 << bits.Len(uint(largest)) // with the node that follows it
+	subtreeSize := 2 << bits.Len(uint(largest)) // includes the placeholder that follows the subtree in sorted order
 	size := subtreeSize << bits.Len(uint(len(formats)-1))
 	if size > maxRecoveryEntries {
 		return nil, fmt.Errorf("keep %d XA transactions: %d format IDs are too many", len(ids), len(formats))
