@@ -14,7 +14,7 @@ import (
 // SchemaDefaults is a schema with its default character set and collation.
 type SchemaDefaults struct{ Name, Charset, Collation string }
 
-// Schemas lists schemas by name.
+// Schemas lists the schemas in a scope, sorted by name.
 func Schemas(ctx context.Context, q table.Queryer, scope Scope) ([]SchemaDefaults, error) {
 	where, args := scope.where("schema_name", "''")
 	all, err := table.Collect(ctx, q, `SELECT schema_name, default_character_set_name, default_collation_name
@@ -28,7 +28,7 @@ func Schemas(ctx context.Context, q table.Queryer, scope Scope) ([]SchemaDefault
 
 // SchemaCollation returns the default collation of a schema, or "" if the schema does not exist.
 func SchemaCollation(ctx context.Context, q table.Queryer, schema string) (string, error) {
-	if schema == "" { // would select all schemas
+	if schema == "" { // an empty name in a Scope would select all schemas
 		return "", nil
 	}
 	found, err := Schemas(ctx, q, Scope{Schema: schema})
@@ -81,9 +81,10 @@ func Statuses(ctx context.Context, q table.Queryer, scope Scope) ([]TableStatus,
 	return all, nil
 }
 
-// StatusOf describes one table or view. The result is zero if there is none.
+// StatusOf describes one table or view. The result is the zero value if the table or view does not
+// exist.
 func StatusOf(ctx context.Context, q table.Queryer, name table.Name) (TableStatus, error) {
-	if name.Schema == "" || name.Name == "" { // would select other tables
+	if name.Schema == "" || name.Name == "" { // an empty name in a Scope would select other tables
 		return TableStatus{}, nil
 	}
 	found, err := Statuses(ctx, q, Only(name))
@@ -100,7 +101,7 @@ func StatusOf(ctx context.Context, q table.Queryer, name table.Name) (TableStatu
 // REPLICA_SIDE_DISABLED.
 type EventStatus struct{ Schema, Name, Status string }
 
-// Events lists events by name.
+// Events lists the scheduled events in a scope, sorted by name.
 func Events(ctx context.Context, q table.Queryer, scope Scope) ([]EventStatus, error) {
 	where, args := scope.where("event_schema", "''")
 	all, err := table.Collect(ctx, q, "SELECT event_schema, event_name, status FROM information_schema.events WHERE "+where+" ORDER BY 1, 2", args,
@@ -120,8 +121,9 @@ type ForeignKey struct {
 	OnDelete, OnUpdate string
 }
 
-// ForeignKeys lists the foreign keys of all tables. It joins the two tables of information_schema
-// itself, because MySQL 5.7 has no index for that join, and ignores the letter case of names in it.
+// ForeignKeys lists the foreign keys of all tables. It joins two information_schema tables in Go
+// rather than in SQL, because MySQL 5.7 has no index for that join and ignores the letter case of
+// names when joining.
 func ForeignKeys(ctx context.Context, q table.Queryer) (keys []ForeignKey, err error) {
 	position := map[[3]string]int{} // by schema, table and constraint
 	const columns = `SELECT constraint_name, table_schema, table_name, column_name,

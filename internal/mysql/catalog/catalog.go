@@ -32,7 +32,8 @@ const (
 	Event     Kind = "event"
 )
 
-// ID identifies an object. The name of a schema is in Name, and its Schema is empty.
+// ID identifies an object. If the object is a schema, its name is in the Name field, and the Schema
+// field is empty.
 type ID struct {
 	Kind         Kind
 	Schema, Name string
@@ -60,17 +61,18 @@ func (id ID) Drop() string {
 // SystemSchemas are the schemas that every server has. Callers must not modify the slice.
 var SystemSchemas = []string{"mysql", "information_schema", "performance_schema", "sys"}
 
-// Scope selects objects. The zero value selects those of all schemas.
+// Scope selects objects. The zero value selects the objects of all schemas.
 type Scope struct {
-	Schema string   // the only schema, if it is set
-	Table  string   // the only table or view, if it is set; it also selects the table's triggers
+	Schema string   // if set, selects only this schema
+	Table  string   // if set, selects only this table or view, and the table's triggers
 	Except []string // schemas to omit
 }
 
 // Only returns the scope of one table.
 func Only(name table.Name) Scope { return Scope{Schema: name.Schema, Table: name.Name} }
 
-// where returns the condition of the scope, given the columns that hold the schema and the table.
+// where returns the scope as an SQL condition, given the columns that hold the schema name and the
+// table name.
 func (s Scope) where(schemaColumn, tableColumn string) (condition string, args []any) {
 	condition = "TRUE"
 	if s.Schema != "" {
@@ -88,11 +90,13 @@ func (s Scope) where(schemaColumn, tableColumn string) (condition string, args [
 // Entry is an object in the result of List.
 type Entry struct {
 	ID
-	// Table is the name of a table or view itself, or the table of a trigger. It is otherwise empty.
+	// Table is the object's own name for a table or view, and the name of the associated table for
+	// a trigger. It is empty for other kinds.
 	Table string
 }
 
-// listings describe the information_schema table that lists each kind.
+// listings describes, for each kind of object, the information_schema table that lists such
+// objects.
 var listings = map[Kind]struct{ from, condition, schema, name, table, order string }{
 	Table:     {"tables", "table_type = 'BASE TABLE'", "table_schema", "table_name", "table_name", "1, 2"},
 	View:      {"views", "TRUE", "table_schema", "table_name", "table_name", "1, 2"},
@@ -106,8 +110,9 @@ var listings = map[Kind]struct{ from, condition, schema, name, table, order stri
 // Contents are the kinds of objects that a schema contains. Callers must not modify the slice.
 var Contents = []Kind{Table, Function, Procedure, View, Trigger, Event}
 
-// List returns the objects of some of the Contents, kind by kind. Triggers are in firing order, in
-// which they must be recreated. The other kinds are sorted by name.
+// List returns the objects of the given kinds, grouped by kind. Each kind must be listed in
+// Contents. Triggers are in firing order, which is the order in which they must be recreated. Other
+// objects are sorted by name.
 func List(ctx context.Context, q table.Queryer, scope Scope, kinds ...Kind) ([]Entry, error) {
 	var all []Entry
 	for _, kind := range kinds {

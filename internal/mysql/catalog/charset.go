@@ -17,9 +17,9 @@ var ErrUnrepresentable = errors.New("cannot represent")
 
 var errSyntax = fmt.Errorf("%w: the definition has unexpected syntax", table.ErrInexact)
 
-// program is the output of SHOW CREATE for a stored program, which mixes two character sets. The server
-// generates the head and the characteristics in UTF-8. The parameters and the body are as the client
-// sent them.
+// program is the output of SHOW CREATE for a stored program, split into parts because it mixes two
+// character sets. The server generates the head and the characteristics in UTF-8. The parameters
+// and the body are in the character set in which the client sent them.
 type program struct{ head, parameters, characteristics, body string }
 
 // encodeProgram returns the whole text of a stored program in the client's character set.
@@ -46,15 +46,16 @@ func (o Object) encodeProgram(ctx context.Context, s table.Session) (string, err
 // routineCharacteristics matches the RETURNS clause and the indented lines that precede a body.
 var routineCharacteristics = regexp.MustCompile(`^.*\n(?: {4}.*\n)*`)
 
-// splitProgram divides the text of a stored program. MySQL 5.7, which has no data dictionary, prints the
-// head of a routine in the client's character set, and all of a trigger except its definer.
+// splitProgram splits the text of a stored program into the parts of a program value. MySQL 5.7,
+// which has no data dictionary, prints more of the text in the client's character set: the head of
+// a routine, and everything in a trigger except the definer.
 func (o Object) splitProgram(hasDictionary bool) (p program, ok bool) {
 	text, isRoutine := o.Text, o.Kind == Function || o.Kind == Procedure
 	headMode, clientHead := o.Mode(), isRoutine && !hasDictionary
 	if !clientHead {
 		headMode.Encoding = sqltext.UTF8
 	}
-	tokens := sqltext.Tokenize(text, headMode) // valid for the head only
+	tokens := sqltext.Tokenize(text, headMode) // the tokens are valid only for the head of the statement
 	keyword := tokens.Find(0, string(o.Kind))
 	if isRoutine {
 		open := tokens.At(keyword + 2)
@@ -83,15 +84,16 @@ func (o Object) splitProgram(hasDictionary bool) (p program, ok bool) {
 	return program{head: text[:tokens[body].From], body: text[tokens[body].From:]}, true
 }
 
-// nonASCII matches the parts of a statement to convert. It excludes the SQL syntax, because sjis
-// would convert a backslash to two bytes.
+// nonASCII matches the parts of a statement that need character set conversion. The ASCII parts,
+// which include all SQL syntax, are not converted, because sjis would turn a backslash into two
+// bytes.
 var nonASCII = regexp.MustCompile(`[^[:ascii:]]+`)
 
 func needsConversion(text, charset string) bool {
 	return !strings.HasPrefix(charset, "utf8") && nonASCII.MatchString(text)
 }
 
-// Convert has the server convert names or a statement from UTF-8 to a client character set.
+// Convert uses the server to convert a name or a statement from UTF-8 to a client character set.
 func Convert(ctx context.Context, q table.Queryer, text, charset string) (converted string, err error) {
 	if !needsConversion(text, charset) {
 		return text, nil

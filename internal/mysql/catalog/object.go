@@ -16,9 +16,10 @@ import (
 // Object is the definition of an object.
 type Object struct {
 	ID
-	// Text is the CREATE statement, in the character set Client.
+	// Text is the CREATE statement, in the character set that the Client field names.
 	Text string
-	// The settings of the session that created the object are empty where they do not apply.
+	// SQLMode, Client, Collation and TimeZone are the settings of the session that created the
+	// object. A setting that does not apply to the kind of object is empty.
 	SQLMode, Client, Collation, TimeZone string
 	// SchemaCollation is the default collation that the schema had when a stored program was created.
 	SchemaCollation string
@@ -38,8 +39,9 @@ func IsDropped(err error) bool {
 // time has passed.
 func IsExpired(err error) bool { return wire.HasCode(err, 1544, 1588, 1589) }
 
-// Read returns the definition of one of the Contents, and corrects what SHOW CREATE prints inexactly.
-// The server omits the session's default schema from the names in a view.
+// Read returns the definition of an object whose kind is listed in Contents. It corrects what SHOW
+// CREATE prints inexactly. In a view's definition, the server leaves names in the session's default
+// schema unqualified.
 //
 // If no statement can create the same object, the error is table.ErrInexact or ErrUnrepresentable.
 func Read(ctx context.Context, s table.Session, id ID) (Object, error) {
@@ -69,7 +71,7 @@ func Read(ctx context.Context, s table.Session, id ID) (Object, error) {
 		return o, err
 	}
 	if o.Text = rewrite.PrintedProgram(text, o.Mode()); id.Kind == Event && o.eventStatus() == nil {
-		return o, errSyntax // Statements could not disable it
+		return o, errSyntax // without a status clause, Object.Statements could not create the event disabled
 	}
 	return o, nil
 }
@@ -82,15 +84,17 @@ func (o Object) Mode() sqltext.Mode {
 // Tokens returns the tokens of Text.
 func (o Object) Tokens() sqltext.Tokens { return sqltext.Tokenize(o.Text, o.Mode()) }
 
-// Statements returns the statements that create one of the Contents with its original session
-// settings. An event is created disabled. The statements leave a utf8mb4 session with another
-// default schema, SQL mode and time zone. If one fails, the session must be discarded.
+// Statements returns the statements that create the object with its original session settings. The
+// object's kind must be listed in Contents. An event is created disabled. Afterward, the session
+// uses utf8mb4, but its default schema, SQL mode and time zone have changed. If a statement fails,
+// the session must be discarded.
 //
-// They do not restore SchemaCollation, which takes ALTER DATABASE. The extra statements precede CREATE.
+// The statements do not restore SchemaCollation, which would require ALTER DATABASE. Any extra
+// statements are placed just before the CREATE.
 func (o Object) Statements(extra ...string) []string {
 	mode, text := o.SQLMode, o.Text
 	switch o.Kind {
-	case Table, View: // they store no SQL mode
+	case Table, View: // tables and views store no SQL mode
 		mode = table.SQLMode
 	case Event:
 		text = o.disabledEvent()
@@ -128,9 +132,10 @@ func (o Object) disabledEvent() string {
 	return e.String()
 }
 
-// CreateAll calls create for each object. It repeats that for the rejected objects as long as others
-// succeed, because views can depend on each other, and returns the errors of those that remain. If
-// fatal accepts an error, CreateAll stops and returns it as err.
+// CreateAll calls create for each object. Because views can depend on each other, it retries the
+// rejected objects as long as each pass creates at least one more. It returns the errors for the
+// objects that remain rejected. If fatal returns true for an error, CreateAll stops and returns
+// that error as its second result.
 func CreateAll[T any](objects []T, create func(T) error, fatal func(error) bool) (rejected []error, err error) {
 	for {
 		var remaining []T
