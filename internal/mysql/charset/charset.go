@@ -27,7 +27,7 @@ func ReadText(b []byte, collation uint16) (string, bool) {
 	return text, err == nil && !strings.ContainsRune(text, utf8.RuneError)
 }
 
-// IsUTF8 reports whether a collation is one of utf8mb3 or utf8mb4.
+// IsUTF8 reports whether a collation belongs to utf8mb3 or utf8mb4.
 func IsUTF8(id uint16) bool {
 	switch id {
 	case 33, 45, 46, 76, 83, 223:
@@ -36,14 +36,14 @@ func IsUTF8(id uint16) bool {
 	return id >= 192 && id <= 215 || id >= 224 && id <= 247 || id >= 255 && id <= 323
 }
 
-// storedSet returns the encoding of a collation, including the character sets that clients cannot
-// use.
+// storedSet returns the encoding for a column's collation. Unlike Client, it also covers the
+// character sets that clients cannot use.
 func storedSet(id uint16) encoding.Encoding {
 	switch {
 	case id == 56 || id == 62:
 		return unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM)
 	case id == 35 || id == 54 || id == 55 || id == 90 || id == 159, id >= 101 && id <= 124, id >= 128 && id <= 151:
-		return unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM) // ucs2 is a subset of it
+		return unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM) // ucs2 is a subset of UTF-16
 	case id == 60 || id == 61, id >= 160 && id <= 183:
 		return utf32.UTF32(utf32.BigEndian, utf32.IgnoreBOM)
 	}

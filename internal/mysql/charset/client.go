@@ -41,7 +41,7 @@ var characterSets = func() map[uint16]encoding.Encoding {
 		{geostd8, []uint16{92, 93}},
 		{keybcs2, []uint16{37, 73}},
 		{macce, []uint16{38, 43}},
-		{simplifiedchinese.GBK, []uint16{24, 28, 86, 87}}, // gb2312 is a subset of it
+		{simplifiedchinese.GBK, []uint16{24, 28, 86, 87}}, // gb2312 is a subset of GBK
 		{simplifiedchinese.GB18030, []uint16{248, 249, 250}},
 		{traditionalchinese.Big5, []uint16{1, 84}},
 		{japanese.ShiftJIS, []uint16{13, 88, 95, 96}},

@@ -9,7 +9,8 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// The character sets that golang.org/x/text lacks, as MySQL's CONVERT maps them.
+// These are the character sets that golang.org/x/text lacks. Their mappings match MySQL's CONVERT
+// function.
 var (
 	dec8 = withUpperHalf("\u0080\u0081\u0082\u0083\u0084\u0085\u0086\u0087\u0088\u0089\u008a\u008b\u008c\u008d\u008e\u008f\u0090\u0091\u0092\u0093\u0094\u0095\u0096\u0097\u0098\u0099\u009a\u009b\u009c\u009d\u009e\u009f" +
 		"\u00a0¡¢£\ufffd¥\ufffd§¤©ª«\ufffd\ufffd\ufffd\ufffd°±²³\ufffdµ¶·\ufffd¹º»¼½\ufffd¿" +
@@ -44,7 +45,8 @@ var (
 	}()
 )
 
-// singleByte is an encoding.Encoding with the character of each byte, or utf8.RuneError.
+// singleByte is an encoding.Encoding that maps each byte to a character. Unassigned bytes map to
+// utf8.RuneError.
 type singleByte [256]rune
 
 func withUpperHalf(characters string) *singleByte {
@@ -66,7 +68,9 @@ func (s *singleByte) NewDecoder() *encoding.Decoder {
 	})}
 }
 
-// NewEncoder keeps all ASCII characters, also in swe7, where the lexer still reads them as punctuation.
+// NewEncoder returns an encoder that leaves all ASCII characters unchanged. This includes swe7,
+// which assigns letters to some of these bytes, because MySQL's lexer still reads them as
+// punctuation.
 func (s *singleByte) NewEncoder() *encoding.Encoder {
 	return &encoding.Encoder{Transformer: byCharacter(func(dst, src []byte, atEOF bool) (int, int, error) {
 		if !atEOF && !utf8.FullRune(src) {
@@ -85,7 +89,8 @@ func (s *singleByte) NewEncoder() *encoding.Encoder {
 	})}
 }
 
-// byCharacter is a transform.Transformer that converts the first character of src.
+// byCharacter turns a function that converts only the first character of src into a
+// transform.Transformer.
 type byCharacter func(dst, src []byte, atEOF bool) (written, read int, err error)
 
 func (byCharacter) Reset() {}
@@ -102,5 +107,6 @@ func (convert byCharacter) Transform(dst, src []byte, atEOF bool) (written, read
 	return written, read, err
 }
 
-// IsSwe7 reports whether a collation is one of swe7, which has letters in place of ASCII punctuation.
+// IsSwe7 reports whether a collation belongs to the character set swe7, which has letters in place
+// of some ASCII punctuation.
 func IsSwe7(collation uint16) bool { return characterSets[collation] == encoding.Encoding(swe7) }
