@@ -43,11 +43,13 @@ type Config struct {
 	ServerID        uint32
 	// PerformanceSchema is set if the Performance Schema is enabled.
 	PerformanceSchema bool
-	// OwnsDigests is set if the agent may empty the table of statement digests.
+	// OwnsDigests is set if the agent may truncate the Performance Schema's table of statement
+	// digests.
 	OwnsDigests bool
 	// EventScheduler is set if scheduled events run on a master.
 	EventScheduler bool
-	// FullTextRebuildLimit is the total size in bytes of the tables that one start rebuilds.
+	// FullTextRebuildLimit limits the total size, in bytes, of the tables whose FULLTEXT indexes
+	// are rebuilt when the server starts.
 	FullTextRebuildLimit int64
 	// Password returns the current password of AgentUser.
 	Password func() string
@@ -58,8 +60,8 @@ type Config struct {
 
 // Supervisor gives access to the server process.
 type Supervisor struct {
-	// Work is held while the server is started or replaced, and during operations that need it to
-	// keep running with unchanged data.
+	// Work is the lock that is held while the server is started or its data is replaced. Operations
+	// also hold it if they need the server to keep running with unchanged data.
 	Work *sync.Mutex
 	// PID returns the process ID of the running server, or 0.
 	PID func() int
@@ -84,7 +86,8 @@ func (p *ServerProcess) running() bool {
 	}
 }
 
-// lifecycle is the supervisor, together with the process in which a HeldAlter may be running.
+// lifecycle extends Supervisor with a record of the server process, if any, in which a HeldAlter
+// may be running.
 type lifecycle struct {
 	Supervisor
 	held atomic.Pointer[ServerProcess]
@@ -98,16 +101,17 @@ func (l *lifecycle) altering() bool {
 
 func (l *lifecycle) setAltering(p *ServerProcess) { l.held.Store(p) }
 
-// Admin groups the operations on one server by subject. It outlives the server's processes.
+// Admin groups the operations on one server by subject. It remains valid when the server restarts.
 type Admin struct {
 	*Client
 	life  *lifecycle
 	local *localWriter
-	// evicted is set from EvictPrepared until the next start.
+	// evicted is set when EvictPrepared rolls back XA transactions, and cleared at the server's
+	// next start.
 	evicted atomic.Bool
 
 	Replica   *Replica          // replication from the node's own log
-	Batches   *Batches          // transactions that replication applies as one
+	Batches   *Batches          // batches: groups of transactions that are applied as one
 	Variables *ApplierVariables // the session variables of replication
 	Spatial   *SpatialIndexes   // indexes that are hidden from the applier
 	Binlog    *Binlog           // the binary log, read-only mode and semi-sync
@@ -143,16 +147,17 @@ func Open(cfg Config, supervisor Supervisor) (*Admin, error) {
 	return s, nil
 }
 
-// ResetProcessState clears the state that belongs to the previous server process. The supervisor calls
-// it when it has launched another one, and holds Supervisor.Work.
+// ResetProcessState clears the state that belongs to the previous server process. The supervisor
+// calls it after launching a new process, while holding Supervisor.Work.
 func (s *Admin) ResetProcessState() {
 	s.Binlog.resetState()
 	s.evicted.Store(false)
 	s.FullText.record = nil
 }
 
-// Recover prepares a server that has just started for its role. It removes what an earlier process left
-// unfinished, and installs missing functions. The caller holds Supervisor.Work.
+// Recover prepares a newly started server to become a master or a follower. It cleans up what an
+// earlier process left unfinished, and installs missing SQL functions. The caller holds
+// Supervisor.Work.
 func (s *Admin) Recover(ctx context.Context) error {
 	if err := errors.Join(s.Replica.removeLeftovers(ctx), s.Spatial.showAtStart(ctx), s.FullText.RecoverAtStart(ctx)); err != nil {
 		return err

@@ -19,7 +19,8 @@ const AlterChannel = "phxsql_alter"
 
 const (
 	errNoSuchChannel = 3074
-	// lockPoll is the interval at which a HeldAlter looks for a change that it has caused itself.
+	// lockPoll is the interval at which a HeldAlter checks whether its lock request or KILL has
+	// taken effect.
 	lockPoll = 2 * time.Millisecond
 	// maxSessionTimeout is the maximum of wait_timeout and lock_wait_timeout, in seconds.
 	maxSessionTimeout = 365 * 24 * 3600
@@ -30,10 +31,11 @@ var ErrNotReplicating = errors.New("the server is not replicating")
 
 // HeldAlter is an ALTER TABLE on a follower that cannot commit until it is released.
 //
-// A replication channel executes it, because an applier is exempt from super_read_only and commits a
-// GTID atomically with DDL. A session holds it back: an open transaction that has read the table blocks
-// the exclusive metadata lock that every ALTER needs to commit. That session must therefore outlive
-// the statement, and Close guarantees this. The methods are not safe for concurrent use.
+// A replication channel executes the statement, because an applier is exempt from super_read_only
+// and commits a GTID atomically with DDL. A separate session blocks the commit: it has read the
+// table in an open transaction, so the ALTER cannot get the exclusive metadata lock that it needs
+// to commit. That session must outlive the statement, which Close guarantees. The methods are not
+// safe for concurrent use.
 type HeldAlter struct {
 	tableLocker
 	life    *lifecycle
@@ -41,9 +43,9 @@ type HeldAlter struct {
 	holder  *holder // nil once released
 }
 
-// Hold locks a table, and has the server execute the transaction that src serves, which must alter
-// that table. It returns ErrBusy while the server's accounts or rows are being changed, or while
-// its data may be copied. After success, the caller must call Close.
+// Hold starts a HeldAlter. It locks a table, and makes the server replicate one transaction from
+// src, which must alter that table. It returns ErrBusy while the server's accounts or rows are
+// being changed, or while the server may be cloned. After success, the caller must call Close.
 func (a *Alters) Hold(ctx context.Context, schema, table string, src Source) (*HeldAlter, error) {
 	if st, err := a.replica.Status(ctx); err != nil || !st.SQL {
 		return nil, cmp.Or(err, ErrNotReplicating)
@@ -59,7 +61,8 @@ func (a *Alters) Hold(ctx context.Context, schema, table string, src Source) (*H
 	}
 	h := &HeldAlter{tableLocker: tableLocker{&Client{cfg: a.cfg, db: db}, schema, table}, life: a.life, process: p}
 	if h.holder, err = h.lock(ctx, "GRANTED"); err == nil {
-		// A statement that is abandoned could start the channel after Close has removed it.
+		// Ignore cancellation: an abandoned statement could start the channel after Close has
+		// removed it.
 		err = h.client.startChannel(context.WithoutCancel(ctx), AlterChannel, src)
 	}
 	if err != nil {
@@ -106,7 +109,8 @@ type AlterState struct {
 	ApplierBlocked bool
 }
 
-// State returns an error if the statement has failed, or if either channel has stopped.
+// State returns the current AlterState. It returns an error if the ALTER TABLE has failed, or if
+// its channel or the default channel has stopped.
 func (h *HeldAlter) State(ctx context.Context) (AlterState, error) {
 	var st AlterState
 	var failure string
@@ -145,9 +149,10 @@ func (h *HeldAlter) State(ctx context.Context) (AlterState, error) {
 	return st, err
 }
 
-// PassPreparation grants an in-place ALTER the first of its two exclusive locks, for which it must
-// be waiting. A new session queues behind it, and gets its lock when the ALTER downgrades. A
-// statement that needs only one exclusive lock would commit.
+// PassPreparation lets an in-place ALTER take the first of its two exclusive locks. The ALTER must
+// already be waiting for that lock. A new blocking session queues behind the ALTER, and gets its
+// shared lock when the ALTER downgrades the exclusive lock. A statement that needs only one
+// exclusive lock would not be blocked again, and would commit.
 func (h *HeldAlter) PassPreparation(ctx context.Context) error {
 	next, err := h.lock(ctx, "PENDING")
 	if err != nil {
@@ -166,9 +171,9 @@ func (h *HeldAlter) Release() {
 	}
 }
 
-// Close rolls the statement back unless it has committed, and removes its channel. It keeps the
-// table locked until that succeeds or the server process exits. An unresponsive server is killed,
-// because a server that is shutting down would wait for the statement forever.
+// Close rolls the ALTER TABLE back unless it has committed, and removes its replication channel.
+// The table stays locked until the channel is removed or the server process exits. An unresponsive
+// server is killed, because a normal shutdown would wait for the statement forever.
 func (h *HeldAlter) Close() {
 	backoff := retry.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
 	var failingSince time.Time
@@ -192,14 +197,15 @@ func (h *HeldAlter) Close() {
 	h.life.setAltering(nil)
 }
 
-// removeChannel kills the channel's workers first, because STOP REPLICA would wait for the statement.
+// removeChannel stops and removes AlterChannel. It kills the channel's workers first, because STOP
+// REPLICA would wait for the ALTER TABLE.
 func (h *HeldAlter) removeChannel(ctx context.Context) error {
 	conn, end, err := h.client.Session(ctx)
 	if err != nil {
 		return err
 	}
 	defer end()
-	if !h.process.running() { // the session belongs to the next process, in which the IDs mean other threads
+	if !h.process.running() { // after a restart, KILL would hit unrelated threads of the new process
 		return nil
 	}
 	for {
@@ -217,9 +223,9 @@ func (h *HeldAlter) removeChannel(ctx context.Context) error {
 				return err
 			}
 		}
-		_ = retry.Sleep(ctx, 5*lockPoll) // ctx does not end
+		_ = retry.Sleep(ctx, 5*lockPoll) // cannot fail, because ctx is never canceled
 	}
-	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout) // in case a worker has only just started
+	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout) // a worker that has only just started would block STOP REPLICA
 	defer cancel()
 	err = ExecOn(ctx, conn, "stop channel", "STOP REPLICA FOR CHANNEL ?", AlterChannel)
 	if err == nil {

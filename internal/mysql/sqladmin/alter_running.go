@@ -13,27 +13,27 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// Alters observes ALTER TABLE statements on a master, and executes them on a follower without
-// letting them commit. Both need the Performance Schema.
+// Alters observes ALTER TABLE statements on a master. On a follower, it executes them without
+// letting them commit. Both tasks need the Performance Schema.
 type Alters struct {
 	*Client
 	life     *lifecycle
 	defaults *sessionDefaults
 	replica  *Replica
 
-	mu       sync.Mutex // orders Hold and Exclude
+	mu       sync.Mutex // serializes Hold and Exclude
 	excluded int
 }
 
 // StatementID identifies a statement during the life of a server process.
 type StatementID struct{ Thread, Event uint64 }
 
-// TableLock is a metadata lock of the kinds that only DDL takes on a table.
+// TableLock is a metadata lock on a table, of a type that only DDL takes.
 type TableLock struct {
 	Statement     StatementID
 	Connection    uint64
 	Schema, Table string
-	State         string // of the thread
+	State         string // process list state of the thread that holds the lock
 	Type          string // a LOCK_TYPE of performance_schema.metadata_locks
 }
 
@@ -49,8 +49,10 @@ func (l TableLock) InPlace() bool {
 	return l.Type != LockExclusive && (l.State == "altering table" || strings.HasPrefix(l.State, "alter table ("))
 }
 
-// lockType is the type of the lock l of the thread t. MySQL 8.4 still shows SHARED_UPGRADABLE after
-// an upgrade. A copying ALTER has upgraded when it copies, or has the tablespace of its temporary table.
+// lockType is an SQL expression for the actual type of metadata lock l, which thread t owns. MySQL
+// 8.4 still shows SHARED_UPGRADABLE after the lock has been upgraded. An ALTER that copies its
+// table is therefore taken to have upgraded the lock if it is copying rows, or has locked the
+// tablespace of its temporary table.
 const lockType = `IF(l.LOCK_TYPE = '` + LockUpgradable + `' AND (t.PROCESSLIST_STATE = 'copy to tmp table' OR EXISTS (
 		SELECT 1 FROM performance_schema.metadata_locks s
 		WHERE s.OWNER_THREAD_ID = t.THREAD_ID AND s.OBJECT_TYPE = 'TABLESPACE' AND s.LOCK_TYPE = 'EXCLUSIVE'
@@ -122,7 +124,7 @@ func executionOf(variables map[string]string) (*queryevent.Execution, error) {
 	if err = errors.Join(append(errs, err)...); err != nil {
 		return nil, fmt.Errorf("read session variables: %w", err)
 	}
-	if locale := variables["lc_time_names"]; locale != "en_US" { // the binary log has a number that the server does not show
+	if locale := variables["lc_time_names"]; locale != "en_US" { // the binary log stores the locale's number, which SQL does not expose
 		return nil, fmt.Errorf("read session variables: lc_time_names is %s", locale)
 	}
 	return e, nil
@@ -148,7 +150,8 @@ func (a *Alters) readCollations(ctx context.Context, variables map[string]string
 		})
 }
 
-// readText uses SHOW FULL PROCESSLIST, because the tables truncate or convert the text.
+// readText stores a connection's current statement and default schema in e. It uses SHOW FULL
+// PROCESSLIST, because the process list tables truncate the text or convert its character set.
 func (a *Alters) readText(ctx context.Context, connection uint64, e *queryevent.Execution) error {
 	conn, end, err := a.Session(ctx)
 	if err != nil {
@@ -159,7 +162,7 @@ func (a *Alters) readText(ctx context.Context, connection uint64, e *queryevent.
 		return err
 	}
 	return eachRow(ctx, conn, "SHOW FULL PROCESSLIST", nil, func(rows *sql.Rows) error {
-		columns, err := rows.Columns() // Percona Server has more than MySQL
+		columns, err := rows.Columns() // Percona Server returns more columns than MySQL
 		if err != nil {
 			return err
 		}

@@ -24,12 +24,16 @@ var DDLVariables = []string{
 	"innodb_ft_user_stopword_table", "max_sort_length", "old_alter_table", "restrict_fk_on_non_standard_key", "sql_quote_show_create",
 }
 
-// ReadThreads is like DDLVariables, but matters only to a statement that numbers rows.
+// ReadThreads names another unlogged session variable; see DDLVariables. It affects only DDL that
+// assigns numbers to existing rows.
 const ReadThreads = "innodb_parallel_read_threads"
 
-// ApplierVariables sets the session variables of replication. A thread copies the global values when it
-// starts, so the applier is restarted while those are changed for a moment. It copies InnoDB's only when it
-// first uses one, so these stay changed until the next call; they have no effect on the results of queries.
+// ApplierVariables sets the session variables of the replication applier. A thread copies the
+// global values when it starts, so ApplierVariables changes the global variables briefly and
+// restarts the applier meanwhile.
+//
+// InnoDB's variables are an exception: a thread copies them only at their first use. Their global
+// values therefore stay changed until the next call. They do not affect the results of queries.
 type ApplierVariables struct {
 	// Interrupt, if set, ends an ALTER TABLE that has started with the global values.
 	Interrupt func()
@@ -37,10 +41,10 @@ type ApplierVariables struct {
 	replica  *Replica
 	defaults *sessionDefaults
 
-	restarting sync.RWMutex // hides the restart from Replica.Status
+	restarting sync.RWMutex // held during a restart, so that Replica.Status waits
 	mu         sync.Mutex   // serializes restarts with other starts and stops, and guards the fields below
 	requested  map[string]string
-	current    map[string]string // all values of the running applier
+	current    map[string]string // the running applier's value of each variable
 	displaced  map[string]string // the original global values of the overridden variables
 	overridden atomic.Bool       // the applier's values differ from the global ones
 }
@@ -48,8 +52,9 @@ type ApplierVariables struct {
 // Overridden reports whether the applier uses values that differ from the global ones.
 func (v *ApplierVariables) Overridden() bool { return v.overridden.Load() }
 
-// Use gives the applier these values, and the global values of all other variables. If that changes
-// anything, it first waits until the server has executed the GTID set. An empty value is NULL.
+// Use sets the applier's session variables to the given values. All other variables get their
+// global values. If any variable changes, Use first waits until the server has executed the given
+// GTID set. An empty value stands for NULL.
 func (v *ApplierVariables) Use(ctx context.Context, executed string, values map[string]string) error {
 	v.mu.Lock()
 	global, wanted, err := v.resolve(ctx, values)
@@ -80,7 +85,7 @@ func (v *ApplierVariables) restart(ctx context.Context, values map[string]string
 	defer v.restarting.Unlock()
 	ctx = context.WithoutCancel(ctx)
 	err := v.replica.stopApplier(ctx)
-	if err != nil { // it may still be running with the former values
+	if err != nil { // the applier may still be running with its former values
 		values = v.requested
 	}
 	start := func() error {
@@ -89,7 +94,7 @@ func (v *ApplierVariables) restart(ctx context.Context, values map[string]string
 		return v.startLocked(ctx, values, v.startApplier)
 	}
 	failed := start()
-	if errors.Is(failed, context.DeadlineExceeded) { // the node has stalled, and the applier would stay stopped
+	if errors.Is(failed, context.DeadlineExceeded) { // the node has stalled; retry, or the applier would stay stopped
 		if failed = v.replica.stopApplier(ctx); failed == nil {
 			failed = start()
 		}
@@ -147,7 +152,7 @@ func (v *ApplierVariables) startLocked(ctx context.Context, values map[string]st
 		defer cancel()
 		if !maps.Equal(wanted, afterward) {
 			failed := v.setGlobals(ctx, wanted, afterward)
-			if failed == nil { // otherwise the next start or stop restores them
+			if failed == nil { // after a failure, the next start or stop restores the globals
 				maps.DeleteFunc(v.displaced, func(name, value string) bool { return afterward[name] == value })
 			}
 			err = errors.Join(err, failed, v.endClientsAfter(ctx, newest))
@@ -162,14 +167,16 @@ func (v *ApplierVariables) startLocked(ctx context.Context, values map[string]st
 	return f(ctx)
 }
 
-// endClientsAfter ends the sessions that have begun with the applier's values.
+// endClientsAfter kills the client sessions whose connection IDs are greater than newest. They may
+// have begun while the global variables had the applier's values.
 func (v *ApplierVariables) endClientsAfter(ctx context.Context, newest uint64) error {
 	ids, err := v.replica.sessions.ids(ctx, "SELECT id FROM information_schema.processlist WHERE "+isClientSession+" AND id > "+strconv.FormatUint(newest, 10))
 	return errors.Join(err, v.replica.sessions.end(ctx, ids))
 }
 
-// closeTables discards the open tables. Their expressions keep some variables of the session that opened
-// them, and the applier would compute generated columns with those.
+// closeTables flushes the table cache. The expressions of a cached table keep some variables of the
+// session that opened the table, and the applier would compute generated columns with those stale
+// values.
 func (v *ApplierVariables) closeTables(ctx context.Context) error {
 	conn, err := v.replica.db.Conn(ctx)
 	if err != nil {
@@ -222,7 +229,7 @@ func (v *ApplierVariables) resolve(ctx context.Context, values map[string]string
 		return nil, nil, err
 	}
 	for name, own := range v.displaced {
-		if global[name] == v.current[name] { // otherwise it has been configured meanwhile
+		if global[name] == v.current[name] { // if they differ, the variable has been reconfigured meanwhile
 			global[name] = own
 		}
 	}
@@ -250,8 +257,8 @@ func (v *ApplierVariables) setGlobal(ctx context.Context, name, text string) err
 	return v.replica.Exec(ctx, "set "+name, "SET GLOBAL "+name+" = ?", value)
 }
 
-// readVariables appends IN (names) to a query for variable names and values, and returns the
-// result.
+// readVariables returns the values of the named variables. The query must select names and values;
+// readVariables completes it with "IN (names)".
 func readVariables(ctx context.Context, db *sql.DB, query string, names []string) (map[string]string, error) {
 	values := map[string]string{}
 	err := eachRow(ctx, db, query+" IN ('"+strings.Join(names, "', '")+"')", nil, func(rows *sql.Rows) error {

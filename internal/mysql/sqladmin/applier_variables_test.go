@@ -9,8 +9,9 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 )
 
-// TestOtherSessionsDoNotKeepTheAppliersVariables logs in and opens a table while the globals are changed.
-func TestOtherSessionsDoNotKeepTheAppliersVariables(t *testing.T) {
+// TestApplierVariablesDoNotLeakToOtherSessions logs in and opens a table while the global variables
+// temporarily have the applier's values.
+func TestApplierVariablesDoNotLeakToOtherSessions(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
 	sqltest.SetWritable(t, s, false)

@@ -12,18 +12,20 @@ import (
 // LockTolerance is how long WaitForExecuted lets clients block replication.
 const LockTolerance = waitStep
 
-// coordinators has one row per channel; its workers are the children of that thread. The table of workers
-// is read only while a channel is stopped: mysqld can crash if a query reads it while they exit.
+// coordinators names the table with one coordinator thread per replication channel. The channel's
+// workers are found as the children of that thread. The table of workers is read only for a stopped
+// channel, because mysqld can crash if a query reads that table while workers exit.
 const coordinators = "performance_schema.replication_applier_status_by_coordinator"
 
 // Applier is a replication thread that executes a transaction. Without the Performance Schema,
-// Channel is empty and there is no progress.
+// Channel is empty and no progress is reported.
 type Applier struct {
 	Session uint64
 	Channel string
-	// WaitsForLock covers metadata locks and the global read lock.
+	// WaitsForLock is set if the thread waits for a metadata lock or the global read lock.
 	WaitsForLock bool
-	// Completed and Estimated are the work units of a stage that reports its progress.
+	// Completed and Estimated are the finished and the total work units of the thread's current
+	// stage, if that stage reports progress.
 	Completed, Estimated uint64
 }
 
@@ -83,8 +85,9 @@ func (c *Client) inspect(ctx context.Context, what, query string, args []any, ro
 	return nil
 }
 
-// VariableColumns waits until the server has executed the GTID set, and returns the generated columns of a
-// table that depend on a variable. A missing table has none; the applier reports it.
+// VariableColumns waits until the server has executed the GTID set. It then returns the generated
+// columns of a table whose values depend on a session variable. For a missing table it returns no
+// columns, and leaves the error to the applier.
 func (r *Replica) VariableColumns(ctx context.Context, executed string, name table.Name) ([]string, error) {
 	if err := r.AwaitExecuted(ctx, executed); err != nil {
 		return nil, err

@@ -13,18 +13,23 @@ import (
 )
 
 const (
-	// storeEvery is the interval at which gtid_executed is completed while no caller is waiting for it.
+	// storeEvery is the interval at which the GTIDs of committed batches are added to
+	// gtid_executed, unless a caller is waiting for them.
 	storeEvery = 250 * time.Millisecond
-	// stalledAfter is how long the applier may commit no batch before its state is examined. It is
-	// shorter than the second for which a worker sleeps after a deadlock.
+	// stalledAfter is how long the applier may go without committing a batch before it is checked
+	// for deadlocks and errors. It is shorter than the one second that a worker sleeps after a
+	// deadlock.
 	stalledAfter = 250 * time.Millisecond
 	// serialFor is how long batches run serially after a deadlock among workers.
 	serialFor = 10 * time.Minute
-	// settledFor is how long gtid_executed stays complete after Settle.
+	// settledFor is how long batching stays suspended after Settle, so that gtid_executed has no
+	// gaps.
 	settledFor = 250 * time.Millisecond
 )
 
-// Batches keeps the GTID set of a replica that applies batches complete; see package batch.
+// Batches maintains gtid_executed on a replica that applies many transactions as one batch. A batch
+// commits under one GTID, so the GTIDs of its other transactions must be added afterward; see
+// package batch.
 type Batches struct {
 	replica *Replica
 	storing sync.Mutex
@@ -34,10 +39,11 @@ type Batches struct {
 // Ledger returns the batches that are in progress.
 func (b *Batches) Ledger() *batch.Ledger { return &b.replica.batches }
 
-// Attach begins a stream for the replica, which has announced a set. It adds to the set the other
-// transactions of the batches that the replica has executed or received.
+// Attach begins a replication stream for a replica that has announced its GTID set. That set has
+// only one GTID for each batch that the replica has executed or received, so Attach adds the other
+// GTIDs of those batches to it.
 func (b *Batches) Attach(ctx context.Context, announced *gtid.Set) (batch.Stream, error) {
-	b.storing.Lock() // the announcement can be older than the GTIDs that were stored last
+	b.storing.Lock() // the announced set may lack the most recently stored GTIDs
 	defer b.storing.Unlock()
 	executed, _, err := b.replica.executed(ctx)
 	if err != nil {
@@ -66,7 +72,8 @@ func (b *Batches) store(ctx context.Context) error {
 	return err
 }
 
-// Run stores GTIDs and recovers from failed batches until ctx ends.
+// Run adds the GTIDs of committed batches to gtid_executed, and recovers from failed batches, until
+// ctx ends.
 func (b *Batches) Run(ctx context.Context) {
 	ledger := b.Ledger()
 	for ctx.Err() == nil {
@@ -89,7 +96,7 @@ func (b *Batches) Run(ctx context.Context) {
 	}
 }
 
-// await reports whether a channel was closed before the timer or ctx ended.
+// await waits until c is closed, the timer fires or ctx ends. It reports whether c was closed.
 func await(ctx context.Context, c <-chan struct{}, timer <-chan time.Time) bool {
 	select {
 	case <-c:
@@ -116,8 +123,10 @@ func (b *Batches) step(ctx context.Context) error {
 	return errors.Join(b.noteDeadlocks(ctx), b.retrySeparately(ctx))
 }
 
-// noteDeadlocks serializes batches once the applier has retried a transaction. The master's
-// dependencies ignore the gap locks of unique indexes, and those conflict far more often between batches.
+// noteDeadlocks makes batches run serially if the applier has retried a transaction, which
+// indicates a deadlock. The master ignores the gap locks of unique indexes when it computes
+// dependencies, and these locks conflict far more often between batches than between single
+// transactions.
 func (b *Batches) noteDeadlocks(ctx context.Context) error {
 	before := b.retries
 	err := b.replica.QueryRow(ctx, "count repeated transactions",
@@ -139,13 +148,14 @@ func (b *Batches) retrySeparately(ctx context.Context) error {
 		b.replica.cfg.Logger.Warn("replication has stopped; the transactions of its batches are applied separately", "errno", st.SQLErrno)
 		b.Ledger().Fail()
 		if interrupt := b.replica.variables.Interrupt; interrupt != nil {
-			interrupt() // it relies on the transactions that the server has received
+			interrupt() // a running ALTER TABLE relies on the relay logs that are discarded next
 		}
 	})
 }
 
-// Renew waits until the server has executed a set, and restarts replication. Nothing else empties
-// Retrieved_Gtid_Set, which grows by one interval for each batch.
+// Renew waits until the server has executed the given GTID set, and then restarts replication to
+// empty Retrieved_Gtid_Set. That set grows by one interval for each batch, and there is no other
+// way to empty it.
 func (b *Batches) Renew(ctx context.Context, executed string) error {
 	stream := b.Ledger().Stream()
 	for late := true; late && b.Ledger().Stream() == stream; {
@@ -157,9 +167,9 @@ func (b *Batches) Renew(ctx context.Context, executed string) error {
 	return b.replica.restart(ctx, func(st ReplicaStatus) bool { return st.IO && st.SQL && b.Ledger().Stream() == stream }, nil)
 }
 
-// Settle precedes a client's query of gtid_executed, so that the result has no gaps. It suspends batches
-// for a moment, and waits for those in progress unless the applier is blocked, as by that client's
-// global read lock.
+// Settle closes the gaps in gtid_executed before a client queries it. It briefly suspends batching,
+// and waits for the batches in progress. It stops waiting if the applier is blocked, for example by
+// that client's global read lock.
 func (b *Batches) Settle(ctx context.Context) error {
 	resume := b.Ledger().Pause()
 	defer func() { time.AfterFunc(settledFor, resume) }()
@@ -167,7 +177,8 @@ func (b *Batches) Settle(ctx context.Context) error {
 	return err
 }
 
-// Drain waits while the applier commits batches, and reports whether none is left.
+// Drain waits for the pending batches as long as the applier makes progress. It reports whether all
+// of them have committed.
 func (b *Batches) Drain(ctx context.Context) (drained bool, err error) {
 	ledger := b.Ledger()
 	defer ledger.Hurry()()
@@ -183,7 +194,8 @@ func (b *Batches) Drain(ctx context.Context) (drained bool, err error) {
 	return true, nil
 }
 
-// The codes of the two messages that the server logs for each change of gtid_purged.
+// gtidMessageRules are error log filter rules that drop the two messages that the server logs for
+// each change of gtid_purged.
 const gtidMessageRules = "IF err_code == 10916 THEN drop. IF err_code == 10917 THEN drop."
 
 // SilenceGTIDMessages keeps the gtid_purged messages out of the error log. They are system

@@ -11,7 +11,8 @@ type Binlog struct {
 	*Client
 
 	mu sync.Mutex
-	// readOnlyAt is the end of the binary log when the current process became read-only.
+	// readOnlyAt is the position at which the binary log ended when the current server process
+	// became read-only.
 	readOnlyAt binlogPosition
 }
 
@@ -22,8 +23,9 @@ func (b *Binlog) resetState() {
 	b.readOnlyAt = binlogPosition{}
 }
 
-// Rotate starts a new binary log file. A dump that starts at a file boundary is served immediately;
-// within a file, the server first reads all earlier events, at about 10 ms per MB.
+// Rotate starts a new binary log file, so that a replica can attach quickly. The server serves a
+// binlog dump from the start of a file immediately. To start within a file, it first reads all
+// earlier events, at about 10 ms per MB.
 func (b *Binlog) Rotate(ctx context.Context) error {
 	return b.Exec(ctx, "rotate the binary log", "FLUSH LOCAL BINARY LOGS")
 }

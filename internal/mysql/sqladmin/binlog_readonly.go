@@ -34,8 +34,9 @@ func (b *Binlog) recordReadOnlyPosition(ctx context.Context) error {
 	return nil
 }
 
-// Logged returns the transactions in want that the server has logged since it became read-only, and
-// whose statements all satisfy harmless. Transactions with row events are never included.
+// Logged returns the GTIDs in want that the server has logged since it became read-only, and that
+// belong to harmless transactions. A transaction is harmless if it has no row events, and the given
+// function accepts all of its statements.
 func (b *Binlog) Logged(ctx context.Context, want *gtid.Set, harmless func(statement string) bool) (*gtid.Set, error) {
 	b.mu.Lock()
 	from := b.readOnlyAt
@@ -66,8 +67,8 @@ func (b *Binlog) files(ctx context.Context) ([]binlogFile, error) {
 	return files, nil
 }
 
-// read calls pass for each transaction from a position to the end of its file, and reports whether
-// all of its statements are harmless.
+// read scans the binary log from a position to the end of its file. For each transaction, it calls
+// pass with the GTID and with whether all statements are harmless.
 func (b *Binlog) read(ctx context.Context, at binlogPosition, pass func(gtid.GTID, bool), harmless func(string) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()

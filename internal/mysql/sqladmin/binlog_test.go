@@ -55,9 +55,9 @@ func TestSemiSyncIsDisabledOnlyWhileReadOnly(t *testing.T) {
 	testenv.Eventually(t, "the commit waits", func() bool { return waiting(t, s) == 1 })
 }
 
-// Empty transactions are written to the master's binary log. Transactions with rows never count as
-// harmless.
-func TestEmptyTransactions(t *testing.T) {
+// ExecuteEmpty writes empty transactions to the master's binary log. Logged finds them, but never
+// returns a transaction with row events.
+func TestExecuteEmptyWritesToBinlog(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
 	set, err := gtid.ParseSet("11111111-1111-1111-1111-111111111111:3-4")
@@ -96,7 +96,7 @@ func TestEmptyTransactions(t *testing.T) {
 	}
 }
 
-func TestWithoutUse(t *testing.T) {
+func TestWithoutUseRemovesSchemaPrefix(t *testing.T) {
 	for info, want := range map[string]string{
 		"use `d`; FLUSH STATUS": "FLUSH STATUS", "FLUSH STATUS": "FLUSH STATUS", "use `a``; b`; DROP TABLE t": "DROP TABLE t", "use `": "use `",
 	} {

@@ -17,15 +17,16 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// bufferPoolName is InnoDB's list of cached pages, with a line "tablespace ID,page number" for each.
-// The server loads those pages after it starts. It ignores pages that do not exist.
+// bufferPoolName is the file in which InnoDB lists its cached pages, one line "tablespace ID,page
+// number" per page. The server loads those pages after it starts, and ignores pages that do not
+// exist.
 const bufferPoolName = "ib_buffer_pool"
 
 const (
 	// MaxPageSetBytes limits the bitmaps of a PageSet. It covers 4 TiB of tablespaces; pages beyond
 	// that are omitted.
 	MaxPageSetBytes = 32 << 20
-	// dumpTimeout is how long the server may take to write its list.
+	// dumpTimeout is how long the server may take to write its list of cached pages.
 	dumpTimeout = time.Minute
 	// bufferPoolPoll is the interval between checks of a dump or load.
 	bufferPoolPoll = 100 * time.Millisecond
@@ -41,8 +42,9 @@ type BufferPool struct{ *Client }
 // BufferPool returns the server's buffer pool.
 func (s *Admin) BufferPool() BufferPool { return BufferPool{s.Client} }
 
-// Available reports whether Save and Load may be called. The user can disable them, and they must not
-// replace the list while it is being loaded or cloned.
+// Available reports whether Save and Load may be called. It is false if the user has disabled the
+// feature, and while the list of cached pages is being loaded or cloned, because both methods
+// replace that list.
 func (b BufferPool) Available(ctx context.Context) (bool, error) {
 	var available bool
 	err := b.QueryRow(ctx, "check the buffer pool options", `SELECT @@innodb_buffer_pool_load_at_startup AND @@innodb_buffer_pool_filename = '`+bufferPoolName+`'
@@ -76,15 +78,16 @@ func (b BufferPool) Size(ctx context.Context) (uint64, error) {
 
 func (b BufferPool) listPath() string { return filepath.Join(b.cfg.DataDir, bufferPoolName) }
 
-// Save has the server write the list for its next start, and returns the listed pages of user tables.
+// Save makes the server write the list of cached pages that its next start loads. It returns the
+// listed pages that belong to user tables.
 func (b BufferPool) Save(ctx context.Context) (PageSet, error) {
 	ctx, cancel := context.WithTimeout(ctx, dumpTimeout)
 	defer cancel()
-	previous, _ := os.Stat(b.listPath()) // nil if there is none
+	previous, _ := os.Stat(b.listPath()) // nil if no list exists yet
 	if err := b.Exec(ctx, "dump the buffer pool", "SET GLOBAL innodb_buffer_pool_dump_now = ON"); err != nil {
 		return nil, err
 	}
-	for { // the server renames the complete list into place
+	for { // wait until the server renames the finished list into place
 		if current, err := os.Stat(b.listPath()); err == nil && !os.SameFile(previous, current) {
 			break
 		}
@@ -115,7 +118,7 @@ func (b BufferPool) Load(ctx context.Context, set WorkingSet) error {
 	if err != nil {
 		return err
 	}
-	// The list is not synced: after a power failure, the server ignores a damaged one.
+	// The list needs no sync: if a power failure damages it, the server ignores it.
 	list, err := os.OpenFile(b.listPath()+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o640)
 	if err == nil {
 		defer os.Remove(list.Name())
@@ -155,7 +158,8 @@ func (b BufferPool) tablespaces(ctx context.Context) (map[uint64]tablespace, err
 	return spaces, err
 }
 
-// readPageList returns the listed pages of the given tablespaces.
+// readPageList parses InnoDB's list of cached pages, and returns the pages that belong to the given
+// tablespaces.
 func readPageList(r io.Reader, spaces map[uint64]tablespace) (PageSet, error) {
 	pages, free := PageSet{}, MaxPageSetBytes
 	lines := bufio.NewScanner(r)
@@ -176,7 +180,8 @@ func readPageList(r io.Reader, spaces map[uint64]tablespace) (PageSet, error) {
 	return pages, lines.Err()
 }
 
-// writePageList lists the pages of the given tablespaces.
+// writePageList writes the pages that belong to the given tablespaces, in the format of InnoDB's
+// list of cached pages.
 func writePageList(w io.Writer, pages PageSet, spaces map[uint64]tablespace) error {
 	out := bufio.NewWriter(w)
 	for id, space := range spaces {

@@ -13,7 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-func TestPageLists(t *testing.T) {
+func TestPageListsAreReadAndWritten(t *testing.T) {
 	names := map[uint64]tablespace{7: {name: "a/b"}, 8: {name: "a/huge"}}
 	pages, err := readPageList(strings.NewReader("7,9\n4294967294,1\n7,0\n8,4000000000\n"), names)
 	if want := (PageSet{"a/b": {1, 2}}); err != nil || !reflect.DeepEqual(pages, want) {
@@ -28,7 +28,8 @@ func TestPageLists(t *testing.T) {
 	}
 }
 
-// A list from another server can name any page: free ones, and those beyond the end of the file.
+// A page list from another server can name any page, including free pages and pages beyond the end
+// of the file. Loading such a list must be harmless.
 func TestBufferPoolLoadsPagesByTablespaceName(t *testing.T) {
 	var cfg sqltest.Config
 	cfg.BufferPool = 128 << 20 // room for all pages of the files
@@ -48,7 +49,7 @@ func TestBufferPoolLoadsPagesByTablespaceName(t *testing.T) {
 		t.Fatalf("saved %v, %v; want four tablespaces", pages, err)
 	}
 	for name := range pages {
-		pages[name] = bytes.Repeat([]byte{0xff}, 200) // InnoDB ignores the part of a list that exceeds its pool
+		pages[name] = bytes.Repeat([]byte{0xff}, 200) // InnoDB ignores listed pages that do not fit in its buffer pool
 	}
 	pages["shop/dropped"] = []byte{0xff}
 	restartWith := func(list PageSet) {
@@ -83,7 +84,7 @@ func TestBufferPoolLoadsPagesByTablespaceName(t *testing.T) {
 	awaitWarm()
 
 	sqltest.SetWritable(t, s, true)
-	for name := range tables { // the free pages are now allocated
+	for name := range tables { // allocate the free pages that were loaded
 		sqltest.Exec(t, s, fmt.Sprintf("INSERT INTO shop.%s SELECT id + 1000, v FROM shop.%[1]s", name))
 		if row, err := table.FirstRecord(ctx, s.db, "CHECK TABLE shop."+name); err != nil || row["msg_text"] != "OK" {
 			t.Errorf("CHECK TABLE %s: %v, %v", name, row, err)

@@ -22,8 +22,8 @@ const (
 	// idleConnections is the number of connections that stay open, so that the agent keeps access
 	// when clients use up max_connections.
 	idleConnections = 3
-	// MaxConnections limits the pool. It includes nine for a consistency check: one, and two for each
-	// of its parallel readers.
+	// MaxConnections limits the size of the connection pool. A consistency check uses up to nine
+	// connections: one of its own, and two for each of its parallel readers.
 	MaxConnections = 14
 )
 
@@ -54,7 +54,7 @@ func socketConfig(socket, user, password string) *mysql.Config {
 	c.Net, c.Addr = "unix", socket
 	c.Timeout = dialTimeout
 	c.InterpolateParams = true
-	c.Logger = &mysql.NopLogger{} // the error is returned as well
+	c.Logger = &mysql.NopLogger{} // the driver also returns the errors that it would log
 	c.Params = agentSessionVariables()
 	return c
 }
@@ -77,7 +77,7 @@ func (c *Client) DB() *sql.DB { return c.db }
 // Logger returns the logger of the server's components.
 func (c *Client) Logger() *slog.Logger { return c.cfg.Logger }
 
-// Agent returns the agent's own account.
+// Agent returns the user name and password of the agent's own account.
 func (c *Client) Agent() (user, password string) { return AgentUser, c.cfg.Password() }
 
 // TestLogin logs in to the server with an account, and disconnects.
@@ -118,7 +118,8 @@ func (c *Client) Ping(ctx context.Context) error {
 }
 
 // GTIDExecuted returns the set of transactions committed in the storage engine, in MySQL's text
-// form without whitespace. It includes the transactions of batches that gtid_executed still lacks.
+// form without whitespace. It includes the GTIDs of committed batches, even if they have not been
+// added to gtid_executed yet.
 func (c *Client) GTIDExecuted(ctx context.Context) (string, error) {
 	set, _, err := c.executed(ctx)
 	if err != nil {
@@ -152,9 +153,9 @@ func (c *Client) ReadOnly(ctx context.Context) (bool, error) {
 	return on, err
 }
 
-// Flush makes everything durable that the server had committed at the time of the call, including
-// GTIDs. It returns the GTID set executed before the flush; the storage engine has at least that
-// set after a power failure. It waits for the disk, but not for acknowledgements.
+// Flush makes all transactions that were committed before the call durable, including their GTIDs.
+// It returns the GTID set executed before the flush; the storage engine has at least that set after
+// a power failure. It waits for the disk, but not for semi-sync acknowledgements.
 func (s *Admin) Flush(ctx context.Context) (executed string, err error) {
 	if executed, err = s.GTIDExecuted(ctx); err != nil {
 		return "", err

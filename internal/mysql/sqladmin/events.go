@@ -30,12 +30,13 @@ import (
 // ErrReadOnly is returned for an attempt to write on a server that is not the master.
 var ErrReadOnly = errors.New("mysqld is read-only")
 
-// Event is a scheduled event, with the settings that ALTER EVENT replaces by those of its session.
+// Event is a scheduled event. It includes the event's session settings, because ALTER EVENT
+// overwrites them with the settings of the session that executes it.
 type Event struct {
 	Schema, Name string
 	Status       string // ENABLED, DISABLED, or a replica-side status
 	TimeZone     string
-	// SQLMode and the IDs of the collations are in the form of the binary log.
+	// SQLMode and the collation IDs are numbers, encoded as in the binary log.
 	SQLMode               uint64
 	ClientID, CollationID uint16
 
@@ -43,7 +44,8 @@ type Event struct {
 	client, collation, dbCol string
 }
 
-// replicated reports whether the event was replicated, and a master has yet to restore its status.
+// replicated reports whether the event has the status that replicas give to replicated events. A
+// new master must restore the original status.
 func (e Event) replicated() bool {
 	return e.Status == "REPLICA_SIDE_DISABLED" || e.Status == "SLAVESIDE_DISABLED"
 }
@@ -51,12 +53,14 @@ func (e Event) replicated() bool {
 // Events manages the scheduled events of a server.
 type Events struct{ *Client }
 
-// Enable lets scheduled events run on this server, which must be the writable master with its tail
-// attached. For each replicated event, it writes one statement to the binary log and waits for the
+// Enable lets scheduled events run on this server, which must be the writable master with the
+// relay's tail attached. For each replicated event, it logs one ALTER EVENT and waits for the
 // acknowledgement. The disabled function selects the events that must stay disabled. Enable can be
-// called again. An event whose time has passed is unchanged. An event that cannot be altered is
-// named in the error, and does not keep the others from running. If the configuration disables the
-// scheduler, it stays off.
+// called repeatedly.
+//
+// An event whose time has passed is unchanged. An event that cannot be altered is named in the
+// error, and does not keep other events from running. If the configuration disables the scheduler,
+// the scheduler stays off.
 func (e *Events) Enable(ctx context.Context, disabled func(schema, name string) bool) error {
 	return e.restoreStatus(ctx, disabled, e.cfg.EventScheduler)
 }
@@ -83,7 +87,8 @@ func (e *Events) restoreStatus(ctx context.Context, disabled func(schema, name s
 	if err != nil {
 		return err
 	}
-	// If only this server knows that an event is disabled, as after an upgrade, that is logged again.
+	// An event may be disabled on this server but not in the replicated log, as after an upgrade.
+	// Disable it again, so that the log records its status.
 	events = slices.DeleteFunc(events, func(e Event) bool { return !e.replicated() && (e.Status != "DISABLED" || disabled(e.Schema, e.Name)) })
 	err = AlterEvents(ctx, conn, events, func(e Event) bool { return e.replicated() && !disabled(e.Schema, e.Name) })
 	if !start {
@@ -138,11 +143,11 @@ func ListEvents(ctx context.Context, conn *sql.Conn) ([]Event, error) {
 	return events, nil
 }
 
-// AlterEvents enables or disables each event. One that cannot be altered does not stop the others.
-// The caller must discard the session, which keeps the settings of the last event.
+// AlterEvents enables or disables each event, and continues if an event cannot be altered. The
+// caller must discard the session afterward, because it keeps the settings of the last event.
 func AlterEvents(ctx context.Context, conn *sql.Conn, events []Event, enable func(Event) bool) error {
 	texts, failed := make([]string, len(events)), make([]error, len(events))
-	for i, e := range events { // while the session is still in utf8mb4
+	for i, e := range events { // build all statements while the session still uses utf8mb4
 		texts[i], failed[i] = e.Statement(ctx, conn, enable(e))
 	}
 	for i, e := range events {
@@ -163,7 +168,7 @@ func (e Event) Statement(ctx context.Context, conn *sql.Conn, enable bool) (stri
 	return catalog.Convert(ctx, conn, e.statement(enable), e.client)
 }
 
-// statement enables or disables the event and changes nothing else.
+// statement returns an ALTER EVENT that enables or disables the event and changes nothing else.
 func (e Event) statement(enable bool) string {
 	user, host := e.definer, ""
 	if i := strings.LastIndexByte(e.definer, '@'); i >= 0 {

@@ -22,10 +22,11 @@ import (
 )
 
 const (
-	// fullTextName is the file in the data directory that holds the fullTextRecord. A clone has none.
+	// fullTextName is the file in the data directory that holds the fullTextRecord. A clone does
+	// not include this file.
 	fullTextName = "phxsql_fulltext.json"
-	// minRebuildSize is the minimum size charged for a table, because each rebuild creates a dozen
-	// files.
+	// minRebuildSize is the least that a table counts toward Config.FullTextRebuildLimit. Even the
+	// rebuild of a small table creates a dozen files.
 	minRebuildSize = 1 << 20
 )
 
@@ -33,25 +34,27 @@ const (
 // them exactly. Searches would miss rows:
 //
 //   - The document ID of a deleted row can be reused while it is still listed as deleted.
-//   - That list is committed before the transaction. If the transaction is rolled back and applied
-//     again, the duplicate entry ends the indexing of its rows.
+//   - The list of deleted IDs commits first. If the transaction is then rolled back and applied
+//     again, a duplicate entry in the list stops the indexing of the transaction's rows.
 //   - A row that commits after the index cache was written, with a lower ID, is not tokenized again.
 //
-// SQL cannot detect that, so each table whose file has changed since the previous start is rebuilt.
+// SQL cannot detect this damage, so every table whose file has changed since the last start is rebuilt.
 type FullTextIndexes struct {
 	*Client
 	local  *localWriter
-	record *fullTextRecord // of the running server, once it is recovered; guarded by Supervisor.Work
+	record *fullTextRecord // nil until RecoverAtStart has run; guarded by Supervisor.Work
 
 	mu         sync.Mutex
 	unrepaired []fullTextTable
 }
 
-// fullTextRecord is the state of the tables at the last start.
+// fullTextRecord describes the tables with FULLTEXT indexes as they were at the server's last
+// start.
 type fullTextRecord struct {
-	// Clean is set if the server has shut down normally since then.
+	// Clean is set if the server has shut down normally since its last start.
 	Clean bool `json:"clean"`
-	// Intact has the modification time of each table's file, by fullTextTable.id.
+	// Intact maps the ID of each undamaged table (fullTextTable.id) to the modification time of its
+	// file.
 	Intact     map[string]time.Time `json:"intact"`
 	Unrepaired []string             `json:"unrepaired"`
 }
@@ -63,18 +66,18 @@ func (r fullTextRecord) mayBeDamaged(t fullTextTable) bool {
 // fullTextTable is a table with a FULLTEXT index.
 type fullTextTable struct {
 	name table.Name
-	id   string // a rebuild changes it
+	id   string // identifies the table; changes when it is rebuilt
 	size int64
 	path string
-	file os.FileInfo // nil in a shared tablespace
-	err  error       // why it was not rebuilt
+	file os.FileInfo // nil if the table is in a shared tablespace
+	err  error       // why the table was not rebuilt
 }
 
 // Unrepaired returns an error for each table whose searches may miss rows. It does not use the server.
 func (f *FullTextIndexes) Unrepaired() (errs []error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.unrepaired = slices.DeleteFunc(f.unrepaired, func(t fullTextTable) bool { // it has been rebuilt or dropped
+	f.unrepaired = slices.DeleteFunc(f.unrepaired, func(t fullTextTable) bool { // forget tables that were rebuilt or dropped
 		now, err := os.Stat(t.path)
 		return t.file != nil && (errors.Is(err, os.ErrNotExist) || err == nil && !os.SameFile(now, t.file))
 	})
@@ -84,7 +87,8 @@ func (f *FullTextIndexes) Unrepaired() (errs []error) {
 	return errs
 }
 
-// RecoverAtStart runs before anything changes rows. The caller holds Supervisor.Work.
+// RecoverAtStart rebuilds the tables whose FULLTEXT indexes may be damaged. It must run before
+// anything changes rows. The caller holds Supervisor.Work.
 func (f *FullTextIndexes) RecoverAtStart(ctx context.Context) error {
 	tables, err := f.list(ctx)
 	if err != nil {
@@ -123,7 +127,8 @@ func (f *FullTextIndexes) RecoverAtStart(ctx context.Context) error {
 	return nil
 }
 
-// StoppedCleanly follows a normal shutdown, which writes the index caches. The caller holds Supervisor.Work.
+// StoppedCleanly records that the server has shut down normally. Such a shutdown writes the index
+// caches to disk, so no rebuild is needed. The caller holds Supervisor.Work.
 func (f *FullTextIndexes) StoppedCleanly() {
 	if f.record != nil {
 		f.record.Clean = true
@@ -135,7 +140,7 @@ func (f *FullTextIndexes) recordPath() string {
 	return filepath.Join(f.cfg.DataDir, fullTextName)
 }
 
-// load returns the zero record if there is no valid one.
+// load reads the stored record. It returns the zero value if the file is missing or invalid.
 func (f *FullTextIndexes) load() fullTextRecord {
 	r, _, _ := datadir.Load[fullTextRecord](f.recordPath())
 	return r
@@ -145,7 +150,8 @@ func (f *FullTextIndexes) store() error {
 	return datadir.Save(f.recordPath(), f.record)
 }
 
-// list returns the smallest table first. Crash recovery has written its changes to the files.
+// list returns the tables with FULLTEXT indexes, smallest first. Their file times are up to date,
+// because crash recovery has already written its changes to the files.
 func (f *FullTextIndexes) list(ctx context.Context) (tables []fullTextTable, err error) {
 	tables, err = table.Collect(ctx, f.db, "SELECT DISTINCT table_schema, table_name FROM information_schema.statistics WHERE index_type = 'FULLTEXT'", nil,
 		func(t *fullTextTable) []any {
@@ -180,11 +186,13 @@ func (f *FullTextIndexes) locate(ctx context.Context, t *fullTextTable) (err err
 
 var errRebuildUnsafe = errors.New("a rebuild on one member could make it differ")
 
-// introducer matches the character set of a literal in an expression of information_schema.
+// introducer matches the character set prefix of a string literal, such as _utf8mb4, in an
+// expression as information_schema shows it.
 var introducer = regexp.MustCompile(`\b_([a-z0-9]+)\\'`)
 
-// checkRebuildSafe returns errRebuildUnsafe if ALTER TABLE could change the table. The statement
-// reevaluates expressions, and converts their literals to the character sets of the columns.
+// checkRebuildSafe returns errRebuildUnsafe if a rebuild could change the table's data or
+// definition. ALTER TABLE reevaluates expressions, and converts their literals to the character
+// sets of the columns.
 func (f *FullTextIndexes) checkRebuildSafe(ctx context.Context, conn *sql.Conn, name table.Name) error {
 	shown, err := table.ShowCreate(ctx, conn, "TABLE "+name.Quoted())
 	if err != nil {
@@ -213,7 +221,8 @@ func (f *FullTextIndexes) checkRebuildSafe(ctx context.Context, conn *sql.Conn, 
 	return err
 }
 
-// rebuild copies the table, because InnoDB keeps the list of deleted documents if only indexes are dropped.
+// rebuild rebuilds the whole table with ALTER TABLE ... FORCE. Recreating only the indexes would
+// not suffice, because InnoDB would keep the list of deleted documents.
 func (f *FullTextIndexes) rebuild(ctx context.Context, t fullTextTable) error {
 	return f.local.write(ctx, func(conn *sql.Conn) error {
 		if err := table.Exec(ctx, conn, lockTimeout(ctx, conn), acceptDefinitions, "SET SESSION foreign_key_checks = OFF"); err != nil {
@@ -235,8 +244,9 @@ func (f *FullTextIndexes) rebuild(ctx context.Context, t fullTextTable) error {
 	})
 }
 
-// lockTimeout returns the statement that limits waits for a table. The rollback of an interrupted
-// transaction releases its locks after a while, but a prepared XA transaction does not.
+// lockTimeout returns the SET statement that limits the lock waits of a rebuild. The limit is long
+// enough for an interrupted transaction to roll back. It is short if a prepared XA transaction
+// exists, because that transaction will not release its locks.
 func lockTimeout(ctx context.Context, conn *sql.Conn) string {
 	if prepared, err := table.Records[map[string]string](ctx, conn, "XA RECOVER"); err != nil || len(prepared) > 0 {
 		return ShortLockWait + ", innodb_lock_wait_timeout = 1"

@@ -12,7 +12,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// TestFullTextFindsAllRowsAfterACrash has a deleted newest row, and a commit that follows a write of the cache.
+// TestFullTextFindsAllRowsAfterACrash covers two cases that InnoDB recovers incorrectly: the newest
+// row was deleted, and a row commits after the index cache was written to disk.
 func TestFullTextFindsAllRowsAfterACrash(t *testing.T) {
 	t.Parallel()
 	var cfg sqltest.Config

@@ -9,9 +9,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// movedFunctions lists the components that provide formerly built-in functions, which older
-// applications need: MD5(), SHA1() and SHA() since MySQL 9.6. INSTALL COMPONENT is not replicated,
-// and clients may not use it.
+// movedFunctions lists the server components that provide formerly built-in functions: since MySQL
+// 9.6, MD5(), SHA1() and SHA(). Older applications need these functions. The agent installs the
+// components, because INSTALL COMPONENT is not replicated and clients may not run it.
 var movedFunctions = []string{"component_classic_hashing"}
 
 // installFunctions installs the movedFunctions components that the engine ships and that are not
@@ -25,7 +25,7 @@ func (s *Admin) installFunctions(ctx context.Context) {
 	}
 	for _, name := range movedFunctions {
 		if _, err := os.Stat(filepath.Join(dir, name+".so")); err != nil {
-			continue // built in, or not shipped
+			continue // this MySQL version has no such component
 		}
 		urn := "file://" + name
 		var known int

@@ -7,7 +7,7 @@ import (
 )
 
 // Since MySQL 9.6, MD5() and SHA1() are not built in, and clients may not install their component.
-func TestMovedFunctionsExist(t *testing.T) {
+func TestFormerlyBuiltInFunctionsAreInstalled(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
 	const sums = "SELECT CONCAT(MD5('a'), SHA1('a'), SHA('a'))"

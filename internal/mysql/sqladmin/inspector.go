@@ -15,29 +15,32 @@ import (
 const (
 	// blockedPoll is the interval at which an inspection checks whether it is waiting for a lock.
 	blockedPoll = 20 * time.Millisecond
-	// inspectionTimeout is how long an inspection may delay commits for any other reason.
+	// inspectionTimeout is how long an inspection may delay commits if it is slow but not waiting
+	// for a lock.
 	inspectionTimeout = 2 * time.Second
 )
 
-// ErrBlocked means that an inspection would have to wait, perhaps for a commit that waits for its caller.
-// An account statement holds the lock on the privilege cache until it is acknowledged, and most queries
-// and all logins need that lock.
+// ErrBlocked means that an inspection was abandoned, because waiting for a lock could cause a
+// deadlock. For example, an account statement locks the privilege cache until its commit is
+// acknowledged, and the acknowledgement may depend on the inspection. Most queries and all logins
+// need that lock.
 var ErrBlocked = errors.New("the server cannot be inspected now")
 
 // Inspector examines the sessions and tables of a master. It has its own connections, and needs the
 // Performance Schema.
 type Inspector struct {
 	*Client
-	blocked atomic.Int32 // inspections that were abandoned and still wait
+	blocked atomic.Int32 // number of abandoned inspections that still wait for a lock
 }
 
-// NewInspector returns an inspector that the caller must close. It outlives the server's processes.
+// NewInspector returns an inspector that the caller must close. It remains valid when the server
+// restarts.
 func (a *Alters) NewInspector() (*Inspector, error) {
 	db, err := openPool(a.cfg, a.defaults)
 	if err != nil {
 		return nil, err
 	}
-	db.SetMaxOpenConns(0) // callers limit the tables that they hold
+	db.SetMaxOpenConns(0) // unlimited; callers limit the number of TableHold sessions
 	return &Inspector{Client: &Client{cfg: a.cfg, db: db}}, nil
 }
 
@@ -47,7 +50,8 @@ func (i *Inspector) Close() error { return i.db.Close() }
 // Enabled reports whether the server has the Performance Schema.
 func (i *Inspector) Enabled() bool { return i.cfg.PerformanceSchema }
 
-// Connect opens the two connections that Inspect needs, while nothing blocks a login.
+// Connect opens the two connections that Inspect needs in advance, because a lock may block logins
+// later.
 func (i *Inspector) Connect(ctx context.Context) error {
 	conn, err := i.db.Conn(ctx)
 	if err != nil {
@@ -56,8 +60,8 @@ func (i *Inspector) Connect(ctx context.Context) error {
 	return errors.Join(i.Ping(ctx), conn.Close())
 }
 
-// Inspect returns the result of f, which uses the inspector, or ErrBlocked instead of waiting for a lock.
-// In that case f keeps running until the lock is free.
+// Inspect calls f, which queries the server through the inspector, and returns its result. If f has
+// to wait for a lock, Inspect returns ErrBlocked, and f keeps running until the lock is free.
 func Inspect[T any](ctx context.Context, i *Inspector, f func(context.Context) (T, error)) (result T, err error) {
 	if i.blocked.Load() > 0 && i.waits(ctx) {
 		return result, ErrBlocked
@@ -88,8 +92,8 @@ func Inspect[T any](ctx context.Context, i *Inspector, f func(context.Context) (
 	}
 }
 
-// waits reports whether a session of the agent waits for the privilege cache or for FLUSH TABLES. SHOW
-// PROCESSLIST waits for neither.
+// waits reports whether a session of the agent is waiting for the privilege cache or for FLUSH
+// TABLES. It uses SHOW PROCESSLIST, which neither of them blocks.
 func (i *Inspector) waits(ctx context.Context) (waits bool) {
 	ctx, cancel := context.WithTimeout(ctx, inspectionTimeout)
 	defer cancel()
@@ -100,7 +104,8 @@ func (i *Inspector) waits(ctx context.Context) (waits bool) {
 	return waits || err != nil
 }
 
-// SessionVariables returns the values of session variables of a connection. An empty value is NULL.
+// SessionVariables returns the named session variables of a connection. An empty value stands for
+// NULL.
 func (i *Inspector) SessionVariables(ctx context.Context, connection uint32, names ...string) (map[string]string, error) {
 	var thread uint64
 	if err := i.QueryRow(ctx, "find session", fmt.Sprintf("SELECT PS_THREAD_ID(%d)", connection), &thread); err != nil {
@@ -141,12 +146,13 @@ func (i *Inspector) Interrupt(ctx context.Context, connection uint32) error {
 	return ignoreCode(i.Exec(ctx, "kill statement", "KILL QUERY ?", connection), errNoSuchThread)
 }
 
-// Disconnect ends a connection. A commit that waits continues to wait.
+// Disconnect kills a connection. If its commit is waiting for an acknowledgement, the commit
+// continues to wait.
 func (i *Inspector) Disconnect(ctx context.Context, connection uint32) error {
 	return (&Sessions{i.Client}).end(ctx, []uint64{uint64(connection)})
 }
 
-// StoredName applies lower_case_table_names.
+// StoredName returns a table's name as the server stores it, according to lower_case_table_names.
 func (i *Inspector) StoredName(ctx context.Context, name table.Name) (table.Name, error) {
 	var folds bool
 	if err := i.QueryRow(ctx, "read lower_case_table_names", "SELECT @@lower_case_table_names > 0", &folds); err != nil || !folds {
@@ -173,9 +179,9 @@ func (i *Inspector) objectTexts(ctx context.Context, query string) (list []Objec
 	return list, nil
 }
 
-// StoredExpressions lists the expressions of stored columns, indexes and check constraints,
-// including the generated columns that these may depend on. Quotes in them are escaped with a
-// backslash. With virtual, it lists the expressions of all generated columns.
+// StoredExpressions lists the expressions of stored generated columns, functional indexes and check
+// constraints, and of the virtual columns that they may depend on. If virtual is true, it includes
+// all virtual columns. Quotes in the expressions are escaped with a backslash.
 func (i *Inspector) StoredExpressions(ctx context.Context, virtual bool) ([]ObjectText, error) {
 	return i.objectTexts(ctx, `SELECT table_schema, table_name, generation_expression FROM information_schema.columns
 		WHERE generation_expression <> '' AND (`+strconv.FormatBool(virtual)+` OR extra LIKE '%STORED%' OR (table_schema, table_name) IN
@@ -187,7 +193,8 @@ func (i *Inspector) StoredExpressions(ctx context.Context, virtual bool) ([]Obje
 		UNION ALL SELECT table_schema, table_name, expression FROM information_schema.statistics WHERE expression IS NOT NULL`)
 }
 
-// Uses lists the texts in which views, routines, triggers and foreign keys refer to other objects.
+// Uses lists the SQL text through which views, routines, triggers and foreign keys can refer to
+// other objects.
 func (i *Inspector) Uses(ctx context.Context) ([]ObjectText, error) {
 	const quoted = "CONCAT('`', REPLACE(%s, '`', '``'), '`.`', REPLACE(%s, '`', '``'), '`')"
 	return i.objectTexts(ctx, `SELECT table_schema, table_name, view_definition FROM information_schema.views WHERE table_schema <> 'sys'

@@ -25,8 +25,8 @@ func (i *Inspector) LockConflicts(ctx context.Context) (count uint64, err error)
 
 var undoEntries = regexp.MustCompile(`undo log entries (\d+)\nMySQL thread id (\d+),`)
 
-// UndoRecords returns the number of undo log records of a connection whose commit waits. The table
-// INNODB_TRX has it too, but can be arbitrarily old.
+// UndoRecords returns the number of undo log records of a connection that is waiting in its commit.
+// It reads SHOW ENGINE INNODB STATUS, because the number in INNODB_TRX can be arbitrarily stale.
 func (i *Inspector) UndoRecords(ctx context.Context, connection uint32) (int, error) {
 	var ignored, status string
 	if err := i.QueryRow(ctx, "read the InnoDB status", "SHOW ENGINE INNODB STATUS", &ignored, &ignored, &status); err != nil {
@@ -41,7 +41,7 @@ func (i *Inspector) UndoRecords(ctx context.Context, connection uint32) (int, er
 	if !complete || strings.Contains(list, "\n... truncated...\n") || !strings.Contains(list, "\nEND OF INNODB MONITOR OUTPUT\n") {
 		return 0, errors.New("read the InnoDB status: the list of transactions is truncated")
 	}
-	var commits bool // a session is unlisted if it has no changes, but also if it has ended
+	var commits bool // an unlisted session either has no changes or has ended; find out which
 	err := i.QueryRow(ctx, "read the process list", fmt.Sprintf(`SELECT COUNT(*) > 0 FROM information_schema.processlist
 		WHERE id = %d AND state RLIKE 'semi-sync|handler commit'`, connection), &commits)
 	if err == nil && !commits {

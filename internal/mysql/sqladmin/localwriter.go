@@ -22,14 +22,14 @@ type localWriter struct {
 // super_read_only again.
 const cleanupTimeout = 10 * time.Second
 
-// acceptDefinitions precedes a local ALTER TABLE. The server validates the whole definition again, which
-// stricter settings could reject.
+// acceptDefinitions relaxes the session's settings before a local ALTER TABLE. The server validates
+// the whole table definition again, and strict settings could reject an existing table.
 const acceptDefinitions = "SET SESSION sql_mode = 'ALLOW_INVALID_DATES', innodb_strict_mode = OFF, sql_require_primary_key = OFF, sql_generate_invisible_primary_key = OFF"
 
 // write calls f with a connection that bypasses the binary log and super_read_only. The caller must
 // ensure that there are no other writers meanwhile.
 func (w *localWriter) write(ctx context.Context, f func(*sql.Conn) error) (err error) {
-	if w.life.altering() { // super_read_only could not be set again until it ends
+	if w.life.altering() { // super_read_only could not be set again until the ALTER TABLE ends
 		return ErrBusy
 	}
 	conn, err := w.db.Conn(ctx)
@@ -73,7 +73,8 @@ func (w *localWriter) restoreReadOnly(ctx context.Context, conn *sql.Conn) error
 	return errors.Join(err, w.life.Kill())
 }
 
-// ExecOn executes a statement on one connection. An error begins with what.
+// ExecOn executes a statement on one connection. The parameter what describes the action in error
+// messages.
 func ExecOn(ctx context.Context, conn *sql.Conn, what, query string, args ...any) error {
 	if _, err := conn.ExecContext(ctx, query, args...); err != nil {
 		return fmt.Errorf("%s: %w", what, err)
@@ -89,7 +90,7 @@ func IsLockTimeout(err error) bool {
 const (
 	// errLockWait is the error code of a lock wait timeout.
 	errLockWait = 1205
-	// ShortLockWait limits the duration of an account change, and thus the time without
-	// super_read_only.
+	// ShortLockWait limits a session's lock waits to one second. This bounds the duration of an
+	// account change, during which super_read_only is off.
 	ShortLockWait = "SET SESSION lock_wait_timeout = 1"
 )

@@ -18,10 +18,12 @@ const (
 )
 
 const (
-	// MaxRowWaits is the number of waiting transactions beyond which their blockers are not looked up:
-	// the server would list all pairs of those that wait for one row.
+	// MaxRowWaits is the largest number of waiting transactions for which blockers are looked up.
+	// The lookup is quadratic: the server lists every pair of transactions that wait for the same
+	// row.
 	MaxRowWaits = 300
-	// maxBlockers limits LockWait.Blockers, and maxMetadataLocks the locks that are read.
+	// maxBlockers limits the length of LockWait.Blockers. maxMetadataLocks limits the number of
+	// metadata locks that are read.
 	maxBlockers      = 5
 	maxMetadataLocks = 200_000
 )
@@ -29,10 +31,11 @@ const (
 // LockWait describes what a session waits for.
 type LockWait struct {
 	Lock string
-	// Object is the name of a metadata lock's table, routine or schema.
+	// Object names the table, routine or schema, if the session waits for a metadata lock.
 	Object string
-	// Blockers are connection IDs; 0 is a prepared XA transaction without a session. Sessions that are
-	// only ahead in the queue are listed if no holder conflicts.
+	// Blockers are the connection IDs of the sessions that hold a conflicting lock. If there are
+	// none, they are the sessions ahead in the lock queue. ID 0 stands for a prepared XA
+	// transaction without a session.
 	Blockers []uint32
 }
 
@@ -41,7 +44,8 @@ type Contention struct {
 	// Transactions are the ages of the open InnoDB transactions in seconds.
 	Transactions map[uint32]int64
 	Waits        map[uint32]LockWait
-	// Unattributed means that more than MaxRowWaits transactions wait, which have no Blockers.
+	// Unattributed means that Blockers were not looked up, because more than MaxRowWaits
+	// transactions are waiting.
 	Unattributed bool
 	// Approximate means that the server could not list its transactions, so Transactions is empty and
 	// row lock waits can be missing or lack Blockers.
@@ -67,8 +71,9 @@ func (s *Sessions) Contention(ctx context.Context, processes map[uint32]Process)
 	return c, nil
 }
 
-// rowWaits matches locks to sessions by transaction ID: the thread ID of an implicit lock is that of
-// the waiter, which has made it explicit.
+// rowWaits adds the open transactions and their row lock waits to c. It matches locks to sessions
+// by transaction ID, because thread IDs can mislead: when a waiter makes another transaction's
+// implicit lock explicit, the lock gets the waiter's thread ID.
 func (s *Sessions) rowWaits(ctx context.Context, c *Contention) error {
 	sessionOf := map[uint64]uint32{}
 	err := s.inspect(ctx, "list transactions", `SELECT trx_id, trx_mysql_thread_id, trx_state = 'LOCK WAIT',
@@ -92,8 +97,9 @@ func (s *Sessions) rowWaits(ctx context.Context, c *Contention) error {
 	return s.rowBlockers(ctx, "requesting_engine_transaction_id, blocking_engine_transaction_id", sessionOf, c.Waits)
 }
 
-// rowWaitsByThread avoids INNODB_TRX, which cannot be read while a transaction runs a statement
-// with a character outside utf8mb3.
+// rowWaitsByThread is the fallback for rowWaits, and matches locks to sessions by thread ID. It
+// avoids INNODB_TRX, which cannot be read while any transaction runs a statement with a character
+// outside utf8mb3.
 func (s *Sessions) rowWaitsByThread(ctx context.Context, processes map[uint32]Process, waits map[uint32]LockWait) error {
 	mayWait := 0
 	for _, p := range processes {
@@ -111,7 +117,8 @@ func (s *Sessions) rowWaitsByThread(ctx context.Context, processes map[uint32]Pr
 	return s.rowBlockers(ctx, "COALESCE(requesting_thread_id, 0), COALESCE(blocking_thread_id, 0)", sessionOf, waits)
 }
 
-// rowBlockers reads two columns of data_lock_waits, a waiter's and a blocker's key in sessionOf.
+// rowBlockers adds the row lock waits in data_lock_waits to the map waits. The two given columns
+// identify the waiter and the blocker, and sessionOf maps their values to connection IDs.
 func (s *Sessions) rowBlockers(ctx context.Context, columns string, sessionOf map[uint64]uint32, waits map[uint32]LockWait) error {
 	ahead := map[uint32][]uint32{}
 	err := s.inspect(ctx, "list row lock waits", "SELECT "+columns+" FROM performance_schema.data_lock_waits", nil, func(row *sql.Rows) error {
@@ -132,8 +139,8 @@ func (s *Sessions) rowBlockers(ctx context.Context, columns string, sessionOf ma
 	return err
 }
 
-// threads maps the Performance Schema's thread IDs to connection IDs. A join would search all threads
-// for each lock.
+// threads maps the Performance Schema's thread IDs to connection IDs. The map replaces an SQL join,
+// which would scan all threads for each lock.
 func (s *Sessions) threads(ctx context.Context) (map[uint64]uint32, error) {
 	sessionOf := map[uint64]uint32{}
 	err := s.inspect(ctx, "list threads",
@@ -157,7 +164,7 @@ type lockedObject struct{ kind, schema, name string }
 
 func (o lockedObject) wait() LockWait {
 	switch {
-	case o.kind == "USER LEVEL LOCK": // its name can hold data
+	case o.kind == "USER LEVEL LOCK": // omit the lock's name, which can contain user data
 		return LockWait{Lock: UserLock}
 	case o.schema == "" && o.name == "":
 		return LockWait{Lock: GlobalLock}
@@ -208,7 +215,8 @@ func (s *Sessions) metadataWaits(ctx context.Context, waits map[uint32]LockWait)
 	return err
 }
 
-// conflicting returns some of the other sessions whose lock type is incompatible with the wanted one.
+// conflicting returns up to maxBlockers sessions, other than the waiter, whose lock type is
+// incompatible with the wanted type.
 func conflicting(byType map[string][]uint32, wanted string, waiter uint32) []uint32 {
 	var all []uint32
 	for lockType, ids := range byType {

@@ -21,11 +21,11 @@ const (
 // AUTO_INCREMENT column.
 type Layout struct {
 	Exists        bool
-	Keyed         bool   // a primary key, or a unique key in its place, orders the rows
-	AutoIncrement string // the column that has a counter, if any
-	DocumentID    bool   // a column FTS_DOC_ID accepts each value only once
+	Keyed         bool   // the rows are ordered by a primary key, or a unique key in its place
+	AutoIncrement string // name of the AUTO_INCREMENT column, if any
+	DocumentID    bool   // the table has a column FTS_DOC_ID, whose values cannot be reused
 
-	definitions, values []string // of the columns of a scratch table
+	definitions, values []string // per column of a scratch table: its definition, and the SQL that fills it
 }
 
 // Layout reads the committed definition of a table, and waits for no lock on it.
@@ -44,7 +44,7 @@ func (i *Inspector) Layout(ctx context.Context, name table.Name) (l Layout, err 
 			}
 			value := sqltext.Name(column)
 			l.definitions = append(l.definitions, value+" "+definition+map[bool]string{true: " NULL", false: " NOT NULL"}[nullable])
-			if dataType == "enum" || dataType == "set" { // the catalog cannot show all characters of the members
+			if dataType == "enum" || dataType == "set" { // copy by number: the catalog cannot show all characters of the names
 				value = "CAST(" + value + " AS UNSIGNED)"
 			}
 			l.values = append(l.values, value)
@@ -70,11 +70,11 @@ func (i *Inspector) KeylessIn(ctx context.Context, schema string, limit int) (li
 // TableLocks describes the metadata locks on a table from the point of view of one connection.
 type TableLocks struct {
 	Alters   bool // the connection has a lock that only DDL takes
-	Excludes bool // its DDL keeps new writers out
-	Locked   bool // it has locked the table with LOCK TABLES ... WRITE
+	Excludes bool // the connection's DDL blocks new writers
+	Locked   bool // the connection has run LOCK TABLES ... WRITE on the table
 	Written  bool // another connection has a lock that permits writes
-	Waits    bool // it waits for a lock that a TableHold blocks
-	Awaited  bool // another connection waits for such a lock
+	Waits    bool // the connection waits for a lock that a TableHold blocks
+	Awaited  bool // another connection waits for a lock that a TableHold blocks
 }
 
 // TableLocks reads the locks on a table.
@@ -108,8 +108,9 @@ type TableHold struct {
 	*holder
 }
 
-// Hold returns when the lock is granted or requested. It fails if the table does not exist, unless a
-// statement that may create it has its lock.
+// Hold opens a TableHold on a table. It returns as soon as the lock is requested, even if it is not
+// granted yet. It fails if the table does not exist, unless the name is locked by a statement that
+// may create the table.
 func (i *Inspector) Hold(ctx context.Context, name table.Name) (*TableHold, error) {
 	h := &TableHold{tableLocker: tableLocker{i.Client, name.Schema, name.Name}}
 	var err error
@@ -136,7 +137,7 @@ func (h *TableHold) ended() bool {
 
 // Close releases the lock, and ends whatever the session still executes.
 func (h *TableHold) Close() {
-	_ = (&Sessions{h.client}).end(context.Background(), []uint64{h.connection}) // otherwise it ends with its socket
+	_ = (&Sessions{h.client}).end(context.Background(), []uint64{h.connection}) // if KILL fails, closing the socket ends the session
 	h.close()
 }
 
@@ -148,11 +149,12 @@ func (h *TableHold) HasRows(ctx context.Context, n int) (has bool, err error) {
 	return has, err
 }
 
-// Scratch is a table with the columns of another one, as plain columns without indexes.
+// Scratch is a scratch table: it has the columns of a held table (see TableHold), but as plain
+// columns without indexes.
 type Scratch struct {
 	hold   *TableHold
 	layout Layout
-	name   string // quoted
+	name   string // the quoted name, including the schema
 	conn   *sql.Conn
 	end    func()
 }
@@ -164,7 +166,8 @@ func (h *TableHold) NewScratch(ctx context.Context, name string, l Layout) (*Scr
 		return nil, err
 	}
 	s := &Scratch{hold: h, layout: l, name: ScratchSchema + "." + sqltext.Name(name), conn: conn, end: end}
-	// The time limit ends a deadlock with a backup lock that waits for the DDL that is held.
+	// lock_wait_timeout breaks a possible deadlock: CREATE TABLE waits for a backup lock, which in
+	// turn waits for the DDL that this hold blocks.
 	err = table.Exec(ctx, conn, table.Settings+", sql_log_bin = OFF, lock_wait_timeout = 10, innodb_strict_mode = OFF, "+
 		"sql_require_primary_key = OFF, sql_generate_invisible_primary_key = OFF, explicit_defaults_for_timestamp = ON",
 		"CREATE TABLE "+s.name+" ("+strings.Join(l.definitions, ", ")+") ENGINE = InnoDB ROW_FORMAT = DYNAMIC")
@@ -175,7 +178,8 @@ func (h *TableHold) NewScratch(ctx context.Context, name string, l Layout) (*Scr
 	return s, nil
 }
 
-// LogCounter logs an ALTER TABLE that gives the scratch table the other one's AUTO_INCREMENT counter.
+// LogCounter writes the held table's AUTO_INCREMENT counter to the binary log, as an ALTER TABLE of
+// the scratch table.
 func (s *Scratch) LogCounter(ctx context.Context) error {
 	var counter uint64
 	err := table.Exec(ctx, s.hold.conn, "SET information_schema_stats_expiry = 0")
@@ -192,8 +196,9 @@ func (s *Scratch) LogCounter(ctx context.Context) error {
 	return nil
 }
 
-// LogRows logs the transaction that rowevent.Reinsertion expects. Its commit ends the hold. The rows are
-// locked until then, in case the DDL fails and admits writers.
+// LogRows writes the held table's rows to the binary log, by inserting them twice into the scratch
+// table, as rowevent.Reinsertion expects. The commit of that transaction ends the hold. The rows
+// stay locked until then, because writers could otherwise change them if the DDL fails.
 func (s *Scratch) LogRows(ctx context.Context) error {
 	insert := "INSERT INTO " + s.name + " SELECT " + strings.Join(s.layout.values, ", ") + " FROM " + s.hold.name().Quoted() + " USE INDEX () FOR SHARE"
 	err := table.Exec(ctx, s.hold.conn,
@@ -204,7 +209,8 @@ func (s *Scratch) LogRows(ctx context.Context) error {
 	return nil
 }
 
-// Drop drops the table in the background, after the hold has ended. If that fails, DropScratchTables does it.
+// Drop drops the scratch table in the background, after the hold has ended. If that fails,
+// DropScratchTables removes the table later.
 func (s *Scratch) Drop() {
 	go func() {
 		defer s.end()
@@ -212,8 +218,8 @@ func (s *Scratch) Drop() {
 	}()
 }
 
-// DropScratchTables drops the scratch tables whose names do not begin with keep. A crash can leave
-// scratch tables behind.
+// DropScratchTables drops the scratch tables that a crash has left behind. It spares the tables
+// whose names have the prefix keep.
 func (i *Inspector) DropScratchTables(ctx context.Context, keep string) error {
 	statements := []string{"SET sql_log_bin = OFF, lock_wait_timeout = 1"}
 	err := eachRow(ctx, i.db, "SELECT table_name FROM information_schema.tables WHERE table_schema = ? AND table_name LIKE ? AND table_name NOT LIKE ?",

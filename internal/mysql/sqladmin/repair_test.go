@@ -18,7 +18,7 @@ func TestRepairExecutesPendingStatements(t *testing.T) {
 	sqltest.Exec(t, source, "CREATE DATABASE d")
 	sqltest.Exec(t, source, "CREATE TABLE d.t (id INT PRIMARY KEY)")
 	caughtUp(t, source, replica)
-	sqltest.Exec(t, replica, "SET GLOBAL innodb_flush_log_at_trx_commit = 0") // a kill loses as much as a power cut
+	sqltest.Exec(t, replica, "SET GLOBAL innodb_flush_log_at_trx_commit = 0") // makes a kill lose as much as a power failure
 	before, err := replica.Flush(sqltest.Context(t))
 	if err != nil {
 		t.Fatal(err)

@@ -15,7 +15,7 @@ import (
 const (
 	// heartbeatSeconds is the heartbeat period requested from the source.
 	heartbeatSeconds = 2
-	// retryCount times one second is longer than any outage.
+	// retryCount is the number of reconnection attempts, one per second. It outlasts any outage.
 	retryCount = 1_000_000_000
 	// waitStep limits each wait statement of WaitForExecuted, so that the session of a canceled
 	// caller ends within that time.
@@ -40,7 +40,7 @@ type Replica struct {
 	spatial   *SpatialIndexes
 	variables *ApplierVariables
 	batched   *Batches
-	source    Source // of the last start or login; variables.mu guards it
+	source    Source // as last passed to Start or Login; guarded by variables.mu
 }
 
 // Start configures GTID-based replication from the source, and starts the receiver and the applier.
@@ -59,8 +59,9 @@ func (r *Replica) Start(ctx context.Context, src Source) error {
 	})
 }
 
-// restart discards the relay logs and restarts replication if wanted accepts its status. Status
-// does not show the interruption. If before is not nil, it is called first.
+// restart discards the relay logs and restarts replication, but only if the function wanted returns
+// true for the current status. The optional function before is called just before replication
+// stops. Callers of Status do not see the interruption.
 func (r *Replica) restart(ctx context.Context, wanted func(ReplicaStatus) bool, before func(ReplicaStatus)) error {
 	v := r.variables
 	v.mu.Lock()
@@ -83,8 +84,8 @@ func (r *Replica) restart(ctx context.Context, wanted func(ReplicaStatus) bool, 
 	return errors.Join(err, v.startLocked(ctx, nil, func(ctx context.Context) error { return r.startThreads(ctx, "", r.source) }))
 }
 
-// startChannel configures and starts a replication channel. Every statement about replication must
-// name its channel: without one, it would also act on that of a HeldAlter.
+// startChannel configures and starts a replication channel. Every replication statement must name
+// its channel, because it would otherwise also affect the channel of a HeldAlter.
 func (c *Client) startChannel(ctx context.Context, channel string, src Source) error {
 	err := c.Exec(ctx, "configure replication", `CHANGE REPLICATION SOURCE TO
 		SOURCE_HOST = ?, SOURCE_PORT = ?,
@@ -121,8 +122,9 @@ func (r *Replica) Login(ctx context.Context, src Source) error {
 	return r.Exec(ctx, "start the receiver", "START REPLICA IO_THREAD USER = ? PASSWORD = ? FOR CHANNEL ''", src.User, src.Password)
 }
 
-// removeLeftovers resets all channels of a server that has just started, if it has the channel of
-// an interrupted HeldAlter, or the name and password that earlier releases stored in a table.
+// removeLeftovers resets all replication channels of a newly started server if it finds leftovers:
+// the channel of an interrupted HeldAlter, or replication credentials that earlier releases stored
+// in a table.
 func (r *Replica) removeLeftovers(ctx context.Context) error {
 	var n int
 	err := r.QueryRow(ctx, "read the replication channels",
@@ -145,7 +147,8 @@ func (r *Replica) WithoutApplier(ctx context.Context, f func(context.Context) er
 	return errors.Join(err, r.variables.resume(ctx))
 }
 
-// stopApplier must be followed by a start even if it fails: the server completes an abandoned STOP REPLICA.
+// stopApplier stops the applier. The caller must start the applier again even after an error,
+// because the server completes a STOP REPLICA that its client has abandoned.
 func (r *Replica) stopApplier(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
 	defer cancel()
@@ -165,19 +168,19 @@ func (r *Replica) Stop(ctx context.Context, reset bool) error {
 }
 
 // Reset removes the configuration and the relay logs of stopped replication. SHOW REPLICA STATUS is
-// then empty, by which tools recognize a master.
+// then empty, which is how external tools recognize a master.
 func (r *Replica) Reset(ctx context.Context) error {
 	if err := r.Exec(ctx, "reset replication", "RESET REPLICA ALL FOR CHANNEL ''"); err != nil {
 		return err
 	}
-	_, err := r.batched.Attach(ctx, &gtid.Set{}) // the batches in the relay logs are lost
+	_, err := r.batched.Attach(ctx, &gtid.Set{}) // forget the batches that were in the removed relay logs
 	return err
 }
 
 // ReplicaStatus is the state of replication.
 type ReplicaStatus struct {
 	Configured bool
-	IO, SQL    bool   // whether the two threads run
+	IO, SQL    bool   // whether the receiver and the applier are running
 	IOState    string // "Yes", "No" or "Connecting"
 	IOErrno    int
 	IOError    string
@@ -236,7 +239,7 @@ func (r *Replica) status(ctx context.Context) (ReplicaStatus, error) {
 		Lag:        -1,
 	}
 	st.IOErrno, _ = strconv.Atoi(row["last_io_errno"])   // 0 if the column is empty
-	st.SQLErrno, _ = strconv.Atoi(row["last_sql_errno"]) // likewise
+	st.SQLErrno, _ = strconv.Atoi(row["last_sql_errno"]) // 0 if the column is empty
 	if n, err := strconv.Atoi(row["seconds_behind_source"]); err == nil {
 		st.Lag = time.Duration(n) * time.Second
 	}
@@ -246,8 +249,9 @@ func (r *Replica) status(ctx context.Context) (ReplicaStatus, error) {
 	return st, nil
 }
 
-// workerError returns the error that stopped a channel. The coordinator's message only refers to the worker,
-// which knows the statement. The table is filled without the Performance Schema, too.
+// workerError returns the message of the worker whose error stopped a channel, or else the
+// coordinator's message. Only the worker's message names the failed statement. The server fills the
+// table of workers even if the Performance Schema is disabled.
 func (c *Client) workerError(ctx context.Context, channel, coordinator string) (message string) {
 	err := c.db.QueryRowContext(ctx, `SELECT LAST_ERROR_MESSAGE FROM performance_schema.replication_applier_status_by_worker
 		WHERE CHANNEL_NAME = ? AND LAST_ERROR_NUMBER <> 0 ORDER BY LAST_ERROR_TIMESTAMP LIMIT 1`, channel).Scan(&message)
@@ -261,7 +265,7 @@ func (c *Client) workerError(ctx context.Context, channel, coordinator string) (
 // ctx's error. Clients can block replication with their locks indefinitely, so all client sessions
 // are killed if no transaction is executed for LockTolerance.
 func (r *Replica) WaitForExecuted(ctx context.Context, set string) error {
-	before := "none" // not a set
+	before := "none" // differs from every GTID set
 	for {
 		now, err := r.GTIDExecuted(ctx)
 		if err != nil {
@@ -291,7 +295,8 @@ func (r *Replica) AwaitExecuted(ctx context.Context, set string) error {
 	}
 }
 
-// waitFor waits for up to waitStep. Meanwhile, no transaction is held back to form a batch.
+// waitFor waits up to waitStep for the server to execute the GTID set. Meanwhile, no transaction is
+// delayed to form a batch.
 func (r *Replica) waitFor(ctx context.Context, set string) (late bool, err error) {
 	defer r.batches.Hurry()()
 	return r.waitOnce(ctx, set, waitStep)

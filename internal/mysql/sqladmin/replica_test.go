@@ -242,7 +242,7 @@ func TestEventsRunOnlyOnMaster(t *testing.T) {
 	if err := replica.Events.Enable(sqltest.Context(t), disabled); err == nil {
 		t.Error("events were enabled on a read-only server")
 	}
-	// Promotion of the replica; the source becomes a replica of it.
+	// Promote the replica, and make the former source replicate from it.
 	if err := source.Events.Disable(sqltest.Context(t)); err != nil {
 		t.Fatal(err)
 	}
@@ -287,7 +287,8 @@ func TestEventsRunOnlyOnMaster(t *testing.T) {
 	if diff := cmp.Diff(want, eventStatus(t, source)); diff != "" {
 		t.Error(diff)
 	}
-	// Disabled events that the log does not know of are logged again, and stay disabled.
+	// If an event is disabled on the server but not in the replicated log, its status is logged
+	// again, and it stays disabled.
 	want, before := eventStatus(t, replica), executedSet(t, replica).Count()
 	if err := replica.Events.Enable(sqltest.Context(t), func(_, name string) bool { return name != "now_off" }); err != nil {
 		t.Fatal(err)

@@ -28,7 +28,7 @@ func (r Routine) same(o Routine) bool {
 func (r *Repairs) OrphanedGrants(ctx context.Context) ([]Routine, error) {
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()
-	libraries := "p.routine_type = 'LIBRARY'" // without library support, such grants are ignored
+	libraries := "p.routine_type = 'LIBRARY'" // if the server has no libraries, ignore grants on them
 	if known, err := r.hasLibraries(ctx); err != nil {
 		return nil, err
 	} else if known {
@@ -55,8 +55,8 @@ func (r *Repairs) hasLibraries(ctx context.Context) (bool, error) {
 }
 
 // CompleteDrops finishes a DROP PROCEDURE, DROP FUNCTION or DROP LIBRARY that a server exit
-// interrupted: it removes the grants on those dropped routines that no longer exist. Nothing is
-// written to the binary log. The server must be running, without replication or clients.
+// interrupted. For each given routine that no longer exists, it removes the remaining grants.
+// Nothing is written to the binary log. The server must be running, without replication or clients.
 func (r *Repairs) CompleteDrops(ctx context.Context, dropped []Routine) error {
 	r.life.Work.Lock()
 	defer r.life.Work.Unlock()

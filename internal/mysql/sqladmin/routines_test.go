@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 )
 
-// Only the grants left by an interrupted DROP are removed, and the server stays fenced.
+// Only the grants left by an interrupted DROP are removed, and the server stays read-only.
 func TestCompleteDropsRemovesOrphanedGrants(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})

@@ -33,7 +33,7 @@ func startServer(t *testing.T, cfg sqltest.Config) *Server {
 	return &Server{c.Admin.(*Admin), c.Process, c.Accounts.(clientAccounts), c.Agents.(agentAccounts)}
 }
 
-// forward returns a server as a source of replication.
+// forward returns a Source through which another server can replicate from s.
 func forward(t *testing.T, s *Server) Source {
 	t.Helper()
 	user, password := s.Agent()

@@ -10,16 +10,17 @@ import (
 	"time"
 )
 
-// sessionDefaults corrects the agent's sessions that begin while ApplierVariables has changed global
-// variables. Such a session would keep the applier's values, and pass them on to each table that it opens.
+// sessionDefaults holds the original values of the global variables that ApplierVariables changes
+// temporarily. They are used to correct agent sessions that begin during the change. Such a session
+// would otherwise keep the applier's values, and pass them on to each table that it opens.
 type sessionDefaults struct {
 	mu     sync.Mutex
-	values map[string]string // the server's own values of the variables that were changed last
-	until  time.Time         // when they were restored; zero while they are changed
+	values map[string]string // original values of the most recently changed variables
+	until  time.Time         // when the variables were restored; zero until then
 }
 
-// displace records the original values before the variables are changed. The caller calls restored
-// afterward.
+// displace records the original values before the global variables are changed. The caller must
+// call the returned function once it has restored them.
 func (d *sessionDefaults) displace(values map[string]string) (restored func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -31,7 +32,8 @@ func (d *sessionDefaults) displace(values map[string]string) (restored func()) {
 	}
 }
 
-// since returns the values that a session may lack if its login began at that time.
+// since returns the variables to correct in a session whose login began at the given time, with
+// their original values. It returns nil if the global variables had already been restored by then.
 func (d *sessionDefaults) since(began time.Time) map[string]string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -41,7 +43,8 @@ func (d *sessionDefaults) since(began time.Time) map[string]string {
 	return nil
 }
 
-// agentConnector opens sessions with the server's own defaults.
+// agentConnector opens the agent's sessions, and resets any variables that they inherited from a
+// temporary change by ApplierVariables.
 type agentConnector struct {
 	driver.Connector
 	defaults *sessionDefaults

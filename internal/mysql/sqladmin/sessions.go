@@ -64,15 +64,16 @@ func (s *Sessions) KillClients(ctx context.Context) (int, error) {
 const waitsForLock = "state LIKE 'Waiting for %lock'"
 
 // EndLockWaiters kills the client sessions that have waited at least the given time for a table,
-// metadata or global lock, if replication is also waiting for one. It returns their number. Such
-// sessions keep the locks that they already have, and the server does not notice if a waiting
-// client disconnects. Sessions that hold locks without waiting are not killed.
+// metadata or global lock. It acts only if replication is also waiting for such a lock, and returns
+// the number of killed sessions. A waiting session keeps the locks that it already has, and the
+// server does not notice if its client disconnects. Sessions that hold locks without waiting are
+// not killed.
 func (s *Sessions) EndLockWaiters(ctx context.Context, longer time.Duration) (int, error) {
 	return s.endLockWaiters(ctx, longer, isReplicationSession)
 }
 
-// endLockWaiters implements EndLockWaiters. The SQL condition replication selects the replication
-// threads.
+// endLockWaiters implements EndLockWaiters. The last parameter is the SQL condition that selects
+// the replication threads.
 func (s *Sessions) endLockWaiters(ctx context.Context, longer time.Duration, replication string) (int, error) {
 	ids, err := s.ids(ctx, "SELECT id FROM information_schema.processlist WHERE "+isClientSession+" AND "+waitsForLock+" AND time >= "+
 		strconv.Itoa(int(longer.Seconds()))+
@@ -141,9 +142,9 @@ func (s *Sessions) End(ctx context.Context, id uint64) error {
 	return s.end(ctx, []uint64{id})
 }
 
-// EndDumps ends the thread that a former master keeps for its disconnected semi-sync replica. With
-// such a thread, mysqld waits 8 s for its replication threads before it stops them. A failure only
-// makes the shutdown slower.
+// EndDumps kills the binlog dump thread that a former master keeps for its disconnected semi-sync
+// replica. While that thread exists, a shutdown waits 8 s before it stops the replication threads.
+// If EndDumps fails, the shutdown is only slower.
 func (s *Sessions) EndDumps(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()

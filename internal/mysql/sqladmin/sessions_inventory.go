@@ -9,24 +9,26 @@ import (
 	"strings"
 )
 
-// Inventory is what the server shows about an idle session to another connection. Members exchange it
-// as JSON; see docs/format/proxy.md.
+// Inventory is the state of an idle session, as far as another connection can see it. Members
+// exchange it as JSON; see docs/format/proxy.md.
 type Inventory struct {
-	UserLock       string   `json:"user_lock,omitempty"` // the name of one lock of GET_LOCK
+	UserLock       string   `json:"user_lock,omitempty"` // name of one of the session's GET_LOCK locks
 	OtherLock      bool     `json:"other_lock,omitempty"`
-	Handler        bool     `json:"handler,omitempty"` // or LOCK TABLES
+	Handler        bool     `json:"handler,omitempty"` // HANDLER or LOCK TABLES is in effect
 	TemporaryTable bool     `json:"temporary_table,omitempty"`
 	UserVariables  []string `json:"user_variables,omitempty"`
-	// Prepared maps the lowercase names of PREPARE to texts, which are truncated at 1,024 bytes.
+	// Prepared maps the lowercase name of each statement created by PREPARE to its text, which is
+	// truncated at 1,024 bytes.
 	Prepared map[string]string `json:"prepared,omitempty"`
 }
 
 // ErrNotInstrumented is returned if the Performance Schema does not show all state of a session.
 var ErrNotInstrumented = errors.New("the Performance Schema is disabled or incomplete")
 
-// inventoryQuery returns kind, owner, name and text. The owner is a thread ID, except for temporary
-// tables, which clients can create only in InnoDB. The query's own table locks prove that metadata
-// locks are instrumented. There are no joins, because each index lookup in these tables is a full scan.
+// inventoryQuery returns one row for each item of session state: its kind, owner, name and text.
+// The owner is a thread ID, except for temporary tables, which clients can create only in InnoDB.
+// The query also finds its own table locks, which proves that metadata locks are instrumented. It
+// avoids joins, because each index lookup in these tables is a full scan.
 const inventoryQuery = `
 	SELECT _binary'session', thread_id, CAST(processlist_id AS BINARY), _binary'' FROM performance_schema.threads
 		WHERE instrumented = 'YES' AND type = 'FOREGROUND' AND processlist_id IS NOT NULL
@@ -100,7 +102,7 @@ func lowerASCII(name string) string {
 	}, name)
 }
 
-// UserVariable returns the value of a session's user variable as text. NULL is "".
+// UserVariable returns the value of a session's user variable as text, or "" if the value is NULL.
 func (s *Sessions) UserVariable(ctx context.Context, connection uint32, name string) (string, error) {
 	var value sql.NullString
 	err := s.db.QueryRowContext(ctx, `SELECT (SELECT variable_value FROM performance_schema.user_variables_by_thread v

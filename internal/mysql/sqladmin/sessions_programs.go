@@ -18,8 +18,8 @@ type Program struct {
 	kind, name string
 }
 
-// Programs returns the code that a session's statements can invoke, apart from that of the sys schema.
-// It fails if a program is dropped meanwhile.
+// Programs returns the stored programs and views that a session's statements can invoke, except
+// those in the sys schema. It fails if a program is dropped meanwhile.
 func (s *Sessions) Programs(ctx context.Context) ([]Program, error) {
 	programs, err := s.listPrograms(ctx)
 	if err != nil {
@@ -31,7 +31,8 @@ func (s *Sessions) Programs(ctx context.Context) ([]Program, error) {
 			p.Definition = "CREATE VIEW " + sqltext.Name(p.name) + " AS " + p.Definition
 			continue
 		}
-		// The bodies in INFORMATION_SCHEMA lack the escapes in string literals.
+		// Use SHOW CREATE, because INFORMATION_SCHEMA omits the escapes in the string literals of a
+		// body.
 		row, err := table.FirstRecord(ctx, s.db, "SHOW CREATE "+p.kind+" "+sqltext.Name(p.Schema)+"."+sqltext.Name(p.name))
 		if err != nil {
 			return nil, fmt.Errorf("read %s %s.%s: %w", p.kind, p.Schema, p.name, err)

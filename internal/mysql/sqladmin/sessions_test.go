@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-func TestLockWaitersEndIfReplicationWaits(t *testing.T) {
+func TestLockWaitersAreKilledIfReplicationAlsoWaits(t *testing.T) {
 	t.Parallel()
 	s, db := withClient(t)
 	holder, err := db.Conn(sqltest.Context(t))
@@ -46,7 +46,7 @@ func TestLockWaitersEndIfReplicationWaits(t *testing.T) {
 	}
 }
 
-func TestOpenTransactionsAndKill(t *testing.T) {
+func TestSessionsListsTransactionsAndKillsClients(t *testing.T) {
 	t.Parallel()
 	s, db := withClient(t)
 	connect := func() (*sql.Conn, uint64) {
@@ -72,7 +72,7 @@ func TestOpenTransactionsAndKill(t *testing.T) {
 		return err == nil && open[busyID] && !open[idleID]
 	})
 	all := []*sql.Conn{busy, idle}
-	for _, name := range []string{"event_scheduler", "system user"} { // names of the server's own sessions
+	for _, name := range []string{"event_scheduler", "system user"} { // clients that imitate the server's own sessions
 		sqltest.Exec(t, s, "CREATE USER ? IDENTIFIED BY 'pw'", name)
 		conn, err := sqltest.Connect(t, s, name, "pw").Conn(sqltest.Context(t))
 		if err != nil {

@@ -21,33 +21,34 @@ import (
 const (
 	// indexRetry is the delay before an index change is retried.
 	indexRetry = 50 * time.Millisecond
-	// indexChangeTimeout bounds one attempt, which changes only metadata.
+	// indexChangeTimeout limits one attempt to change the visibility of indexes, which modifies
+	// only metadata.
 	indexChangeTimeout = time.Minute
 )
 
-// SpatialIndexes works around a defect of MySQL's applier. In a table without a key, it searches the
-// first visible index on columns, even a SPATIAL one, in which it finds nothing, and then stops with
-// error 1032. It skips invisible indexes, so they are made invisible on this server alone while it
-// applies changes of such a table.
+// SpatialIndexes works around a defect of MySQL's applier. To find a row in a table without a key,
+// the applier searches the first visible index on columns. If that index is SPATIAL, the applier
+// finds nothing and stops with error 1032. The applier skips invisible indexes, so the SPATIAL
+// indexes are hidden, on this server only, while changes to such a table are applied.
 //
-// An index is hidden only while the table's SECONDARY_ENGINE_ATTRIBUTE records that, so the record
-// survives a crash and is part of any clone or backup. Starting the server and stopping replication
-// both make hidden indexes visible, so a master never has a hidden index.
+// Each hidden index is recorded in the table's SECONDARY_ENGINE_ATTRIBUTE, so the record survives a
+// crash and is part of any clone or backup. Starting the server and stopping replication both make
+// hidden indexes visible, so a master never has a hidden index.
 type SpatialIndexes struct {
 	server *Admin
-	// Interrupt, if set before replication starts, asks for the end of a HeldAlter, which excludes
-	// local changes.
+	// Interrupt is called to end a HeldAlter, because indexes cannot be changed while one is
+	// running. It is optional, and must be set before replication starts.
 	Interrupt func()
 
-	mu     sync.Mutex   // held during one attempt; Replica.Stop thereby waits for it
-	tables []table.Name // that may have hidden indexes
-	hidden atomic.Bool  // whether there are any such tables
+	mu     sync.Mutex   // held during each index change, so that Replica.Stop waits for it
+	tables []table.Name // the tables that may have hidden indexes
+	hidden atomic.Bool  // whether any table may have hidden indexes
 }
 
 // hiddenRecord is the SECONDARY_ENGINE_ATTRIBUTE of a table with hidden indexes.
 type hiddenRecord struct {
 	Indexes  []string `json:"phxsql_hidden_indexes"`
-	Original string   `json:"original"` // value of the attribute
+	Original string   `json:"original"` // the attribute's value before the indexes were hidden
 }
 
 // Hidden reports whether an index may be hidden.
@@ -71,7 +72,7 @@ func (s *SpatialIndexes) Hide(ctx context.Context, executed string, tables []tab
 	return nil
 }
 
-// Show waits until the server has executed the GTID set, and then shows all hidden indexes.
+// Show waits until the server has executed the GTID set, and then makes all hidden indexes visible.
 func (s *SpatialIndexes) Show(ctx context.Context, executed string) error {
 	if err := s.server.Replica.AwaitExecuted(ctx, executed); err != nil {
 		return err
@@ -79,8 +80,8 @@ func (s *SpatialIndexes) Show(ctx context.Context, executed string) error {
 	return s.retryChange(ctx, func() error { return s.show(ctx) }, nil)
 }
 
-// showAtStop shows all hidden indexes once replication has stopped. A promotion may be waiting, so
-// clients that delay it are disconnected.
+// showAtStop makes all hidden indexes visible once replication has stopped. It disconnects clients
+// that block the change, because a promotion may be waiting.
 func (s *SpatialIndexes) showAtStop(ctx context.Context) error {
 	s.mu.Lock() // any later attempt to hide sees that replication has stopped
 	none := len(s.tables) == 0
@@ -111,9 +112,9 @@ func (s *SpatialIndexes) showAtStart(ctx context.Context) error {
 	return s.show(ctx)
 }
 
-// retryChange calls change with work and mu held, and retries while other work or a lock wait
-// timeout prevents it. After each timeout it calls blocked, if set, and stops if that returns an
-// error.
+// retryChange calls the function change while holding Supervisor.Work and s.mu. It retries if the
+// server is busy or a lock wait times out. After each timeout it calls the optional function
+// blocked, and gives up if that function returns an error.
 func (s *SpatialIndexes) retryChange(ctx context.Context, change func() error, blocked func(context.Context) error) error {
 	for warned := false; ; {
 		err := ErrBusy
@@ -143,8 +144,9 @@ func (s *SpatialIndexes) retryChange(ctx context.Context, change func() error, b
 	}
 }
 
-// evictPrepared prevents a deadlock: a prepared XA transaction may hold the lock, and its outcome is not
-// sent before Hide returns.
+// evictPrepared rolls back prepared XA transactions, to prevent a deadlock. Such a transaction may
+// hold the lock that Hide needs, and the relay does not send its commit or rollback until Hide
+// returns.
 func (s *SpatialIndexes) evictPrepared(ctx context.Context) error {
 	if err := s.server.EvictPrepared(ctx); !errors.Is(err, ErrBusy) {
 		return err
@@ -152,7 +154,8 @@ func (s *SpatialIndexes) evictPrepared(ctx context.Context) error {
 	return nil
 }
 
-// searchableParts returns the parts of the indexes that the applier considers, in its order.
+// searchableParts returns the SHOW INDEX rows of the indexes that the applier may use to find a
+// row, in the order in which the applier considers them.
 func searchableParts(ctx context.Context, db *sql.DB, name table.Name) ([]map[string]string, error) {
 	parts, err := table.Records[map[string]string](ctx, db, "SHOW INDEX FROM "+name.Quoted())
 	skipped := map[string]bool{}
@@ -164,8 +167,8 @@ func searchableParts(ctx context.Context, db *sql.DB, name table.Name) ([]map[st
 	return slices.DeleteFunc(parts, func(p map[string]string) bool { return skipped[p["key_name"]] }), err
 }
 
-// searchedSpatial returns the SPATIAL indexes that precede the first index in which the applier can search.
-// MySQL never uses a SPATIAL index on a column without an SRID attribute.
+// searchedSpatial returns the SPATIAL indexes that the applier would choose before any usable
+// index. It omits indexes on columns without an SRID attribute, because MySQL never uses them.
 func searchedSpatial(ctx context.Context, db *sql.DB, name table.Name) ([]string, error) {
 	parts, err := searchableParts(ctx, db, name)
 	if err != nil {
@@ -224,7 +227,8 @@ func (s *SpatialIndexes) show(ctx context.Context) error {
 	return nil
 }
 
-// restore undoes hide. A dump of a follower can copy a record, so it may be outdated or edited.
+// restore undoes hide. It does not trust the record, which may be outdated or edited if the table
+// was loaded from a dump of a follower.
 func (s *SpatialIndexes) restore(ctx context.Context, name table.Name, record hiddenRecord) error {
 	parts, err := table.Records[map[string]string](ctx, s.server.db, "SHOW INDEX FROM "+name.Quoted())
 	if err != nil {
@@ -242,7 +246,8 @@ func (s *SpatialIndexes) restore(ctx context.Context, name table.Name, record hi
 	return s.alter(ctx, name, append(changes, setAttribute(record.Original))...)
 }
 
-// record reads the attribute of a table. If nothing is hidden, it is returned as Original.
+// record parses a table's SECONDARY_ENGINE_ATTRIBUTE. If no index is hidden, the result has the
+// attribute's current value in Original.
 func (s *SpatialIndexes) record(ctx context.Context, name table.Name) (hiddenRecord, error) {
 	var attribute sql.NullString
 	err := s.server.db.QueryRowContext(ctx, `SELECT secondary_engine_attribute FROM information_schema.tables_extensions
@@ -267,9 +272,10 @@ func setVisibility(indexes []string, visibility string) string {
 
 func setAttribute(value string) string { return "SECONDARY_ENGINE_ATTRIBUTE = " + sqltext.Text(value) }
 
-// alter executes an ALTER TABLE for each change, because MySQL 8.4 would rebuild the table for both in
-// one. LOCK = NONE refuses any rebuild of a table with a SPATIAL index. The end of ctx is ignored,
-// because an abandoned statement could commit later.
+// alter executes a separate ALTER TABLE for each change, because MySQL 8.4 rebuilds the table if
+// one statement changes both an index and the attribute. As a safeguard, LOCK = NONE makes any
+// rebuild of a table with a SPATIAL index fail. Cancellation of ctx is ignored, because an
+// abandoned statement could commit later.
 func (s *SpatialIndexes) alter(ctx context.Context, name table.Name, changes ...string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), indexChangeTimeout)
 	defer cancel()

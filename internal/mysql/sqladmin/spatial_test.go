@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-func TestHiddenSpatialIndexesAreShownAgain(t *testing.T) {
+func TestHiddenSpatialIndexesBecomeVisibleAgain(t *testing.T) {
 	t.Parallel()
 	source, replica := pair(t)
 	name := table.Name{Schema: "d", Name: "it's `é`"}

@@ -11,25 +11,28 @@ import (
 // ErrNoDigests is returned if the server collects no statement statistics.
 var ErrNoDigests = errors.New("statement digests are disabled: see engine.performance_schema")
 
-// maxDigests limits what is read from a server with a larger performance_schema_digests_size.
+// maxDigests limits the number of digests that are read, in case performance_schema_digests_size is
+// larger.
 const maxDigests = 20_000
 
 // Digest is a row of events_statements_summary_by_digest. Its sums wrap around at 2^64.
 type Digest struct {
 	Schema string
-	// Digest is empty in the row for the statements that did not fit into the table.
+	// Digest is empty in the overflow row, which sums the statements that did not fit into the
+	// table.
 	Digest string
 	// Text is empty unless the statement ran recently.
 	Text string
-	// FirstSeen changes when the sums start again from zero.
+	// FirstSeen changes whenever the row's sums are reset to zero.
 	FirstSeen string
 
 	Count, Picoseconds, LockPicoseconds                     uint64
 	RowsExamined, RowsSent, RowsAffected, Errors, FullScans uint64
 }
 
-// Digests returns the statement statistics, with the texts of the statements that ran within recent.
-// MySQL 8 has no digests of prepared statements in the binary protocol, so they are added as one row.
+// Digests returns the statement statistics. Texts are included only for statements that ran within
+// the given duration. MySQL 8 has no digests for prepared statements of the binary protocol, so
+// their totals are added as one extra row.
 func (s *Sessions) Digests(ctx context.Context, recent time.Duration) (all []Digest, err error) {
 	err = s.inspect(ctx, "read statement digests", `SELECT COALESCE(schema_name, ''), COALESCE(digest, ''),
 			IF(last_seen >= NOW() - INTERVAL ? SECOND, COALESCE(LEFT(digest_text, ?), ''), ''), UNIX_TIMESTAMP(first_seen),
@@ -45,14 +48,14 @@ func (s *Sessions) Digests(ctx context.Context, recent time.Duration) (all []Dig
 		all = append(all, d)
 		return err
 	})
-	if err == nil && len(all) == 0 { // the node's own statements would be there
+	if err == nil && len(all) == 0 { // with digests enabled, the agent's own statements would be listed
 		err = ErrNoDigests
 	}
 	return all, err
 }
 
-// ResetDigests empties a full digest table, which records no new statements. It does nothing unless
-// Config.OwnsDigests is set, because other tools may rely on its sums.
+// ResetDigests empties the digest table, because a full table records no new statements. It does
+// nothing unless Config.OwnsDigests is set, because other tools may rely on the table's sums.
 func (s *Sessions) ResetDigests(ctx context.Context) error {
 	if !s.cfg.OwnsDigests {
 		return nil
@@ -65,7 +68,7 @@ func (s *Sessions) ResetDigests(ctx context.Context) error {
 // CurrentStatement is the running statement of a session, or its last one.
 type CurrentStatement struct {
 	Text, Normalized string
-	// Completed and Estimated are the work units of an ALTER TABLE.
+	// Completed and Estimated are the finished and the total work units of an ALTER TABLE.
 	Completed, Estimated uint64
 }
 

@@ -12,7 +12,7 @@ import (
 
 // tableLocker opens sessions that block the exclusive metadata lock on a table, which all DDL needs to commit.
 type tableLocker struct {
-	client        *Client // with its own pool, so that nothing else delays or closes its sessions
+	client        *Client // has its own pool, so that nothing else delays or closes these sessions
 	schema, table string
 }
 
@@ -21,7 +21,7 @@ type holder struct {
 	conn               *sql.Conn
 	thread, connection uint64
 	abort              context.CancelFunc
-	granted            chan struct{} // closed when the request has ended
+	granted            chan struct{} // closed when the lock request has succeeded or failed
 	err                error
 }
 

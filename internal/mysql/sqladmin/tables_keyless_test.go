@@ -9,7 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// The queries for the status need no Performance Schema, and do not wait for locked tables.
+// The queries behind the node's status do not need the Performance Schema, and do not wait for
+// locked tables.
 func TestKeylessTablesAreFoundWithoutOpeningThem(t *testing.T) {
 	s := startServer(t, sqltest.Config{})
 	client := sql.OpenDB(sqltest.Connector(t, s))

@@ -23,7 +23,7 @@ func TestTimeZonesAreFilled(t *testing.T) {
 	if some, err := s.Zones.Known(sqltest.Context(t)); some || err != nil {
 		t.Errorf("a new server has time zones: %v", err)
 	}
-	for range 2 { // the second one replaces the first
+	for range 2 { // the second Fill replaces the rows of the first
 		if err := s.Zones.Fill(sqltest.Context(t), db); err != nil {
 			t.Fatal(err)
 		}
@@ -45,7 +45,7 @@ func TestTimeZonesAreFilled(t *testing.T) {
 			t.Errorf("CONVERT_TZ(%s) is %s, want %s", from, got, want)
 		}
 	}
-	// Every name can be used, also those that share a zone.
+	// Every zone name works, including aliases of the same zone.
 	if n := sqltest.Scan[string](t, s,
 		"SELECT COALESCE(GROUP_CONCAT(Name), '') FROM mysql.time_zone_name WHERE CONVERT_TZ('2026-07-01 12:00:00', 'UTC', Name) IS NULL"); n != "" {
 		t.Errorf("%s do not work", n)

@@ -12,17 +12,22 @@ import (
 )
 
 const (
-	// selectivitySample is the number of rows by which indexes are compared.
+	// selectivitySample is the number of rows that are sampled to compare the selectivity of
+	// indexes.
 	selectivitySample = 2000
-	// moreSelective is how many times more distinct values an index must have to replace the first one.
+	// moreSelective is the factor by which an index must exceed the table's first index in distinct
+	// values to be preferred.
 	moreSelective = 10
 )
 
-// HideUnselective speeds up the backlog of a server that is being promoted. In a table without a key, the
-// applier scans a range of the first index, however large it is. This hides such indexes in the tables that
-// it changes now, if a later one is much more selective. Stopping replication shows them again.
+// HideUnselective helps a server that is being promoted to apply its backlog faster. To find a row
+// in a table without a key, the applier scans a range of the first index, however large that range
+// is. HideUnselective examines the tables that the applier is changing, and hides their first
+// indexes if a later index is much more selective. Stopping replication makes the indexes visible
+// again.
 //
-// Settled must report that nothing in the backlog depends on the definitions of tables.
+// Indexes are hidden only if the function settled returns true, which must mean that nothing in the
+// backlog depends on table definitions.
 func (s *SpatialIndexes) HideUnselective(ctx context.Context, settled func() bool) error {
 	tables, err := collectRows(ctx, s.server.db, `SELECT DISTINCT l.OBJECT_SCHEMA, l.OBJECT_NAME FROM performance_schema.metadata_locks l
 		JOIN performance_schema.threads t ON t.THREAD_ID = l.OWNER_THREAD_ID JOIN `+coordinators+` c ON c.THREAD_ID = t.PARENT_THREAD_ID
@@ -50,7 +55,8 @@ func (s *SpatialIndexes) HideUnselective(ctx context.Context, settled func() boo
 	return nil
 }
 
-// unselective returns the indexes that precede a much better one, or nothing if the table has a key.
+// unselective returns the indexes of a table that precede a much more selective index. It returns
+// nothing if the table has a key.
 func (s *SpatialIndexes) unselective(ctx context.Context, name table.Name) ([]string, error) {
 	parts, err := searchableParts(ctx, s.server.db, name)
 	if err != nil {

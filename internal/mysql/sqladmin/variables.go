@@ -6,8 +6,9 @@ import (
 	"strings"
 )
 
-// ChangedOptions returns the sorted names of the options whose values differ. In this order, the
-// character set precedes the collation, which setting the character set would reset.
+// ChangedOptions returns the sorted names of the options whose values differ between a and b.
+// Sorting puts each character set before its collation. That order matters, because setting a
+// character set resets the collation.
 func ChangedOptions(a, b map[string]string) []string {
 	var names []string
 	for name, va := range a {

@@ -12,28 +12,30 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/innodb"
 )
 
-// MaxRangeBytes limits the memory of the key ranges of a WorkingSet. It holds about 200,000 ranges of
-// integer keys; further pages are listed by number.
+// MaxRangeBytes limits the memory for the key ranges of a WorkingSet. It allows about 200,000
+// ranges of integer keys. Pages beyond the limit are listed by page number instead.
 const MaxRangeBytes = 16 << 20
 
-// smallBitmap is the size of a bitmap for the first 64 pages. So few are not worth opening a file.
+// smallBitmap is the size in bytes of a bitmap that covers the first 64 pages. Describe does not
+// open a tablespace file to find the key ranges of so few pages.
 const smallBitmap = 8
 
-// WorkingSet describes cached data to other members. Key ranges identify the same rows on each. Page
-// numbers do so only for cloned data, and are used for what has no key range.
+// WorkingSet describes a server's cached data to other members. It uses key ranges, which identify
+// the same rows on every member. Pages without a key range are listed by page number, which
+// identifies the same rows only in cloned data.
 type WorkingSet struct {
 	Pages  PageSet
 	Ranges map[string][]innodb.IndexRanges // by tablespace name
 }
 
-// Describe returns the working set of some of this server's pages.
+// Describe converts a set of this server's pages to a WorkingSet.
 func (b BufferPool) Describe(ctx context.Context, pages PageSet) (WorkingSet, error) {
 	spaces, err := b.tablespaces(ctx)
 	if err != nil {
 		return WorkingSet{}, err
 	}
 	set, budget := WorkingSet{maps.Clone(pages), map[string][]innodb.IndexRanges{}}, MaxRangeBytes
-	for _, id := range slices.Sorted(maps.Keys(spaces)) { // the budget must cover the same ones each time
+	for _, id := range slices.Sorted(maps.Keys(spaces)) { // sorted, so that the budget always covers the same tablespaces
 		space := spaces[id]
 		if len(pages[space.name]) <= smallBitmap {
 			continue
@@ -64,7 +66,8 @@ func (set WorkingSet) locate(ctx context.Context, spaces map[uint64]tablespace) 
 	return pages, nil
 }
 
-// read calls f with the tablespace's file, unless that has just been dropped or renamed.
+// read opens the tablespace's file and passes it to f. It does nothing if the file has just been
+// dropped or renamed.
 func (s tablespace) read(ctx context.Context, f func(*innodb.Tablespace) error) error {
 	file, err := os.Open(s.path)
 	if errors.Is(err, fs.ErrNotExist) {

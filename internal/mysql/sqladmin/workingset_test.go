@@ -14,8 +14,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/innodb"
 )
 
-// Each table exists twice with the same rows, inserted in different orders. The same reads then fill a
-// cold buffer pool with the pages of both. The working set of one must locate those of the other.
+// Each table has a twin with the same rows, inserted in a different order. The test starts with a
+// cold buffer pool, and reads the same rows from both. The working set of one table must then
+// locate the cached pages of its twin.
 func TestWorkingSetFindsTheSameRowsOnOtherPages(t *testing.T) {
 	rows, seed := 8000, testenv.Seed(t, 1)
 	if testenv.Long() {

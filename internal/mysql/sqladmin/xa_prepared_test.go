@@ -105,7 +105,7 @@ func TestReplicaAdoptsPreparedTransactions(t *testing.T) {
 	}
 }
 
-// MySQL's crash recovery confuses identifiers with different format IDs.
+// MySQL's crash recovery confuses XA identifiers that have different format IDs.
 func TestPreparedTransactionsWithManyFormatIDs(t *testing.T) {
 	t.Parallel()
 	source, replica := pair(t)
@@ -133,7 +133,7 @@ func TestPreparedTransactionsWithManyFormatIDs(t *testing.T) {
 		t.Fatalf("promoted with %v, %v; want %v", prepared(t, replica), err, want)
 	}
 
-	// A master loses some in a crash, and must then lose their GTIDs.
+	// A master loses some prepared transactions in a crash. Their GTIDs must then be removed too.
 	prepare(t, source, "'not in the log'", 100)
 	if err := source.Kill(); err != nil {
 		t.Fatal(err)

@@ -19,16 +19,17 @@ import (
 // ErrPreparedLost means that the server was killed, because it lacks prepared XA transactions.
 var ErrPreparedLost = errors.New("prepared XA transactions were rolled back; mysqld restarts to receive them again")
 
-// ReconcilePrepared makes the prepared XA transactions of a former master, or of a clone of one, agree
-// with those of the log: the GTID of each XA PREPARE, by identifier. The server must be read-only, and
-// its applier stopped.
+// ReconcilePrepared makes the server's prepared XA transactions agree with the replicated log. It
+// is needed on a former master and on its clones. The map logged has the GTID of each XA PREPARE in
+// the log, by XA identifier. The server must be read-only, and its applier stopped.
 //
-// A transaction without changes is not in the log, so no XA COMMIT or XA ROLLBACK would ever release its locks. It is
-// rolled back.
+// A prepared transaction without changes is not in the log, so no XA COMMIT or XA ROLLBACK would
+// ever release its locks. ReconcilePrepared rolls it back.
 //
-// Crash recovery can roll back transactions whose format IDs differ, but keeps their GTIDs; see
-// binlog.PreparedFile. These GTIDs are removed, which leaves the server like any replica that has
-// restarted. That takes effect at the next start, so the server is killed.
+// If the format IDs of prepared transactions differ, crash recovery can roll some of them back but
+// keep their GTIDs; see binlog.PreparedFile. ReconcilePrepared removes these GTIDs, so that the
+// server receives the transactions again, like any restarted replica. The removal takes effect only
+// at the next start, so the server is killed.
 func (s *Admin) ReconcilePrepared(ctx context.Context, logged map[string]gtid.GTID) error {
 	prepared, err := s.Prepared(ctx)
 	if err != nil {
@@ -62,7 +63,8 @@ func (s *Admin) ReconcilePrepared(ctx context.Context, logged map[string]gtid.GT
 
 // removeGTIDs returns statements that remove GTIDs from mysql.gtid_executed, whose intervals can overlap.
 func removeGTIDs(gtids map[string]gtid.GTID) []string {
-	// A rotation makes InnoDB move the GTIDs of its undo logs to the table.
+	// Rotating the binary log makes InnoDB move the GTIDs from its undo logs to
+	// mysql.gtid_executed.
 	statements := []string{"FLUSH NO_WRITE_TO_BINLOG BINARY LOGS", "BEGIN"}
 	for _, g := range gtids {
 		containing := fmt.Sprintf(" WHERE source_uuid = '%s' AND gtid_tag = '%s' AND %d BETWEEN interval_start AND interval_end", g.UUID, g.Tag, g.GNO)
@@ -76,9 +78,10 @@ func removeGTIDs(gtids map[string]gtid.GTID) []string {
 	return append(statements, "COMMIT")
 }
 
-// WaitsForPrepared reports whether the applier waits for a row lock of a prepared XA transaction. It would
-// wait forever, because the outcome follows in the log. A replica can need locks that the master did not:
-// in a table without a key, it locks every row that it passes.
+// WaitsForPrepared reports whether the applier waits for a row lock that a prepared XA transaction
+// holds. The applier would wait forever, because the XA COMMIT or XA ROLLBACK comes later in the
+// log. This can happen because a replica may need more locks than the master did: in a table
+// without a key, it locks every row that it scans.
 func (s *Admin) WaitsForPrepared(ctx context.Context) (bool, error) {
 	if prepared, err := s.Prepared(ctx); err != nil || len(prepared) == 0 {
 		return false, err
@@ -97,8 +100,9 @@ func (s *Admin) WaitsForPrepared(ctx context.Context) (bool, error) {
 	return false, err
 }
 
-// EvictPrepared rolls back the prepared XA transactions on this replica alone, to release their locks. It
-// must restart to receive them again: when its applier stops at the first XA COMMIT or XA ROLLBACK, or before a promotion.
+// EvictPrepared rolls back the prepared XA transactions on this replica only, to release their
+// locks. The server must later restart to receive these transactions again. The restart is due when
+// the applier stops at the first XA COMMIT or XA ROLLBACK, or before a promotion.
 func (s *Admin) EvictPrepared(ctx context.Context) error {
 	if !s.life.Work.TryLock() {
 		return ErrBusy
@@ -108,7 +112,7 @@ func (s *Admin) EvictPrepared(ctx context.Context) error {
 	if err != nil || len(prepared) == 0 {
 		return err
 	}
-	if st, err := s.Replica.Status(ctx); err != nil || !st.SQL { // the server may become the master at any time
+	if st, err := s.Replica.Status(ctx); err != nil || !st.SQL { // without an applier, the server may become the master at any time
 		return err
 	}
 	return s.local.write(ctx, func(conn *sql.Conn) error {

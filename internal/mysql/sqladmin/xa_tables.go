@@ -35,8 +35,9 @@ func (i *Inspector) LocksRows(ctx context.Context, connection uint32, name table
 	return locks, err
 }
 
-// MayHavePrepared reports whether a prepared XA transaction may have written a table: there is one, and
-// the table has more writers than the given number. The server does not show who owns the locks.
+// MayHavePrepared reports whether a prepared XA transaction may have written a table. The server
+// does not show the owners of the locks, so the result is true if any transaction is prepared and
+// the table has more write locks than the known number.
 func (i *Inspector) MayHavePrepared(ctx context.Context, name table.Name, known int) (bool, error) {
 	prepared, err := table.Records[map[string]string](ctx, i.db, "XA RECOVER")
 	if err != nil || len(prepared) == 0 {
