@@ -54,8 +54,9 @@ func replaceBinlog(data string, content []byte) error {
 	return nil
 }
 
-// emptyDir recreates the server's private replica_load_tmpdir. A server that is killed while
-// testing the directory leaves a file there that makes the test fail for all later servers.
+// emptyDir recreates the server's private replica_load_tmpdir. The server checks that directory by
+// creating a test file. If it is killed meanwhile, the leftover file makes the check fail at every
+// later start.
 func emptyDir(path string) error {
 	if err := os.RemoveAll(path); err != nil {
 		return fmt.Errorf("empty the replication directory: %w", err)

@@ -26,28 +26,32 @@ type Config struct {
 	ServerID uint32
 	// BufferPool is the size of InnoDB's buffer pool in bytes; zero means 128 MiB.
 	BufferPool int64
-	// VolumeSize is the size of the volume of Dir in bytes; zero means a large one.
+	// VolumeSize is the size in bytes of the file system that contains Dir. If it is zero, the
+	// volume is assumed to be large.
 	VolumeSize int64
 	// MaxConnections limits the sessions; zero means 2000.
 	MaxConnections int
-	// PerformanceSchema is off unless it is set.
+	// PerformanceSchema selects what the Performance Schema collects. The zero value disables it.
 	PerformanceSchema PerformanceSchema
 	// StrictFlush makes InnoDB sync its log at every commit. The cluster's log
 	// makes commits durable with or without it.
 	StrictFlush bool
-	// FullTextRebuildLimit is the total size in bytes of the tables that one start rebuilds; see
-	// sqladmin.FullTextIndexes. Zero means DefaultFullTextRebuildLimit.
+	// FullTextRebuildLimit limits the total size, in bytes, of the tables whose FULLTEXT indexes
+	// are rebuilt when the server starts; see sqladmin.FullTextIndexes. Zero means
+	// DefaultFullTextRebuildLimit.
 	FullTextRebuildLimit int64
-	// Options are additional server options. Options that safety depends on are rejected. An empty
-	// value writes only the option name, except for string options such as sql_mode.
+	// Options are additional server options. Options that safety depends on are rejected. An option
+	// with an empty value is written to the option file as a bare name, unless it is a string
+	// option such as sql_mode.
 	Options map[string]string
 	// KeepBinlog, if not nil, is called before each start with the newest binary log,
 	// which is removed afterward. It must not block.
 	KeepBinlog func(file string) error
-	// Clients is the address on which the server accepts the connections that the agent opens for
-	// clients. If it is invalid, the server does not listen on TCP. Wrap modifies the command that
-	// starts the server; the function that it returns is called after the process has started or
-	// failed to start.
+	// Clients is the TCP address on which the server accepts the client connections that the agent
+	// forwards. If the address is invalid, the server does not listen on TCP.
+	//
+	// Wrap modifies the command that starts the server. It returns a function that is called after
+	// the process has started or failed to start.
 	Clients netip.AddrPort
 	Wrap    func(cmd *exec.Cmd) (started func())
 	// StartTimeout is how long a starting server may make no progress before it is killed; zero
@@ -57,7 +61,8 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// DefaultFullTextRebuildLimit delays a start by a few minutes at most.
+// DefaultFullTextRebuildLimit is small enough that FULLTEXT rebuilds delay a start by a few minutes
+// at most.
 const DefaultFullTextRebuildLimit = 512 << 20
 
 const (

@@ -53,8 +53,9 @@ func newRuntimeOptions(options map[string]string, zone string) runtimeOptions {
 	return l
 }
 
-// Options manages the server options that can change at run time, including the common ones. It
-// tracks both the desired values and those applied to the running process.
+// Options manages the server options that can change at run time, including the common options,
+// which must be equal on all members. It tracks both the desired values and the values of the
+// running process.
 type Options struct {
 	*sqladmin.Client
 	cfg  Config
@@ -67,17 +68,18 @@ type Options struct {
 	applied runtimeOptions // the values of the most recently started server
 }
 
-// Configure replaces the common options and the server's system time zone; an empty zone keeps the
-// machine's. The change takes effect at the next start, or with Apply. All other options keep the
-// values passed to Open, unless ForAll overrides them.
+// Configure replaces the common options (see CommonOption) and the server's system time zone. An
+// empty zone selects the machine's time zone. The change takes effect at the next start, or with
+// Apply. All other options keep the values passed to Open, unless ForAll overrides them.
 func (o *Options) Configure(options map[string]string, zone string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.options, o.zone = maps.Clone(options), zone
 }
 
-// ForAll replaces the options, common or not, that operators have set for all members. They
-// override the options passed to Open, and take effect as described at Configure.
+// ForAll replaces the options that operators have set for all members, which need not be common
+// options. They override the options passed to Open, and take effect at the next start, or with
+// Apply.
 func (o *Options) ForAll(options map[string]string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -113,13 +115,13 @@ func (o *Options) configured() Config {
 	c := o.cfg
 	c.Options = o.wanted()
 	o.applied = newRuntimeOptions(c.Options, o.zone)
-	delete(o.applied.options, namedZone(c.Options)) // set after the server has started
+	delete(o.applied.options, namedZone(c.Options)) // a named time zone is applied only after the server has started
 	return c
 }
 
-// withCommon returns own with its common options replaced by those of others. The remaining options
-// are kept, because they may come from the agent rather than the user, such as the server
-// certificate.
+// withCommon merges two sets of options: it takes the common options from the second set, and all
+// remaining options from the first. The remaining options must be kept because the agent adds some
+// itself, such as the server certificate.
 func withCommon(own, others map[string]string) map[string]string {
 	all := map[string]string{}
 	for name, v := range own {
@@ -146,7 +148,8 @@ func namedZone(options map[string]string) string {
 	return ""
 }
 
-// ZoneName returns the value of an option if that is default_time_zone and names a zone, otherwise "".
+// ZoneName returns the value if the option is default_time_zone and the value is a named zone.
+// Otherwise it returns "".
 func ZoneName(option, value string) string {
 	if namedZone(map[string]string{option: value}) == "" {
 		return ""
@@ -211,7 +214,8 @@ const (
 	errUnknownVariable  = 1193 // the option has no system variable
 )
 
-// setGlobal sets a global variable, or resets it to its default if set is false.
+// setGlobal sets a global variable to value. If the parameter set is false, it resets the variable
+// to its default instead.
 func (o *Options) setGlobal(ctx context.Context, name, value string, set bool) error {
 	variable := name
 	if name == "default_time_zone" {
@@ -220,7 +224,7 @@ func (o *Options) setGlobal(ctx context.Context, name, value string, set bool) e
 	text, args := "DEFAULT", []any(nil)
 	if set {
 		if value == "" && !textOptions[name] {
-			value = "ON" // as in an option file
+			value = "ON" // a bare option name means ON, as in an option file
 		}
 		text, args = "?", []any{sqladmin.GlobalValue(value)}
 	}

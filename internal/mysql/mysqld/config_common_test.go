@@ -79,8 +79,8 @@ func TestApplyCommonOptions(t *testing.T) {
 	}
 }
 
-// Configure must keep the options that the node adds, such as the server certificate. Without it,
-// the server would generate its own CA, and no client could verify the node.
+// Configure must keep the options that the node adds, such as the server certificate. Without that
+// certificate, the server would generate its own CA, and no client could verify the node.
 func TestConfigureKeepsNodeSpecificOptions(t *testing.T) {
 	o := &Options{cfg: Config{Options: map[string]string{"ssl_cert": "/tls/cert.pem", "long_query_time": "1", "SQL-mode": "ANSI"}}}
 	o.Configure(map[string]string{"sql_mode": "", "loose_max_allowed_packet": "32M", "long_query_time": "1", "require_secure_transport": "ON"}, "")

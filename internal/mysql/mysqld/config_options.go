@@ -11,9 +11,9 @@ import (
 
 var optionForm = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]*$`)
 
-// reservedOptions are the options that crash recovery and the agent depend on, and those that
-// Config fields set. An option has several spellings in an option file; CheckOption compares the
-// canonical one.
+// reservedOptions are the options that users may not set: crash recovery or the agent depends on
+// them, or a Config field sets them. An option can be spelled in several ways, so CheckOption
+// compares canonical names.
 var reservedOptions = makeSet(`
 	admin_address admin_port bind_address basedir chroot
 	binlog_checksum binlog_format binlog_gtid_simple_recovery binlog_order_commits
@@ -138,7 +138,7 @@ var refusedPlugins = map[string]refusal{
 	},
 	"group_replication": {"the node manages replication itself", "remove it"},
 	"semisync_source":   refusedSafety, "semisync_master": refusedSafety, "semisync_replica": refusedSafety, "semisync_slave": refusedSafety,
-	"mysql_clone":   refusedSafety, // it is loaded already
+	"mysql_clone":   refusedSafety, // the agent already loads this plugin
 	"ha_archive":    refusedEngine,
 	"ha_blackhole":  refusedEngine,
 	"ha_federated":  refusedEngine,
@@ -163,8 +163,8 @@ func refusedPlugin(list string) *refusal {
 	return nil
 }
 
-// textOptions are string options that may be empty. For any other option, an empty value in
-// Config.Options writes only the name, which enables the option.
+// textOptions are the string options for which an empty value means the empty string. Any other
+// option with an empty value is written as a bare name, which enables it.
 var textOptions = makeSet(`
 	authentication_policy binlog_row_value_options ft_stopword_file init_connect log_error_suppression_list
 	mandatory_roles performance_schema_instrument replica_type_conversions session_track_system_variables
@@ -214,17 +214,19 @@ func CheckOption(name, value string) error {
 	return nil
 }
 
-// harmfulOptions are tolerated in a configuration that already has them.
+// harmfulOptions may not be added to a configuration. They are tolerated if the configuration
+// already has them.
 var harmfulOptions = map[string]refusal{
 	"binlog_space_limit":      {"Percona Server would purge binary logs that the node still reads", "remove it; log.limit bounds the replicated log"},
 	"proxy_protocol_networks": {"Percona Server would reject connections that the node forwards without a PROXY header", "use proxy.trusted_proxies"},
 }
 
-// CheckNewOption returns an error for an option that CheckOption accepts only so that existing
-// nodes can still start.
+// CheckNewOption returns an error for an option that may not be added to a configuration.
+// CheckOption still accepts such an option, so that existing nodes that have it can start.
 func CheckNewOption(name string) error {
 	base := canonical(name)
-	// mysqld accepts this prefix before a plugin's option, where it would bypass the checks by name.
+	// mysqld accepts the prefix "plugin_" before a plugin's option. Such a name would bypass the
+	// checks.
 	if plain, ok := strings.CutPrefix(base, "plugin_"); ok && plain != "load_add" {
 		return refusal{"options with the prefix plugin_ are not checked for safety", "write " + plain}.of(name)
 	}

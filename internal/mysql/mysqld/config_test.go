@@ -66,7 +66,7 @@ func TestUserOptionsCannotOverrideFixedOptions(t *testing.T) {
 	}
 }
 
-func TestNativePasswordIsEnabledWhereItExists(t *testing.T) {
+func TestNativePasswordIsEnabledBeforeMySQL9(t *testing.T) {
 	for version, want := range map[install.Version]bool{{Major: 8, Minor: 4}: true, {Major: 9}: false, {Major: 9, Minor: 7}: false} {
 		c := Config{Install: install.Install{Version: version}}
 		if got := strings.Contains(c.runOptionFile(), "\nmysql_native_password=ON\n"); got != want {
@@ -135,7 +135,7 @@ func TestCrashBackoff(t *testing.T) {
 	}
 }
 
-func TestPickErrors(t *testing.T) {
+func TestPickErrorsFindsCauseInErrorLog(t *testing.T) {
 	text := "a [System] start\nb [ERROR] one\nc [Warning] x\nd [ERROR] two\ne [System] end\n"
 	if got := pickErrors(text); got != "b [ERROR] one | d [ERROR] two" {
 		t.Error(got)
@@ -156,7 +156,7 @@ func TestPickErrors(t *testing.T) {
 	}
 }
 
-func TestUnsupportedEngineIsNotOpened(t *testing.T) {
+func TestOpenRejectsUnsupportedMySQLVersion(t *testing.T) {
 	if _, err := Open(Config{Dir: t.TempDir(), ServerID: 1, Install: install.Install{}}); err == nil {
 		t.Error("opened without an engine")
 	}

@@ -53,7 +53,7 @@ func optionErrors(out string) []string {
 		if !found {
 			continue
 		}
-		for strings.HasPrefix(text, "[") { // the number and the subsystem
+		for strings.HasPrefix(text, "[") { // skip the bracketed error code and subsystem
 			_, rest, _ := strings.Cut(text, "] ")
 			text = rest
 		}

@@ -90,7 +90,7 @@ func TestSessionOptionsDoNotAffectAgent(t *testing.T) {
 	if err := s.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	sqltest.Start(t, s) // with the same password again
+	sqltest.Start(t, s) // a second start uses the same agent password
 	sqltest.SetWritable(t, s, true)
 	sqltest.Exec(t, s, "CREATE DATABASE d")
 	sqltest.Exec(t, s, "CREATE TABLE d.t (id INT PRIMARY KEY)")

@@ -37,8 +37,8 @@ const copyReserve = 128 << 20
 type Donor struct {
 	Host     string
 	Port     int
-	Password string // of CopyUser
-	Bytes    int64  // size of its data
+	Password string // password of CopyUser on the donor
+	Bytes    int64  // size of the donor's data
 }
 
 // Copies clones other servers, and prepares this server to be a donor.
@@ -57,9 +57,10 @@ func (c *Copies) Password() string { return c.agents.CopyPassword() }
 // failure.
 const donorTimeoutMinutes = 2
 
-// PrepareDonor prepares the server for a clone connection. Call it after account.Agents.AllowCopies.
-// It logs in as CopyUser once, so that the server caches the password hash and can authenticate the
-// account on a connection over which it cannot request the full password.
+// PrepareDonor prepares the server for a clone connection. Call it after
+// account.Agents.AllowCopies. It logs in as CopyUser once, so that the server caches the password
+// hash. Without the cached hash, the server would need the full password, which it cannot request
+// over the clone's connection.
 func (c *Copies) PrepareDonor(ctx context.Context) error {
 	err := c.Exec(ctx, "configure the clone's network timeout", "SET GLOBAL clone_donor_timeout_after_network_failure = "+strconv.Itoa(donorTimeoutMinutes))
 	if err != nil {
@@ -115,9 +116,9 @@ func (c *Copies) Fetch(ctx context.Context, d Donor) error {
 }
 
 // clone runs CLONE INSTANCE, and kills the statement when ctx ends. If the connection to the donor
-// breaks, the server tries for several minutes to resume. The connection stays on this machine and
-// the agent encrypts its own traffic, so tls is needed only for data that the servers refuse to
-// send without it.
+// breaks, the server tries for several minutes to resume. TLS is normally unnecessary, because the
+// server connects to the local agent, which encrypts the traffic between nodes. Set tls only for
+// data that the donor refuses to send without TLS.
 func (c *Copies) clone(ctx context.Context, d Donor, dir string, tls bool) error {
 	conn, err := c.DB().Conn(ctx)
 	if err != nil {
@@ -181,8 +182,9 @@ func (c Config) checkFreeSpace(bytes int64) error {
 	return nil
 }
 
-// complete makes a clone durable and writes its marker. It first copies the local TLS and RSA keys,
-// which clients may have pinned, and the keyring configuration.
+// complete makes a clone durable and writes its marker file. It first copies the local keyring
+// configuration and the local TLS and RSA keys into the clone, because clients may have pinned
+// those keys.
 func (c *Copies) complete(dir string) error {
 	if err := c.cfg.copyKeys(dir); err != nil {
 		return err

@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
-// withKeyring returns the same engine with a keyring manifest next to its binary. Each server's
-// data directory configures its own key file.
+// withKeyring returns a variant of the MySQL installation that has a keyring manifest next to
+// mysqld. Each server's data directory configures its own key file.
 func withKeyring(t *testing.T, in install.Install) install.Install {
 	t.Helper()
 	if !in.Private() {

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 )
 
-// Data manages the server's data directory and the data that it replaced.
+// Data manages the server's data directory, and any previous data directory that has been replaced.
 type Data struct{ cfg Config }
 
 // Initialized reports whether a data directory created by this package exists.
@@ -23,11 +23,12 @@ func (d *Data) Damaged() error {
 	return err
 }
 
-// Unproved reports whether the data has replaced other data and has not been verified yet.
+// Unproved reports whether the current data is a replacement that has not been verified yet; see
+// Prove.
 func (d *Data) Unproved() bool { return d.cfg.unproved() }
 
-// Prove marks the data as verified, and removes the data that it replaced unless that is retained
-// for inspection.
+// Prove marks the current data as verified. It also removes the previous data, unless the previous
+// data is retained for inspection.
 func (d *Data) Prove() error {
 	if err := d.cfg.writeMarker(d.cfg.path(dataName), false); err != nil {
 		return err
@@ -38,7 +39,8 @@ func (d *Data) Prove() error {
 	return d.cfg.discard(dataOldName)
 }
 
-// Refused returns the path of rejected new data, and whether it exists.
+// Refused returns the path at which rejected replacement data is kept, and whether that path
+// exists.
 func (d *Data) Refused() (path string, exists bool) {
 	path = d.cfg.path(dataRefusedName)
 	_, err := os.Stat(path)

@@ -17,10 +17,10 @@ import (
 // the log or a clone then fills. To confirm that the data is at fault rather than the machine, the
 // server must first start on the new directory.
 //
-// Replacement data is unverified until Prove. The original data is never discarded in favor of
-// unverified data: if the replacement is itself replaced, it is removed and the original stays.
-// Replacement data that was found to be wrong is retained for inspection in a separate directory,
-// which holds only the latest such data.
+// Replacement data is unverified until Prove is called. The original data is never discarded in
+// favor of unverified data: if unverified data must be replaced again, the unverified data is
+// removed and the original stays. Replacement data that was found to be wrong is retained for
+// inspection in a separate directory, which holds only the latest such data.
 
 // freshSize is the disk space needed for a new data directory and a trial start on it.
 const freshSize = 256 << 20
@@ -55,7 +55,7 @@ func (s *Server) SetAside(ctx context.Context) error {
 }
 
 // tryFresh creates a new data directory, and briefly starts the server on it. The caller holds
-// work.
+// s.work.
 func (s *Server) tryFresh(ctx context.Context) error {
 	if err := s.cfg.makeFresh(ctx, s.runInit, true); err != nil {
 		return err
@@ -76,9 +76,9 @@ func (s *Server) tryFresh(ctx context.Context) error {
 	return s.Kill()
 }
 
-// replaceData makes the directory from the data directory, and moves the current data aside. If the
-// current data is unverified and the data that it replaced still exists, the current data is
-// deleted instead, or moved to data.refused if keep is set.
+// replaceData installs the given directory as the data directory, and moves the current data aside.
+// There is one exception: if the current data is unverified and its predecessor still exists, the
+// predecessor stays. The current data is then deleted, or moved to data.refused if keep is set.
 func (c Config) replaceData(from string, keep bool) error {
 	data := c.path(dataName)
 	if _, err := os.Stat(filepath.Join(data, differencesName)); err == nil {
@@ -113,8 +113,9 @@ func (c Config) replaceData(from string, keep bool) error {
 	return syncTree(data)
 }
 
-// vacate frees the name of a directory of replaced data. Data that differed may be the only copy of
-// some rows, and is renamed. A rejected clone is not.
+// vacate removes or renames a directory of replaced data, so that its name can be reused. Old data
+// that is marked to be kept is renamed, because it differed from the master's and may be the only
+// copy of some rows. Anything else, including a rejected clone, is deleted.
 func (c Config) vacate(name string) error {
 	if _, err := os.Stat(filepath.Join(c.path(name), keepName)); name != dataOldName || errors.Is(err, fs.ErrNotExist) {
 		return c.discard(name)

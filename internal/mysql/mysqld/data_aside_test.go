@@ -13,8 +13,9 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 )
 
-// Data on which the server cannot start is replaced, and kept until the new data is verified. It is
-// not replaced if new data does not help, and not discarded if the new data is replaced in turn.
+// Data on which the server cannot start is replaced, and kept until the new data is verified. If
+// the server does not start on new data either, nothing is replaced. If the new data is replaced in
+// turn, the original data is still kept.
 func TestDamagedDataIsSetAside(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)
@@ -83,7 +84,7 @@ func TestDamagedDataIsSetAside(t *testing.T) {
 
 // Data without a marker counts as damaged if this package has used the directory before. Otherwise
 // Open rejects it.
-func TestLostMarkerIsDamage(t *testing.T) {
+func TestDataWithoutMarkerCountsAsDamaged(t *testing.T) {
 	cfg := Config{Dir: t.TempDir(), ServerID: 7, Install: mysqltest.Engine(t)}
 	data := filepath.Join(cfg.Dir, dataName)
 	if err := os.MkdirAll(data, 0o750); err != nil {
@@ -109,7 +110,8 @@ func TestLostMarkerIsDamage(t *testing.T) {
 	}
 }
 
-// Data that is known to differ survives its own rebuild and later ones.
+// Data that is known to differ from the master's is kept when it is replaced, and also through
+// later rebuilds.
 func TestDataThatDifferedIsNeverDiscarded(t *testing.T) {
 	c := Config{Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)}
 	data := Data{cfg: c}

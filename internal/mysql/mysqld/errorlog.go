@@ -12,13 +12,15 @@ import (
 const (
 	// maxErrorLog is the size above which a start moves the error log aside.
 	maxErrorLog = 16 << 20
-	// errorLogWindow is how much of the log's end is searched for a reason.
+	// errorLogWindow is the number of bytes at the end of the error log that are searched for the
+	// cause of an exit.
 	errorLogWindow = 64 << 10
-	// errorLogLines is how many lines a reason has at most.
+	// errorLogLines is the maximum number of log lines that are reported as the cause of an exit.
 	errorLogLines = 3
 )
 
-// abortNotice matches the errors that follow any failed start, and would displace its cause.
+// abortNotice matches the generic errors that mysqld logs after any failed start. They are skipped,
+// because they would hide the real cause.
 var abortNotice = regexp.MustCompile(`\[MY-(010020|010119|010334)\]|Plugin initialization aborted with error Generic error`)
 
 // lastErrors returns the likely cause of an exit from the error log after offset: the last [ERROR]

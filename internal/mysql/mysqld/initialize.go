@@ -27,13 +27,14 @@ var (
 	ErrNotInitialized = errors.New("there is no data directory yet")
 )
 
-// marker is the file that identifies a data directory as created by this package.
+// marker is the content of the marker file, which identifies a data directory as created by this
+// package.
 type marker struct {
-	Format  int    `json:"format"` // 1
+	Format  int    `json:"format"` // format version, currently 1
 	Engine  string `json:"engine"` // release that created the directory
 	Created string `json:"created"`
-	// Unproved means that the data is new and has not been compared with that of a healthy member.
-	// It either belongs to a new member, or replaces data that was set aside or lost.
+	// Unproved means that the data is new and has not been compared with a healthy member's data.
+	// The data either belongs to a new member, or replaces data that was set aside or lost.
 	Unproved bool `json:"unproved,omitempty"`
 }
 
@@ -91,9 +92,10 @@ func (c Config) makeFresh(ctx context.Context, run func(context.Context) error, 
 	return c.writeMarker(fresh, unproved)
 }
 
-// syncTree makes dir, its directory entry and everything below it durable. It uses only syncfs
-// where that is known to suffice. Other file systems may never receive the call (FUSE does not), so
-// there it syncs each file. That takes seconds for ten thousand files, even if all are clean.
+// syncTree makes dir, its directory entry and everything below it durable. On the file systems in
+// reliableSyncfs, one syncfs call suffices. Other file systems, such as FUSE, may never receive
+// that call, so syncTree also syncs each of their files. That takes seconds for ten thousand files,
+// even if all are clean.
 func syncTree(dir string) error {
 	if err := syncFileSystem(dir); err != nil {
 		return err
@@ -145,7 +147,8 @@ func syncDirAndParent(dir string) error {
 	return nil
 }
 
-// hasSecret reports whether this package has used the directory before.
+// hasSecret reports whether the agent's secret file exists, which shows that this package has used
+// the directory before.
 func (c Config) hasSecret() bool {
 	_, err := os.Stat(c.path(secretName))
 	return err == nil

@@ -15,7 +15,7 @@ import (
 type Logs struct {
 	*sqladmin.Client
 	cfg  Config
-	seen map[string]os.FileInfo // by kind: the file that the server is known to have open
+	seen map[string]os.FileInfo // the file that the server is known to have open, by kind of log
 }
 
 // Rotate renames each log that is larger than limit bytes to NAME.1, replacing the previous one.
@@ -53,7 +53,8 @@ func (l *Logs) rotate(ctx context.Context, kind, path string, limit int64) error
 	return err
 }
 
-// moveLargeLog leaves symbolic links, pipes and devices alone.
+// moveLargeLog renames a log file that is larger than limit. It never renames symbolic links, pipes
+// or devices.
 func moveLargeLog(path string, limit int64) error {
 	if st, err := os.Lstat(path); err == nil && limit > 0 && st.Mode().IsRegular() && st.Size() > limit {
 		if err := os.Rename(path, path+".1"); err != nil {

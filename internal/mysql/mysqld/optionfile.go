@@ -70,7 +70,7 @@ func (c Config) initOptionFile() string {
 	f.set("innodb_buffer_pool_size", c.BufferPool)
 	f.set("log_error", c.path(errorLogName))
 	f.flag("skip_log_bin")
-	f.set("auto_generate_certs", "OFF") // the first start generates them if none are configured
+	f.set("auto_generate_certs", "OFF") // the first start generates certificates if none are configured
 	c.smallServer(&f)
 	f.common()
 	for _, name := range slices.Sorted(maps.Keys(c.Options)) {
@@ -113,26 +113,26 @@ func (c Config) runOptionFile() string {
 
 func (c Config) preferences(f *optionFile) {
 	f.comment("defaults")
-	f.set("binlog_row_image", "FULL")              // binary log consumers need full rows,
-	f.set("binlog_row_metadata", "FULL")           // with column names
-	f.set("log_bin_trust_function_creators", "ON") // clients lack SUPER; row format is safe
+	f.set("binlog_row_image", "FULL")              // binary log consumers need full rows
+	f.set("binlog_row_metadata", "FULL")           // they also need the column names
+	f.set("log_bin_trust_function_creators", "ON") // clients lack SUPER; row-based logging makes this safe
 	f.set("local_infile", "ON")                    // the only form of LOAD DATA available
 	f.set("max_binlog_size", c.maxBinlogSize())    // files are purged when no longer needed
 	f.set("binlog_expire_logs_seconds", 600)
 	f.set("replica_net_timeout", 10)
 	f.set("character_set_server", "utf8mb4")            // MySQL's default, but some builds have utf8mb3
-	f.set("innodb_buffer_pool_dump_at_shutdown", "OFF") // the agent maintains the list; see BufferPool
+	f.set("innodb_buffer_pool_dump_at_shutdown", "OFF") // the agent saves the page list; see sqladmin.BufferPool
 	f.set("innodb_buffer_pool_dump_pct", 100)
-	// With the default, O_DIRECT, InnoDB never syncs its doublewrite files: when the power
-	// fails, a disk that caches writes may tear a page and its copy.
+	// With the default flush method, O_DIRECT, InnoDB never syncs its doublewrite files. In a power
+	// failure, a disk that caches writes could then tear both a page and its doublewrite copy.
 	f.set("innodb_flush_method", "fsync")
 	// With the default low-water mark of 10% dirty pages, InnoDB writes each page after every few
 	// changes, which delays the log's syncs on the same disk. The redo log size still limits dirty
 	// pages.
 	f.set("innodb_max_dirty_pages_pct_lwm", 0)
 	// A master tracks the last transaction that changed each row, so that followers know which
-	// transactions they can apply in parallel. MySQL's default of millions of rows takes hundreds
-	// of MB, and each commit searches them while the other commits wait.
+	// transactions they can apply in parallel. Keep this history small: MySQL's default of millions
+	// of rows takes hundreds of MB, and each commit searches the history while other commits wait.
 	f.set("binlog_transaction_dependency_history_size", 25000)
 	c.smallServer(f)
 	if !c.Install.Version.AtLeast(9, 0) { // 8.4 disables the plugin by default, and 9.0 removed it
@@ -147,7 +147,8 @@ func (c Config) preferences(f *optionFile) {
 // than the buffer pool.
 const smallBufferPool = 64 << 20
 
-// smallServer scales those down, which saves 110 MiB of memory and a quarter of the time of a start.
+// smallServer shrinks the log and doublewrite buffers if the buffer pool is small. This saves 110
+// MiB of memory and a quarter of the startup time.
 func (c Config) smallServer(f *optionFile) {
 	if c.BufferPool < smallBufferPool {
 		f.set("innodb_redo_log_capacity", 32<<20)
@@ -187,7 +188,7 @@ func (c Config) replication(f *optionFile) {
 	f.set("binlog_format", "ROW")
 	f.set("binlog_checksum", "CRC32")
 	f.set("binlog_order_commits", "ON")
-	f.set("log_replica_updates", "OFF") // the applier must not wait for an ACK
+	f.set("log_replica_updates", "OFF") // or the applier's commits would wait for semi-sync
 	f.set("replicate_same_server_id", 1)
 	f.flag("skip_replica_start")
 	f.set("relay_log", "relay")
@@ -195,20 +196,21 @@ func (c Config) replication(f *optionFile) {
 	f.set("relay_log_recovery", "ON")
 	f.set("replica_parallel_workers", applierWorkers())
 	f.set("replica_preserve_commit_order", "ON")
-	f.set("replica_max_allowed_packet", 1<<30) // the relay sends larger events than the master has logged
+	f.set("replica_max_allowed_packet", 1<<30) // the relay's events can be larger than the master's originals
 	f.set("super_read_only", "ON")
 	f.set("event_scheduler", "OFF") // enabled on promotion to master
-	// Changes of other engines cannot be undone.
+	// Disable the engines other than InnoDB, because their changes cannot be rolled back after a
+	// crash.
 	f.set("disabled_storage_engines", "MyISAM,MERGE,ARCHIVE,BLACKHOLE,CSV,FEDERATED,MEMORY,ROCKSDB")
 	f.set("plugin_load_add", "semisync_source.so")
 	f.set("plugin_load_add", "mysql_clone.so")
-	f.set("rpl_semi_sync_source", "FORCE_PLUS_PERMANENT") // no UNINSTALL PLUGIN
+	f.set("rpl_semi_sync_source", "FORCE_PLUS_PERMANENT") // forbids UNINSTALL PLUGIN
 	f.set("rpl_semi_sync_source_enabled", "ON")
 	f.set("rpl_semi_sync_source_timeout", "18446744073709551615")
 	f.set("rpl_semi_sync_source_wait_point", "AFTER_SYNC")
 	f.set("rpl_semi_sync_source_wait_no_replica", "ON")
 	f.set("rpl_semi_sync_source_wait_for_replica_count", 1)
-	f.set("sync_binlog", 0) // no start ever reads an old binary log
+	f.set("sync_binlog", 0) // every start discards the old binary logs
 	flush := 2
 	if c.StrictFlush {
 		flush = 1

@@ -8,14 +8,15 @@ import (
 )
 
 const (
-	// diskBoundRate is the rate of disk reads, in bytes per second, from which the applier is taken to
-	// wait for the disk: 100 pages.
+	// diskBoundRate is the rate of disk reads, in bytes per second, at which the applier counts as
+	// disk-bound. It equals 100 pages per second.
 	diskBoundRate = 100 * 16 << 10
-	// diskSampling is the shortest interval over which that rate is measured.
+	// diskSampling is the shortest interval over which the rate of disk reads is measured.
 	diskSampling = time.Second
 )
 
-// cpuBoundWorkers is one per core. With cached data, more only add context switches.
+// cpuBoundWorkers returns the number of workers to use when the data is cached: one per core, from
+// 2 to 16. More workers would only add context switches.
 func cpuBoundWorkers() int { return min(max(2, proc.CPUs()), 16) }
 
 // applierWorkers is the number of replication worker threads. Each has one disk read in flight at most.
@@ -42,7 +43,8 @@ func parallelism(diskRead func() (uint64, error)) func() (int, bool) {
 		}
 		read, err := diskRead()
 		workers = cpuBoundWorkers()
-		// The counter restarts with the server.
+		// The count of bytes read can decrease, because it restarts from zero when the server
+		// restarts.
 		if err == nil && read > before && float64(read-before) >= diskBoundRate*elapsed.Seconds() {
 			workers = applierWorkers()
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
-func TestParallelismFollowsDiskReads(t *testing.T) {
+func TestParallelismDependsOnDiskReadRate(t *testing.T) {
 	if _, err := proc.DiskRead(os.Getpid()); err != nil {
 		t.Error(err)
 	}

@@ -4,7 +4,7 @@ package mysqld
 type PerformanceSchema uint8
 
 const (
-	// PerformanceSchemaOff disables it.
+	// PerformanceSchemaOff disables the Performance Schema.
 	PerformanceSchemaOff PerformanceSchema = iota
 	// PerformanceSchemaLean applies LeanPerformanceSchemaOptions. It takes about 50 MiB of memory.
 	PerformanceSchemaLean

@@ -27,9 +27,9 @@ var (
 
 const (
 	powerWriters = 4
-	powerRows    = 4000 // per writer, each in its own table; together they exceed the buffer pool
+	powerRows    = 4000 // rows in each writer's table; together they exceed the buffer pool
 	powerChanges = 30   // rows that a transaction changes
-	powerCommits = 60   // per round, before the power cut
+	powerCommits = 60   // commits in each round before the power is cut
 	powerLimit   = 4 * time.Minute
 )
 
@@ -54,7 +54,7 @@ func TestPowerCuts(t *testing.T) {
 		seed := firstSeed + uint64(round)
 		random := rand.New(rand.NewPCG(seed, 3))
 		powerLoad(t, s, random, func() { cutPower(t, s, disk, random) })
-		if err := s.Start(t.Context()); err != nil { // within cfg.StartTimeout
+		if err := s.Start(t.Context()); err != nil { // must finish within cfg.StartTimeout
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 		powerVerify(t, s)
@@ -81,7 +81,8 @@ func powerTables(t *testing.T, s *Server) {
 	sqltest.Exec(t, s, "FLUSH ENGINE LOGS")
 }
 
-// powerLoad waits for powerCommits commits, and then calls cut while the writers continue.
+// powerLoad runs concurrent writers. After powerCommits commits, it calls the function cut while
+// the writers continue.
 func powerLoad(t *testing.T, s *Server, random *rand.Rand, cut func()) {
 	t.Helper()
 	db := sql.OpenDB(sqltest.Connector(t, s))
@@ -155,7 +156,7 @@ func powerVerify(t *testing.T, s *Server) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	before := uint64(2 + 2*powerWriters) // statements of powerTables
+	before := uint64(2 + 2*powerWriters) // the number of statements that powerTables executed
 	if commits := sqltest.Scan[uint64](t, s, "SELECT COUNT(*) FROM power.commits FORCE INDEX (PRIMARY)"); commits+before != set.Count() {
 		t.Errorf("%d commits have rows, gtid_executed has %d", commits, set.Count()-before)
 	}
@@ -178,8 +179,8 @@ func powerVerify(t *testing.T, s *Server) {
 }
 
 // TestPowerCutAfterKillLosesNoPages stops a server that has written pages but not synced them. The
-// next server finds them in the page cache, newer than its redo log, assumes that they are durable
-// and discards that part of the log. A power cut must not lose them.
+// next server finds these pages in the page cache, newer than its redo log. It assumes that they
+// are durable, and discards that part of the redo log. A power cut must not lose the pages.
 func TestPowerCutAfterKillLosesNoPages(t *testing.T) {
 	testenv.NotShort(t)
 	if err := powerloss.Possible(); err != nil {
@@ -194,13 +195,13 @@ func TestPowerCutAfterKillLosesNoPages(t *testing.T) {
 	disk.Set("late", powerloss.Fault{Fail: true}) // only for the files of this schema
 	sqltest.Exec(t, s, "INSERT INTO late.t VALUES (1, 1)")
 	select {
-	case <-s.Exited(): // it exits on the failed sync
+	case <-s.Exited(): // the server exits when the sync fails
 	case <-time.After(powerLimit):
 		t.Fatal("the server goes on although it cannot sync what it has written")
 	}
 	disk.Repair()
 	sqltest.Start(t, s)
-	if err := s.Shutdown(sqltest.Context(t)); err != nil { // with a checkpoint
+	if err := s.Shutdown(sqltest.Context(t)); err != nil { // a normal shutdown writes a checkpoint
 		t.Fatal(err)
 	}
 	if err := disk.Cut(nil); err != nil {

@@ -19,9 +19,9 @@ type process struct {
 	start         time.Time
 	exitRequested atomic.Bool   // this package requested the exit
 	exited        chan struct{} // closed when the process is gone and reaped
-	err           error         // the result of Wait; valid after exited
-	end           time.Time     // valid after exited
-	oomKills      uint64        // of the cgroup, before the start
+	err           error         // the result of Wait; valid once exited is closed
+	end           time.Time     // time of the exit; valid once exited is closed
+	oomKills      uint64        // the cgroup's count of OOM kills before the process started
 }
 
 // spawn starts cmd so that the kernel kills it when this process dies. The parent death signal is
@@ -99,8 +99,9 @@ func (p *process) reason() string {
 	return p.err.Error()
 }
 
-// crashReason explains an unexpected exit. A killed server logs nothing, so its error log, which begins
-// at offset, would only mislead.
+// crashReason explains an unexpected exit. The parameter offset is where this process's part of the
+// error log begins. The log is not consulted for a killed server, which writes nothing about its
+// exit, so the last lines would mislead.
 func (p *process) crashReason(errorLog string, offset int64) string {
 	var status syscall.WaitStatus
 	if exit, ok := errors.AsType[*exec.ExitError](p.err); ok {

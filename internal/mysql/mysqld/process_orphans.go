@@ -21,8 +21,8 @@ import (
 // on a failed disk may take longer; no server is started in that case.
 const orphanTimeout = 15 * time.Second
 
-// closingTimeout bounds the wait for the socket of a process that is exiting. Its command line is already
-// empty, so it is not listed as an orphan.
+// closingTimeout limits the wait for an exiting server to close its socket. Such a process is not
+// found as an orphan, because its command line is already empty.
 const closingTimeout = 3 * time.Second
 
 // ErrSocketTaken is returned if an unrelated process listens on the socket.
@@ -46,8 +46,9 @@ func (c Config) orphans() ([]int, error) {
 	return pids, nil
 }
 
-// isOurs is false for a zombie, whose command line is empty, and for the server of a node in a
-// container that has the same paths.
+// isOurs reports whether a process was started with one of this server's option files. It is false
+// for a zombie, whose command line is empty. It is also false for another node's server that uses
+// the same paths inside a container.
 func (c Config) isOurs(pid int) bool {
 	b, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "cmdline"))
 	if err != nil {
@@ -59,9 +60,9 @@ func (c Config) isOurs(pid int) bool {
 	return named && c.sharesDirWith(pid)
 }
 
-// sharesDirWith reports whether the path of the server's directory resolves to the same directory
-// for the process. A process that cannot be inspected is assumed to share it, because it must exit
-// before the data is used.
+// sharesDirWith reports whether the given process sees the same directory at c.Dir as this process
+// does. If the process cannot be inspected, the result is true. That is the safe answer, because a
+// process that shares the directory must exit before the data is used.
 func (c Config) sharesDirWith(pid int) bool {
 	dir, err := filepath.EvalSymlinks(c.Dir) // a symbolic link would resolve against our root instead of the process's
 	if err != nil {
@@ -94,8 +95,9 @@ func (c Config) killOrphans(ctx context.Context) error {
 	return nil
 }
 
-// killOrphan returns when the process has closed its files. A pidfd protects against PID reuse and
-// signals the actual exit; the command line disappears earlier, while the socket is still open.
+// killOrphan kills a process, and waits until it has closed its files. It uses a pidfd, which
+// protects against PID reuse and signals the actual exit. Polling the command line would not
+// suffice, because it disappears while the socket is still open.
 func (c Config) killOrphan(ctx context.Context, pid int) error {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if errors.Is(err, unix.ESRCH) {

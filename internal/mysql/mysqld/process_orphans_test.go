@@ -48,6 +48,6 @@ func TestServersInContainersAreNotOrphans(t *testing.T) {
 			t.Errorf("a server %s is ours: %v", x.name, got)
 		}
 		_ = end.Close()
-		_ = cmd.Wait() // read fails at the end of its input
+		_ = cmd.Wait() // the shell's read command fails at the end of its input
 	}
 }

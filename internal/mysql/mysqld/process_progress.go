@@ -18,8 +18,8 @@ type resourceUsage struct {
 	bytes uint64        // read and written
 }
 
-// progressed reports whether a process has used more resources between two samples than an idle
-// server, whose timers use less than 1% of a CPU.
+// progressed reports whether a process has done real work between two samples, that is, has used
+// more CPU time or I/O than an idle server. The timers of an idle server use less than 1% of a CPU.
 func (e resourceUsage) progressed(before resourceUsage, took time.Duration) bool {
 	return e.busy-before.busy > took/50 || e.bytes-before.bytes > 1<<20
 }
@@ -34,8 +34,8 @@ func usageOf(pid int) resourceUsage {
 	return resourceUsage{s.Busy, read + written}
 }
 
-// withProgressTimeout returns a context that is canceled when sample has shown no progress for
-// timeout.
+// withProgressTimeout returns a context that is canceled when the sampled resource usage has shown
+// no progress for the given time.
 func withProgressTimeout(ctx context.Context, timeout time.Duration, sample func() resourceUsage) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {

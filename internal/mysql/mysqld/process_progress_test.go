@@ -15,7 +15,7 @@ func TestProgressTimeoutAllowsLongRecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		const recovery = 3 * time.Hour
-		sample := func() resourceUsage { // half a processor, then only timers
+		sample := func() resourceUsage { // uses half a CPU at first, and then is idle except for timers
 			busy := min(time.Since(began), recovery)
 			return resourceUsage{busy: busy/2 + time.Since(began)/200}
 		}

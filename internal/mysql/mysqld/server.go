@@ -145,9 +145,10 @@ func (s *Server) Close() error {
 	return errors.Join(err, s.lock.Close())
 }
 
-// Initialize creates the data directory, with an empty gtid_executed. Unproved means that it will
-// be filled with another member's rows, which must then be verified. An interrupted initialization
-// is redone. If a data directory exists, Initialize returns ErrInitialized or ErrForeignData.
+// Initialize creates the data directory, with an empty gtid_executed. Set unproved if the directory
+// will be filled with another member's rows, which must then be verified. An interrupted
+// initialization is redone. If a data directory exists, Initialize returns ErrInitialized or
+// ErrForeignData.
 func (s *Server) Initialize(ctx context.Context, unproved bool) error {
 	s.work.Lock()
 	defer s.work.Unlock()
@@ -187,8 +188,8 @@ func (s *Server) runInit(ctx context.Context) error {
 	return nil
 }
 
-// launch starts a server process and makes it the current one. Offset is where
-// its part of the error log begins.
+// launch starts a server process and makes it the current process. It also returns the offset in
+// the error log at which the output of this process begins.
 func (s *Server) launch(ctx context.Context, args ...string) (p *process, offset int64, err error) {
 	if err := s.cfg.Install.CheckUnchanged(ctx); err != nil {
 		return nil, 0, err
@@ -238,8 +239,8 @@ func (s *Server) Start(ctx context.Context) error {
 	return nil
 }
 
-// run starts a server whose files are ready; work is held. Further arguments override
-// the option file.
+// run starts a server whose files are ready. The arguments override the option file. The caller
+// holds s.work.
 func (s *Server) run(ctx context.Context, args ...string) error {
 	if err := emptyDir(s.cfg.path(loadName)); err != nil {
 		return fmt.Errorf("start mysqld: %w", err)
@@ -277,10 +278,10 @@ func (s *Server) beforeStart(ctx context.Context) error {
 	return s.prepareFiles()
 }
 
-// syncData makes the writes of earlier server processes durable. InnoDB syncs only its own writes.
-// It would read a page that a killed server wrote from the page cache, find it newer than the redo
-// log, and assume that it is durable. A power failure before the kernel writes the page, which can
-// take 30 seconds, would then lose changes that a checkpoint relies on.
+// syncData makes the writes of earlier server processes durable. InnoDB syncs only its own writes,
+// so a page that a killed server wrote may exist only in the kernel's page cache, for up to 30
+// seconds. The next server would read that page, find it newer than the redo log, and assume that
+// it is durable. A power failure would then lose changes that a checkpoint relies on.
 func (s *Server) syncData(ctx context.Context) error {
 	done := make(chan error, 1) // a hung disk blocks the sync, but must not block a canceled caller
 	go func() { done <- syncTree(s.cfg.path(dataName)) }()
@@ -330,7 +331,8 @@ func (s *Server) waitReady(ctx context.Context, p *process, offset int64) error 
 // errWrongServer is returned if the server that responds does not have the required configuration.
 var errWrongServer = errors.New("the server is misconfigured")
 
-// verify checks that a newly started server has the expected server_id and is fenced.
+// verify checks that a newly started server has the expected server_id and is fenced against
+// writes.
 func (s *Server) verify(ctx context.Context) error {
 	var id uint64
 	var readOnly, semiSync, wait, replicaUpdates int

@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
-// A package upgrade replaces the program while the agent keeps running.
-func TestProgramOfAnotherSeriesIsNotStarted(t *testing.T) {
+// A package upgrade can replace mysqld with another release series while the agent keeps running.
+func TestMysqldReplacedByAnotherSeriesIsNotStarted(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "mysqld")
 	installRelease := func(release string) {
 		t.Helper()

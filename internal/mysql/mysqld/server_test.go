@@ -18,7 +18,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-func TestInitializeLeavesNoTrace(t *testing.T) {
+func TestInitializeCreatesNoGTIDsAndLocksRoot(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)
 	s, err := Open(cfg)
@@ -81,7 +81,7 @@ func TestCanceledInitializeIsRedone(t *testing.T) {
 	}
 }
 
-func TestForeignDataIsRefused(t *testing.T) {
+func TestDataNotCreatedByPhxSQLIsRefused(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)
 	data := filepath.Join(cfg.Dir, dataName)
@@ -156,7 +156,8 @@ func TestStartedServerIsFenced(t *testing.T) {
 	}
 }
 
-// The next start rolls back a commit that was waiting with no replica attached, including DDL.
+// A commit, including DDL, waits for its acknowledgement because no replica is attached. The next
+// start rolls it back.
 func TestUnacknowledgedCommitIsRolledBack(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct{ name, query, check string }{
@@ -272,7 +273,7 @@ func TestStartRestoresDroppedAgentAccount(t *testing.T) {
 	sqltest.Start(t, again)
 }
 
-func TestCrashIsNoticedAndBacksOff(t *testing.T) {
+func TestRepeatedCrashesDelayRestart(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, testConfig(t))
 	exited, pid := s.Exited(), s.PID()
@@ -293,7 +294,7 @@ func TestCrashIsNoticedAndBacksOff(t *testing.T) {
 	}
 	sqltest.Start(t, s) // there is no delay after the first crash
 	s.mu.Lock()
-	s.crashes.Count = 10 // so that the pause outlasts this test
+	s.crashes.Count = 10 // makes the restart delay longer than this test
 	s.mu.Unlock()
 	if err := syscall.Kill(s.PID(), syscall.SIGKILL); err != nil {
 		t.Fatal(err)
@@ -345,7 +346,8 @@ func TestStartRejectsSocketInUse(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.Close()
-	// A killed server closes its socket some time after its command line has vanished.
+	// A killed server closes its socket some time after its command line has vanished from /proc.
+	// Start must wait for the socket to close.
 	if l, err = net.Listen("unix", s.Socket()); err != nil {
 		t.Fatal(err)
 	}

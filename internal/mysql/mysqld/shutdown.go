@@ -7,22 +7,23 @@ import (
 )
 
 const (
-	// unfencedGrace bounds the shutdown of a server that is not known to be read-only. If commits
-	// were waiting after all, it would release them about 8 s after SIGTERM.
+	// unfencedGrace limits the shutdown of a server that is not known to be read-only. Such a
+	// server must be killed in time: about 8 s after SIGTERM, it would report any commits that
+	// still wait for an acknowledgement as successful.
 	unfencedGrace = 4 * time.Second
 	// shutdownStallTimeout is how long a read-only server may make no progress during its shutdown.
 	shutdownStallTimeout = 15 * time.Second
 )
 
-// Shutdown stops the server normally. The caller guarantees that no commit waits for an
-// acknowledgement and that none can begin: such a commit would be released as committed. A read-only
-// server may take as long as ctx allows, while it makes progress. Then it is killed, which loses
-// nothing.
+// Shutdown stops the server normally. The caller guarantees that no commit is waiting for an
+// acknowledgement, and that no commit can begin, because a shutdown reports waiting commits as
+// successful. A read-only server may continue its shutdown until it stops making progress or ctx
+// ends. It is then killed, which loses no data.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.work.Lock()
 	defer s.work.Unlock()
 	p := s.current()
-	if p == nil || s.Alters.Holding() { // a shutdown would first end the sessions that keep the ALTER from committing
+	if p == nil || s.Alters.Holding() { // a normal shutdown would end the sessions that block the held ALTER, and let it commit
 		return s.Kill()
 	}
 	ctx, cancel := s.prepareShutdown(ctx, p)
@@ -50,7 +51,7 @@ func (s *Server) prepareShutdown(ctx context.Context, p *process) (context.Conte
 	}
 	settle, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	_ = s.Batches.Settle(settle) // for an earlier release; this one completes the GTID set at the start
+	_ = s.Batches.Settle(settle) // in case of a downgrade: earlier releases do not fill GTID gaps at startup
 	s.Sessions.EndDumps(ctx)
 	return withProgressTimeout(ctx, shutdownStallTimeout, func() resourceUsage { return usageOf(p.pid) })
 }

@@ -8,7 +8,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// Only a server that cannot have waiting commits is given time to finish its shutdown.
+// Only a read-only server is given time to finish its shutdown, because it cannot have commits that
+// wait for an acknowledgement.
 func TestShutdownDependsOnReadOnlyMode(t *testing.T) {
 	s := startServer(t, testConfig(t))
 	binlog := sqltest.Row(t, s, "SHOW BINARY LOG STATUS")

@@ -17,12 +17,13 @@ type supervisor struct {
 	log      *slog.Logger
 	errorLog string // path of the server's error log
 
-	// work is held while the server is started or replaced, and during operations that need it to
-	// keep running with unchanged data. Kill does not acquire it.
+	// work is the lock that is held while the server is started or its data is replaced. Operations
+	// also hold it if they need the server to keep running with unchanged data. Kill does not
+	// acquire it.
 	work sync.Mutex
 
 	mu      sync.Mutex // guards the fields below
-	proc    *process   // the last one started; nil before the first
+	proc    *process   // the most recently started process; nil before the first start
 	ready   bool       // proc has responded
 	crashes Crashes
 	closed  bool
@@ -171,7 +172,7 @@ func (s *supervisor) Kill() error {
 func (s *supervisor) forgetCrashes() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.crashes = Crashes{} // they occurred on the previous data
+	s.crashes = Crashes{} // earlier crashes occurred on the data that was replaced
 }
 
 // forAdmin returns the operations that the packages sqladmin and account may use.

@@ -19,7 +19,7 @@ const (
 type Crashes struct {
 	Count  int
 	Retry  time.Time // Start is rejected before this time
-	Reason string    // of the last crash
+	Reason string    // cause of the last crash
 }
 
 // Wait returns the remaining restart delay.

@@ -16,8 +16,8 @@ import (
 // the master, it executes XA COMMIT for that transaction without logging it: the client sees
 // success, but no other node receives the commit.
 //
-// So before promotion, the replica is restarted with a binary log that lists its prepared
-// transactions. This takes a second or two, and is done only if there are any.
+// Before promotion, a replica that has prepared transactions is therefore restarted with a binary
+// log that lists them. This takes a second or two.
 
 // errNotQuiesced prevents the restart of a server that may still be written to.
 var errNotQuiesced = errors.New("the server is writable or replicating")
@@ -56,8 +56,8 @@ func (s *Server) AdoptPrepared(ctx context.Context) (restarted bool, err error) 
 	return true, s.stillPrepared(ctx, list)
 }
 
-// preparedFile builds the binary log. It first checks that the server is quiesced, because any
-// later write would be lost.
+// preparedFile builds a binary log file that lists the given prepared XA transactions. It first
+// checks that the server is read-only and not replicating, because any later write would be lost.
 func (s *Server) preparedFile(ctx context.Context, list []binlog.XAID) ([]byte, error) {
 	quiet, err := s.ReadOnly(ctx)
 	if err != nil {
@@ -81,8 +81,8 @@ func (s *Server) preparedFile(ctx context.Context, list []binlog.XAID) ([]byte, 
 	return binlog.PreparedFile(s.cfg.Install.Version.Release(), s.cfg.ServerID, time.Now(), executed, list)
 }
 
-// stillPrepared checks that all transactions in want are still prepared. Otherwise it kills the
-// server, whose next start is an ordinary one.
+// stillPrepared checks that all transactions in want are still prepared. If any is missing, it
+// kills the server, so that the next start resets the binary log as usual.
 func (s *Server) stillPrepared(ctx context.Context, want []binlog.XAID) error {
 	have, err := s.Prepared(ctx)
 	if err != nil {
