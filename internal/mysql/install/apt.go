@@ -25,7 +25,7 @@ var keyrings = []string{
 // own package lists, cache and (nearly empty) list of installed packages. It takes no system locks
 // and runs no system hooks.
 type apt struct {
-	dir  string // root of all its files
+	dir  string // root directory of the private apt's files
 	plat platform
 }
 
@@ -143,8 +143,8 @@ func (a *apt) pretendInstalled() string {
 	return b.String()
 }
 
-// download fetches the packages of a tree into the private cache, with their dependencies unless
-// t.skipDeps is set, and returns the file paths.
+// download fetches the packages of a tree into the private cache, and returns the file paths. It
+// includes their dependencies unless t.skipDeps is set.
 func (a *apt) download(ctx context.Context, o Options, t tree) ([]string, error) {
 	o.progress("reading the package list of Debian %s from this system's mirror", suite)
 	if err := a.run(ctx, o, "update"); err != nil {
@@ -182,7 +182,7 @@ func (a *apt) output(ctx context.Context, args ...string) (string, error) {
 func (a *apt) run(ctx context.Context, o Options, args ...string) error {
 	args = append([]string{"-c", filepath.Join(a.dir, "apt.conf"), "-q", "-o", "APT::Update::Error-Mode=any"}, args...)
 	cmd := exec.CommandContext(ctx, "apt-get", args...)
-	cmd.Dir = filepath.Join(a.dir, "cache/archives") // where "download" puts its files
+	cmd.Dir = filepath.Join(a.dir, "cache/archives") // "apt-get download" writes to the current directory
 	cmd.Env = append(os.Environ(), "LC_ALL=C", "DEBIAN_FRONTEND=noninteractive")
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr

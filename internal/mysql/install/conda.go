@@ -13,7 +13,7 @@ import (
 	"strings"
 )
 
-// condaLocks holds conda/PLATFORM/RELEASE.txt for each pinned release: the paths of all its packages
+// condaLocks holds conda/PLATFORM/RELEASE.txt for each pinned release. The file lists its packages' paths
 // in the channel, with their SHA-256 checksums.
 //
 //go:embed conda
@@ -28,12 +28,14 @@ const (
 // ErrNoMicromamba is returned if micromamba, which installs conda-forge packages, is missing.
 var ErrNoMicromamba = errors.New("micromamba, which installs MySQL from conda-forge, is not installed")
 
-// micromambaNames also covers sudo configurations that remove /usr/local/bin from PATH.
+// micromambaNames are the names under which micromamba is looked up. The absolute path is for sudo
+// configurations that remove /usr/local/bin from PATH.
 var micromambaNames = []string{"micromamba", "/usr/local/bin/micromamba"}
 
-// Pinned returns the conda-forge release that represents a series, or "" if there is none.
+// Pinned returns the conda-forge release that is downloaded for a series, or "" if the series has
+// no pinned release.
 func Pinned(series string) string {
-	locks, _ := condaLocks.ReadDir("conda/linux-64") // it is embedded
+	locks, _ := condaLocks.ReadDir("conda/linux-64") // cannot fail, because the directory is embedded
 	for _, lock := range locks {
 		if release := strings.TrimSuffix(lock.Name(), ".txt"); Series(release) == series {
 			return release
@@ -43,7 +45,8 @@ func Pinned(series string) string {
 }
 
 // FetchRelease returns conda-forge's build of a release such as "8.4.2", and downloads it if
-// necessary. Unlike Ensure, it accepts releases that are too old for a node: tests migrate from them.
+// necessary. Unlike Ensure, it accepts releases that are too old for a node, because tests use them
+// as migration sources.
 func FetchRelease(ctx context.Context, o Options, release string) (Install, error) {
 	m := manifest{Name: engineTree.name, Version: release + "-conda", Suite: condaChannel}
 	t := tree{name: m.Name, fill: func(ctx context.Context, work, root string) (manifest, error) {
@@ -60,7 +63,8 @@ func FetchRelease(ctx context.Context, o Options, release string) (Install, erro
 	return in, err
 }
 
-// createEnvironment installs a release in root, which will be renamed to final.
+// createEnvironment installs a release as a conda environment in the directory root. The caller
+// later renames that directory to the path final.
 func createEnvironment(ctx context.Context, o Options, release, work, root, final string) error {
 	program, err := findMicromamba()
 	if err != nil {
@@ -74,7 +78,7 @@ func createEnvironment(ctx context.Context, o Options, release, work, root, fina
 	if err != nil {
 		return err
 	}
-	if err := os.Remove(root); err != nil { // micromamba creates it
+	if err := os.Remove(root); err != nil { // micromamba creates the directory itself
 		return fmt.Errorf("prepare the environment: %w", err)
 	}
 	o.progress("downloading MySQL %s from %s", release, condaChannel)
@@ -115,8 +119,8 @@ func channelURL(ctx context.Context, program string) (string, error) {
 	return strings.TrimSuffix(config.Alias, "/") + "/" + condaChannel, nil
 }
 
-// condaPackages returns the arguments that select a release. Without a lock file, micromamba
-// resolves the dependencies, and verifies them against the channel's index.
+// condaPackages returns the micromamba arguments that select a release. If the release has no lock
+// file, micromamba resolves the dependencies, and verifies them against the channel's index.
 func condaPackages(channel, release, arch, work string) ([]string, error) {
 	if lock, err := condaLocks.ReadFile("conda/" + platforms[arch].conda + "/" + release + ".txt"); err == nil {
 		path, list := filepath.Join(work, "packages.txt"), []byte("@EXPLICIT\n")

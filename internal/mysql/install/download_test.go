@@ -25,7 +25,7 @@ func versionScript(release string) string {
 	return "#!/bin/sh\necho 'mysqld  Ver " + release + " for Linux'\n"
 }
 
-// tarballOf is a vendor's tarball whose server only prints its version.
+// tarballOf returns a fake vendor tarball whose mysqld only prints its version.
 func tarballOf(t *testing.T, release string) []byte {
 	t.Helper()
 	var b bytes.Buffer
@@ -86,7 +86,7 @@ func TestTarballIsVerifiedBeforeItIsKept(t *testing.T) {
 	}
 }
 
-func TestRepeatedFetchKeepsTheInstallation(t *testing.T) {
+func TestRepeatedFetchKeepsExistingInstallation(t *testing.T) {
 	o := cacheWith(t, "8.4.6")
 	before, _ := Find(t.Context(), o)
 	after, err := FetchTarball(t.Context(), o, Tarball{Reader: bytes.NewReader(tarballOf(t, "8.4.6"))})
@@ -147,7 +147,8 @@ func TestCondaPackagesArePinned(t *testing.T) {
 	}
 }
 
-// If no download is possible, the error lists the commands for the distribution.
+// If no download is possible, the error lists the installation commands for this Linux
+// distribution.
 func TestDownloadExplainsWhatToInstall(t *testing.T) {
 	defer func(names []string) { micromambaNames = names }(micromambaNames)
 	micromambaNames = nil

@@ -16,23 +16,25 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// tree describes a private tree to fetch: its name in the cache directory, the requested packages
-// (the first determines the version), and the files to remove.
+// tree describes a private tree to fetch, that is, an installation inside the cache directory. It
+// gives the tree's name, the packages to download, and the files to remove. The first package
+// determines the version.
 type tree struct {
 	name     string
 	packages []string
-	drop     []string        // paths under the root, shell patterns
+	drop     []string        // shell patterns of the paths to remove, relative to the root
 	keepBin  map[string]bool // programs of usr/bin to keep; nil keeps all
 	// skipDeps omits the dependencies of the packages. The tree then has no dynamic loader.
 	skipDeps bool
-	// only lists tar patterns for the files to unpack; nil unpacks all.
+	// only restricts unpacking to the files that match these tar patterns. If it is nil, all files
+	// are unpacked.
 	only []string
-	// fill, if set, replaces Debian's packages as the source. It writes the tree to root, and may
-	// keep temporary files in work.
+	// fill, if set, is called instead of downloading Debian's packages. It writes the tree to the
+	// directory root, and may keep temporary files in the directory work.
 	fill func(ctx context.Context, work, root string) (manifest, error)
 }
 
-// errOtherTree rejects a tree that is intact, but not the one that is wanted.
+// errOtherTree is returned for a cached tree that is intact, but does not have the wanted contents.
 var errOtherTree = errors.New("the tree has other contents")
 
 var engineTree = tree{
@@ -52,7 +54,8 @@ var engineTree = tree{
 // lockPoll is the interval at which a waiting fetch retries the lock.
 const lockPoll = 200 * time.Millisecond
 
-// fetchDebian returns Debian's engine, and downloads it if necessary.
+// fetchDebian returns the MySQL installation made from Debian's packages, and downloads it if
+// necessary.
 func fetchDebian(ctx context.Context, o Options) (Install, error) {
 	var in Install
 	_, err := fetchTree(ctx, o, engineTree, func(root string) (err error) {
@@ -64,9 +67,9 @@ func fetchDebian(ctx context.Context, o Options) (Install, error) {
 	return in, err
 }
 
-// fetchTree returns the root of a private tree, and fetches the tree if none exists. check must
-// accept the tree both before and after it is renamed into place. If several processes call it
-// concurrently, one downloads and the others wait.
+// fetchTree returns the root of a private tree, and fetches the tree if it does not exist. The
+// function check must accept the tree both before and after it is renamed into place. If several
+// processes call fetchTree concurrently, one downloads and the others wait.
 func fetchTree(ctx context.Context, o Options, t tree, check func(root string) error) (string, error) {
 	cache, err := o.cacheDir()
 	if err != nil {
@@ -101,7 +104,7 @@ func fetchTree(ctx context.Context, o Options, t tree, check func(root string) e
 // caller holds the lock for the tree's name.
 func (t tree) build(ctx context.Context, o Options, cache string, check func(root string) error) (string, error) {
 	work := filepath.Join(cache, ".tmp-"+t.name)
-	if err := os.RemoveAll(work); err != nil { // an earlier fetch was interrupted
+	if err := os.RemoveAll(work); err != nil { // remove the remains of an interrupted fetch
 		return "", fmt.Errorf("remove an unfinished fetch: %w", err)
 	}
 	root := filepath.Join(work, "root")
@@ -120,7 +123,7 @@ func (t tree) build(ctx context.Context, o Options, cache string, check func(roo
 		return "", err
 	}
 	if final := m.root(cache); check(final) == nil {
-		return final, nil // a node may be running from it
+		return final, nil // keep the existing tree, because a node may be running from it
 	}
 	return moveIntoPlace(root, m.root(cache))
 }
@@ -141,7 +144,7 @@ func (t tree) populate(ctx context.Context, o Options, work, root string) (manif
 	return t.manifest(debs), t.unpack(ctx, root, debs)
 }
 
-// moveIntoPlace moves a finished tree to its final name, replacing a broken one.
+// moveIntoPlace moves a finished tree to its final path, replacing any broken tree there.
 func moveIntoPlace(root, final string) (string, error) {
 	if err := syncTree(root); err != nil {
 		return "", err

@@ -30,8 +30,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// EnvBasedir is the environment variable that names the engine to use when the
-// configuration does not: a base directory, or a mysqld program.
+// EnvBasedir is the environment variable that selects the MySQL installation if the configuration
+// names none. Its value is a base directory or the path of mysqld.
 const EnvBasedir = "PHXSQL_ENGINE"
 
 // ErrNotFound is returned by Find when no usable engine is on this machine. Ensure may still be able
@@ -50,8 +50,8 @@ type Options struct {
 	Basedir string
 	// Series, such as "8.4", restricts the search and the download to that series.
 	Series string
-	// CacheDir holds the private trees; empty means "phxsql" in the user's
-	// cache directory.
+	// CacheDir is the directory for downloaded installations (private trees). If it is empty,
+	// "phxsql" in the user's cache directory is used.
 	CacheDir string
 	// PrivateOnly ignores programs on PATH and in the standard locations.
 	PrivateOnly bool
@@ -84,10 +84,11 @@ type Install struct {
 	Basedir string
 	// Server is the mysqld program.
 	Server string
-	// Root is the root of a private tree; empty for an installed engine.
+	// Root is the root directory of a downloaded installation (a private tree). It is empty if
+	// MySQL is installed on the system.
 	Root string
 
-	file    fileID // of Server, when its version was read
+	file    fileID // identity of the Server file when its version was read
 	profile string // the AppArmor profile that confines Server; empty if there is none
 }
 
@@ -103,8 +104,8 @@ func idOf(path string) fileID {
 	return fileID{st.Ino, st.Ctim}
 }
 
-// CheckUnchanged returns an error if the server program now belongs to another series than when it
-// was found, as after an upgrade of the system's packages.
+// CheckUnchanged returns an error if mysqld has been replaced by another release series since it
+// was found. An upgrade of the system's packages can cause this.
 func (in Install) CheckUnchanged(ctx context.Context) error {
 	if in.file == (fileID{}) || in.file == idOf(in.Server) {
 		return nil
@@ -129,8 +130,8 @@ func (in Install) String() string {
 // wraps ErrNotFound and lists the rejected candidates.
 func Find(ctx context.Context, o Options) (Install, error) { return FindPreferred(ctx, o) }
 
-// findBest returns the first usable engine with the lowest rank. It runs each candidate at most
-// once, and stops at rank 0.
+// findBest returns the first usable engine whose version has the lowest rank. It runs each
+// candidate at most once, and stops searching when it finds one of rank 0.
 func findBest(ctx context.Context, o Options, rank func(Version) int) (Install, error) {
 	paths, unlisted := o.candidates()
 	refused := []error{fmt.Errorf("find MySQL %s: %w", cmp.Or(o.Series, "8.4 or later"), ErrNotFound), unlisted}
@@ -154,8 +155,8 @@ func findBest(ctx context.Context, o Options, rank func(Version) int) (Install, 
 
 func (o Options) named() string { return cmp.Or(o.Basedir, os.Getenv(EnvBasedir)) }
 
-// candidates returns paths in order of preference. On error, it still returns the paths that it
-// could list.
+// candidates returns the paths of possible installations, in order of preference. On error, it
+// still returns the paths that it could list.
 func (o Options) candidates() ([]string, error) {
 	if named := o.named(); named != "" {
 		return []string{named}, nil
@@ -172,8 +173,9 @@ func (o Options) candidates() ([]string, error) {
 	return append(paths, roots...), err
 }
 
-// Ensure is like Find, but downloads an engine if there is none. It also refuses one that AppArmor
-// confines to the distribution's data directory, unless it was named explicitly.
+// Ensure is like Find, but downloads an engine if none is installed. It also refuses an engine that
+// AppArmor confines to the distribution's data directory, unless the user named that engine
+// explicitly.
 func Ensure(ctx context.Context, o Options) (Install, error) {
 	in, err := Find(ctx, o)
 	if errors.Is(err, ErrNotFound) {
@@ -194,7 +196,8 @@ func Ensure(ctx context.Context, o Options) (Install, error) {
 	return in, nil
 }
 
-// download uses Debian's packages where they are available, and otherwise conda-forge's.
+// download fetches an engine. It uses Debian's packages where they are available, and otherwise
+// conda-forge's.
 func download(ctx context.Context, o Options, s system) (Install, error) {
 	if o.Series != "" && NewerSeries(fmt.Sprintf("%d.%d", minMajor, minMinor), o.Series) {
 		return Install{}, fmt.Errorf("fetch MySQL %s: a node requires %d.%d or later", o.Series, minMajor, minMinor)

@@ -14,8 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// realEngine returns the engine that tests use: an installed one or a private
-// one, fetched when there is none.
+// realEngine returns the MySQL installation that tests use. It downloads one if none is found.
 func realEngine(t *testing.T) Install {
 	t.Helper()
 	testenv.NotShort(t)
@@ -73,7 +72,7 @@ func fakeServer(t *testing.T, line string) string {
 	return base
 }
 
-func TestNamedEngineIsUsedOrRefused(t *testing.T) {
+func TestExplicitEngineHasNoFallback(t *testing.T) {
 	for _, tc := range []struct{ line, want string }{
 		{"mysqld  Ver 8.4.3 for Linux on x86_64 (MySQL Community Server - GPL)", ""},
 		{"mysqld  Ver 8.4.0-1 for Linux on x86_64 (Percona Server (GPL), Release 1)", ""},
@@ -111,7 +110,7 @@ func TestEnvironmentVariableSelectsEngine(t *testing.T) {
 	}
 }
 
-func TestEmptyCacheIsNotFound(t *testing.T) {
+func TestFindWithEmptyCacheReturnsErrNotFound(t *testing.T) {
 	t.Setenv(EnvBasedir, "")
 	_, err := Find(t.Context(), Options{CacheDir: t.TempDir(), PrivateOnly: true})
 	if err == nil || !strings.Contains(err.Error(), ErrNotFound.Error()) {

@@ -11,12 +11,12 @@ import (
 type Regression struct {
 	// Dir holds the directories t, include, suite and std_data.
 	Dir string
-	// root is a private engine, whose loader and libraries the client uses.
+	// root is the private tree of an engine. The mysqltest client uses its loader and libraries.
 	root string
 }
 
-// regressionTree omits the files for debug builds, other kinds of clusters and upgrade tests, which
-// are 90% of the package.
+// regressionTree describes the download of the regression suite. It omits the files for debug
+// builds, other kinds of clusters and upgrade tests, which are 90% of the package.
 var regressionTree = tree{
 	name:     "mysql-regression",
 	packages: []string{"mysql-testsuite"},

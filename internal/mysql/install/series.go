@@ -49,7 +49,7 @@ func CheckUpgrade(from, to string) error {
 }
 
 // FindPreferred is like Find, but prefers installations of the given series, in that order. Empty
-// ones are ignored.
+// strings in the list are ignored.
 func FindPreferred(ctx context.Context, o Options, series ...string) (Install, error) {
 	series = slices.DeleteFunc(slices.Clone(series), func(s string) bool { return s == "" })
 	return findBest(ctx, o, func(v Version) int {
@@ -60,9 +60,10 @@ func FindPreferred(ctx context.Context, o Options, series ...string) (Install, e
 	})
 }
 
-// FindUpgrade returns the installation of the latest series that data of the given release can be
-// upgraded to. If all later ones would skip an LTS series, it returns one of those, for the caller
-// to refuse. Without a later series, it is like Find.
+// FindUpgrade returns the installation with the latest series to which data of the given release
+// can be upgraded. If every later installation would skip an LTS series, it still returns one of
+// them, and the caller must refuse the upgrade. If no later series is installed, it behaves like
+// Find.
 func FindUpgrade(ctx context.Context, o Options, from string) (Install, error) {
 	const last = 1 << 30 // greater than the numeric value of any series
 	return findBest(ctx, o, func(v Version) int {

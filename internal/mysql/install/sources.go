@@ -152,9 +152,9 @@ func readSources(list, parts string) []source {
 	return out
 }
 
-// pickMirror chooses the entry that serves the main Debian archive: a plain
-// release suite (no "-updates", "-security") with the component main. The
-// codename is this system's own release, empty when it is not Debian.
+// pickMirror chooses the entry that serves the main Debian archive. That entry has the component
+// "main" and a plain release suite, without "-updates" or "-security". The codename is this
+// system's Debian release, or empty on other distributions.
 func pickMirror(sources []source, codename string) (source, error) {
 	suites := []string{"stable", "oldstable", "testing", "unstable", "sid"}
 	if codename != "" {

@@ -20,13 +20,14 @@ func parseSystem(osRelease string) system {
 	return s
 }
 
-// thisSystem is empty if the distribution does not identify itself.
+// thisSystem reads /etc/os-release. The result is empty if that file cannot be read.
 func thisSystem() system {
 	b, _ := os.ReadFile("/etc/os-release")
 	return parseSystem(string(b))
 }
 
-// like reports whether the distribution is one of ids, or derived from one.
+// like reports whether the distribution has one of the given IDs, or is derived from such a
+// distribution.
 func (s system) like(ids ...string) bool {
 	return slices.ContainsFunc(strings.Fields(s["ID"]+" "+s["ID_LIKE"]), func(id string) bool { return slices.Contains(ids, id) })
 }
@@ -66,8 +67,8 @@ func (s system) micromambaHint(arch string) string {
 	return fmt.Sprintf("run these commands, then repeat this one:\n  %s\nAlternatively, %s", strings.Join(commands, "\n  "), tarballHint)
 }
 
-// libraryHint returns a hint to append to a dynamic loader error about a library that the generic
-// tarball needs. It returns "" for other errors.
+// libraryHint returns an installation hint if the output is a dynamic loader error about a library
+// that MySQL's generic tarball needs. It returns "" for other errors.
 func (s system) libraryHint(output string) string {
 	aio, numa := strings.Contains(output, "libaio.so.1: cannot open"), strings.Contains(output, "libnuma.so.1: cannot open")
 	switch {
@@ -82,9 +83,9 @@ func (s system) libraryHint(output string) string {
 		" sudo ln -s libaio.so.1t64 /usr/lib/$(uname -m)-linux-gnu/libaio.so.1)"
 }
 
-// confinement returns the AppArmor profile that a child process entered when it was executed, given
-// the contents of /proc/PID/attr/current for it and for its parent. It returns "" if the profile is
-// inherited, as in a container, or is not enforced.
+// confinement returns the AppArmor profile that a child process entered when it was executed. The
+// arguments are the contents of /proc/PID/attr/current for the child and its parent. The result is
+// "" if the profile is inherited, as in a container, or is not enforced.
 func confinement(child, parent string) string {
 	profile, enforced := strings.CutSuffix(strings.TrimRight(child, "\n\x00"), " (enforce)")
 	if !enforced || child == parent {
@@ -93,8 +94,8 @@ func confinement(child, parent string) string {
 	return profile
 }
 
-// securityLabel is empty without a security module. Unlike the list of profiles, it is readable
-// without privileges.
+// securityLabel returns the security label of a process, or "" if no security module is active.
+// Unlike the list of AppArmor profiles, the label is readable without privileges.
 func securityLabel(pid int) string {
 	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/attr/current", pid))
 	return string(b)

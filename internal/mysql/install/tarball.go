@@ -16,7 +16,8 @@ import (
 
 const (
 	tarballSuite = "tarball"
-	// maxTarball is well above the size of vendors' archives with debug symbols.
+	// maxTarball limits the size of a tarball. It is well above the size of vendors' archives with
+	// debug symbols.
 	maxTarball = 8 << 30
 )
 
@@ -24,7 +25,7 @@ const (
 // which contains bin/mysqld.
 type Tarball struct {
 	io.Reader
-	// SHA256 is the expected checksum in hexadecimal. Empty accepts any content.
+	// SHA256 is the expected checksum in hexadecimal. If it is empty, any content is accepted.
 	SHA256 string
 }
 
@@ -56,7 +57,7 @@ func OpenTarball(ctx context.Context, location, sum string) (io.ReadCloser, erro
 }
 
 // FetchTarball unpacks a tarball into the cache directory. It verifies the checksum before it
-// unpacks anything, and the series, if o specifies one, before it keeps the result.
+// unpacks anything. If o specifies a series, it keeps the result only if the series matches.
 func FetchTarball(ctx context.Context, o Options, from Tarball) (Install, error) {
 	var m manifest
 	t := tree{name: engineTree.name, fill: func(ctx context.Context, work, root string) (manifest, error) {
@@ -77,7 +78,7 @@ func FetchTarball(ctx context.Context, o Options, from Tarball) (Install, error)
 	}}
 	var in Install
 	_, err := fetchTree(ctx, o, t, func(root string) (err error) {
-		if m.Version == "" { // the content is not known before it is read
+		if m.Version == "" { // the version is unknown until the tarball has been read
 			return errOtherTree
 		}
 		in, err = o.open(ctx, root)

@@ -59,11 +59,12 @@ func EnsureTool(ctx context.Context, name string, o Options) (Tool, error) {
 func newTool(root, name string) Tool {
 	t := Tool{Root: root, Path: filepath.Join(root, "usr/bin", name)}
 	t.env = []string{
-		// The path on which sysbench finds its bundled scripts, and they find each other.
+		// LUA_PATH lets sysbench find its bundled scripts, and lets the scripts find each other.
 		"LUA_PATH=" + filepath.Join(root, "usr/share", name, "?.lua") + ";;",
 	}
 	if loader := loaderOf(root); loader != "" {
-		// Where its MySQL client library finds caching_sha2_password.
+		// The tool's MySQL client library loads the caching_sha2_password plugin from this
+		// directory.
 		t.env = append(t.env, "MARIADB_PLUGIN_DIR="+filepath.Join(filepath.Dir(loader), "libmariadb3/plugin"))
 	}
 	return t

@@ -32,16 +32,16 @@ const manifestName = "phxsql-tree.json"
 type manifest struct {
 	Name     string   `json:"name"`     // "engine" or a tool's name
 	Version  string   `json:"version"`  // the main package's version
-	Suite    string   `json:"suite"`    // where it came from
+	Suite    string   `json:"suite"`    // the Debian suite or other source of the tree
 	Packages []string `json:"packages"` // file names of everything unpacked
 }
 
 // platform holds the names that Debian and conda use for one CPU architecture.
 type platform struct {
-	debian string // dpkg's name
+	debian string // dpkg's name for the architecture
 	triple string // library directory
 	loader string // file name of the dynamic loader
-	conda  string // conda's name
+	conda  string // conda's name for the platform
 }
 
 var platforms = map[string]platform{
@@ -80,7 +80,7 @@ func treeCommand(ctx context.Context, root, path string, args []string) *exec.Cm
 	return exec.CommandContext(ctx, line[0], line[1:]...)
 }
 
-// findTrees lists the complete private trees of one name, newest name first.
+// findTrees lists the complete private trees with the given name, newest version first.
 func findTrees(cache, name string) ([]string, error) {
 	entries, err := os.ReadDir(cache)
 	if errors.Is(err, fs.ErrNotExist) {

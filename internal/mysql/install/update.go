@@ -9,9 +9,10 @@ import (
 	"strings"
 )
 
-// Update downloads the latest release from the source of the current engine, which is kept: Debian's
-// current release, or the pinned conda-forge release of the same series. isNew reports whether there
-// was one. An engine that was installed in another way is refused.
+// Update downloads the latest release from the source that provided the current engine: Debian's
+// current release, or the pinned conda-forge release of the same series. The current engine is
+// kept. isNew reports whether a newer release was available. Update fails if the engine was
+// installed in another way.
 func Update(ctx context.Context, o Options) (in Install, isNew bool, err error) {
 	old, err := Find(ctx, o)
 	if err != nil {

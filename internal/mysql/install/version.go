@@ -14,8 +14,8 @@ type Version struct {
 	Flavor string
 }
 
-// The oldest supported release. Earlier ones lack the replica terminology and the tagged GTID
-// behavior with which the binary log reset of package mysqld was verified.
+// minMajor and minMinor are the oldest supported release. The binary log reset of package mysqld
+// was verified with the "replica" terminology and with tagged GTIDs, which earlier releases lack.
 const (
 	minMajor = 8
 	minMinor = 4
@@ -31,8 +31,9 @@ func (v Version) Release() string {
 // Series is the release without its patch level, such as "9.7".
 func (v Version) Series() string { return fmt.Sprintf("%d.%d", v.Major, v.Minor) }
 
-// vendorOptions disable additions of a vendor that are unsafe in a cluster. Percona Server's
-// telemetry component creates an account with REPLICATION SLAVE, outside the replicated log.
+// vendorOptions returns the server options that disable vendor extensions that are unsafe in a
+// cluster. Percona Server's telemetry component creates an account with REPLICATION SLAVE, outside
+// the replicated log.
 func (v Version) vendorOptions() []string {
 	if v.Flavor != "Percona Server" {
 		return nil
@@ -67,7 +68,7 @@ func parseVersion(line string) (Version, error) {
 	}
 	var v Version
 	for i, field := range []*int{&v.Major, &v.Minor, &v.Patch} {
-		*field, _ = strconv.Atoi(m[i+1]) // at most four digits
+		*field, _ = strconv.Atoi(m[i+1]) // cannot fail: the pattern matches at most four digits
 	}
 	v.Flavor = "MySQL"
 	for _, flavor := range []string{"MariaDB", "Percona Server"} {
