@@ -7,9 +7,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 )
 
-// batch is a run of rows of an UPDATE event that a replica may apply in any order.
+// batch is a sequence of consecutive rows in an UPDATE event. The rows are independent, so a
+// replica may apply them in any order.
 type batch struct {
-	searched, produced map[uint32]bool // the checksums of before and after images
+	searched, produced map[uint32]bool // checksums of the before images and of the after images
 	released           map[columnValue]bool
 }
 
@@ -18,9 +19,12 @@ type columnValue struct {
 	bytes  string
 }
 
-// batches divides the rows of an UPDATE event into batches, and returns their sizes in bytes, or nil if
-// the event cannot be read. Ambiguous reports that a before image has the checksum of a different earlier
-// image. A replica cannot tell them apart if they differ only in a JSON type, such as DECIMAL and DOUBLE.
+// batches divides the rows of an UPDATE event into batches, and returns their sizes in bytes. It
+// returns nil if the event cannot be read.
+//
+// The result ambiguous is true if a before image has the same checksum as a different, earlier
+// image. A replica cannot tell two such images apart if they differ only in a JSON type, such as
+// DECIMAL and DOUBLE.
 func (n *netChange) batches(kind binlog.Type, body []byte) (sizes []int, ambiguous bool) {
 	b := batch{map[uint32]bool{}, map[uint32]bool{}, map[columnValue]bool{}}
 	images, results := map[uint32]string{}, map[uint32]string{}
@@ -54,10 +58,10 @@ func (n *netChange) batches(kind binlog.Type, body []byte) (sizes []int, ambiguo
 	return sizes, ambiguous
 }
 
-// conflicts reports whether a row must be applied after the rows of the batch. A replica updates a
-// row again if its result equals another before image; in MySQL 9.7.4, TEXT and JSON values of the
-// same length count as equal if their checksums match. In addition, a value that an earlier row has
-// released may be part of a unique key.
+// conflicts reports whether a row must be applied after the rows of the batch. There are two
+// reasons. First, a replica updates a row twice if the updated row equals another before image. In
+// MySQL 9.7.4, TEXT and JSON values count as equal if their lengths and checksums match. Second,
+// the row may take over a unique key value that an earlier row has given up.
 func (b *batch) conflicts(c *RawChange, before, after uint32) bool {
 	if b.searched[after] || b.produced[before] {
 		return true
@@ -92,9 +96,10 @@ func (c *RawChange) completeAfter() {
 	}
 }
 
-// checksum imitates the CRC-32 by which a replica looks up a row (Hash_slave_rows in the MySQL source):
-// that of the NULL flags, followed by the values without their lengths, and with JSON as text. It is not
-// the same number, but rows whose values have the same lengths collide in the same way.
+// checksum imitates the CRC-32 by which a replica looks up a row (Hash_slave_rows in the MySQL
+// source). It covers the NULL flags and then the values, without their lengths and with JSON as
+// text. The result differs from MySQL's number, but has the same collisions among rows whose values
+// have the same lengths.
 func (t *Table) checksum(m Image) uint32 {
 	var b []byte
 	for i, cell := range m {

@@ -10,52 +10,56 @@ import (
 )
 
 const (
-	// maxTracked limits each of the two generations of a rowHistory, in bytes. At the limit the older
-	// one is dropped. A replica stops if it needed a correction for one of those rows.
+	// maxTracked limits the size in bytes of each of the two maps in a rowHistory. When the recent
+	// map reaches the limit, the older map is dropped. If a dropped row later needs a correction,
+	// the replica stops with an error.
 	maxTracked = 16 << 20
 	// trackedOverhead is the memory that a rowHistory needs for a row in addition to its key.
 	trackedOverhead = 64
 )
 
-// cascadeRewriter corrects a stream of events. Since 9.6, MySQL logs the changes that foreign keys make,
-// and replicas do not repeat them. In three cases, replicas reject what MySQL 9.7 logs:
+// cascadeRewriter corrects the foreign key cascades in a stream of events. Since 9.6, MySQL logs
+// the row changes that cascades make, and replicas do not repeat the cascades. In three cases,
+// replicas reject what MySQL 9.7 logs:
 //
-//   - A trigger changes a row, and then the key of the row's parent changes. Both changes of the row
-//     precede that of the parent, in an event that checks foreign keys. The rewriter disables the checks,
-//     which the source has made, in all statements on several tables.
+//   - A trigger changes a child row, and then the key of its parent changes. Both changes of the child
+//     are logged before the parent's change, in an event that checks foreign keys. The rewriter disables
+//     the checks in all statements on several tables; the source has already made them.
 //   - The BEFORE DELETE trigger of a row deletes its parent, or rows refer to each other in a cycle. The
-//     row's deletion is logged twice. The rewriter omits the second one.
+//     row's deletion is logged twice. The rewriter omits the second deletion.
 //   - The BEFORE UPDATE trigger of a row changes the key of its parent. The update is logged with images
-//     that were read before the cascade, but InnoDB has written only the columns in which they differ.
-//     The rewriter removes the others from the after image. A minimal before image does not show them,
-//     so its event keeps the foreign key checks, and stops the replica rather than restore the old key.
+//     that were read before the cascade, but InnoDB has written only the columns in which the images
+//     differ. The rewriter removes the unchanged columns from the after image. With a minimal before
+//     image it cannot identify them, so the event keeps its foreign key checks. The replica then stops
+//     instead of restoring the old key.
 //
-// The last two need a primary key: without one, the second image could be that of a duplicate row.
+// The last two corrections need a primary key. Without a key, the second image could belong to a
+// duplicate row.
 type cascadeRewriter struct {
 	out     func([]byte) error
 	changed bool // an event has been changed
 
 	split      binlog.Splitter
-	header     binlog.Header // of the current event
-	buffered   bool          // the current event is gathered in event
+	header     binlog.Header // header of the current event
+	buffered   bool          // the current event is being buffered in the event field
 	event      binlog.Event
-	events     int  // examined so far
+	events     int  // number of row events examined so far
 	mayBeStale bool // the current event may restore a value that a cascade has replaced
 
 	// The current statement.
 	tables  []mappedTable
 	history rowHistory
-	held    binlog.Event // its last row event, which must carry the end flag if all later rows are omitted
+	held    binlog.Event // the latest row event, held back in case it must carry the end flag
 }
 
 // mappedTable is a table map that is parsed on demand.
 type mappedTable struct {
 	id    uint64
-	body  []byte // nil once it is parsed
-	table *Table // nil without a primary key
+	body  []byte // the unparsed table map; nil once it is parsed
+	table *Table // nil if the table has no primary key
 }
 
-// write corrects the next part of the stream, which may end anywhere.
+// write corrects the next chunk of the stream. A chunk may end in the middle of an event.
 func (m *cascadeRewriter) write(b []byte) error { return m.split.Split(b, m.head, m.body) }
 
 func (m *cascadeRewriter) head(h binlog.Header, head []byte) error {
@@ -70,7 +74,7 @@ func (m *cascadeRewriter) head(h binlog.Header, head []byte) error {
 		m.event = append(slices.Grow(m.event[:0], int(h.Size)), head...)
 		return nil
 	}
-	if m.history = (rowHistory{}); !h.Type.IsRows() { // the event may insert a deleted row again
+	if m.history = (rowHistory{}); !h.Type.IsRows() { // clear the history: this unexamined event may reinsert a deleted row
 		m.tables = m.tables[:0]
 		if cap(m.event) > 1<<20 {
 			m.event = nil
@@ -103,7 +107,7 @@ func (m *cascadeRewriter) body(b []byte) error {
 
 func (m *cascadeRewriter) rows(r rowsHead, body []byte) error {
 	plain := m.header.Type != binlog.DeleteRows && len(m.tables) < 2 && m.history.size == 0
-	if plain || r.flags&rowsCascades == 0 || !binlog.Verify(m.event) { // the replica reports any damage
+	if plain || r.flags&rowsCascades == 0 || !binlog.Verify(m.event) { // pass a corrupt event on for the replica to report
 		m.history = rowHistory{}
 		if err := m.release(); err != nil {
 			return err
@@ -146,7 +150,7 @@ func (m *cascadeRewriter) rows(r rowsHead, body []byte) error {
 	return m.release()
 }
 
-// release writes the held event.
+// release writes the row event that was held back, if any.
 func (m *cascadeRewriter) release() error {
 	held := m.held
 	if m.held = nil; held == nil {
@@ -155,7 +159,8 @@ func (m *cascadeRewriter) release() error {
 	return m.out(held)
 }
 
-// keyedTable returns a table of the statement, or nil if it has no known primary key.
+// keyedTable returns the table with the given ID in the current statement, or nil if that table has
+// no known primary key.
 func (m *cascadeRewriter) keyedTable(id uint64) *Table {
 	i := slices.IndexFunc(m.tables, func(t mappedTable) bool { return t.id == id })
 	if i < 0 {
@@ -171,8 +176,8 @@ func (m *cascadeRewriter) keyedTable(id uint64) *Table {
 	return mapped.table
 }
 
-// correct records the rows of the current event. If any needs a correction, it returns the bodies of
-// the events that replace it, which may be none.
+// correct records the rows of the current event in the history. If a row needs a correction, it
+// returns the bodies of the replacement events. The list is empty if all rows are omitted.
 func (m *cascadeRewriter) correct(r rowsHead, body []byte) (bodies [][]byte, corrected bool) {
 	kind := m.header.Type
 	if m.history.size == 0 && (kind == binlog.WriteRows || isUpdate(kind) && r.flags&rowsEnd != 0) {
@@ -182,7 +187,7 @@ func (m *cascadeRewriter) correct(r rowsHead, body []byte) (bodies [][]byte, cor
 	if t == nil {
 		return nil, false
 	}
-	open := false // further rows can be appended to the last body
+	open := false // whether more rows can be appended to the last body
 	err := parseRows(kind, body, map[uint64]*Table{r.table: t}, func(c *RawChange) error {
 		switch was := m.history.record(c, m.events); {
 		case was.deleted && c.After == nil:
@@ -203,8 +208,8 @@ func (m *cascadeRewriter) correct(r rowsHead, body []byte) (bodies [][]byte, cor
 	return bodies, corrected && err == nil
 }
 
-// changedColumns returns the body of an event that updates one row, and sets only its key and the
-// columns in which its images differ.
+// changedColumns returns the body of an UPDATE event for one row. Its after image contains only the
+// primary key and the columns that differ from the before image.
 func changedColumns(kind binlog.Type, prefix []byte, c *RawChange) []byte {
 	t, after := c.Table, slices.Clone(c.After)
 	var diffs []byte
@@ -215,7 +220,7 @@ func changedColumns(kind binlog.Type, prefix []byte, c *RawChange) []byte {
 			documents++
 		}
 		if after[i].State == Diff {
-			after[i].State = Present // it is encoded like a value
+			after[i].State = Present // a JSON diff is encoded like a value
 		} else if after[i].Equal(c.Before[i]) && !slices.Contains(t.key, i) {
 			after[i] = Cell{}
 		}
@@ -231,18 +236,19 @@ func changedColumns(kind binlog.Type, prefix []byte, c *RawChange) []byte {
 // rowHistory remembers the rows that a statement has deleted or updated most recently.
 type rowHistory struct {
 	recent, older map[string]rowState // by table ID and primary key
-	size          int                 // of recent, in bytes
+	size          int                 // memory used by the recent map, in bytes
 }
 
 type rowState struct {
 	deleted bool
 	event   int    // the number of the event that has updated the row
-	hash    uint64 // of the after image
+	hash    uint64 // hash of the row's after image
 }
 
 var rowSeed = maphash.MakeSeed()
 
-// record adds a change, and returns the previous state of its row, which is zero if it is not known.
+// record adds a row change to the history. It returns the row's previous state, or the zero value
+// if the row is not in the history.
 func (h *rowHistory) record(c *RawChange, event int) rowState {
 	t := c.Table
 	if c.Before == nil {
@@ -284,8 +290,9 @@ func (h *rowHistory) put(key string, s rowState) {
 	h.size += len(key) + trackedOverhead
 }
 
-// rowKey identifies a row, and takes the columns that m omits from unchanged. It reports false if a
-// part of the primary key is in neither.
+// rowKey returns a string that identifies a row by table ID and primary key. Key columns that the
+// first image omits are taken from the second image. It reports false if a key column is missing
+// from both.
 func (t *Table) rowKey(m, unchanged Image) (string, bool) {
 	key := binary.AppendUvarint(make([]byte, 0, 64), t.id)
 	for _, i := range t.key {
@@ -306,7 +313,7 @@ func (col *Column) keyable() bool {
 	return col.kind != typeBlob && col.kind != typeJSON && col.kind != typeGeometry && col.kind != typeVector
 }
 
-// hasKeyable reports whether an image contains all keyable columns.
+// hasKeyable reports whether an image contains every column whose type is allowed in a foreign key.
 func (t *Table) hasKeyable(m Image) bool {
 	for i, cell := range m {
 		if cell.State == Absent && t.Columns[i].keyable() {
@@ -316,7 +323,7 @@ func (t *Table) hasKeyable(m Image) bool {
 	return true
 }
 
-// hashKeyable hashes the keyable columns of an image.
+// hashKeyable hashes those columns of an image whose types are allowed in a foreign key.
 func (t *Table) hashKeyable(m Image) uint64 {
 	var h maphash.Hash
 	h.SetSeed(rowSeed)

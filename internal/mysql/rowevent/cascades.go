@@ -24,14 +24,14 @@ func rewriteStatements(events []byte) ([]byte, bool) {
 	}
 	rewritten := make([]byte, 0, len(events))
 	m := cascadeRewriter{out: func(b []byte) error { rewritten = append(rewritten, b...); return nil }}
-	err := m.write(events) // the replica reports any damage
+	err := m.write(events) // after an error, the events stay unchanged for the replica to report
 	return rewritten, err == nil && m.changed && m.held == nil && !m.split.Inside()
 }
 
-// mayNeedRewrite reports whether a statement logs its cascades and either changes several tables or
-// deletes rows. It is called for every transaction.
+// mayNeedRewrite reports whether any statement has its cascades logged, and either changes several
+// tables or deletes rows. It is a quick filter that runs for every transaction.
 func mayNeedRewrite(events []byte) bool {
-	first := uint64(0) // the table of the statement's first rows
+	first := uint64(0) // table ID of the current statement's first row event
 	for event, err := range binlog.Events(events) {
 		if err != nil {
 			return false
@@ -60,7 +60,8 @@ type rowsHead struct {
 
 const rowsHeadEnd = binlog.HeaderSize + 8
 
-// readRowsHead reports false for an event of another type, or one that is truncated.
+// readRowsHead parses the table ID and flags of a row event. It reports false if the event is
+// truncated or is not a row event.
 func readRowsHead(event binlog.Event) (rowsHead, bool) {
 	if event.Type().IsRows() {
 		c := wire.Cursor{Rest: event[binlog.HeaderSize:]}

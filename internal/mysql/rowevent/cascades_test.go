@@ -35,7 +35,7 @@ func cascades(t testing.TB) (list [][]byte) {
 	return list
 }
 
-// changes writes each row of a transaction with the flags of its event.
+// changes is a Handler that records each row change as text, with the flags of its event.
 type changes struct {
 	strings.Builder
 	flags uint16
@@ -139,15 +139,15 @@ func TestUnloggedCascadesAreNotRewritten(t *testing.T) {
 	}
 }
 
-// FuzzMendCascades checks that no input causes a panic or an endless loop.
-func FuzzMendCascades(f *testing.F) {
+// FuzzRewriteCascades checks that no input causes a panic or an endless loop.
+func FuzzRewriteCascades(f *testing.F) {
 	for _, b := range cascades(f) {
 		f.Add(b)
 	}
 	f.Fuzz(func(_ *testing.T, b []byte) { RewriteCascades(resealed(b)) })
 }
 
-// resealed returns the leading whole events with correct checksums.
+// resealed returns the complete events at the start of b, with their checksums recomputed.
 func resealed(b []byte) (events []byte) {
 	for event := range binlog.LeadingEvents(b) {
 		events = binlog.AppendEvent(events, event.Header(), event.Body(), 0)
@@ -155,7 +155,7 @@ func resealed(b []byte) (events []byte) {
 	return events
 }
 
-func TestDeleteMarkerAtEveryBoundary(t *testing.T) {
+func TestDeleteMarkerHandlesAnyChunkBoundary(t *testing.T) {
 	stream := func(flags ...byte) (b []byte) {
 		for _, f := range flags {
 			b = binlog.AppendEvent(b, binlog.Header{Type: binlog.DeleteRows}, []byte{6: f, 20: 1}, 0)

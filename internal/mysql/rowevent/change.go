@@ -18,13 +18,14 @@ type Row []Value
 type Change struct {
 	Schema, Table string
 	Before, After Row
-	// Whole and Named are those of RawChange and Table.
+	// Whole reports whether the images contain all columns. Named reports whether the column names
+	// were logged.
 	Whole, Named bool
 	// Key names the primary key columns, if they are known.
 	Key []string
 }
 
-// Format converts the values to text. The result does not refer to the images.
+// Format converts the values to text. The result shares no memory with the row images.
 func (c *RawChange) Format() Change {
 	t := c.Table
 	out := Change{Schema: t.Schema, Table: t.Name, Before: t.format(c.Before), After: t.format(c.After), Whole: c.Whole, Named: t.Named}

@@ -22,8 +22,9 @@ var (
 // Charsets maps collation IDs to the names of their character sets.
 type Charsets map[uint16]string
 
-// Convert encodes a logged cell of column old for col, which is a result of NewColumn. It never
-// rounds or truncates. An error is phrased to follow the column's name.
+// Convert re-encodes a cell that was logged for an old column definition, so that it fits the new
+// definition col. The new definition must come from NewColumn. Convert never rounds or truncates.
+// Error messages are written to follow the column's name, as in "no longer permits NULL".
 func (col *Column) Convert(old *Column, cell Cell, sets Charsets) (Cell, error) {
 	var err error
 	same := col.kind == old.kind && col.meta == old.meta
@@ -94,14 +95,15 @@ func (col *Column) encodeDecimal(text string) ([]byte, error) {
 	return b, nil
 }
 
-// convertMembers renumbers an ENUM or SET value.
+// convertMembers converts an ENUM or SET value from the old column's member numbers to this
+// column's member numbers.
 func (col *Column) convertMembers(old *Column, v uint64) ([]byte, error) {
 	var out uint64
 	for i, member := range old.members {
 		if col.kind == typeEnum && v != uint64(i+1) || col.kind == typeSet && v>>i&1 == 0 {
 			continue
 		}
-		at := i // a list can have duplicates
+		at := i // prefer the same position, because member names can repeat
 		if i >= len(col.members) || col.members[i] != member {
 			at = slices.Index(col.members, member)
 		}
@@ -117,7 +119,8 @@ func (col *Column) convertMembers(old *Column, v uint64) ([]byte, error) {
 	return binary.LittleEndian.AppendUint64(nil, out)[:col.meta], nil
 }
 
-// convertString accepts a string that has the same bytes in both character sets and fits.
+// convertString converts a string value of the old column. It fails unless the string has the same
+// bytes in both character sets and fits into the new column.
 func (col *Column) convertString(old *Column, b []byte, from, to string) ([]byte, error) {
 	extendsASCII := func(set string) bool { return set == "ascii" || set == "latin1" || strings.HasPrefix(set, "utf8") }
 	sameBytes := from == to || from == "utf8mb3" && to == "utf8mb4" || extendsASCII(from) && extendsASCII(to) && charset.IsASCII(b)
@@ -130,7 +133,7 @@ func (col *Column) convertString(old *Column, b []byte, from, to string) ([]byte
 		return b, nil
 	}
 	b = old.padded(b)
-	characters := len(b) // an upper bound
+	characters := len(b) // an upper bound on the number of characters
 	if charset.IsUTF8(col.collation) {
 		characters = utf8.RuneCount(b)
 	}

@@ -12,10 +12,11 @@ import (
 )
 
 const (
-	// maxEvent limits the events that are buffered for decoding. The server splits row events at
-	// binlog_row_event_max_size, so only a very large row exceeds it.
+	// maxEvent limits the size of an event that is buffered for decoding. The server splits row
+	// events at binlog_row_event_max_size, so only a very large row exceeds this limit.
 	maxEvent = 64 << 20
-	// MaxAnnotation limits the text of a Rows_query event. Longer ones are ignored.
+	// MaxAnnotation limits the length of the text in a Rows_query event. Events with longer texts
+	// are ignored.
 	MaxAnnotation = 1 << 20
 )
 
@@ -36,13 +37,13 @@ type Handler interface {
 	Row(c *RawChange) error
 }
 
-// Decoder decodes consecutive transactions, written in chunks of any size. It buffers one event at
-// a time, also within a compressed transaction.
+// Decoder decodes consecutive transactions, written in chunks of any size. It buffers only one
+// event at a time, even within a compressed transaction.
 type Decoder struct {
 	h        Handler
 	split    binlog.Splitter
 	checksum int           // size of each event's checksum; 0 within a transaction payload
-	header   binlog.Header // of the current event
+	header   binlog.Header // header of the current event
 	event    []byte
 	tables   map[uint64]*Table
 	skip     bool // the rest of the transaction is not wanted
@@ -132,7 +133,7 @@ func buffered(h binlog.Header) bool {
 	return false
 }
 
-// decode reports the current event, which is complete.
+// decode decodes the body of a complete event, and passes its content to the handler.
 func (d *Decoder) decode(body []byte) error {
 	switch d.header.Type {
 	case binlog.GTID, binlog.GTIDTagged:
@@ -166,14 +167,14 @@ func (d *Decoder) statement(body []byte) error {
 		return fmt.Errorf("read statement: %w", binlog.ErrTruncated)
 	}
 	text := string(b)
-	if text == "BEGIN" || text == "COMMIT" || strings.HasPrefix(text, "SAVEPOINT ") { // changes rolled back to a savepoint are not in the log
+	if text == "BEGIN" || text == "COMMIT" || strings.HasPrefix(text, "SAVEPOINT ") { // savepoints need no handling: rolled-back changes are not logged
 		return nil
 	}
 	return d.h.Statement(string(schema), text)
 }
 
-// prepare reports an XA_PREPARE event as the statement that SHOW BINLOG EVENTS displays for it.
-// binlog.PreparedFile documents the layout.
+// prepare passes an XA_PREPARE event to the handler, as the statement that SHOW BINLOG EVENTS
+// displays for the event. binlog.PreparedFile documents the layout.
 func (d *Decoder) prepare(body []byte) error {
 	c := wire.Cursor{Rest: body}
 	onePhase, format, global, branch := c.U8(), c.U32(), c.U32(), c.U32()

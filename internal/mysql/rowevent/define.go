@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// dataTypes maps the data types of information_schema to table map types and, where it is
-// constant, to their metadata.
+// dataTypes maps each data type name in information_schema to its type code in a table map. It also
+// gives the type's metadata byte, if that is constant.
 var dataTypes = map[string]struct{ kind, meta byte }{
 	"tinyint": {typeTiny, 0}, "smallint": {typeShort, 0}, "mediumint": {typeInt24, 0}, "int": {typeLong, 0}, "bigint": {typeLongLong, 0},
 	"float": {typeFloat, 4}, "double": {typeDouble, 8}, "decimal": {typeDecimal, 0}, "bit": {typeBit, 0},
@@ -25,8 +25,8 @@ var dataTypes = map[string]struct{ kind, meta byte }{
 	"geomcollection": {typeGeometry, 4}, "multipoint": {typeGeometry, 4}, "multilinestring": {typeGeometry, 4}, "multipolygon": {typeGeometry, 4},
 }
 
-// NewColumn describes a column of an existing table as a table map would. Members are those of an
-// ENUM or SET column, in its character set.
+// NewColumn describes a column of an existing table as a table map would. For an ENUM or SET
+// column, members lists the permitted values, in the column's character set.
 func NewColumn(c table.Storage, members []string) (Column, error) {
 	t, ok := dataTypes[c.DataType]
 	if !ok {
@@ -60,7 +60,8 @@ func NewColumn(c table.Storage, members []string) (Column, error) {
 // Members returns the members of an ENUM or SET column, in its character set.
 func (col *Column) Members() []string { return col.members }
 
-// RowValue returns a cell in the form of a table.Row, so that it can be compared with a stored value.
+// RowValue converts a cell to the encoding that table.Row uses, so that it can be compared with a
+// value read from the table.
 func (col *Column) RowValue(cell Cell) []byte {
 	b := cell.Bytes
 	switch {

@@ -11,24 +11,28 @@ import (
 // rowsFlagsAt is the offset of the low byte of the flags in a row event.
 const rowsFlagsAt = rowsHeadEnd - 2
 
-// DeleteMarker prevents a replica from cascading deletions that the source did not cascade.
+// DeleteMarker sets the flag that disables foreign keys in certain row events. This prevents a
+// replica from cascading deletions that the source did not cascade.
 //
-// In MySQL 9.7, a REPLACE that keeps the referenced key does not change the child rows, but is logged as
-// a deletion and an insertion. A replica would cascade that deletion. REPLACE and DELETE IGNORE can also
-// leave rows without a parent, which a replica would reject. If the source logs its cascades, the marker
-// therefore disables foreign keys for each deletion, and for later insertions of the same statement.
+// In MySQL 9.7, a REPLACE that keeps the referenced key does not change the child rows, but is
+// logged as a deletion and an insertion. A replica would cascade that deletion. REPLACE and DELETE
+// IGNORE can also leave rows without a parent, which a replica would reject. If the source logs its
+// cascades, DeleteMarker therefore marks each deletion, and the later insertions of the same
+// statement.
 //
-// It reads a stream of events in constant memory. The zero value is at the start of an event.
+// It reads a stream of events in constant memory. The zero value expects the start of an event.
 type DeleteMarker struct {
 	header [binlog.HeaderSize]byte
 	at     int // offset in the current event
-	// The checksums since the flags, before and after marking; equal unless the event is marked. A CRC
-	// is linear, so their difference corrects the event's checksum, and a damaged event stays invalid.
+	// logged and marked are running checksums of the original and the marked event, starting at the
+	// flags. They are equal unless the event is marked. A CRC is linear, so their XOR corrects the
+	// event's checksum, and a corrupt event stays invalid.
 	logged, marked uint32
 	deleted        bool // the current statement has deleted rows
 }
 
-// Mark returns the next part of the stream, as a copy if it has changed. Parts may end anywhere.
+// Mark processes the next chunk of the stream, which may end in the middle of an event. It returns
+// the chunk itself, or a modified copy.
 func (m *DeleteMarker) Mark(part []byte) (out []byte, changed bool) {
 	out = part
 	for i := 0; i < len(part); {
@@ -49,7 +53,8 @@ func (m *DeleteMarker) Mark(part []byte) (out []byte, changed bool) {
 
 func (m *DeleteMarker) size() int { return int(binary.LittleEndian.Uint32(m.header[9:])) }
 
-// next consumes n bytes of the current event, and returns the bits to invert in the first one.
+// next consumes a prefix of b that belongs to the current event. It returns the length of the
+// prefix, and the bits to invert in its first byte.
 func (m *DeleteMarker) next(b []byte) (n int, flip byte) {
 	checksumAt := m.size() - binlog.ChecksumSize
 	kind := binlog.Type(m.header[4])

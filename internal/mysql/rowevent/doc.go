@@ -1,6 +1,6 @@
-// Package rowevent decodes and encodes the row events of the MySQL binary log, converts logged values
-// for altered columns, and rewrites foreign key cascades and changes of tables without a key for
-// replicas.
+// Package rowevent decodes and encodes the row events of the MySQL binary log. It converts logged
+// values for columns that have been altered since. For replicas, it rewrites foreign key cascades,
+// and changes to tables without a key.
 //
 // It decodes table maps and rows of every column type, as written with binlog_row_metadata=FULL.
 // Missing metadata is not guessed: columns are then named @1, @2 and so on, and a row image reports

@@ -16,10 +16,10 @@ const encodedTableID = "\x01\x00\x00\x00\x00\x00"
 // them fires no triggers and ignores foreign keys.
 type Encoder struct {
 	table   *Table
-	header  binlog.Header // of the open row event
+	header  binlog.Header // header of the row event being built
 	events  []byte        // completed events
-	columns []byte        // column bitmaps of the open row event
-	body    []byte        // of the open row event
+	columns []byte        // column bitmaps of the row event being built
+	body    []byte        // body of the row event being built
 	scratch []byte
 }
 
@@ -34,8 +34,9 @@ func NewEncoder(t *Table, annotation string, serverID uint32, now time.Time) *En
 	return e
 }
 
-// Add appends a row change. Before identifies the row and is nil for an insert; after holds the
-// columns to set and is nil for a delete. Consecutive changes of the same shape share an event.
+// Add appends a row change. The before image identifies the row, and is nil for an insert. The
+// after image holds the columns to set, and is nil for a delete. Consecutive changes share an event
+// if they have the same kind and the same columns.
 func (e *Encoder) Add(before, after Image) {
 	kind := binlog.UpdateRows
 	if before == nil {
@@ -64,7 +65,7 @@ func (e *Encoder) Finish() []byte {
 	return binlog.AppendEvent(e.events, e.header, e.body, 0)
 }
 
-// appendBit appends bit n of a bitmap that ends b.
+// appendBit appends bit number n to the bitmap at the end of b, which must already have n bits.
 func appendBit(b []byte, n int, set bool) []byte {
 	if n%8 == 0 {
 		b = append(b, 0)

@@ -8,24 +8,26 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 )
 
-// crcResidue is the CRC32 of any bytes that end with their own CRC32.
+// crcResidue is the CRC32 of any byte string whose last four bytes are the CRC32 of the preceding
+// bytes.
 const crcResidue = 0x2144df1c
 
-// expander replaces each transaction payload in a stream of events by the events that it contains,
-// in constant memory. Those pass through a DeleteMarker, which cannot look into a payload.
+// expander replaces each transaction payload (a compressed transaction) in a stream of events with
+// the events that it contains, in constant memory. It passes these inner events through a
+// DeleteMarker, which cannot process them while they are compressed.
 //
-// The checksum of the last event is withheld until that of the payload is verified, so a replica
-// never commits a damaged transaction.
+// The checksum of the last inner event is withheld until the payload's checksum is verified, so a
+// replica never commits a corrupt transaction.
 type expander struct {
 	out       func([]byte) error
 	split     binlog.Splitter
 	inPayload bool
-	sum       uint32 // of the payload so far
+	sum       uint32 // running checksum of the payload event
 
 	payload  payloadStream
 	inner    binlog.Splitter
-	innerSum uint32 // of the current inner event so far
-	begun    bool   // an inner event lacks its checksum
+	innerSum uint32 // running checksum of the current inner event
+	begun    bool   // an inner event has been started, and its checksum is not yet written
 	marker   DeleteMarker
 }
 

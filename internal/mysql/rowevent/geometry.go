@@ -8,14 +8,15 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// GeometryFinder finds the tables in which a replica might search a SPATIAL index: those that have a
-// geometry column and no known primary key, and in which a transaction updates or deletes rows.
+// GeometryFinder finds the tables in which a replica might search a SPATIAL index to apply a
+// transaction. Such a table has a geometry column and no known primary key, and the transaction
+// updates or deletes its rows.
 type GeometryFinder struct {
 	expander expander
 	split    binlog.Splitter
 	kind     binlog.Type
 	want     int    // bytes of the current event's body that are needed
-	body     []byte // those read so far
+	body     []byte // the bytes of the body that have been read so far
 
 	mapped map[uint64]*Table
 	found  []*Table
@@ -28,10 +29,11 @@ func NewGeometryFinder() *GeometryFinder {
 	return f
 }
 
-// Write reads the next part of a transaction, which may end anywhere.
+// Write reads the next chunk of a transaction. A chunk may end in the middle of an event.
 func (f *GeometryFinder) Write(b []byte) (int, error) { return len(b), f.expander.write(b) }
 
-// End returns the tables of the transaction, each once, and begins the next one.
+// End returns the tables found in the current transaction, without duplicates, and resets the
+// finder for the next transaction.
 func (f *GeometryFinder) End() []*Table {
 	found := f.found
 	f.found = nil
@@ -63,7 +65,7 @@ func (f *GeometryFinder) read(b []byte) error {
 	id := TableID(f.body)
 	if f.kind == binlog.TableMap {
 		if delete(f.mapped, id); hasGeometry(f.body) {
-			if t, err := parseTable(f.body); err == nil && t.key == nil { // the replica reports any damage
+			if t, err := parseTable(f.body); err == nil && t.key == nil { // ignore a corrupt table map; the replica reports it
 				f.mapped[id] = t
 			}
 		}
@@ -73,7 +75,8 @@ func (f *GeometryFinder) read(b []byte) error {
 	return nil
 }
 
-// hasGeometry looks at the column types of a table map, without the allocations of parseTable.
+// hasGeometry reports whether a table map has a geometry column. It avoids the allocations of
+// parseTable.
 func hasGeometry(body []byte) bool {
 	c := wire.Cursor{Rest: body}
 	readTableID(&c)

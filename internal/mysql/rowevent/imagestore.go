@@ -1,7 +1,7 @@
 package rowevent
 
 const (
-	// storeBlock is the size of the allocations of an imageStore, in bytes.
+	// storeBlock is the size in bytes of the blocks that an imageStore allocates.
 	storeBlock = 256 << 10
 	// imageOverhead is the memory that a netChange needs for an image in addition to its bytes.
 	imageOverhead = 40
@@ -9,9 +9,9 @@ const (
 
 // imageStore holds many row images without an allocation or a pointer for each.
 type imageStore struct {
-	blocks [][]byte // those after the first used ones are spare
+	blocks [][]byte // blocks[:used] hold images; the rest are kept for reuse
 	used   int
-	size   int // of the images, with their overhead
+	size   int // memory used by the images, including overhead
 }
 
 // imageRef locates an image in an imageStore.
@@ -22,7 +22,7 @@ func (s *imageStore) add(image []byte) imageRef {
 		if s.used == len(s.blocks) {
 			s.blocks = append(s.blocks, make([]byte, 0, max(storeBlock, len(image))))
 		}
-		if s.used > 0 { // the rest of a block stays unused
+		if s.used > 0 { // count the unused remainder of the previous block
 			s.size += cap(s.blocks[s.used-1]) - len(s.blocks[s.used-1])
 		}
 		s.blocks[s.used] = s.blocks[s.used][:0]

@@ -29,17 +29,17 @@ const (
 	jsonOpaque      = 0x0f
 )
 
-// maxJSONDepth is the server's own limit.
+// maxJSONDepth is MySQL's limit on the nesting depth of a JSON document.
 const maxJSONDepth = 100
 
 // jsonText formats a binary JSON document as text. If the document is malformed, bad is set and
 // output stops.
 type jsonText struct {
 	out    strings.Builder
-	budget int // bytes that may still be written; offsets can point anywhere, including at data already read
+	budget int // remaining output limit in bytes; malformed offsets could repeat data endlessly
 	bad    bool
 
-	memberCodes, elementCodes []byte // see typedJSON
+	memberCodes, elementCodes []byte // type codes of object members and array elements; see typedJSON
 }
 
 // formatJSON formats a document as the server does. A malformed document is shown in hex.
@@ -63,7 +63,7 @@ func (j *jsonText) write(s string) {
 	}
 }
 
-// need reports whether b has n bytes.
+// need reports whether b has at least n bytes. If not, it marks the document as malformed.
 func (j *jsonText) need(b []byte, n int) bool {
 	if n < 0 || len(b) < n {
 		j.bad = true
@@ -71,7 +71,7 @@ func (j *jsonText) need(b []byte, n int) bool {
 	return !j.bad
 }
 
-// value writes the value at the start of b.
+// value formats the JSON value at the start of b, and appends it to the output.
 func (j *jsonText) value(kind byte, b []byte, depth int) {
 	le := binary.LittleEndian
 	sizes := [256]uint8{
@@ -116,8 +116,8 @@ func (j *jsonText) value(kind byte, b []byte, depth int) {
 	}
 }
 
-// lengthPrefixed returns the data that follows a variable-length size, which has seven bits per
-// byte, least significant first.
+// lengthPrefixed reads a variable-length size, and returns that many following bytes. The size has
+// seven bits per byte, least significant first.
 func (j *jsonText) lengthPrefixed(b []byte) []byte {
 	n := uint64(0)
 	for i := range min(5, len(b)) {
@@ -141,7 +141,7 @@ func (j *jsonText) lengthPrefixed(b []byte) []byte {
 //	|                 |                | key                    |                         |
 //	+-----------------+----------------+------------------------+-------------------------+---
 //
-// Fields without a type have two bytes, or four in the large format.
+// Fields shown without a width have two bytes, or four in the large format.
 func (j *jsonText) container(kind byte, b []byte, depth int) {
 	word, object := 2, kind == jsonSmallObject || kind == jsonLargeObject
 	if kind == jsonLargeObject || kind == jsonLargeArray {
@@ -216,7 +216,7 @@ func (j *jsonText) quoted(s string) {
 	j.write(b.String())
 }
 
-// opaque writes a value of a type that JSON does not have.
+// opaque formats a value of a MySQL type that standard JSON lacks, such as DECIMAL or DATE.
 func (j *jsonText) opaque(kind byte, b []byte) {
 	switch kind {
 	case typeDecimal:
@@ -251,5 +251,5 @@ func (j *jsonText) opaque(kind byte, b []byte) {
 	}
 }
 
-// zeroDate has the length of a date.
+// zeroDate is used for its length, which is the length of any formatted date.
 const zeroDate = "0000-00-00"

@@ -2,8 +2,8 @@ package rowevent
 
 import "slices"
 
-// The type codes of JSON values in a table.Row, by binary JSON type and by the column type of an
-// opaque value.
+// These tables give the type code that table.Row uses for each JSON value. Scalars are looked up by
+// binary JSON type, and opaque values by MySQL column type.
 var (
 	scalarCodes = map[byte]byte{jsonDouble: '1', jsonInt16: 'A', jsonInt32: 'A', jsonInt64: 'A', jsonUint16: 'B', jsonUint32: 'B',
 		jsonUint64: 'B', jsonOpaque: '9'}
@@ -20,7 +20,8 @@ func typeCode(kind byte, b []byte) byte {
 	return max(scalarCodes[kind], '0')
 }
 
-// typedJSON returns a document in the form of a table.Row: its text, a zero byte and the type codes.
+// typedJSON converts a binary JSON document to the encoding that table.Row uses: its text, a zero
+// byte and the type codes.
 func typedJSON(b []byte) []byte {
 	if len(b) == 0 {
 		return []byte(formatJSON(b))

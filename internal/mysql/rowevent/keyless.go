@@ -9,71 +9,78 @@ import (
 )
 
 const (
-	// maxPending limits the memory of the collected changes, in bytes. At the limit they are written,
-	// which costs the replica one more scan. It also bounds the size of the events written.
+	// maxPending limits the memory for collected row changes, in bytes. At the limit, the changes
+	// are written early, which costs the replica one more table scan. The limit also bounds the
+	// size of the events written.
 	maxPending = 48 << 20
-	// maxCollected limits the events that are collected. A larger one passes unchanged.
+	// maxCollected is the size of the largest event that is buffered for rewriting. Larger events
+	// pass through unchanged.
 	maxCollected = 16 << 20
-	// largeEvent is the size from which an event is assumed to be the first of many: half the default
-	// of binlog_row_event_max_size.
+	// largeEvent is the size at or above which a row event is assumed to be followed by many more
+	// in its statement. It is half the default of binlog_row_event_max_size.
 	largeEvent = 4 << 10
-	// maxScans is the number of small events of one table that a statement may pass unchanged.
-	// Triggers and multiple-table statements log each row in an event of its own.
+	// maxScans is how many small events per table and statement pass through unchanged before the
+	// rewriter starts to collect them. There can be many, because triggers and multiple-table
+	// statements log each row in a separate event.
 	maxScans = 3
-	// maxBatches is the number of events into which a small UPDATE event is split at most, to keep the
-	// order of the rows. Each costs a scan.
+	// maxBatches is the maximum number of events into which a small UPDATE event is split to
+	// preserve the order of its rows. Each event costs the replica a table scan.
 	maxBatches = 8
-	// exactUpdates is the first version known to have the fix for MySQL bug 101828. Without it, a
-	// replica applies an UPDATE event to any row with the CRC-32 of a before image. That checksum
-	// omits the lengths of strings, so ('ab', 'c') matches ('a', 'bc'). DELETE events are exact.
+	// exactUpdates is the first version known to have the fix for MySQL bug 101828. Without the
+	// fix, a replica applies an UPDATE event to any row whose CRC-32 matches a before image. That
+	// checksum omits the lengths of strings, so ('ab', 'c') matches ('a', 'bc'). DELETE events are
+	// not affected.
 	exactUpdates = 90704
 	// maxKnownMaps limits the cache of table maps, in bytes. At the limit it is emptied.
 	maxKnownMaps = 1 << 20
 
-	// mapReferenced is set in the table maps of a statement that may change a table to which a
-	// foreign key refers.
+	// mapReferenced is a table map flag. It is set if the statement may change the parent table of
+	// a foreign key.
 	mapReferenced = 0x02
 )
 
-// KeylessRewriter rewrites a stream of events so that a replica applies a statement on a table without
-// a primary key with one scan. MySQL scans such a table, or a range of an index, for each UPDATE and
-// DELETE event, and an event holds only 8 KiB.
+// KeylessRewriter rewrites a stream of events so that a replica needs only one scan for each
+// statement on a table without a primary key. Otherwise MySQL scans the table, or a range of an
+// index, for each UPDATE and DELETE event, and an event holds only 8 KiB.
 //
-// The changes of a statement are replaced by their net effect: one event that deletes rows, followed
-// by insertions. Larger UPDATE events would not be exact. A replica applies their rows in the order of
-// its scan, which can violate a unique key on nullable columns, and it updates a row again if the
-// result equals another before image. The net effect is independent of indexes and of order: the table
-// shrinks to the rows that it has both before and after the changes, and then grows to its final rows.
+// The changes of a statement are replaced by their net effect: one event that deletes rows,
+// followed by insertions. Merging them into larger UPDATE events would be incorrect. A replica
+// updates rows in the order of its scan, which can violate a unique key on nullable columns. It
+// also updates a row twice if the result equals another before image. The net effect depends
+// neither on indexes nor on order: the table first shrinks to the rows that the statement leaves
+// unchanged, and then grows to its final rows.
 //
-// A reinserted row moves to the end of the table, so small statements keep their UPDATE events, unless
-// the replica is older than exactUpdates. So do partial JSON updates, and changes that the replica must
-// cascade itself. These events are split where a row depends on an earlier one. Tables whose map lacks
-// full metadata or has an FTS_DOC_ID pass unchanged.
+// A reinserted row moves to the end of the table, so small statements keep their UPDATE events,
+// unless the replica is older than exactUpdates. Partial JSON updates, and changes that the replica
+// must cascade itself, also keep their UPDATE events. These events are split wherever a row depends
+// on an earlier row. A table's events pass through unchanged if its table map lacks full metadata
+// or has an FTS_DOC_ID column.
 //
-// The stream is also corrected like the result of RewriteCascades, whatever the size of a transaction.
+// KeylessRewriter also makes the corrections of RewriteCascades, for transactions of any size.
 type KeylessRewriter struct {
 	out      func([]byte) error
 	inexact  bool // the replica is older than exactUpdates
 	expander expander
 	cascades cascadeRewriter
 	split    binlog.Splitter
-	header   binlog.Header // of the current event
-	buffered bool          // the current event is gathered in event
+	header   binlog.Header // header of the current event
+	buffered bool          // the current event is being buffered in the event field
 	event    binlog.Event
 
 	known tableTraits
 
 	// The current statement.
-	tables     map[uint64]*netChange // of its tables without a key
+	tables     map[uint64]*netChange // net change of each table without a key, by table ID
 	referenced bool
-	maps       int          // the number of all its tables
-	pending    []*netChange // those that have collected changes
+	maps       int          // number of table maps in the statement
+	pending    []*netChange // the tables that have collected changes
 	store      imageStore
 	limit      int // maxPending, except in tests
 }
 
-// NewKeylessRewriter returns a rewriter that passes its output to out, in parts of any size that are
-// valid only during the call. Release is that of the replica, such as "8.4.2". The caller must close it.
+// NewKeylessRewriter returns a rewriter, which the caller must close. It passes its output to the
+// function out, in chunks of any size that are valid only during the call. The parameter release is
+// the replica's MySQL version, such as "8.4.2".
 func NewKeylessRewriter(out func([]byte) error, release string) *KeylessRewriter {
 	k := &KeylessRewriter{out: out, tables: map[uint64]*netChange{}, limit: maxPending}
 	k.inexact = sqltext.ParseVersion(release) < exactUpdates
@@ -82,8 +89,9 @@ func NewKeylessRewriter(out func([]byte) error, release string) *KeylessRewriter
 	return k
 }
 
-// Write rewrites the next part of the stream, which may end anywhere. Compressed transactions are
-// written uncompressed. Nothing is held back after the last event of a statement.
+// Write rewrites the next chunk of the stream, which may end in the middle of an event. Compressed
+// transactions are written uncompressed. All buffered output is written at the end of each
+// statement.
 func (k *KeylessRewriter) Write(b []byte) error { return k.expander.write(b) }
 
 // Inside reports whether the stream is in the middle of an event.
@@ -92,7 +100,8 @@ func (k *KeylessRewriter) Inside() bool { return k.expander.split.Inside() }
 // Close releases the resources used for decompression.
 func (k *KeylessRewriter) Close() { k.expander.payload.close() }
 
-// MayRewrite reports false if the events of an uncompressed transaction need not be passed to Write.
+// MayRewrite reports whether Write might change the events of an uncompressed transaction. If it
+// returns false, the caller can bypass Write.
 func (k *KeylessRewriter) MayRewrite(events []byte) bool {
 	keyless := false
 	for event, err := range binlog.Events(events) {
@@ -150,8 +159,9 @@ func (k *KeylessRewriter) body(b []byte) error {
 	return k.out(k.event)
 }
 
-// readMap reads a table map. It returns the table only if that is known to have no primary key.
-// The server reports a unique key on whole NOT NULL columns as the primary key.
+// readMap parses a table map, and returns its table ID and flags. It returns the table only if the
+// table is known to have no primary key. The server reports a unique key as the primary key if it
+// consists of complete NOT NULL columns.
 func (k *KeylessRewriter) readMap(event binlog.Event) (id uint64, flags uint16, keyless *Table) {
 	if len(event) < rowsHeadEnd+binlog.ChecksumSize {
 		return 0, 0, nil
@@ -163,20 +173,24 @@ func (k *KeylessRewriter) readMap(event binlog.Event) (id uint64, flags uint16, 
 	return readTableID(&c), c.U16(), keyless
 }
 
-// isDocumentID recognizes the column of a full-text index whose values InnoDB accepts only once.
+// isDocumentID reports whether c is the document ID column of a FULLTEXT index. InnoDB never
+// accepts the same ID twice, so such rows cannot be reinserted.
 func isDocumentID(c Column) bool { return c.Name == "FTS_DOC_ID" }
 
-// rows collects the current row event, or passes it on.
+// rows handles the current row event: it either adds the event to its table's net change, or writes
+// it to the output.
 func (k *KeylessRewriter) rows() error {
 	r, ok := readRowsHead(k.event)
 	n, end := k.tables[r.table], r.flags&rowsEnd != 0
-	// InnoDB decides from a statement's first event whether to check foreign keys, and a reinserted
-	// row may have no parent. Such a statement has no cascades.
+	// Disable foreign key checks for the whole statement, because a reinserted row may have no
+	// parent, and InnoDB takes the setting from the statement's first event. This is safe: the
+	// statement changes no parent table, so it has no cascades.
 	if ok && k.maps > 1 && !k.referenced && r.flags&rowsNoForeignKeys == 0 && binlog.Verify(k.event) {
 		r.flags |= rowsNoForeignKeys
 		setFlags(k.event, r.flags)
 	}
-	// Whether the order of this event among those of other tables is irrelevant to foreign keys.
+	// unordered is true if foreign keys allow this event to be reordered relative to the events of
+	// other tables.
 	unordered := !k.referenced || r.flags&rowsNoForeignKeys != 0
 	if ok && n != nil && (unordered || r.flags&rowsCascades != 0) && k.collect(n, r) {
 		if end || k.store.size >= k.limit {
@@ -195,11 +209,12 @@ func (k *KeylessRewriter) rows() error {
 	return k.out(k.event)
 }
 
-// update passes on the current UPDATE event, as one event for each batch of independent rows.
+// update writes the current UPDATE event to the output, split into one event for each batch of
+// independent rows.
 func (k *KeylessRewriter) update(n *netChange, r rowsHead) error {
 	kind, body := k.header.Type, k.event.Body()
 	sizes, _ := n.batches(kind, body)
-	if len(sizes) < 2 || !binlog.Verify(k.event) { // the replica reports any damage
+	if len(sizes) < 2 || !binlog.Verify(k.event) { // pass a corrupt event on for the replica to report
 		return k.out(k.event)
 	}
 	n.scans += len(sizes) - 1
@@ -227,14 +242,15 @@ func (k *KeylessRewriter) collect(n *netChange, r rowsHead) bool {
 			return false
 		}
 		n.scans++
-		// A later event could mistake a result of this one for a row that differs only in a JSON
-		// type.
+		// Also collect updates of tables with JSON columns. Otherwise, when it applies a later
+		// event, the replica could mistake a row that this event has updated for a row that differs
+		// only in a JSON type.
 		many := r.flags&rowsEnd == 0 && (len(k.event) >= largeEvent || n.scans > maxScans || isUpdate(kind) && n.table.hasJSON())
 		if !many && (kind == binlog.DeleteRows || k.updatesInPlace(n, body)) {
 			return false
 		}
 	}
-	if !binlog.Verify(k.event) || !n.add(kind, body) { // the replica reports any damage
+	if !binlog.Verify(k.event) || !n.add(kind, body) { // pass a corrupt event on for the replica to report
 		return false
 	}
 	if n.header, n.flags = k.header, r.flags; first {
@@ -243,7 +259,8 @@ func (k *KeylessRewriter) collect(n *netChange, r rowsHead) bool {
 	return true
 }
 
-// updatesInPlace reports whether the replica can apply the current UPDATE event exactly, in a few scans.
+// updatesInPlace reports whether the current UPDATE event can stay an UPDATE, because the replica
+// can apply it correctly in a few scans.
 func (k *KeylessRewriter) updatesInPlace(n *netChange, body []byte) bool {
 	if k.inexact {
 		return false
@@ -252,7 +269,7 @@ func (k *KeylessRewriter) updatesInPlace(n *netChange, body []byte) bool {
 	return len(sizes) <= maxBatches && !ambiguous
 }
 
-// flush writes the collected changes. End reports that they conclude the statement.
+// flush writes the collected changes. If end is true, they are the last changes of the statement.
 func (k *KeylessRewriter) flush(end bool) error {
 	if k.store.size == 0 {
 		return nil

@@ -35,7 +35,7 @@ func pairOf(m Image) (p pair) {
 
 var pairs = &Table{Schema: "s", Name: "t", Columns: []Column{{kind: typeLong}, {kind: typeLong}}}
 
-// The optional fields of a table map of pairs.
+// Optional table map fields for the test table of pairs.
 const (
 	pairNames = "\x04\x04\x01u\x01v"
 	pairKey   = "\x08\x01\x00"
@@ -58,7 +58,7 @@ func pairEvent(kind binlog.Type, flags byte, rows ...pair) []byte {
 	return binlog.AppendEvent(nil, binlog.Header{Type: kind}, body, 0)
 }
 
-// multiset is a model of that table.
+// multiset models the contents of the test table: it counts the copies of each row.
 type multiset map[pair]int
 
 func (m multiset) remove(p pair) bool {
@@ -79,7 +79,8 @@ func (m multiset) insert(p pair) bool {
 	return true
 }
 
-// apply applies one statement, and returns the number of events that search the table.
+// apply applies the events of one statement to the model. It returns the number of events for which
+// a replica would scan the table.
 func (m multiset) apply(t *testing.T, events []byte) (scans int) {
 	t.Helper()
 	for event, err := range binlog.Events(events) {
@@ -110,7 +111,8 @@ func (m multiset) apply(t *testing.T, events []byte) (scans int) {
 	return scans
 }
 
-// statement changes the table at random and returns the events, of one row each.
+// statement makes random changes to the model, and returns them as the events of one statement,
+// with one row per event.
 func (m multiset) statement(r *rand.Rand, changes int) []byte {
 	events := pairMap(0, pairNames)
 	for changes > 0 {
@@ -147,7 +149,7 @@ func rewrite(events []byte, size, limit int) (out []byte, err error) {
 	return out, nil
 }
 
-func TestKeylessRewriterAgainstAModel(t *testing.T) {
+func TestKeylessRewriterPreservesNetEffect(t *testing.T) {
 	r := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
 	master, follower := multiset{}, multiset{}
 	for range 3000 {
@@ -168,7 +170,7 @@ func TestKeylessRewriterAgainstAModel(t *testing.T) {
 	}
 }
 
-func TestKeylessRewriterSpreadsIdenticalRows(t *testing.T) {
+func TestKeylessRewriterSpreadsIdenticalRowsOverEvents(t *testing.T) {
 	const copies = 10000
 	events := slices.Concat(pairMap(0, pairNames), pairEvent(binlog.DeleteRows, 0, make([]pair, copies-1)...), pairEvent(binlog.DeleteRows, rowsEnd, pair{}))
 	out, err := rewrite(events, len(events), maxPending)
@@ -215,8 +217,8 @@ func eventKinds(events []byte) (s string) {
 	return s
 }
 
-func TestKeylessRewriterOnSmallUpdates(t *testing.T) {
-	var shift []pair // each row takes the unique value of the one before it
+func TestKeylessRewriterKeepsSmallUpdatesWhenSafe(t *testing.T) {
+	var shift []pair // each row takes over the previous row's unique value
 	for u := uint32(maxBatches + 1); u > 0; u-- {
 		shift = append(shift, pair{u, 0}, pair{u + 1, 0})
 	}

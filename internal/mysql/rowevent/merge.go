@@ -8,30 +8,34 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 )
 
-// maxMergedTables limits the tables of a merged statement. A replica searches their list for each event.
+// maxMergedTables limits the number of tables in a merged statement, because a replica searches the
+// list of tables for each event.
 const maxMergedTables = 32
 
 // Merger joins consecutive row-based statements, so that a replica opens and locks their tables once.
 // The row events keep their order. The zero value is ready.
 type Merger struct {
 	tables tableTraits
-	mapped map[uint64]*Table // scratch of Check
+	mapped map[uint64]*Table // table maps by ID; scratch space for Check
 
 	// The statement that is being built.
 	maps    []binlog.Event
 	rows    []byte
-	lastRow int // where its last event begins
+	lastRow int // offset in rows of the last row event
 	flags   uint16
-	closed  bool // it has events with different flags
+	closed  bool // no more statements can join, because the events' flags differ
 }
 
-// Check reports whether events are complete statements that may share a transaction with others, and
-// counts their row events. That excludes searches in tables without a key, partial JSON updates, and two
-// kinds of change for which a FULLTEXT index needs the earlier ones to be committed:
+// Check reports whether the events are complete statements that may be merged with other
+// transactions. It also counts their row events. It rejects updates and deletions in tables without
+// a key, and partial JSON updates. It also rejects two kinds of change for which a FULLTEXT index
+// needs all earlier changes to be committed:
 //
-//   - InnoDB limits the distance of a value in an FTS_DOC_ID column from the last committed one.
-//   - It can fail to index a row whose primary key changes after its text, within one transaction. A table
-//     map does not show such indexes, so this applies to all tables, and to updates with unlogged cascades.
+//   - Changes to a table with an FTS_DOC_ID column. InnoDB limits how far a new ID may be from the last
+//     committed ID.
+//   - Changes of a primary key. InnoDB can fail to index a row if one transaction changes first its text
+//     and then its key. Table maps do not show FULLTEXT indexes, so this rule applies to all tables, and
+//     also to updates with unlogged cascades.
 func (m *Merger) Check(events []byte) (rowEvents int, ok bool) {
 	if m.mapped == nil {
 		m.mapped = map[uint64]*Table{}
@@ -75,8 +79,8 @@ func (m *Merger) changesKey(event binlog.Event) (changed bool) {
 	return changed || err != nil
 }
 
-// Add takes events that have passed Check, and appends any statements that are finished to b. The events
-// must not change before End.
+// Add merges events that have passed Check into the statement being built. Whenever a merged
+// statement is finished, Add appends it to b. The events must not change until End is called.
 func (m *Merger) Add(b, events []byte) []byte {
 	for len(events) > 0 {
 		size, fits := m.examine(events)
@@ -91,7 +95,8 @@ func (m *Merger) Add(b, events []byte) []byte {
 	return b
 }
 
-// examine returns the size of the first statement, and whether it can join the current one.
+// examine returns the size in bytes of the first statement in events, and whether it can be merged
+// into the statement being built.
 func (m *Merger) examine(events []byte) (size int, fits bool) {
 	fits = !m.closed && len(m.maps) < maxMergedTables
 	for event := range binlog.LeadingEvents(events) {
@@ -108,8 +113,9 @@ func (m *Merger) examine(events []byte) (size int, fits bool) {
 	return size, fits
 }
 
-// mapOf returns a table map of the current statement with the same ID or name. The master gives a table a
-// new ID when it opens it again, and another master uses the same IDs for other tables.
+// mapOf returns the current statement's table map that has the same table ID or the same table name
+// as head. IDs alone are unreliable: a master assigns a new ID when it reopens a table, and another
+// master uses the same IDs for other tables.
 func (m *Merger) mapOf(head MapHead) binlog.Event {
 	for _, event := range m.maps {
 		if known, _ := ReadMapHead(event); known.ID == head.ID || bytes.Equal(known.Name, head.Name) && bytes.Equal(known.Schema, head.Schema) {
@@ -149,8 +155,9 @@ func (m *Merger) End(b []byte) []byte {
 	return b
 }
 
-// mergedFlags returns the flags of an event within a merged statement. If the master logs its cascades,
-// foreign keys are disabled for deletions (see DeleteMarker), so they are disabled for all events.
+// mergedFlags returns the flags that a row event has within a merged statement. If the master logs
+// its cascades, foreign keys are disabled for all events, to match the deletions that DeleteMarker
+// has marked.
 func mergedFlags(flags uint16) uint16 {
 	if flags&rowsCascades != 0 {
 		flags |= rowsNoForeignKeys

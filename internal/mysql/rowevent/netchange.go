@@ -14,28 +14,32 @@ import (
 )
 
 const (
-	// minIdentical is the number of identical rows that one event may always delete.
+	// minIdentical is the number of identical rows that a DELETE event may always contain. Only
+	// larger numbers are spread over several events.
 	minIdentical = 100
-	// insertEventSize is the size at which an event of insertions ends, in bytes.
+	// insertEventSize is the size in bytes at which an INSERT event is closed and a new one is
+	// started.
 	insertEventSize = 64 << 10
 )
 
 // errStopRows ends parseRows early.
 var errStopRows = errors.New("stop reading rows")
 
-// netChange is the net effect of row events on a table without a key, which is a multiset of rows.
+// netChange is the net effect of row events on a table without a key. The table is treated as a
+// multiset of rows.
 type netChange struct {
 	id    uint64
 	table *Table
 	store *imageStore
-	scans int // events that have searched the table
+	scans int // number of events for which the replica must scan the table
 
-	header binlog.Header // of the last event added
-	flags  uint16        // likewise
+	header binlog.Header // header of the last event added
+	flags  uint16        // flags of the last event added
 	rows   []netRow      // in the order of the log
 }
 
-// netRow is a whole row image, and the number of its copies that the table gains.
+// netRow is a complete row image, with the net number of copies that are added to the table. The
+// number is negative for deletions.
 type netRow struct {
 	image imageRef
 	gain  int32
@@ -45,7 +49,8 @@ func (n *netChange) each(kind binlog.Type, body []byte, f func(*RawChange) error
 	return parseRows(kind, body, map[uint64]*Table{n.id: n.table}, f)
 }
 
-// add adds the rows of an event. It adds nothing and reports false unless all of them are known in full.
+// add adds the rows of an event to the net change. If any row image is incomplete, it adds nothing
+// and reports false.
 func (n *netChange) add(kind binlog.Type, body []byte) bool {
 	var scratch []byte
 	old := len(n.rows)
@@ -72,10 +77,10 @@ func (n *netChange) add(kind binlog.Type, body []byte) bool {
 	return len(n.rows) > old
 }
 
-// combine moves the gains of equal images to the first of them.
+// combine merges equal row images: the first gets the sum of their gains, and the others get zero.
 func (n *netChange) combine() {
 	seed := maphash.MakeSeed()
-	slots := make([]int32, 2*len(n.rows)) // a hash table of indexes into rows, plus one
+	slots := make([]int32, 2*len(n.rows)) // hash table; a slot holds an index into rows plus one, or 0 if empty
 	for i := range n.rows {
 		r := &n.rows[i]
 		image := n.store.get(r.image)
@@ -98,13 +103,15 @@ type netEvent struct {
 	images []imageRef
 }
 
-// flush writes the net change and forgets it. End marks its last event as that of the statement.
+// flush writes the net change as row events, and clears it. If end is true, the last event gets the
+// end-of-statement flag.
 func (n *netChange) flush(out func([]byte) error, end bool) error {
 	n.combine()
 	events := append(n.deletions(), n.insertions()...)
 	if len(events) == 0 && end {
-		// Only a row event can end a statement. The last image is a row that the table has now if it was
-		// inserted, and one that it can take if it was deleted.
+		// The net change is empty, but only a row event can end a statement. Write two events that
+		// cancel out, using the last image. If that row was inserted, delete and reinsert it. If it
+		// was deleted, insert it and delete it again.
 		last := []imageRef{n.rows[len(n.rows)-1].image}
 		events = []netEvent{{binlog.DeleteRows, last}, {binlog.WriteRows, last}}
 		if n.header.Type == binlog.DeleteRows {
@@ -124,9 +131,10 @@ func (n *netChange) flush(out func([]byte) error, end bool) error {
 	return nil
 }
 
-// deletions returns one event, unless many of the rows are identical. For each row that it finds, a
-// replica iterates over all identical rows in the event, each at about a sixteenth of the cost of
-// scanning a row. For d identical rows, the total cost is lowest with 4√d of them per event.
+// deletions returns the DELETE events of the net change. There is only one event, unless many of
+// the rows are identical. For each row that it finds, a replica iterates over all identical rows in
+// the event, each at about a sixteenth of the cost of scanning a row. For d identical rows, the
+// total cost is lowest with 4√d of them per event.
 func (n *netChange) deletions() (events []netEvent) {
 	for _, r := range n.rows {
 		if r.gain >= 0 {

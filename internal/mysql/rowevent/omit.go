@@ -8,9 +8,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// ColumnOmitter removes columns from the before images of tables without a key, so that a replica does
-// not compare them. A replica computes the generated columns of a before image again, and finds no row if
-// it was written with another time zone or other variables.
+// ColumnOmitter removes columns from the before images of tables without a key, so that a replica
+// does not compare them. This is needed for generated columns: a replica recomputes them for the
+// before image, and then fails to find a row that was written with a different time zone or
+// different session variables.
 type ColumnOmitter struct {
 	out     func([]byte) error
 	columns func(t *Table) ([]string, error)
@@ -19,9 +20,9 @@ type ColumnOmitter struct {
 	header   binlog.Header
 	buffered bool
 	event    binlog.Event
-	mapped   map[uint64]*omission // the tables without a key since the last Query event
-	known    map[string]*omission // by table map without its ID and flags; nil for a table with a key
-	size     int                  // of the keys of known
+	mapped   map[uint64]*omission // tables without a key mapped since the last Query event, by ID
+	known    map[string]*omission // cache keyed by table map minus ID and flags; nil if the table has a key
+	size     int                  // total size of the cache's keys, in bytes
 }
 
 type omission struct {
@@ -30,19 +31,22 @@ type omission struct {
 	omitted  []int
 }
 
-// NewColumnOmitter returns an omitter that passes its output to out. Before the first change of a table's
-// rows, between two events, it calls columns for the lowercase names to omit.
+// NewColumnOmitter returns an omitter that passes its output to the function out. The function
+// columns returns the lowercase names of the columns to omit from a table. It is called between two
+// events, before the first change to that table's rows.
 func NewColumnOmitter(out func([]byte) error, columns func(t *Table) ([]string, error)) *ColumnOmitter {
 	return &ColumnOmitter{out: out, columns: columns, mapped: map[uint64]*omission{}, known: map[string]*omission{}}
 }
 
-// Forget must be called at each statement that may change a definition.
+// Forget clears the cached lists of columns to omit. It must be called for each statement that may
+// change a table definition.
 func (o *ColumnOmitter) Forget() {
 	clear(o.known)
 	o.size = 0
 }
 
-// Write takes the next part of a stream of uncompressed events, which may end anywhere.
+// Write takes the next chunk of a stream of uncompressed events. A chunk may end in the middle of
+// an event.
 func (o *ColumnOmitter) Write(b []byte) error { return o.split.Split(b, o.head, o.body) }
 
 func (o *ColumnOmitter) head(h binlog.Header, head []byte) error {
@@ -92,7 +96,7 @@ func (o *ColumnOmitter) body(b []byte) error {
 	if o.header.Type == binlog.TableMap {
 		o.noteMap(id, body)
 	} else if m := o.mapped[id]; m != nil && len(m.omitted) > 0 && binlog.Verify(event) {
-		if rewritten, ok := m.rewrite(o.header.Type, body); ok { // the replica reports any damage
+		if rewritten, ok := m.rewrite(o.header.Type, body); ok { // a malformed event is passed on for the replica to report
 			event = binlog.AppendEvent(nil, o.header, rewritten, 0)
 		}
 	}
@@ -116,7 +120,8 @@ func (o *ColumnOmitter) noteMap(id uint64, body []byte) {
 	}
 }
 
-// rewrite returns the body of an UPDATE or DELETE event without the columns; parseRows documents the layout.
+// rewrite returns the body of an UPDATE or DELETE event with the omitted columns removed from its
+// before images. parseRows documents the layout.
 func (m *omission) rewrite(kind binlog.Type, body []byte) ([]byte, bool) {
 	t, c := m.table, wire.Cursor{Rest: body}
 	consumed := func(from []byte) []byte { return from[:len(from)-len(c.Rest)] }

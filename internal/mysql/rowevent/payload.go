@@ -25,8 +25,9 @@ type payloadStream struct {
 	stop    func()
 }
 
-// start begins a payload whose body has the given size. Its events, which have no checksums, are
-// passed to emit in parts of any size. Emit may return errSkipPayload.
+// start begins to decode a payload whose body has the given size. The payload's events, which have
+// no checksums, are passed to the function emit in chunks of any size. That function may return
+// errSkipPayload to stop early.
 func (p *payloadStream) start(size int64, emit func([]byte) error) {
 	p.abandon()
 	p.err = nil
@@ -36,7 +37,7 @@ func (p *payloadStream) start(size int64, emit func([]byte) error) {
 	})
 }
 
-// write decodes as much as the next bytes of the body allow.
+// write supplies the next bytes of the payload's body, and decodes as far as they allow.
 func (p *payloadStream) write(b []byte) error {
 	p.input = b
 	p.resume()

@@ -9,11 +9,11 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// MapHead is the beginning of a table map. The names refer to the event.
+// MapHead is the beginning of a table map event. Schema and Name share memory with the event.
 type MapHead struct {
 	ID           uint64
 	Schema, Name []byte
-	rest         []byte // of the body
+	rest         []byte // the rest of the event body
 }
 
 // ReadMapHead parses the start of a complete table map event. It reports false for another event
@@ -33,31 +33,33 @@ func ReadMapHead(event binlog.Event) (MapHead, bool) {
 	return m, !c.Bad
 }
 
-// Reinsertion rewrites a transaction of two statements, each of which inserts all rows of a table into
-// a scratch table with the same columns. The result deletes those rows from the table itself, and then
-// inserts them again. That changes no row, but makes a replica store them in the order of the events.
+// Reinsertion makes a replica store the rows of a table in a given order, without changing any row.
+// Its input is a transaction of two statements, each of which inserts all rows of the table into a
+// scratch table with the same columns. It rewrites the first statement to delete those rows from
+// the original table, and the second to insert them there again.
 //
 // It reads a stream of events, and buffers only table maps.
 type Reinsertion struct {
 	schema, name string
 	split        binlog.Splitter
 	header       binlog.Header
-	maps         int    // table maps so far
-	tableMap     []byte // the current one
-	// The checksums of the current event, as it was logged and as it is rewritten. A CRC is linear,
-	// so their difference corrects the event's checksum, and a damaged event stays invalid.
+	maps         int    // number of table maps read so far
+	tableMap     []byte // the table map being read
+	// logged and rewritten are running checksums of the current event, before and after rewriting.
+	// A CRC is linear, so their XOR corrects the event's checksum, and a corrupt event stays
+	// invalid.
 	logged, rewritten uint32
 	out               []byte
 }
 
-// NewReinsertion returns the rewriter for a table, and the number of bytes by which the transaction
-// grows, which can be negative. Scratch is the head of the transaction's table maps.
+// NewReinsertion returns a rewriter that redirects events from a scratch table to the named table.
+// It also returns the number of bytes by which the transaction grows, which can be negative.
 func NewReinsertion(scratch MapHead, schema, name string) (r *Reinsertion, growth int) {
 	return &Reinsertion{schema: schema, name: name}, 2 * (len(schema) + len(name) - len(scratch.Schema) - len(scratch.Name))
 }
 
-// Rewrite returns the result for the next part of the stream, which may end anywhere. It is valid until
-// the next call.
+// Rewrite rewrites the next chunk of the stream, which may end in the middle of an event. The
+// result is valid until the next call.
 func (r *Reinsertion) Rewrite(part []byte) ([]byte, error) {
 	r.out = r.out[:0]
 	err := r.split.Split(part, r.head, r.body)
@@ -72,7 +74,7 @@ func (r *Reinsertion) head(h binlog.Header, head []byte) error {
 		r.maps, r.tableMap = r.maps+1, append(r.tableMap[:0], head...)
 		return nil
 	case h.Type == binlog.WriteRows && r.maps == 1:
-		head[4] = byte(binlog.DeleteRows) // the layouts are the same
+		head[4] = byte(binlog.DeleteRows) // INSERT and DELETE events have the same layout
 	case h.Type == binlog.WriteRows && r.maps == 2, h.Type == binlog.XID && r.maps == 2, h.Type == binlog.Query && r.maps == 0:
 	default:
 		return fmt.Errorf("rewrite reinsertion: unexpected %v event: %w", h.Type, binlog.ErrMalformed)
@@ -100,7 +102,8 @@ func (r *Reinsertion) body(b []byte) error {
 	return nil
 }
 
-// rename writes the current table map with the names of the table.
+// rename writes the current table map, with the scratch table's schema and name replaced by the
+// target table's.
 func (r *Reinsertion) rename() error {
 	m, ok := ReadMapHead(r.tableMap)
 	if !ok || !binlog.Verify(r.tableMap) {

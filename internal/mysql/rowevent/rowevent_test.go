@@ -55,7 +55,7 @@ func (l *lines) row(name string, row Row) {
 	}
 }
 
-// kinds is the binary log that a MySQL 9.7 has written for testdata/kinds.sql.
+// kinds returns the binary log that MySQL 9.7 wrote for testdata/kinds.sql.
 func kinds(t testing.TB) []byte {
 	t.Helper()
 	b, err := os.ReadFile("testdata/kinds.binlog")

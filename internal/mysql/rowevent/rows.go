@@ -106,8 +106,8 @@ func parseRows(kind binlog.Type, body []byte, tables map[uint64]*Table, f func(*
 	return nil
 }
 
-// rowsPrefix returns what precedes the rows in a body that parseRows has accepted. It ends with the
-// column bitmaps.
+// rowsPrefix returns the part of a row event's body that precedes the rows, up to and including the
+// column bitmaps. The body must be one that parseRows accepts.
 func (t *Table) rowsPrefix(kind binlog.Type, body []byte) []byte {
 	c := wire.Cursor{Rest: body[rowsHeadEnd-binlog.HeaderSize:]}
 	c.Bytes(int(c.U16()) - 2)
@@ -123,7 +123,8 @@ func isUpdate(kind binlog.Type) bool {
 	return kind == binlog.UpdateRows || kind == binlog.PartialUpdateRows
 }
 
-// rowsEvent returns a row event with the given flags, which it also stores in body.
+// rowsEvent builds a row event from a header, flags and a body. It modifies body, by writing the
+// flags into it.
 func rowsEvent(h binlog.Header, flags uint16, body []byte) []byte {
 	binary.LittleEndian.PutUint16(body[rowsFlagsAt-binlog.HeaderSize:], flags)
 	return binlog.AppendEvent(nil, h, body, 0)

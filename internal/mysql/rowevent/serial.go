@@ -8,15 +8,17 @@ import (
 
 // SerialDetector recognizes transactions that a replica must not apply in parallel with others:
 //
-//   - those that update or delete rows of a table without a key, for which it scans the table or an index range;
-//   - those on a table with an FTS_DOC_ID column, whose values InnoDB compares with the last committed one.
+//   - Transactions that update or delete rows in a table without a key. The replica scans the table or
+//     an index range to find the rows.
+//   - Transactions on a table with an FTS_DOC_ID column. InnoDB compares each new ID with the last
+//     committed ID.
 //
-// The zero value is ready.
+// The zero value is ready to use.
 type SerialDetector struct{ tables tableTraits }
 
 // MustRunAlone reports whether a transaction must be applied serially, given the events after its
-// GTID event. It also reports true if they are incomplete or malformed, and if a table map does not
-// show whether its table has a key.
+// GTID event. To be safe, it also reports true if the events are incomplete or malformed, or if a
+// table map does not show whether its table has a key.
 func (d *SerialDetector) MustRunAlone(events []byte) bool {
 	var keyless []uint64
 	last := binlog.Type(0)
@@ -48,13 +50,13 @@ func (d *SerialDetector) MustRunAlone(events []byte) bool {
 // traits are the properties of a table that decide how its changes are sent.
 type traits struct {
 	table      *Table // nil if the map cannot be read
-	documentID bool   // it has an FTS_DOC_ID column
+	documentID bool   // the table has an FTS_DOC_ID column
 }
 
 // tableTraits is a cache of traits.
 type tableTraits struct {
-	known map[string]traits // by table map without its ID and flags
-	size  int               // of the keys
+	known map[string]traits // keyed by the table map's bytes after its ID and flags
+	size  int               // total size of the keys, in bytes
 }
 
 func (c *tableTraits) of(tableMap binlog.Event) traits {

@@ -52,7 +52,7 @@ type Column struct {
 	meta      uint16 // type-specific: length, precision or size of the length prefix
 	unsigned  bool
 	collation uint16
-	members   []string // of ENUM and SET
+	members   []string // permitted values of an ENUM or SET column
 
 	// Only NewColumn sets these.
 	notNull            bool
@@ -70,7 +70,7 @@ type Table struct {
 
 	id        uint64
 	key       []int // primary key columns; nil if there is no primary key or it was not logged
-	prefixKey bool  // the key has only a prefix of one of them
+	prefixKey bool  // the primary key indexes only a prefix of some column
 }
 
 // The optional fields of a table map.
@@ -146,7 +146,7 @@ func (col *Column) readMeta(c *wire.Cursor) {
 		col.meta = uint16(c.U8())
 	case typeVarchar, typeBit:
 		col.meta = c.U16()
-	case typeDecimal, typeEnum, typeSet, typeVarString: // two bytes
+	case typeDecimal, typeEnum, typeSet, typeVarString: // these types have two bytes of metadata
 		col.meta = uint16(c.U8())<<8 | uint16(c.U8())
 		if col.kind == typeDecimal && col.meta&0xff > col.meta>>8 {
 			c.Bad = true // the scale exceeds the precision
@@ -173,7 +173,8 @@ func (col *Column) numeric() bool {
 	return false
 }
 
-// text reports whether the table map has a collation for the column, which includes vectors.
+// text reports whether table maps record a collation for the column. This is true of strings, BLOBs
+// and vectors.
 func (col *Column) text() bool {
 	switch col.kind {
 	case typeVector, typeVarchar, typeString, typeVarString, typeBlob, typeTinyBlob, typeMediumBlob, typeLongBlob:
@@ -229,7 +230,7 @@ func (t *Table) each(which func(*Column) bool, f func(*Column)) {
 	}
 }
 
-// signedness reads a bitmap of numeric columns, the highest bit first.
+// signedness reads the bitmap that marks numeric columns as unsigned, highest bit first.
 func (t *Table) signedness(bits []byte) {
 	n := 0
 	t.each((*Column).numeric, func(col *Column) {
@@ -240,7 +241,8 @@ func (t *Table) signedness(bits []byte) {
 	})
 }
 
-// defaultCharset reads the default collation, followed by the exceptions with their column numbers.
+// defaultCharset reads a table map field that holds a default collation, followed by the column
+// number and collation of each column that differs from the default.
 func (t *Table) defaultCharset(c *wire.Cursor, which func(*Column) bool) {
 	most := uint16(c.Lenenc())
 	other := map[uint64]uint16{}

@@ -171,8 +171,8 @@ func formatVector(b []byte) string {
 	return "[" + strings.Join(list, ",") + "]"
 }
 
-// temporal formats dates and times. The current types are big-endian numbers with the first bit
-// inverted, followed by fractional seconds with one byte per two digits.
+// temporal formats dates and times. The formats used since MySQL 5.6.4 are big-endian numbers with
+// the first bit inverted, followed by fractional seconds with one byte per two digits.
 func (col *Column) temporal(b []byte) string {
 	digits := int(col.meta)
 	switch col.kind {
@@ -222,7 +222,8 @@ func formatPacked(v uint64) string {
 	return fmt.Sprintf("%04d-%02d-%02d %02d:%02d:%02d", month/13, month%13, v>>17&31, v>>12&31, v>>6&63, v&63)
 }
 
-// fraction writes a fraction of a second, which is stored in an even number of digits.
+// fraction formats fractional seconds with the given number of digits. The stored value v has that
+// number of digits rounded up to an even number.
 func fraction(v uint64, digits int) string {
 	if digits == 0 {
 		return ""

@@ -9,9 +9,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 )
 
-// MayCascade reports whether events, which follow BEGIN, are a single statement in which MySQL itself may
-// have executed a foreign key action. Unless whole is set, they are only its beginning. Recursive reports
-// whether a table refers to itself.
+// MayCascade reports whether the events after a BEGIN form a single statement in which MySQL may
+// have executed a foreign key action. If whole is false, the events are only the beginning of the
+// transaction. The function recursive reports whether a table has a foreign key to itself.
 func MayCascade(events []byte, whole bool, recursive func(MapHead) bool) bool {
 	var target MapHead // the first table
 	maps, referenced, others, changes, deletes, ended := 0, false, false, false, !whole, false
@@ -37,26 +37,29 @@ func MayCascade(events []byte, whole bool, recursive func(MapHead) bool) bool {
 	return referenced && (others && changes || maps > 1 && !whole || deletes && recursive(target))
 }
 
-// maxWritten limits the rows that Writes remembers. Past it, all rows count as written.
+// maxWritten limits the number of rows that Writes remembers. Beyond the limit, Writes assumes that
+// the text of every row has been written.
 const maxWritten = 1 << 20
 
-// Writes examines how InnoDB has executed the row changes of a transaction.
+// Writes infers from a transaction's row events how InnoDB has executed the changes: how many undo
+// log records it needed, and which rows it may have left out of FULLTEXT indexes.
 type Writes struct {
-	// UndoRecords is at most the number of undo log records that the changes have needed.
+	// UndoRecords is a lower bound on the number of undo log records that the changes needed.
 	UndoRecords int
-	// Unindexed are the tables in which a row moved backward in the primary key after its text was written.
-	// InnoDB omits such a row from FULLTEXT indexes, because it finds the deleted record first at the commit.
+	// Unindexed lists the tables whose FULLTEXT indexes may lack a row. This happens if the
+	// transaction writes a row's text, and then changes its primary key to sort earlier. At the
+	// commit, InnoDB finds the row's deleted old record first, and does not index the row.
 	Unindexed []*Table
 
 	describe func(*Table) (fullText, descending bool)
-	written  map[uint64]bool // by the hash of the table and the key
+	written  map[uint64]bool // rows whose text was written, by hash of table ID and primary key
 	expander expander
 	cascades cascadeRewriter // omits deletions that are logged twice
 	decoder  *Decoder
 }
 
-// NewWrites takes a function that reports whether a table has a FULLTEXT index, and whether its primary key
-// may be descending. The caller must call Close.
+// NewWrites returns a Writes, which the caller must close. The function describe reports whether a
+// table has a FULLTEXT index, and whether its primary key may be in descending order.
 func NewWrites(describe func(*Table) (fullText, descending bool)) *Writes {
 	w := &Writes{describe: describe, written: map[uint64]bool{}}
 	w.decoder = NewDecoder(writesHandler{w})
@@ -64,7 +67,8 @@ func NewWrites(describe func(*Table) (fullText, descending bool)) *Writes {
 	return w
 }
 
-// Write takes the next part of the events that follow the GTID event. It may end anywhere.
+// Write takes the next chunk of the events that follow the GTID event. A chunk may end in the
+// middle of an event.
 func (w *Writes) Write(b []byte) error { return w.expander.write(b) }
 
 // Close releases the resources used for decompression.
@@ -80,7 +84,7 @@ func (writesHandler) WantsRows() bool             { return true }
 func (w writesHandler) Row(c *RawChange) error {
 	w.UndoRecords++
 	moved := c.changedKeyPart()
-	if moved >= 0 && !c.Table.prefixKey { // InnoDB deletes the record and inserts another
+	if moved >= 0 && !c.Table.prefixKey { // for a new key, InnoDB deletes the record and inserts another
 		w.UndoRecords++
 	}
 	if c.After == nil || c.Table.key == nil {
@@ -106,7 +110,8 @@ func (w writesHandler) Row(c *RawChange) error {
 	return nil
 }
 
-// changes reports whether an update has changed a column. It may have if the before image omits it.
+// changes reports whether an update has changed a column. If the column is only in the after image,
+// it is assumed to have changed.
 func (c *RawChange) changes(column int) bool {
 	return c.Before != nil && c.After != nil && c.After[column].State != Absent && !c.After[column].Equal(c.Before[column])
 }
@@ -128,8 +133,8 @@ func (c *RawChange) changesText() bool {
 	return false
 }
 
-// increases reports whether after is greater than before. It is false unless the column is an
-// integer.
+// increases reports whether an integer column's value has increased between two cells. It is false
+// for all other column types.
 func (col *Column) increases(before, after Cell) bool {
 	if !slices.Contains([]byte{typeTiny, typeShort, typeInt24, typeLong, typeLongLong}, col.kind) {
 		return false
