@@ -6,8 +6,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// DropUserProcedure drops an account, given its user and host, if it exists and is not the caller's.
-// A session that dropped its own account would lack the privileges to load the rest of a dump.
+// DropUserProcedure names the stored procedure that drops an account, given its user and host. The
+// procedure ignores a missing account. It also spares the caller's own account, without which the
+// session could not load the rest of a dump.
 const DropUserProcedure = "phxsql_drop_user"
 
 // reservedUsers are the accounts at localhost that belong to the server or to the agent.
@@ -23,7 +24,7 @@ func soleAccount(s sqltext.Tokens) sqltext.Tokens {
 	case s.Is(0, "grant", "revoke"):
 		at = s.Find(1, "to", "from") + 1
 	}
-	if at == 0 || s.Is(s.Find(at, ",", "default"), ",") { // DEFAULT ROLE has a list of its own
+	if at == 0 || s.Is(s.Find(at, ",", "default"), ",") { // a comma after DEFAULT ROLE separates roles, not accounts
 		return nil
 	}
 	return s.From(at)
@@ -33,7 +34,8 @@ func isReserved(account sqltext.Tokens) bool {
 	return slices.Contains(reservedUsers, account.At(0).Value()) && account.Is(1, "@") && account.At(2).Value() == "localhost"
 }
 
-// account rewrites the account statements of a dump. It reports false if other rules can apply.
+// account rewrites an account statement in a dump. It reports whether it has handled the statement;
+// if not, other rules can still apply.
 func (r *rewriter) account(s stmt) (done bool) {
 	switch account := soleAccount(s.Tokens); {
 	case len(account) == 0:
@@ -72,8 +74,8 @@ func nativePassword(account sqltext.Tokens) (from, to int) {
 	return from, from + 3
 }
 
-// lockAccount makes the options of CREATE USER, which begin at an index, end with ACCOUNT LOCK. It
-// overrides an earlier ACCOUNT UNLOCK.
+// lockAccount appends ACCOUNT LOCK to the options of a CREATE USER, which overrides any earlier
+// ACCOUNT UNLOCK. The last parameter is the index of the first option token.
 func (r *rewriter) lockAccount(s sqltext.Tokens, options int) {
 	end := len(s)
 	if end-2 >= options && s.Is(end-2, "comment", "attribute") {

@@ -1,7 +1,9 @@
-// Package rewrite replaces statements that dumps and tools send, but that a cluster's servers
-// refuse, with equivalents that they accept. docs/operating/rewrites.md lists every rule.
+// Package rewrite adapts statements from dumps and tools that a cluster's servers would refuse. It
+// replaces them with equivalents that the servers accept. docs/operating/rewrites.md lists every
+// rule.
 //
-// Rules match by position in the grammar, each leaves a warning, and rewriting a result again does
-// not change it. Anything else reaches the server unchanged. The package does no I/O and enforces
-// nothing: the server checks the account's privileges for every statement.
+// Rules match tokens by their position in the SQL grammar. Each rule that applies produces a
+// warning, and rewriting is idempotent. All other statements reach the server unchanged. The
+// package does no I/O and enforces nothing: the server checks the account's privileges for every
+// statement.
 package rewrite

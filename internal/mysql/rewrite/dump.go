@@ -2,19 +2,19 @@ package rewrite
 
 import "slices"
 
-// dumpMarkers are the system variables that a dump saves in its header and restores in its footer.
-// Each can be suppressed by a mysqldump option, but not all of them at once. Ordinary scripts save
-// the same variables, so a marker counts only in an executable comment, or under a name that only
-// mysqldump uses.
+// dumpMarkers identify a dump: they are the system variables that a dump saves in its header and
+// restores in its footer. Options of mysqldump can suppress any one marker, but not all at once.
+// Ordinary scripts save the same variables, so a marker counts only in an executable comment, or if
+// it is saved under a name that only mysqldump uses.
 var dumpMarkers = [...]struct {
 	user, system string
-	plain        bool // it is not in an executable comment
-	last         bool // restoring it ends the dump, whatever else is still saved
+	plain        bool // the marker counts even outside an executable comment
+	last         bool // restoring this variable ends the dump, even if others are still saved
 }{
 	{user: "old_character_set_client", system: "character_set_client", last: true},
 	{user: "old_time_zone", system: "time_zone"},
 	markerSQLMode: {user: "old_sql_mode", system: "sql_mode"},
-	{user: "saved_cs_client", system: "character_set_client"}, // around each definition, even with --compact
+	{user: "saved_cs_client", system: "character_set_client"}, // saved around each definition, even with --compact
 	{user: "mysqldump_temp_log_bin", system: "sql_log_bin", plain: true},
 }
 
@@ -22,7 +22,8 @@ const markerSQLMode = 2
 
 func (s *Session) inDump() bool { return s.saved != 0 }
 
-// trackDump begins or ends a dump if an assignment belongs to its header or footer.
+// trackDump records that the session has entered or left a dump, if the assignment belongs to a
+// dump's header or footer.
 func (s *Session) trackDump(item setItem, versioned bool) {
 	for i, m := range dumpMarkers {
 		switch {
@@ -37,8 +38,9 @@ func (s *Session) trackDump(item setItem, versioned bool) {
 	}
 }
 
-// pumpHeader lists the variables of the first statements of mysqlpump, which uses no executable comments.
-// MySQL Workbench scripts begin the same way, but save and set sql_mode in one statement.
+// pumpHeader lists the variables that each of the first statements of mysqlpump output sets. That
+// output has no executable comments, so dumpMarkers do not detect it. MySQL Workbench scripts begin
+// similarly but do not match, because they save and set sql_mode in one statement.
 var pumpHeader = [...][]string{
 	{"old_unique_checks", "unique_checks"},
 	{"old_foreign_key_checks", "foreign_key_checks"},
@@ -46,7 +48,8 @@ var pumpHeader = [...][]string{
 	{"sql_mode"},
 }
 
-// trackPump begins a dump if a SET statement completes pumpHeader.
+// trackPump matches SET statements against pumpHeader, and records that the session has entered a
+// dump once the whole header has matched.
 func (s *Session) trackPump(items []setItem) {
 	matches := func(names []string) bool {
 		return slices.EqualFunc(items, names, func(item setItem, name string) bool { return item.name == name })

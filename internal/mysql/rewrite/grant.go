@@ -9,18 +9,20 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// GrantProcedure executes a GRANT or REVOKE for all schemas that match a pattern. Its arguments are
-// the statement up to the schema, the pattern, and the rest.
+// GrantProcedure names the stored procedure that executes a GRANT or REVOKE for all schemas that
+// match a pattern. Its arguments are the text before the pattern, the pattern, and the text after
+// it.
 const GrantProcedure = "phxsql_grant"
 
-// equivalents maps global privileges that are broader than tools need to their narrower
-// replacements.
+// equivalents maps overly broad global privileges to the narrower privileges that tools actually
+// need.
 var equivalents = map[string][]string{
 	// RELOAD also allows RESET BINARY LOGS AND GTIDS.
 	"RELOAD": {"FLUSH_OPTIMIZER_COSTS", "FLUSH_STATUS", "FLUSH_TABLES", "FLUSH_USER_RESOURCES"},
-	// See InstanceLocks.
+	// BACKUP_ADMIN is dropped; the procedures in InstanceLocks replace it.
 	"BACKUP_ADMIN": nil,
-	// A replica could acknowledge commits. The replacement only marks the account.
+	// REPLICATION SLAVE would let a client acknowledge commits as a semi-sync replica. Its
+	// replacement only marks the account as allowed to replicate.
 	"REPLICATION SLAVE": {"GROUP_REPLICATION_STREAM"},
 	"ALL":               allClientPrivileges,
 	"ALL PRIVILEGES":    allClientPrivileges,
@@ -36,7 +38,7 @@ func (r *rewriter) grant(s stmt) {
 		return
 	}
 	if on <= first {
-		return // roles
+		return // no ON clause: the statement is about roles
 	}
 	dumped := r.session.inDump() && s.Is(0, "grant")
 	if dumped {
@@ -64,27 +66,32 @@ func RevokesByProcedure(warnings []string) bool {
 	return len(warnings) > 0 && (slices.Contains(warnings, ruleRevokeAll.warning()) || slices.Contains(warnings, ruleRevokeDynamic.warning()))
 }
 
-// RevokeAllProcedure revokes all privileges of accounts. It takes a JSON array of alternating user and
-// host names, and whether unknown accounts are ignored.
+// RevokeAllProcedure names the stored procedure that revokes all privileges from accounts. Its
+// arguments are a JSON array of alternating user and host names, and a flag to ignore unknown
+// accounts.
 const RevokeAllProcedure = "phxsql_revoke_all"
 
-// revokeAll rewrites REVOKE ALL ON *.* and REVOKE ALL, GRANT OPTION. These cover every level, and
-// the server refuses them unless both accounts have the same partial revokes.
+// revokeAll replaces REVOKE ALL ON *.* and REVOKE ALL, GRANT OPTION with a call of
+// RevokeAllProcedure. These statements cover every privilege level. The server refuses them unless
+// the revoking account and the target account have the same partial revokes.
 func (r *rewriter) revokeAll(s stmt, rest sqltext.Tokens) {
 	if accounts, ignore := r.revokedAccounts(rest); accounts != "" {
 		r.call(s, ruleRevokeAll, RevokeAllProcedure, accounts, strconv.FormatBool(ignore))
 	}
 }
 
-// RevokeDynamicProcedure executes a global REVOKE that names no static privilege. The server refuses
-// that if only the revoking account has partial revokes. The arguments are the statement up to ON,
-// the rest, and the accounts as for RevokeAllProcedure.
+// RevokeDynamicProcedure names the stored procedure that executes a global REVOKE of dynamic
+// privileges only. The server refuses such a REVOKE if the revoking account has partial revokes and
+// the target account has none. The arguments are the text before ON, the remaining text, and the
+// accounts as for RevokeAllProcedure.
 const RevokeDynamicProcedure = "phxsql_revoke_dynamic"
 
-// revokeDynamic reports whether it has replaced a global REVOKE with a call to RevokeDynamicProcedure.
+// revokeDynamic replaces a global REVOKE of dynamic privileges with a call of
+// RevokeDynamicProcedure. It reports whether it has replaced the statement.
 func (r *rewriter) revokeDynamic(s stmt, first, on int, rest sqltext.Tokens) bool {
 	names := privilegeNames(s.Tokens[first:on])
-	// If all other privileges are dynamic, GRANT OPTION applies only to them.
+	// GRANT OPTION counts as a static privilege only if the list has another static privilege.
+	// Otherwise it applies to the listed dynamic privileges.
 	static := slices.Contains(names, "RELOAD") || slices.Contains(names, "REPLICATION SLAVE")
 	var kept []string
 	for _, name := range names {
@@ -179,8 +186,8 @@ func (r *rewriter) globalPrivileges(list sqltext.Tokens, dumped bool) {
 	}
 }
 
-// systemRevoke removes the privileges that no client holds on the mysql schema, and therefore
-// cannot revoke.
+// systemRevoke removes write privileges from the list of a REVOKE on the mysql schema. No client
+// holds them there, so no client can revoke them.
 func (r *rewriter) systemRevoke(s stmt, list sqltext.Tokens) {
 	names, revoked := privilegeNames(list), strings.Split(SystemRevoked, ", ")
 	switch kept := slices.DeleteFunc(names, func(name string) bool { return slices.Contains(revoked, name) }); len(kept) {
@@ -192,8 +199,9 @@ func (r *rewriter) systemRevoke(s stmt, list sqltext.Tokens) {
 	}
 }
 
-// schemaPattern rewrites the schema name in token number at. With partial_revokes the server reads names
-// literally, but tools write a pattern, with \_ for an underscore.
+// schemaPattern rewrites a GRANT or REVOKE whose schema name, the token at the given index, is a
+// pattern. With partial_revokes the server reads schema names literally, but tools write patterns,
+// with \_ for an underscore.
 func (r *rewriter) schemaPattern(s stmt, at int) {
 	pattern := s.At(at).Value()
 	name, literal := literalSchema(pattern, r.Mode.Encoding)
@@ -207,8 +215,9 @@ func (r *rewriter) schemaPattern(s stmt, at int) {
 		r.Mode.Text(join(s.From(at+1), r.portable)))
 }
 
-// portable returns the text of a token for a procedure, which has its own sql_mode. All strings in
-// GRANT and REVOKE are names, and backticks work in any mode.
+// portable returns the text of a token in a form that is valid in any sql_mode, because a stored
+// procedure runs in its own mode. It quotes strings with backticks, which is correct because all
+// strings in GRANT and REVOKE are names.
 func (r *rewriter) portable(t sqltext.Token) string {
 	if t.Kind == sqltext.String || t.Kind == sqltext.Quoted {
 		return r.Mode.Name(t.Value())
@@ -216,8 +225,9 @@ func (r *rewriter) portable(t sqltext.Token) string {
 	return t.Text
 }
 
-// literalSchema unescapes underscores. It reports false if the result would still be a pattern. An
-// unescaped underscore is taken literally, as users nearly always intend.
+// literalSchema converts a schema pattern to a plain name by unescaping underscores. It reports
+// false if the result would still be a pattern. An unescaped underscore is taken literally, as
+// users nearly always intend.
 func literalSchema(pattern string, e sqltext.Encoding) (name string, ok bool) {
 	var b strings.Builder
 	for pattern != "" {

@@ -2,7 +2,7 @@ package rewrite
 
 import "testing"
 
-func TestKill(t *testing.T) {
+func TestKillStatementIsParsed(t *testing.T) {
 	for _, c := range []struct {
 		text   string
 		number uint32

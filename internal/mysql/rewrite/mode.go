@@ -6,15 +6,18 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// modeTracker follows sql_mode and character_set_client within a multi-statement text. The server
-// applies them to the next statement before it can report them.
+// modeTracker tracks changes to sql_mode and character_set_client within a multi-statement text.
+// Such a change affects how the next statement is parsed, before the server has had a chance to
+// report it.
 type modeTracker struct {
 	sqlModeUnknown, charsetUnknown bool
-	// saved holds the mode at the time a dump saved one of these variables, by user variable name.
+	// saved maps each user variable in which a dump has saved sql_mode or character_set_client to
+	// the lexer mode at that time.
 	saved map[string]sqltext.Mode
 }
 
-// savedModes maps the user variables in which dumps save the mode to their system variables.
+// savedModes maps each user variable that dumps use to save a lexer setting to the system variable
+// that it saves.
 var savedModes = map[string]string{
 	"old_sql_mode": "sql_mode", "saved_sql_mode": "sql_mode",
 	"old_character_set_client": "character_set_client", "saved_cs_client": "character_set_client",
@@ -32,7 +35,8 @@ func (m *modeTracker) ambiguous(text string) bool {
 	return m.sqlModeUnknown && strings.Contains(text, `\`)
 }
 
-// apply returns the mode after a SET statement, which evaluates all values before it assigns any.
+// apply returns the lexer mode that is in effect after a SET statement. Like the server, it
+// evaluates all values before it assigns any.
 func (m *modeTracker) apply(mode sqltext.Mode, items []setItem) sqltext.Mode {
 	before, known := mode, !m.sqlModeUnknown && !m.charsetUnknown
 	for _, item := range items {
@@ -65,7 +69,8 @@ func (m *modeTracker) save(name string, mode sqltext.Mode, known bool) {
 	}
 }
 
-// evaluate returns a mode whose fields for the item's variable reflect the assigned value.
+// evaluate computes the lexer mode that results from one assignment, and reports whether the
+// assigned value is known. Only the fields that depend on the assigned variable are meaningful.
 func (m *modeTracker) evaluate(item setItem) (mode sqltext.Mode, known bool) {
 	v := item.value
 	if len(v) == 2 && v.Is(0, "@") {

@@ -7,13 +7,14 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// When ALTER TABLE fills an AUTO_INCREMENT column, each server numbers the rows in the order in which
-// it reads them. If members disagree, later row events change the wrong rows. The order is the same if
-// the statement copies the table, because an in-place rebuild reads with several threads, and if the
-// table has a clustered key or its rows have been reinserted in the master's order; see package inputs.
+// When ALTER TABLE fills an AUTO_INCREMENT column, each server numbers the rows in the order in
+// which it reads them. If members disagree, later row events change the wrong rows. Two conditions
+// make the order the same on all members. First, the statement must copy the table, because an
+// in-place rebuild reads with several threads. Second, the table must have a clustered key, or its
+// rows must have been reinserted in the master's order; see package inputs.
 
-// numbering makes an ALTER TABLE that adds an AUTO_INCREMENT column copy the table. The tokens follow
-// the table name.
+// numbering forces ALGORITHM=COPY on an ALTER TABLE that adds an AUTO_INCREMENT column. Its
+// argument is the tokens after the table name.
 func (r *rewriter) numbering(s sqltext.Tokens) {
 	clauses := ddl.Clauses(s)
 	if !slices.ContainsFunc(clauses, func(c ddl.Clause) bool { return c.Op == ddl.AddColumn && hasAutoIncrement(c) }) {
@@ -53,9 +54,9 @@ func alterTable(text string, mode sqltext.Mode) sqltext.Tokens {
 type Numbering struct {
 	Schema, Table string // in the statement's character set; the schema can be empty
 	Adds          bool   // the column is new
-	Column        string // otherwise, its current name
+	Column        string // the column's current name, if it is not new
 	Copies        bool   // the statement specifies ALGORITHM=COPY
-	Primary       bool   // it may change the primary key
+	Primary       bool   // the statement may change the primary key
 }
 
 // NumberingOf parses an ALTER TABLE that defines an AUTO_INCREMENT column. It reports false for any

@@ -6,7 +6,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-func TestNumbering(t *testing.T) {
+func TestAddingAutoIncrementColumnForcesTableCopy(t *testing.T) {
 	for _, c := range []struct{ in, out, table string }{
 		{"ALTER TABLE t ADD id INT AUTO_INCREMENT PRIMARY KEY", "ALTER TABLE t ALGORITHM=COPY, ADD id INT AUTO_INCREMENT PRIMARY KEY", ".t"},
 		{"alter table `s`. `t`add column id serial first", "alter table `s`. `t`ALGORITHM=COPY, add column id serial first", "s.t"},

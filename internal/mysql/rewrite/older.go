@@ -5,12 +5,13 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// Older returns a statement of an older server (see sqltext.ParseVersion) in a form that has the same
-// effect on every later one. It quotes newly reserved words, and removes from table DDL the clauses
-// that the older server parses but ignores, and ALGORITHM and LOCK, whose support varies by release.
+// Older rewrites a statement from an older MySQL version (see sqltext.ParseVersion) so that it has
+// the same effect on every later version. It quotes words that have since become reserved. From
+// table DDL, it removes the clauses that the older version parses but ignores. It also removes
+// ALGORITHM and LOCK, whose support varies by release.
 func Older(text string, mode sqltext.Mode, version int) string {
 	text = sqltext.QuoteReserved(text, mode, version)
-	if version < NewUTF8MB4Default && sqltext.Tokenize(text, mode).DefinesProgram() { // a replica handles tables itself
+	if version < NewUTF8MB4Default && sqltext.Tokenize(text, mode).DefinesProgram() { // only programs: a replica keeps the old default for tables itself
 		text = ExplicitCollation(text, mode)
 	}
 	for {
@@ -31,7 +32,8 @@ func Older(text string, mode sqltext.Mode, version int) string {
 	}
 }
 
-// nextIgnored returns the range of the first clause that Older removes, or an empty one.
+// nextIgnored returns the token range of the first clause that Older removes. The range is empty if
+// there is no such clause.
 func nextIgnored(s sqltext.Tokens, version int) (from, to int) {
 	d := ddl.Parse(s)
 	if !d.Is(ddl.Create, ddl.Table, ddl.Index) && !d.Is(ddl.Alter, ddl.Table) && !d.Is(ddl.Drop, ddl.Index) {
@@ -51,7 +53,7 @@ func nextIgnored(s sqltext.Tokens, version int) (from, to int) {
 		case s.Match(i, "foreign", "key") && !s.Is(i-1, "drop"):
 			foreign = true
 		case s.Match(i, "references"):
-			if !foreign && version < 90000 { // in a column definition
+			if !foreign && version < 90000 { // before 9.0, REFERENCES in a column definition is ignored
 				return i, referenceEnd(s, i)
 			}
 			foreign = false

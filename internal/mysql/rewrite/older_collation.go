@@ -6,7 +6,8 @@ import "github.com/phxsql/phxsql/internal/mysql/sqltext"
 // utf8mb4_general_ci to utf8mb4_0900_ai_ci.
 const NewUTF8MB4Default = 80001
 
-// ExplicitCollation adds the old default collation to every declaration of utf8mb4 that has none.
+// ExplicitCollation adds COLLATE utf8mb4_general_ci, the old default, wherever a statement declares
+// utf8mb4 without a collation.
 func ExplicitCollation(text string, mode sqltext.Mode) string {
 	s, e := sqltext.Tokenize(text, mode), sqltext.Editor{Text: text}
 	for i := range s {
@@ -22,16 +23,18 @@ func ExplicitCollation(text string, mode sqltext.Mode) string {
 	return e.String()
 }
 
-// inCast reports whether the tokens before i are the type of CAST or CONVERT, which takes no collation.
+// inCast reports whether the tokens before index i are the target type of a CAST or CONVERT, where
+// COLLATE is not allowed.
 func inCast(s sqltext.Tokens, i int) bool {
 	if s.Is(i-1, ")") {
-		i -= 3 // the length
+		i -= 3 // skip the length in parentheses
 	}
 	return s.Is(i-1, "char", "character") && s.Is(i-2, "as", ",")
 }
 
-// ConvertsToUTF8MB4 reports whether an expression takes the default collation of utf8mb4 from CAST,
-// CONVERT or an introducer. No rewriting preserves its meaning: COLLATE also changes the coercibility.
+// ConvertsToUTF8MB4 reports whether an expression gets the default collation of utf8mb4 from CAST,
+// CONVERT or a character set introducer. Such an expression cannot be rewritten to keep the old
+// default, because adding COLLATE would also change its coercibility.
 func ConvertsToUTF8MB4(text string, mode sqltext.Mode) bool {
 	s := sqltext.Tokenize(text, mode)
 	for i := range s {

@@ -2,8 +2,9 @@ package rewrite
 
 import "slices"
 
-// OriginalPrivileges reverses the replacement of global privileges in GRANT and REVOKE, for a server
-// outside of the cluster. Names are in uppercase.
+// OriginalPrivileges maps the cluster's replacement privileges back to the global privileges that
+// they replace, such as RELOAD. The result is meant for a server outside the cluster. Names are in
+// uppercase.
 func OriginalPrivileges(names []string) []string {
 	has := func(list []string) bool {
 		return !slices.ContainsFunc(list, func(p string) bool { return !slices.Contains(names, p) })

@@ -7,9 +7,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// PrintedProgram corrects the definition of a routine or event as a server prints it in SHOW CREATE.
-// The server writes the comment and the return type with backslash escapes, even if
-// the program must be created with NO_BACKSLASH_ESCAPES. Other statements are returned unchanged.
+// PrintedProgram corrects the SHOW CREATE output of a routine or event, so that it can be executed
+// again. The server prints the comment and the return type with backslash escapes, even if the
+// program must be created with NO_BACKSLASH_ESCAPES. Other statements are returned unchanged.
 func PrintedProgram(text string, mode sqltext.Mode) string {
 	if !mode.NoBackslashEscapes || !strings.Contains(text, `\`) {
 		return text
@@ -19,14 +19,15 @@ func PrintedProgram(text string, mode sqltext.Mode) string {
 	e := sqltext.Editor{Text: text}
 	header := printedHeader(text, sqltext.Head(text, mode, maxTokens))
 	for i, t := range header {
-		if t.Kind == sqltext.String { // it doubles quotes, so it ends at the same byte in both modes
+		if t.Kind == sqltext.String { // the server doubles quotes, so the string ends at the same byte in both modes
 			e.Replace(header[i:i+1], mode.Text(sqltext.Head(t.Text, escaping, 1).At(0).Value()))
 		}
 	}
 	return e.String()
 }
 
-// printedHeader returns the part of a definition that the server has generated instead of stored.
+// printedHeader returns the part of a SHOW CREATE definition that the server generates, as opposed
+// to the text that it stores verbatim.
 func printedHeader(text string, s sqltext.Tokens) sqltext.Tokens {
 	switch d := ddl.Parse(s); {
 	case d.Is(ddl.Create, ddl.Event):

@@ -5,8 +5,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// program rewrites the definition of a stored program, given its text up to the first semicolon,
-// and returns the offset of its end. The body does not run now, so only definitions in it change.
+// program rewrites the definition of a stored program, given its text up to the first semicolon. It
+// returns the offset at which the definition ends. The body is not executed yet, so only the rules
+// for definitions, such as CREATE TABLE, apply within it.
 func (r *rewriter) program(head stmt) (end int) {
 	skipped := r.session.inDump() && definesSystemObject(head.Tokens, r.Schema)
 	text := r.editor.Text
@@ -55,8 +56,8 @@ func bodyStart(s sqltext.Tokens) int {
 	return i
 }
 
-// depthChange returns the number of compound statements that open minus the number that close
-// between a statement that begins at i and the next semicolon.
+// depthChange returns the change in the nesting depth of compound statements, from the statement at
+// index i to the next semicolon.
 func depthChange(s sqltext.Tokens, i int) (change int) {
 	for {
 		switch {
@@ -82,8 +83,8 @@ func depthChange(s sqltext.Tokens, i int) (change int) {
 	}
 }
 
-// afterKeyword returns the index after the first keyword outside parentheses and CASE expressions,
-// or the number of tokens.
+// afterKeyword returns the index after the first occurrence of a keyword outside parentheses and
+// CASE expressions. It returns len(s) if there is no such occurrence.
 func afterKeyword(s sqltext.Tokens, from int, keyword string) int {
 	cases := 0
 	for i := s.Find(from, keyword, "case", "end"); i >= 0; i = s.Find(i+1, keyword, "case", "end") {

@@ -7,17 +7,18 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// PatternRevoke describes a REVOKE on a schema pattern that the server has executed.
+// PatternRevoke describes an executed REVOKE whose schema name is a pattern.
 type PatternRevoke struct {
-	// Missed is the schema that the pattern denotes, if the statement may have succeeded without
-	// affecting it. A GRANT on `my\_app` is rewritten to `my_app`, so REVOKE IF EXISTS on the
-	// pattern finds no grant, and still succeeds.
+	// Missed is set if the REVOKE may have succeeded without any effect, and names the schema that
+	// it was meant for. A GRANT on `my\_app` is rewritten to `my_app`, so REVOKE IF EXISTS on
+	// `my\_app` finds no grant, but still succeeds.
 	Missed string
 	// Accounts is the text that names the accounts.
 	Accounts string
 }
 
-// RevokedPattern reports whether a statement is a REVOKE on a schema pattern. Schema is the default schema.
+// RevokedPattern reports whether a statement is a REVOKE on a schema pattern. The parameter schema
+// is the session's default schema.
 func RevokedPattern(text, schema string, mode sqltext.Mode) (r PatternRevoke, ok bool) {
 	if !sqltext.Head(text, mode, 1).Is(0, "revoke") {
 		return r, false

@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// step is a command and what the server receives: "=" means the command itself, and "warn x" that
-// it is skipped with a warning that contains x.
+// step is a command and the text that the server should receive for it. The output "=" means that
+// the command is unchanged. "warn x" means that it is skipped with a warning that contains x.
 type step struct{ in, out string }
 
 const (
@@ -48,7 +48,8 @@ func play(t *testing.T, steps []step) {
 	}
 }
 
-// checkedRewrite also checks that only changed texts cause warnings, and that rewriting is idempotent.
+// checkedRewrite calls Rewrite. It also checks that only changed texts cause warnings, and that
+// rewriting is idempotent.
 func checkedRewrite(t *testing.T, s *Session, text string, c Context) (string, []string) {
 	t.Helper()
 	again := *s
@@ -62,7 +63,7 @@ func checkedRewrite(t *testing.T, s *Session, text string, c Context) (string, [
 	return got, warnings
 }
 
-func TestDumpOfACluster(t *testing.T) {
+func TestDumpFromClusterIsRewritten(t *testing.T) {
 	play(t, []step{
 		{"/*!40101 SET @OLD_CHARACTER_SET_CLIENT=@@CHARACTER_SET_CLIENT */", "="},
 		{"/*!50503 SET NAMES utf8mb4 */", "="},
@@ -82,7 +83,7 @@ func TestDumpOfACluster(t *testing.T) {
 
 // A dump of all schemas includes the mysql schema, which is skipped. Loading continues with the
 // next schema.
-func TestDumpOfAllSchemas(t *testing.T) {
+func TestDumpOfAllSchemasSkipsMySQLSchema(t *testing.T) {
 	const skipped = "warn the schema mysql is not loaded"
 	play(t, []step{
 		{"/*!40103 SET @OLD_TIME_ZONE=@@TIME_ZONE */", "="},
@@ -115,12 +116,12 @@ func TestDumpOfAllSchemas(t *testing.T) {
 	})
 }
 
-func TestOutputOfMysqlpump(t *testing.T) {
+func TestMysqlpumpOutputIsRecognizedAsDump(t *testing.T) {
 	checks := []step{
 		{"SET @OLD_UNIQUE_CHECKS=@@UNIQUE_CHECKS, UNIQUE_CHECKS=0", "="},
 		{"SET @OLD_FOREIGN_KEY_CHECKS=@@FOREIGN_KEY_CHECKS, FOREIGN_KEY_CHECKS=0", "="},
 	}
-	play(t, slices.Concat(checks, []step{ // a script
+	play(t, slices.Concat(checks, []step{ // an ordinary script is not taken for a dump
 		{"SET @OLD_SQL_MODE=@@SQL_MODE, SQL_MODE='NO_AUTO_VALUE_ON_ZERO'", "="},
 		{"SET @@SESSION.SQL_LOG_BIN= 0", "="},
 	}, checks, checks, []step{
@@ -133,7 +134,7 @@ func TestOutputOfMysqlpump(t *testing.T) {
 	}))
 }
 
-func TestDumpsOfOlderServers(t *testing.T) {
+func TestDumpsFromOlderServersAreRewritten(t *testing.T) {
 	play(t, []step{
 		{"/*!50003 SET sql_mode              = 'ONLY_FULL_GROUP_BY,NO_AUTO_CREATE_USER,NO_ENGINE_SUBSTITUTION' */",
 			"/*!50003 SET sql_mode              = 'ONLY_FULL_GROUP_BY,NO_ENGINE_SUBSTITUTION' */"},
@@ -167,7 +168,7 @@ func TestDumpRulesDoNotApplyOutsideDumps(t *testing.T) {
 	})
 }
 
-func TestSettingRestrictedVariableToItsDefault(t *testing.T) {
+func TestSettingRestrictedVariableToItsDefaultIsSkipped(t *testing.T) {
 	play(t, []step{
 		{"SET SESSION sql_require_primary_key = 0", fixed},
 		{"set session binlog_format = 'ROW'", fixed},
@@ -178,8 +179,8 @@ func TestSettingRestrictedVariableToItsDefault(t *testing.T) {
 	})
 }
 
-// The statements are those that mysqldump --users writes.
-func TestDumpOfAccounts(t *testing.T) {
+// The inputs are statements that mysqldump --users writes.
+func TestAccountStatementsInDumpAreRewritten(t *testing.T) {
 	play(t, []step{
 		{"SET @MYSQLDUMP_TEMP_LOG_BIN = @@SESSION.SQL_LOG_BIN", "="},
 		{"DROP USER 'mysql.sys'@'localhost'", "warn reserved accounts"},
@@ -220,7 +221,7 @@ func TestOtherEnginesAreReplacedWithInnoDB(t *testing.T) {
 	})
 }
 
-func TestVariablesSetThroughProcedures(t *testing.T) {
+func TestHarmlessVariablesAreSetThroughProcedures(t *testing.T) {
 	play(t, []step{
 		{"SET max_error_count = 64", "CALL mysql.phxsql_set_max_error_count(64)"},
 		{"set @@session.max_error_count:=@old + 1;", "CALL mysql.phxsql_set_max_error_count(@old + 1);"},
@@ -232,7 +233,7 @@ func TestVariablesSetThroughProcedures(t *testing.T) {
 	})
 }
 
-func TestGrants(t *testing.T) {
+func TestGrantsAreRewrittenToClientPrivileges(t *testing.T) {
 	play(t, []step{
 		{"GRANT ALL ON `my\\_app`.* TO u", "GRANT ALL ON `my_app`.* TO u"},
 		{"REVOKE ALL PRIVILEGES ON `my\\_app`.* FROM u", "REVOKE ALL PRIVILEGES ON `my_app`.* FROM u"},
@@ -252,14 +253,14 @@ func TestGrants(t *testing.T) {
 		{"FLUSH SLOW LOGS, PRIVILEGES", "="},
 		{"FLUSH TABLES logs", "="},
 		{"FLUSH TABLES WITH READ LOCK", "="},
-		// In a dump, an account gets those of its original privileges that clients may hold.
+		// In a dump, privileges that clients may not hold are removed from a GRANT.
 		{header, "="},
 		{"GRANT SELECT, SUPER, FILE ON *.* TO `a`@`%`", "GRANT SELECT ON *.* TO `a`@`%`"},
 		{"GRANT BINLOG_ADMIN,ROLE_ADMIN ON *.* TO `a`@`%`", "GRANT ROLE_ADMIN ON *.* TO `a`@`%`"},
 	})
 }
 
-func TestGrantOnAPattern(t *testing.T) {
+func TestGrantOnSchemaPatternIsRewritten(t *testing.T) {
 	play(t, []step{
 		{"GRANT ALL ON `joe\\_%`.* /*! TO */ \"joe\"@'%' /* his */", "CALL mysql.phxsql_grant('GRANT ALL ON', 'joe\\\\_%', '.* TO `joe`@`%`')"},
 		{"GRANT ALL ON `a\\%`.* TO u", `CALL mysql.phxsql_grant('GRANT ALL ON', 'a\\%', '.* TO u')`},

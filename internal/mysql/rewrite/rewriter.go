@@ -7,35 +7,37 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// maxTokens limits the memory for one statement. In a longer statement, only table options and
-// collations within that many tokens are rewritten.
+// maxTokens limits the number of tokens that are kept for one statement, to bound memory. In a
+// longer statement, only the table options and collations among the first maxTokens tokens are
+// rewritten.
 const maxTokens = 1 << 17
 
 // rewriter applies the rules to one text, which can hold several statements.
 type rewriter struct {
-	Context  // as of the current statement
+	Context  // the session's state at the current statement
 	session  Session
 	modes    modeTracker
 	lexer    sqltext.Lexer
 	editor   sqltext.Editor
 	warnings []string
-	depth    int // of the compound statements that are open in a stored program
+	depth    int // nesting depth of compound statements in a stored program
 }
 
 // stmt is the text between two semicolons.
 type stmt struct {
-	sqltext.Tokens // empty if no rule needs them
+	sqltext.Tokens // empty if no rule applies to this kind of statement
 	from, to       int
-	versioned      bool // it begins in an executable comment
-	truncated      bool // Tokens is only its beginning
+	versioned      bool // the statement begins in an executable comment
+	truncated      bool // Tokens holds only the first maxTokens tokens
 }
 
 func newRewriter(text string, c Context, s Session) rewriter {
 	return rewriter{Context: c, session: s, lexer: sqltext.NewLexer(text, c.Mode), editor: sqltext.Editor{Text: text}}
 }
 
-// run rewrites statements up to the first one that it cannot delimit with certainty. A dump ends
-// there too, because its footer may be in the rest of the text.
+// run rewrites the statements of the text. It stops at the first statement whose end it cannot find
+// with certainty. It then also treats any dump as ended, because the dump's footer may be in the
+// unread text.
 func (r *rewriter) run() {
 	text := r.editor.Text
 	for from := 0; from < len(text); {
@@ -72,7 +74,7 @@ func (r *rewriter) read(from int) stmt {
 	s := stmt{from: from, versioned: r.lexer.InExecutableComment()}
 	keep := r.needsTokens(t)
 	if !keep && (!r.MultiStatements || !strings.Contains(r.editor.Text[from:], ";")) {
-		r.lexer, s.to = sqltext.Lexer{}, len(r.editor.Text) // the last statement needs no scan
+		r.lexer, s.to = sqltext.Lexer{}, len(r.editor.Text) // this is the last statement, so there is no need to find its end
 		return s
 	}
 	for ; t.Kind != sqltext.End && t.Text != ";"; t = r.lexer.Next() {
@@ -100,7 +102,7 @@ func (r *rewriter) apply(s stmt) {
 	case s.Is(0, "create", "alter"):
 		r.definition(s.Tokens)
 	case s.Is(0, "execute"), s.truncated:
-		r.modes.forget() // it may set any variable
+		r.modes.forget() // the statement may have changed sql_mode or the character set
 	case s.Is(0, "set"):
 		r.set(s)
 	case s.Is(0, "grant", "revoke"):
@@ -120,7 +122,7 @@ func (r *rewriter) warn(why rule) {
 	}
 }
 
-// replace replaces tokens, or removes them if with is empty.
+// replace replaces tokens with the given text. An empty text removes them.
 func (r *rewriter) replace(tokens sqltext.Tokens, with string, why rule) {
 	if with == "" {
 		r.editor.Remove(tokens)
@@ -136,8 +138,9 @@ func (r *rewriter) call(s stmt, why rule, procedure string, arguments ...string)
 	r.warn(why)
 }
 
-// skip replaces a statement with one that only raises a warning, or with its implicit commit. The
-// server still responds, so the order of results and the status flags stay correct.
+// skip neutralizes a statement. It substitutes a COMMIT if the statement would commit implicitly,
+// and otherwise a SIGNAL that only raises a warning. The server still responds, so the order of
+// results and the status flags stay correct.
 func (r *rewriter) skip(s stmt, why rule) {
 	if s.Is(0, "set", "insert", "replace") {
 		r.editor.ReplaceRange(s.from, s.to, "SIGNAL SQLSTATE '01000' SET MESSAGE_TEXT = '"+why.warning()+"'")

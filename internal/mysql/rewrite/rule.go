@@ -32,7 +32,8 @@ const (
 	numRules
 )
 
-// messages must fit the 128 characters of MESSAGE_TEXT, and contain no quotes.
+// messages holds the warning of each rule. A message must fit the 128 characters of MESSAGE_TEXT,
+// and must contain no quotes.
 var messages = [numRules]string{
 	ruleEngine:               "storage engine replaced with InnoDB",
 	ruleRowFormat:            "row format replaced with DYNAMIC",

@@ -12,9 +12,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// grammar generates scripts. {name} is a random alternative, and each ~ is white space or a
-// comment. Names, strings and comments resemble what the rules look for. {other} is an engine that
-// must be replaced; nothing else may change.
+// grammar describes random SQL scripts. {name} expands to a random alternative of that rule, and
+// each ~ to white space or a comment. Names, strings and comments deliberately resemble the text
+// that rewrite rules look for. {other} is a storage engine that must be replaced; nothing else may
+// change.
 var grammar = map[string][]string{
 	"statement": {
 		"{table}", "{table}", "{program}", "{program}", "{setting}", "{setting}",
@@ -83,8 +84,8 @@ func stockServer(t *testing.T) *mysqltest.Server {
 	return s
 }
 
-// A script that the server accepts stays unchanged, and the same script with another engine
-// becomes exactly that script.
+// A script that the server accepts stays unchanged. If the script names another engine instead of
+// InnoDB, rewriting yields exactly the InnoDB version.
 func TestAcceptedScriptsStayUnchanged(t *testing.T) {
 	server, rng := stockServer(t), rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
 	c := rewrite.Context{Schema: "d", MultiStatements: true, Mode: sqltext.Mode{Version: 80400}}
@@ -97,7 +98,7 @@ func TestAcceptedScriptsStayUnchanged(t *testing.T) {
 		want := strings.ReplaceAll(script, "{other}", "InnoDB")
 		server.Exec(t, "USE d; SET NAMES latin1, sql_mode = ''; DROP TRIGGER IF EXISTS g")
 		if _, err := server.DB.ExecContext(t.Context(), want); err != nil {
-			continue // such as a string that needs another mode
+			continue // the script is invalid, for example a string needs another sql_mode
 		}
 		accepted++
 		for _, engine := range []string{"InnoDB", "MyISAM", "'heap'"} {
@@ -112,7 +113,8 @@ func TestAcceptedScriptsStayUnchanged(t *testing.T) {
 	}
 }
 
-// A privileged account can execute both the original and its replacement, with the same effect.
+// Each statement and its replacement must have the same effect. The test uses a privileged account,
+// which can execute both.
 func TestReplacementsHaveTheSameEffect(t *testing.T) {
 	const (
 		reset = "DROP USER IF EXISTS u; CREATE USER u; DELETE FROM d.t"

@@ -21,8 +21,8 @@ type Context struct {
 	Mode            sqltext.Mode
 	Schema          string
 	MultiStatements bool
-	// NoPartialRevokes means that the session's account is known to have none. It matters only if
-	// RevokesByProcedure is true.
+	// NoPartialRevokes means that the session's account is known to have no partial revokes. It
+	// matters only for statements for which RevokesByProcedure is true.
 	NoPartialRevokes bool
 }
 
@@ -47,10 +47,11 @@ func Dumped(text string, mode sqltext.Mode) string {
 	return text
 }
 
-// rewrittenVerbs begin the statements that can be rewritten outside a dump.
+// rewrittenVerbs are the first keywords of the statements that can be rewritten outside a dump.
 var rewrittenVerbs = []string{"set", "grant", "revoke", "lock", "unlock", "flush", "create", "alter"}
 
-// mayRewrite is a quick, conservative test. It treats every semicolon as the end of a statement.
+// mayRewrite quickly reports whether any rule might apply to a text. It errs on the side of true,
+// because it treats every semicolon as the end of a statement.
 func mayRewrite(text string, c Context) bool {
 	const longestVerb = len("revoke")
 	if l := sqltext.NewLexer(text, c.Mode); l.Next().Is(rewrittenVerbs...) {

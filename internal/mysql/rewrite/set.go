@@ -10,7 +10,8 @@ const (
 	scopeUser
 )
 
-// setItem is one assignment of a SET statement. Its name is in lowercase, and empty for other forms.
+// setItem is one assignment of a SET statement. The variable name is in lowercase. It is empty if
+// the item is not a variable assignment.
 type setItem struct {
 	scope scope
 	name  string
@@ -56,7 +57,8 @@ func parseSetItem(s sqltext.Tokens, in scope) setItem {
 	return setItem{in, s[0].Lower(), s[2:]}
 }
 
-// copies reports whether the value is exactly a system variable of the session.
+// copies reports whether the assigned value is just the given session variable, as in @@name or
+// @@session.name.
 func (i setItem) copies(variable string) bool {
 	return len(i.value) == 2 && i.value.Match(0, "@@", variable) || len(i.value) == 4 && i.value.Match(0, "@@", "session", ".", variable)
 }

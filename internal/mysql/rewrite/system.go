@@ -12,8 +12,9 @@ import (
 // systemSchema holds the server's own tables. Clients cannot write to it.
 const systemSchema = "mysql"
 
-// systemTables are those of MySQL 5.5 and later and of MariaDB. Any other table in the schema may
-// hold user data, so statements on it are left for the server to refuse.
+// systemTables lists the tables in the mysql schema of MariaDB and of MySQL 5.5 and later. Any
+// other table in that schema may hold user data, so statements on it are not skipped, and the
+// server refuses them.
 var systemTables = strings.Fields(`
 	column_masking_policy column_stats columns_priv component db default_roles engine_cost event func
 	general_log global_grants global_priv host index_stats innodb_index_stats innodb_table_stats
@@ -23,7 +24,8 @@ var systemTables = strings.Fields(`
 // systemTablePrefixes cover families of system tables, including those of managed services.
 var systemTablePrefixes = []string{"audit_log_", "aurora_", "firewall_", "gtid_", "help_", "ndb_", "rds_", "replication_", "slave_", "time_zone", "wsrep_"}
 
-// systemObject skips a statement with which a dump recreates the mysql schema.
+// systemObject skips a dump's statement if it recreates part of the mysql schema. It reports
+// whether it has skipped the statement.
 func (r *rewriter) systemObject(s stmt) (skipped bool) {
 	if !definesSystemObject(s.Tokens, r.Schema) && !loadsSystemTable(s.Tokens, r.Schema) {
 		return false
@@ -44,7 +46,8 @@ func definesSystemObject(s sqltext.Tokens, current string) bool {
 		cmp.Or(d.Object().Schema, current) == systemSchema
 }
 
-// loadsSystemTable matches the statements that dumps contain for a table, and no variants of them.
+// loadsSystemTable reports whether a statement drops, creates, locks or fills a system table. It
+// matches only the exact forms that dumps contain.
 func loadsSystemTable(s sqltext.Tokens, current string) bool {
 	at := s.SkipIfExists(2)
 	if s.Is(0, "insert", "replace") {

@@ -8,7 +8,8 @@ import (
 )
 
 var (
-	// otherEngines are disabled or missing engines that InnoDB can replace, unlike BLACKHOLE.
+	// otherEngines are the disabled or missing storage engines that InnoDB can replace. BLACKHOLE
+	// is not listed, because InnoDB does not behave like it.
 	otherEngines = []string{"myisam", "memory", "heap", "archive", "csv", "aria", "xtradb", "rocksdb", "tokudb"}
 	// otherFormats are row formats that InnoDB lacks.
 	otherFormats = []string{"fixed", "page", "tokudb_zlib", "tokudb_quicklz", "tokudb_lzma"}
@@ -26,7 +27,8 @@ var (
 // definition rewrites a CREATE or ALTER statement, or a statement in the body of a stored program.
 func (r *rewriter) definition(s sqltext.Tokens) {
 	r.collations(s)
-	// These words are reserved, so they begin a statement wherever they appear.
+	// CREATE, ALTER and TABLE are reserved words, so these sequences begin a statement wherever
+	// they appear.
 	for i := range s {
 		if at := max(s.Skip(i, "create", "table"), s.Skip(i, "create", "temporary", "table"), s.Skip(i, "alter", "table")); at > i {
 			_, _, next := s.QualifiedName(s.SkipIfExists(at))
@@ -39,7 +41,8 @@ func (r *rewriter) definition(s sqltext.Tokens) {
 	}
 }
 
-// table rewrites what follows the table name.
+// table rewrites the options of a CREATE TABLE or ALTER TABLE, given the tokens after the table
+// name.
 func (r *rewriter) table(s sqltext.Tokens, alter bool) {
 	i := r.tableOptions(s, s.SkipParentheses(0))
 	for alter {
@@ -77,7 +80,9 @@ func (r *rewriter) tableOptions(s sqltext.Tokens, i int) int {
 	}
 }
 
-// partitionEngines rewrites a list of partition definitions, whose expressions contain no columns.
+// partitionEngines rewrites the ENGINE options in a list of partition definitions. Their
+// expressions contain no column names, so a column named "engine" cannot be mistaken for the
+// option.
 func (r *rewriter) partitionEngines(s sqltext.Tokens) {
 	for i := range s {
 		if s.Is(i, "engine") && !s.Is(i-1, "partition", "subpartition", "tablespace", "=") {
@@ -100,7 +105,8 @@ func (r *rewriter) collations(s sqltext.Tokens) {
 	}
 }
 
-// collation replaces, in a dump, MariaDB's collations of Unicode 14 with the closest ones in MySQL.
+// collation replaces a MariaDB Unicode 14 collation with the closest MySQL collation. It applies
+// only in a dump.
 func (r *rewriter) collation(name sqltext.Token) {
 	charset, variant, found := strings.Cut(name.Lower(), "_uca1400_")
 	variant = strings.TrimPrefix(variant, "nopad_")

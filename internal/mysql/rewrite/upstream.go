@@ -5,12 +5,12 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// Needless is the skip reason for a statement that does not affect replicated data.
+// Needless is the reason given for skipping a statement that does not affect replicated data.
 const Needless = "it has no effect in the cluster"
 
-// Followed returns the statement that members execute in place of one from the binary log of a
-// source server. If why is not empty, the statement must be skipped, because it would stop
-// replication on the members.
+// Followed rewrites a statement from the binary log of an external source server, so that the
+// members can execute it. If the statement would stop replication on the members, it must be
+// skipped, and the second result gives the reason.
 func Followed(schema, text string, mode sqltext.Mode) (instead, why string) {
 	s := sqltext.Head(text, mode, maxTokens)
 	switch d := ddl.Parse(s); {

@@ -7,14 +7,16 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// Settable maps harmless session variables to their types. Setting them requires a privilege that
-// also covers harmful ones, so a procedure in the mysql schema sets each of them.
+// Settable maps restricted but harmless session variables to their SQL types. The privilege to set
+// them would also cover harmful variables, so clients set each of them through a procedure in the
+// mysql schema.
 var Settable = map[string]string{
 	"internal_tmp_mem_storage_engine": "VARCHAR(64)",
 	"max_error_count":                 "BIGINT",
 }
 
-// SetProcedure is the name of the procedure for a settable variable. NULL stands for the default.
+// SetProcedure returns the name of the procedure that sets a variable in Settable. Calling the
+// procedure with NULL restores the default.
 func SetProcedure(variable string) string { return "phxsql_set_" + variable }
 
 // fixedVariables maps restricted session variables to the spellings of their default value. A nil
@@ -76,8 +78,8 @@ func keepsDefault(item setItem) bool {
 	return fixed && (values == nil || len(item.value) == 1 && (item.value.Is(0, "default") || slices.Contains(values, item.value[0].Lower())))
 }
 
-// procedureArgument converts the value of a SET to an expression. In SET, an unquoted name is a
-// string.
+// procedureArgument converts the value of a SET assignment to an argument for a procedure call. It
+// quotes a bare name, which SET treats as a string.
 func procedureArgument(value sqltext.Tokens, mode sqltext.Mode) string {
 	switch {
 	case len(value) > 1 || !value[0].IsName() || value.Is(0, "true", "false"):
