@@ -30,12 +30,12 @@ func (st queryStatus) utf8Of(name string) (string, bool) {
 	return text, err == nil && !strings.ContainsRune(text, utf8.RuneError)
 }
 
-// convertHeadToClientCharset puts the whole text of a view, routine, trigger or event in one
-// character set. The server logs the definer, and usually the name and the comment, in UTF-8, and
-// the rest as the client sent it, but labels everything with the client's character set. Every
-// replica would then give a view a different name, and stop when it is dropped. The UTF-8 parts are
-// converted to the client's character set and padded with spaces, because the event must keep its
-// length.
+// convertHeadToClientCharset makes the definition of a view, routine, trigger or event use a single
+// character set. The server logs the definer, and usually the name and the comment, in UTF-8. It
+// logs the rest as the client sent it, and labels the whole text with the client's character set.
+// Replicas would therefore create a view under the wrong name, and stop when the view is dropped.
+// The UTF-8 parts are converted to the client's character set, and padded with spaces because the
+// event must keep its length.
 func convertHeadToClientCharset(text []byte, st queryStatus) {
 	e := charset.Client(binary.LittleEndian.Uint16(st.client))
 	if e == nil {
@@ -64,7 +64,9 @@ func (st queryStatus) isSwe7() bool {
 	return st.client != nil && charset.IsSwe7(binary.LittleEndian.Uint16(st.client))
 }
 
-// escapeLetters doubles the letters that swe7 encodes as a backtick in a name, or as a backslash in a string.
+// escapeLetters escapes two letters for the swe7 character set, by doubling them. In swe7, é has
+// the code of a backtick and must be escaped in names. Ö has the code of a backslash and must be
+// escaped in strings.
 func (st queryStatus) escapeLetters(part string) string {
 	switch comment := strings.HasPrefix(part, "\n") || strings.HasPrefix(part, " RETURNS"); {
 	case st.isSwe7() && !comment:
@@ -75,9 +77,10 @@ func (st queryStatus) escapeLetters(part string) string {
 	return part
 }
 
-// unescapeHead rewrites the strings in a routine's return type and comment for
-// NO_BACKSLASH_ESCAPES, and pads them with spaces to their original length. If again is set, it
-// skips strings that are already followed by such a space.
+// unescapeHead removes the backslash escapes from the strings in a routine's return type and
+// comment, as NO_BACKSLASH_ESCAPES requires. It pads each string with spaces to its original
+// length. If again is true, the text may have been processed before, so strings that are already
+// followed by a space are skipped.
 func unescapeHead(text []byte, mode sqltext.Mode, again bool) {
 	head := sqltext.Head(string(text), mode, headTokens)
 	open := head.Find(0, "(")
@@ -99,8 +102,9 @@ func unescapeHead(text []byte, mode sqltext.Mode, again bool) {
 	}
 }
 
-// RepairEscapes applies only the escape correction of RepairCharset, which the log of an earlier
-// release may lack. It is idempotent.
+// RepairEscapes corrects backslash escapes like RepairCharset, but leaves the character set
+// unchanged. It is meant for events that an earlier PhxSQL release logged without this correction.
+// It is idempotent.
 func RepairEscapes(event binlog.Event) {
 	body := event.Body()
 	if text, mode := queryBytes(body), readStatus(body).mode(); mode.NoBackslashEscapes {
@@ -112,10 +116,10 @@ func RepairEscapes(event binlog.Event) {
 // span is a range of a text that may be padded with trailing spaces.
 type span struct{ from, to int }
 
-// serverParts returns the server-generated parts of CREATE VIEW, ALTER VIEW, CREATE PROCEDURE and
-// CREATE FUNCTION: everything before the query of a view or the parameters of a routine, and a
-// routine's return type and comment. In CREATE TRIGGER and CREATE EVENT, only the definer is
-// generated.
+// serverParts returns the parts of a logged definition that the server has generated. For CREATE
+// VIEW and ALTER VIEW, that is everything before the query. For CREATE PROCEDURE and CREATE
+// FUNCTION, it is everything before the parameters, and also the return type and comment. For
+// CREATE TRIGGER and CREATE EVENT, it is only the definer.
 func serverParts(text string, client sqltext.Mode) ([]span, bool) {
 	server := client
 	server.Encoding = sqltext.UTF8
@@ -136,7 +140,8 @@ func serverParts(text string, client sqltext.Mode) ([]span, bool) {
 	return nil, false
 }
 
-// routineParts is serverParts for a routine whose parameter list begins at an offset.
+// routineParts returns the server-generated parts of a routine's definition, given the offset of
+// its parameter list; see serverParts.
 func routineParts(text string, parameters int, client sqltext.Mode) ([]span, bool) {
 	s := sqltext.Tokenize(text[parameters:], client)
 	closing := s.Find(1, ")")
@@ -144,7 +149,8 @@ func routineParts(text string, parameters int, client sqltext.Mode) ([]span, boo
 		return nil, false
 	}
 	parts := []span{{0, parameters}}
-	// The characteristics follow, each on a line that is indented by four spaces.
+	// The routine's characteristics follow the parameters, each on a line that is indented by four
+	// spaces.
 	const indent, comment = "\n    ", "\n    COMMENT "
 	at := parameters + s[closing].To()
 	if end := strings.IndexByte(text[at:], '\n'); end >= 0 {
@@ -164,8 +170,9 @@ func routineParts(text string, parameters int, client sqltext.Mode) ([]span, boo
 	return parts, true
 }
 
-// RepairCharset corrects, in place, the encoding of the statement in a complete event: its
-// character set, and whether a backslash is an escape character.
+// RepairCharset corrects, in place, two defects in the statement of a complete query event.
+// Server-generated text can be in the wrong character set, and can contain backslash escapes
+// although sql_mode disables them.
 func RepairCharset(b []byte) {
 	event, ok := First(b)
 	if !ok || len(event) != len(b) {

@@ -8,9 +8,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// IsStatement reports whether the transaction that begins with events is a statement, rather than
-// row changes between BEGIN and COMMIT or an XA transaction. A truncated query event counts as a
-// statement.
+// IsStatement reports whether a transaction consists of a single statement such as DDL, given its
+// first events. It is false for row changes between BEGIN and COMMIT, and for XA transactions. A
+// truncated query event counts as a statement.
 func IsStatement(events []byte) bool {
 	body, truncated := leadingQuery(events)
 	if truncated {
@@ -20,15 +20,15 @@ func IsStatement(events []byte) bool {
 	return text != nil && !bytes.EqualFold(text, []byte("BEGIN")) && !bytes.HasPrefix(text, []byte("XA "))
 }
 
-// ChangesNothing reports whether a statement that a read-only server has written into its
-// binary log changes no data.
+// ChangesNothing reports whether a statement leaves the data unchanged, as FLUSH and ANALYZE do. It
+// is meant for statements that a read-only server has written to its binary log.
 func ChangesNothing(text string) bool {
 	s := sqltext.Head(text, queryStatus{}.mode(), 2)
 	return s.Is(0, "flush", "analyze", "optimize", "repair", "check") || s.Is(0, "create", "drop") && s.Is(1, "temporary")
 }
 
-// DDLOf is Query.DDL for the transaction that begins with events. It returns the zero value if the
-// transaction does not begin with a statement.
+// DDLOf describes the DDL statement of a transaction, given the transaction's first events; see
+// Query.DDL. It returns the zero value if the transaction does not begin with a statement.
 func DDLOf(events []byte) ddl.Statement {
 	q, _ := Parse(binlog.AfterGTID(events))
 	return q.DDL()

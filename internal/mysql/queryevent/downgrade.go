@@ -32,11 +32,13 @@ func MapCollations(event []byte, with func(id uint16) uint16) {
 	}
 }
 
-// maxPadding is below the size limit for status variables of every server version.
+// maxPadding limits the padding that AppendNoOp puts in the status variables. It is below the size
+// limit for status variables in every server version.
 const maxPadding = 2048
 
-// AppendNoOp appends BEGIN and COMMIT events that together have the size, time and server ID in h. It
-// reports false if no such events exist.
+// AppendNoOp appends a BEGIN and a COMMIT event that can replace the event with header h. They have
+// its time and server ID, and are padded so that their total size equals its size. AppendNoOp
+// reports false if that size cannot be matched.
 func AppendNoOp(b []byte, h binlog.Header) ([]byte, bool) {
 	const overhead = binlog.HeaderSize + queryFixed + 1 + binlog.ChecksumSize
 	padding := int(h.Size) - 2*overhead - len("BEGIN") - len("COMMIT")
@@ -47,7 +49,7 @@ func AppendNoOp(b []byte, h binlog.Header) ([]byte, bool) {
 	begin := make([]byte, queryFixed+padding+1)
 	binary.LittleEndian.PutUint16(begin[11:], uint16(padding))
 	if padding > 0 {
-		begin[queryFixed] = 0xff // a server ignores the status variables starting at the first unknown one
+		begin[queryFixed] = 0xff // an unknown variable type, so the server skips the rest of the padding
 	}
 	b = binlog.AppendEvent(b, h, append(begin, "BEGIN"...), 0)
 	return binlog.AppendEvent(b, h, append(make([]byte, queryFixed+1), "COMMIT"...), 0), true

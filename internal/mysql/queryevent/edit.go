@@ -51,8 +51,8 @@ func AppendIn(b []byte, s Session, sql string, serverID uint32, now time.Time) [
 // ErrorCode returns the error with which the statement ended on the server that logged it, or 0.
 func ErrorCode(event []byte) uint16 { return binary.LittleEndian.Uint16(event[binlog.HeaderSize+9:]) }
 
-// WithText returns the event with another statement, in the same character set, that is expected to
-// succeed.
+// WithText returns a copy of the event with its statement replaced by text, which must be in the
+// same character set. The copy has error code 0, so the statement is expected to succeed.
 func WithText(event []byte, text string) []byte { return replaceText(event, text, false) }
 
 // WithUTF8Text is WithText for a statement in UTF-8, whatever the client's character set was.

@@ -32,8 +32,9 @@ func EmptyTransaction(g gtid.GTID, serverID uint32, now time.Time, position uint
 	return buildEmpty(binlog.Transaction{GTID: g}, serverID, now, position)
 }
 
-// EmptyReplacement builds an empty transaction with the GTID, the logical clock and the server ID of the
-// one that begins with events. The server ID identifies the logical clock; see binlog.Clock.
+// EmptyReplacement builds an empty transaction to replace another transaction, given the first
+// events of the original. It keeps the GTID, the logical clock and the server ID. The server ID is
+// kept because it identifies the logical clock; see binlog.Clock.
 func EmptyReplacement(events []byte, now time.Time) ([]byte, error) {
 	event, _, err := binlog.CutGTID(events)
 	if err != nil {
@@ -45,15 +46,17 @@ func EmptyReplacement(events []byte, now time.Time) ([]byte, error) {
 	}
 	h := event.Header()
 	if t.GTID.Tag != "" {
-		// The tagged GTID event is copied unchanged, with its original transaction length. Replicas
-		// find the end of a transaction from its events.
+		// A tagged GTID event is copied unchanged. Its transaction length is then wrong, which is
+		// harmless: replicas find the end of a transaction from its events.
 		return appendBeginCommit(bytes.Clone(event), h.ServerID, now, h.LogPos), nil
 	}
-	// A replica reports the end positions of events, so the GTID event keeps its original one.
+	// Keep the original end position of the GTID event, because a replica reports the end positions
+	// of events.
 	return buildEmpty(t, h.ServerID, now, max(h.LogPos, emptyGTIDSize)-emptyGTIDSize), nil
 }
 
-// The sizes of the parts of an empty transaction. Its length is encoded in one byte, as zero is.
+// These are the sizes of the parts of an empty transaction. The GTID event can be measured with a
+// transaction length of zero, because the real length also takes one byte.
 var (
 	emptyGTIDSize   = uint32(len(binlog.AppendGTID(nil, binlog.Transaction{}, 0, time.Unix(1, 0), 0)))
 	beginCommitSize = uint32(len(appendBeginCommit(nil, 0, time.Unix(1, 0), 0)))

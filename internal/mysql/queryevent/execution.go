@@ -29,8 +29,9 @@ type Execution struct {
 	// Collations are the IDs for character_set_client, collation_connection, collation_server and
 	// default_collation_for_utf8mb4.
 	Collations [4]uint16 `json:"collations"`
-	// ClientCollations are all collations of character_set_client. The server logs one of them, and
-	// does not show which; only the character set has an effect.
+	// ClientCollations lists all collations of character_set_client. The server logs one of them,
+	// but does not reveal which one in advance. Any of them is a match, because only the character
+	// set affects the statement.
 	ClientCollations []uint16 `json:"client_collations,omitempty"`
 	// AutoIncrement is auto_increment_increment and auto_increment_offset.
 	AutoIncrement [2]uint16 `json:"auto_increment"`
@@ -43,7 +44,7 @@ type Execution struct {
 	DefaultEncryption bool `json:"default_table_encryption,omitempty"`
 }
 
-// sqlModeBits are the positions of the modes in a query event.
+// sqlModeBits maps each SQL mode to its bit position in the sql_mode field of a query event.
 var sqlModeBits = map[string]int{
 	"REAL_AS_FLOAT": 0, "PIPES_AS_CONCAT": 1, "ANSI_QUOTES": 2, "IGNORE_SPACE": 3, "ONLY_FULL_GROUP_BY": 5,
 	"NO_UNSIGNED_SUBTRACTION": 6, "NO_DIR_IN_CREATE": 7, "ANSI": 18, "NO_AUTO_VALUE_ON_ZERO": 19,
@@ -72,7 +73,7 @@ func (e *Execution) Tokens() sqltext.Tokens {
 	return sqltext.Tokenize(string(e.Text), st.mode())
 }
 
-// Validate reports an execution that does not fit in a query event.
+// Validate returns an error if the execution cannot be encoded in a query event.
 func (e *Execution) Validate() error {
 	if len(e.Schema) > math.MaxUint8 || len(e.TimeZone) > math.MaxUint8 || e.Started < 0 || e.Started/1e6 > math.MaxUint32 {
 		return fmt.Errorf("build query event: schema, time zone or start time is out of range: %w", binlog.ErrMalformed)
@@ -138,7 +139,7 @@ func (e *Execution) Transaction(g gtid.GTID, serverID uint32) []byte {
 
 	header := binlog.Header{Timestamp: uint32(e.Started / 1e6), Type: binlog.Query, ServerID: serverID}
 	t := binlog.Transaction{GTID: g, SequenceNumber: 1}
-	for { // the size of the length field depends on the length
+	for { // repeat until stable: the length includes its own variable-size field
 		at := uint32(binlog.MagicSize)
 		b := binlog.AppendGTID(nil, t, serverID, time.UnixMicro(e.Started), at)
 		b = binlog.AppendEvent(b, header, body, at+uint32(len(b)))
@@ -165,7 +166,8 @@ type Logged struct {
 	body   []byte
 }
 
-// ParseLogged reads such a transaction. The result refers to events.
+// ParseLogged parses a transaction that consists of one statement. The result shares memory with
+// events.
 func ParseLogged(events []byte) (Logged, bool) {
 	event, rest, err := binlog.Cut(binlog.AfterGTID(events))
 	query, ok := Parse(event)
@@ -176,8 +178,9 @@ func ParseLogged(events []byte) (Logged, bool) {
 	return Logged{Origin: origin, query: query, body: event.Body()}, true
 }
 
-// Difference names the first thing that distinguishes the logged statement from the execution. If it
-// returns "", a replica gets the same result from either, provided that it has the event's Variables.
+// Difference names the first property in which the logged statement differs from the execution e,
+// or returns "" if they match. If they match, a replica gets the same result from both, provided
+// that it uses the session variables attached to the event; see Variables.
 func (l Logged) Difference(e *Execution) string {
 	switch {
 	case l.query.Text != string(e.Text):
@@ -204,13 +207,14 @@ func (l Logged) Difference(e *Execution) string {
 	if v := logged[statusCharset]; v != nil && slices.Contains(e.ClientCollations, binary.LittleEndian.Uint16(v)) {
 		logged[statusCharset] = append(binary.LittleEndian.AppendUint16(nil, e.Collations[0]), v[2:]...)
 	}
-	// While it copies an AUTO_INCREMENT column, the server sets NO_AUTO_VALUE_ON_ZERO in the session.
-	// The mode affects nothing but that copy, and is restored before the statement is logged.
+	// Tolerate an extra NO_AUTO_VALUE_ON_ZERO in the execution. The server sets that mode in the
+	// session while it copies an AUTO_INCREMENT column, and restores sql_mode before it logs the
+	// statement. The mode affects only the copy.
 	if bytes.Equal(logged[statusSQLMode], binary.LittleEndian.AppendUint64(nil, e.SQLMode&^(1<<sqlModeBits["NO_AUTO_VALUE_ON_ZERO"]))) {
 		logged[statusSQLMode] = binary.LittleEndian.AppendUint64(nil, e.SQLMode)
 	}
 	delete(logged, statusXID)
-	delete(logged, statusDatabases) // a scheduling hint
+	delete(logged, statusDatabases) // only a scheduling hint, which does not affect the result
 	for _, s := range e.settings() {
 		value, present := logged[s.kind]
 		if (present || !s.onUse) && !bytes.Equal(value, s.value) {

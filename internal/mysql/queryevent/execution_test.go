@@ -11,7 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-// The body is what MySQL 9.7.4 logged for the execution, up to the text.
+// loggedBody is the body of the query event that MySQL 9.7.4 logged for the test's Execution,
+// without the SQL text.
 const loggedBody = "0b000000030000000100003800" + "0000000000" + "012000a04500000000" + "0603737464" + "04ff00ff00ff00" + "050653595354454d" +
 	"0c016100" + "0d931209" + "111700000000000000" + "12ff00" + "1300" + "6100"
 
@@ -23,7 +24,7 @@ func loggedExecution() Execution {
 	}
 }
 
-func TestEveryLoggedSettingMustMatch(t *testing.T) {
+func TestDifferenceDetectsEveryChangedSetting(t *testing.T) {
 	e := loggedExecution()
 	parse := func(bodyHex string) Logged {
 		body, _ := hex.DecodeString(bodyHex)

@@ -32,15 +32,15 @@ func isServerGenerated(text string, mode sqltext.Mode) bool {
 	case s.Match(0, "alter", "user"): // DEFAULT ROLE is logged verbatim
 		account := s.From(s.SkipIfExists(2))
 		return len(account) > 0 && !account.Is(1, "default") && !(account.Is(1, "@") && account.Is(3, "default"))
-	case s.Is(0, "grant"): // so are grants of roles and of PROXY
+	case s.Is(0, "grant"): // grants of roles and of PROXY are logged verbatim
 		s = sqltext.Tokenize(text, mode)
 		return s.Is(s.Find(1, "on", "to", "proxy"), "on") && utf8.ValidString(text)
 	}
 	return false
 }
 
-// isGeneratedCreateTable reports whether a CREATE TABLE has a generated key, or was logged for
-// CREATE TABLE ... SELECT.
+// isGeneratedCreateTable reports whether the server generated the text of a CREATE TABLE. It does
+// so for a table with a generated invisible primary key, and for CREATE TABLE ... SELECT.
 func isGeneratedCreateTable(text string) bool {
 	return utf8.ValidString(text) && (strings.HasPrefix(text, "CREATE TABLE `") && strings.Contains(text, generatedKeyColumn) || isCreateSelect(text))
 }

@@ -19,14 +19,16 @@ const queryFixed = 13
 
 // Query is the statement of a query event.
 type Query struct {
-	Text   string // it ends where the event's checksum begins
+	Text   string // the SQL text, which extends to the event's checksum
 	Schema string // the default schema, in UTF-8
 	Mode   sqltext.Mode
-	// Collation is that of the client's character set, or 0 if the event lacks it.
+	// Collation is the collation ID that identifies the client's character set, or 0 if the event
+	// does not have it.
 	Collation uint16
 }
 
-// Parse decodes the query event at the start of events. It reports false if First does.
+// Parse decodes the query event at the start of events. It reports false if there is no complete
+// query event.
 func Parse(events []byte) (Query, bool) {
 	event, ok := First(events)
 	if !ok {
@@ -51,7 +53,8 @@ func First(events []byte) (event binlog.Event, ok bool) {
 	return event, queryBytes(event.Body()) != nil
 }
 
-// SQL returns the text of the query event at the start of events. It reports false if First does.
+// SQL returns the text of the query event at the start of events. It reports false if there is no
+// complete query event.
 func SQL(events []byte) (string, bool) {
 	event, ok := First(events)
 	if !ok {
@@ -60,8 +63,9 @@ func SQL(events []byte) (string, bool) {
 	return string(queryBytes(event.Body())), true
 }
 
-// leadingQuery returns the body of the query event that follows the GTID event of a transaction, or nil
-// if there is none. If events end inside the query event, the body is truncated.
+// leadingQuery returns the body of the query event that follows a transaction's GTID event, or nil
+// if there is none. If the input ends inside the query event, it returns the partial body and
+// reports the truncation.
 func leadingQuery(events []byte) (body []byte, truncated bool) {
 	h, body, complete, err := binlog.Peek(binlog.AfterGTID(events))
 	if err != nil || h.Type != binlog.Query {

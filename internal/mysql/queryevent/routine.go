@@ -4,7 +4,7 @@ package queryevent
 const (
 	Procedure = "PROCEDURE"
 	Function  = "FUNCTION"
-	Library   = "LIBRARY" // of MySQL 9.2 and newer
+	Library   = "LIBRARY" // exists since MySQL 9.2
 )
 
 // Routine names a stored procedure or function, or a library of code for them.
@@ -12,8 +12,8 @@ type Routine struct {
 	Type, Schema, Name string
 }
 
-// RoutineOf returns the routine that the transaction beginning with events creates or drops, and
-// the kind of change. A DROP without effect counts as no change.
+// RoutineOf returns the routine that a transaction creates or drops, and the kind of change, given
+// the transaction's first events. A DROP without effect counts as no change.
 func RoutineOf(events []byte) (Routine, RoutineChange) {
 	body, cut := leadingQuery(events)
 	schema, text := SplitBody(body)

@@ -8,19 +8,22 @@ import (
 
 // RowSession is the session state in which a replica applies the row events that follow a BEGIN.
 type RowSession struct {
-	// Settings is equal for sessions that differ at most in their time zone.
+	// Settings encodes the session's settings other than the time zone, for comparison with other
+	// sessions.
 	Settings string
-	// TimeZone refers to the event. It is nil if the transaction does not depend on one.
+	// TimeZone is the name of the time zone, and shares memory with the event. It is nil if the
+	// transaction does not depend on a time zone.
 	TimeZone []byte
 }
 
 // RowSessions reads the BEGIN events of a stream. The zero value is ready.
 type RowSessions struct {
 	scratch []byte
-	last    string // saves an allocation for most transactions
+	last    string // the previous Settings, reused to avoid an allocation
 }
 
-// Read reports false unless a complete query event is a BEGIN with only known status variables.
+// Read returns the session state in a complete BEGIN event. It reports false for any other query
+// event, and if the event has an unknown status variable.
 func (r *RowSessions) Read(event binlog.Event) (s RowSession, ok bool) {
 	body := event.Body()
 	if string(queryBytes(body)) != "BEGIN" {

@@ -28,23 +28,25 @@ type EventChange struct {
 	Renamed EventName // the new name; zero if unchanged
 }
 
-// ReadEventChange returns the effect on scheduled events of the transaction that begins with head.
-// A prefix of a long statement is enough, because the clauses precede the body.
+// ReadEventChange returns how a transaction changes scheduled events, given the transaction's first
+// bytes. A prefix of a long statement is enough, because the relevant clauses precede the event's
+// body.
 func ReadEventChange(head []byte) (EventChange, bool) {
 	body, _ := leadingQuery(head)
 	schema, text := SplitBody(body)
-	if len(text) < len("DROP") || text[0] == 'B' || text[0] == 'b' { // most are BEGIN
+	if len(text) < len("DROP") || text[0] == 'B' || text[0] == 'b' { // fast path: most query events are BEGIN
 		return EventChange{}, false
 	}
 	st := readStatus(body)
 	if !st.effective {
-		return EventChange{}, false // such as CREATE EVENT IF NOT EXISTS for an existing event
+		return EventChange{}, false // no effect, as with CREATE EVENT IF NOT EXISTS for an existing event
 	}
 	return parseEventChange(string(text), string(schema), st)
 }
 
-// parseEventChange reads CREATE EVENT, ALTER EVENT, DROP EVENT and DROP DATABASE (reference
-// manual, "CREATE EVENT Statement" and "ALTER EVENT Statement"). Schema is the default one.
+// parseEventChange reads CREATE EVENT, ALTER EVENT, DROP EVENT and DROP DATABASE (reference manual,
+// "CREATE EVENT Statement" and "ALTER EVENT Statement"). The parameter schema is the default
+// schema.
 func parseEventChange(text, schema string, st queryStatus) (EventChange, bool) {
 	s, _ := tokenize(text, st.mode(), false, headTokens)
 	d := ddl.Parse(s)
@@ -70,7 +72,8 @@ func parseEventChange(text, schema string, st queryStatus) (EventChange, bool) {
 	return c, ok && !d.Unknown
 }
 
-// eventName converts the name of an event to UTF-8. Current is the default schema, in UTF-8.
+// eventName converts the name of a scheduled event to UTF-8. The parameter current is the default
+// schema, already in UTF-8.
 func (st queryStatus) eventName(n ddl.Name, current string) (event EventName, ok bool) {
 	schema, schemaOK := st.utf8Of(n.Schema)
 	name, nameOK := st.utf8Of(n.Name)

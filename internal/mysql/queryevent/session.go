@@ -9,9 +9,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 )
 
-// Session variables that MySQL does not log are added to a query event as its last status variable. A
-// server skips the rest of the status variables at a type that it does not know. The field is read from
-// its end, so that it is also found after a variable of a newer server.
+// Session variables that MySQL does not log are added to a query event as an extra, last status
+// variable. Servers ignore it, because they skip the remaining status variables when they meet an
+// unknown type. This package parses the extra variable from its end, so it is found even if a newer
+// server has put unknown variables before it.
 //
 //	+-----------+-------------+------------------------+----------+
 //	| type 0xf0 | JSON object | size of the object u16 | "phxsql" |
@@ -38,8 +39,9 @@ func withStatus(event binlog.Event, status []byte) []byte {
 	return binlog.AppendEvent(nil, event.Header(), body, 0)
 }
 
-// HasTimeZone reports whether the event names a time zone. The server adds it only if the statement has
-// used it; for BEGIN, that is the transaction's first statement that changed a row.
+// HasTimeZone reports whether the event names a time zone. The server logs the time zone only if
+// the statement has used it. For a BEGIN event, the statement that counts is the transaction's
+// first statement that changed a row.
 func HasTimeZone(event []byte) bool {
 	return len(withoutTimeZone(statusOf(event))) < len(statusOf(event))
 }
@@ -63,9 +65,10 @@ func WithTimeZone(event []byte, zone string) []byte {
 	return withStatus(event, slices.Concat([]byte{statusTimeZone, byte(len(zone))}, []byte(zone), withoutTimeZone(statusOf(event))))
 }
 
-// WithVariables returns the event with the values of session variables, for Variables.
+// WithVariables returns a copy of the event with the values of session variables attached.
+// Variables reads them back.
 func WithVariables(event []byte, variables map[string]string) []byte {
-	object, _ := json.Marshal(variables) // strings cannot fail
+	object, _ := json.Marshal(variables) // marshaling a map of strings cannot fail
 	size := binary.LittleEndian.AppendUint16(nil, uint16(len(object)))
 	return withStatus(event, slices.Concat(statusOf(event), []byte{statusVariables}, object, size, []byte(variablesMark)))
 }
@@ -78,7 +81,8 @@ func Variables(event []byte) (variables map[string]string) {
 	return variables
 }
 
-// cutVariables separates the server's own status variables from the JSON object, which can be nil.
+// cutVariables splits an event's status variables into those that the server wrote and the JSON
+// object that WithVariables added. The object is nil if it is absent.
 func cutVariables(status []byte) (own, object []byte) {
 	b, found := bytes.CutSuffix(status, []byte(variablesMark))
 	if end := len(b) - 2; found && end > 0 {

@@ -19,16 +19,18 @@ const (
 	numRoutineChanges = iota
 )
 
-// headTokens is enough for any statement up to the token after the name of its object.
+// headTokens is the number of tokens that covers any DDL statement from its start to the token
+// after its object's name.
 const headTokens = 32
 
-// tokenize returns at most limit tokens of a logged statement. If cut is set, or the text ends
-// inside a token or comment, it omits the tokens that may be incomplete and reports so.
+// tokenize returns at most limit tokens of a logged statement. The text is incomplete if cut is
+// true, or if it ends inside a token or comment. In that case, tokenize omits a last token that may
+// be truncated.
 func tokenize(text string, mode sqltext.Mode, cut bool, limit int) (s sqltext.Tokens, incomplete bool) {
 	l := sqltext.NewLexer(text, mode)
 	s = l.Take(limit)
 	if mode.Encoding != sqltext.UTF8 && s.Match(0, "create", "definer") && !s.DefinesProgram() {
-		mode.Encoding = sqltext.UTF8 // RepairCharset could not convert the definer
+		mode.Encoding = sqltext.UTF8 // the definer is still in UTF-8, because RepairCharset could not convert it
 		return tokenize(text, mode, cut, limit)
 	}
 	incomplete = cut || l.Unterminated()
@@ -38,8 +40,9 @@ func tokenize(text string, mode sqltext.Mode, cut bool, limit int) (s sqltext.To
 	return s, incomplete
 }
 
-// parseRoutine returns the routine that a statement creates or drops. Cut means that text is only
-// its beginning. Names are in the client's character set, and the schema can be empty.
+// parseRoutine returns the routine that a statement creates or drops. If cut is true, the text is
+// only the beginning of the statement. Names are in the client's character set, and the schema can
+// be empty.
 func parseRoutine(text string, mode sqltext.Mode, cut bool) (Routine, RoutineChange) {
 	s, incomplete := tokenize(text, mode, cut, headTokens)
 	d := ddl.Parse(s)

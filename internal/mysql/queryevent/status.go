@@ -24,7 +24,7 @@ const (
 
 	statusOptions           = 0  // u32 option bits
 	statusAutoIncrement     = 3  // u16 increment, u16 offset
-	statusMicroseconds      = 13 // u24 of the start time
+	statusMicroseconds      = 13 // u24: microseconds of the start time
 	statusExplicitDefaults  = 16 // u8
 	statusUTF8MB4Collation  = 18 // u16
 	statusRequirePrimaryKey = 19 // u8
@@ -42,13 +42,13 @@ const maxStatusDatabases = 16
 // queryStatus holds the status variables that this package needs.
 type queryStatus struct {
 	sqlMode   uint64
-	sqlModeAt []byte // its bytes in the event; nil if it is absent
+	sqlModeAt []byte // the bytes of sql_mode within the event; nil if absent
 	effective bool   // the statement has changed something in the engine
-	client    []byte // the bytes in the event of the client's u16 collation; nil if it is absent
+	client    []byte // the client's u16 collation ID within the event; nil if absent
 }
 
-// readStatus reads the status variables of a query event body that has a text. It stops at the
-// first unknown variable.
+// readStatus reads the status variables of a query event. The body must be complete up to the start
+// of the SQL text. Reading stops at the first unknown variable.
 func readStatus(body []byte) queryStatus {
 	var st queryStatus
 	b := body[queryFixed : queryFixed+int(binary.LittleEndian.Uint16(body[11:]))]
@@ -114,8 +114,9 @@ const (
 	modeNoBackslashEscapes = 1 << 20
 )
 
-// mode returns the lexer settings of the statement. Every executable comment counts, because the
-// server logs those that it skipped as ordinary comments.
+// mode returns the lexer settings of the statement. All executable comments are treated as
+// executed, because the server turns the ones that it skipped into ordinary comments before
+// logging.
 func (st queryStatus) mode() sqltext.Mode {
 	m := sqltext.Mode{ANSIQuotes: st.sqlMode&modeANSIQuotes != 0, NoBackslashEscapes: st.sqlMode&modeNoBackslashEscapes != 0, Version: math.MaxInt32}
 	if st.client != nil {
@@ -135,8 +136,8 @@ func (st queryStatus) readable(name string) bool {
 	return true
 }
 
-// isUTF8 reports whether the client's collation is one of utf8mb3 or utf8mb4, by its id in
-// information_schema.collations.
+// isUTF8 reports whether the client's character set is utf8mb3 or utf8mb4, according to the logged
+// collation ID.
 func (st queryStatus) isUTF8() bool {
 	return st.client != nil && charset.IsUTF8(binary.LittleEndian.Uint16(st.client))
 }

@@ -64,7 +64,8 @@ func (x *XAReader) Read(r io.Reader) (id string, kind XAKind, err error) {
 // HasRows reports whether the XA transaction of the last Read changes rows.
 func (x *XAReader) HasRows() bool { return x.rows }
 
-// events reads events until they end, or until they are known not to be an XA transaction.
+// events reads events until the input ends, or until the transaction is known not to be an XA
+// transaction.
 func (x *XAReader) events(r *binlog.Reader) error {
 	for {
 		h, err := r.Next()
@@ -80,7 +81,8 @@ func (x *XAReader) events(r *binlog.Reader) error {
 	}
 }
 
-// event examines the current event, and reports whether the next one matters.
+// event examines the current event, and reports whether more events must be read to classify the
+// transaction.
 func (x *XAReader) event(r *binlog.Reader, h binlog.Header) (more bool, err error) {
 	switch {
 	case h.Type.IsGTID():
@@ -122,10 +124,10 @@ func (x *XAReader) query(sql string) (more bool) {
 	return x.id != ""
 }
 
-// MayBeXA reports whether the transaction that begins with events is an XA transaction, or cannot
-// be classified from these bytes. It is cheap and does not allocate.
+// MayBeXA reports whether a transaction may be an XA transaction, given its first bytes. It also
+// reports true if these bytes are not enough to decide. It is cheap and does not allocate.
 func MayBeXA(events []byte) bool {
-	for range 2 { // the GTID and what follows it
+	for range 2 { // the GTID event and the event after it
 		h, body, complete, err := binlog.Peek(events)
 		switch {
 		case err != nil:

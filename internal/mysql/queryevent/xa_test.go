@@ -83,7 +83,8 @@ func FuzzReadXA(f *testing.F) {
 
 const mixedFile = "../binlog/testdata/mixed-9.7.4.binlog"
 
-// oneGTID reports whether just the first event is a GTID, as in every transaction.
+// oneGTID reports whether the first event is a GTID event and the second is not, as in every valid
+// transaction.
 func oneGTID(b []byte) bool {
 	for n := range 2 {
 		h, err := binlog.ParseHeader(b)
