@@ -21,8 +21,8 @@ const (
 // maxAuthSteps exceeds the number of server packets in any valid authentication exchange.
 const maxAuthSteps = 8
 
-// Authenticate sends login, which includes the response to the greeting's nonce, and completes the
-// authentication exchange. It returns the payload of the final OK packet.
+// Authenticate sends the login packet, which must already contain the response to the greeting's
+// nonce, and completes the authentication exchange. It returns the payload of the final OK packet.
 func (c *Conn) Authenticate(login *wire.Login, password string, nonce []byte) ([]byte, error) {
 	c.capabilities = login.Capabilities
 	if err := c.writePacket(login.Append(nil)); err != nil {
@@ -71,7 +71,8 @@ func (c *Conn) authResponse(plugin, password string, nonce []byte) ([]byte, erro
 	return nil, fmt.Errorf("%w: the account's plugin %q is not supported: use %s", ErrProtocol, plugin, wire.CachingSHA2)
 }
 
-// scrambleNative is SHA1(p) XOR SHA1(nonce, SHA1(SHA1(p))).
+// scrambleNative computes the mysql_native_password response for a password p: SHA1(p) XOR
+// SHA1(nonce, SHA1(SHA1(p))).
 func scrambleNative(password string, nonce []byte) []byte {
 	if password == "" {
 		return nil

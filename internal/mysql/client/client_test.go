@@ -17,7 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// script is a connection that replays a server's bytes and records the client's.
+// script is a fake connection that replays a server's bytes, and records what the client writes.
 type script struct {
 	net.Conn
 	in, out bytes.Buffer
@@ -51,7 +51,8 @@ func greeting(plugin string) string {
 
 func switchTo(plugin string) string { return "\xfe" + plugin + "\x00" + nonce + "\x00" }
 
-// MySQL 9 has no mysql_native_password, so the response is compared with a precomputed one.
+// A MySQL 9 server has no mysql_native_password to test against, so the client's response is
+// compared with a precomputed value.
 func TestNativePassword(t *testing.T) {
 	const want = "7abe1a8776b59e931059451f81e596a60dbbf7a8"
 	for name, s := range map[string]*script{

@@ -6,7 +6,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// maxColumns limits the result of QueryRow; a wider one is an error.
+// maxColumns limits the number of columns in the result of QueryRow. A wider result is an error.
 const maxColumns = 100
 
 // Send sends a command, whose first byte is its code. The caller reads the response.
@@ -19,12 +19,12 @@ func (c *Conn) Send(command []byte) error {
 func (c *Conn) SendText(code byte, text string) error {
 	p := []byte{code}
 	if code == wire.ComQuery && c.capabilities&wire.CapQueryAttributes != 0 {
-		p = append(p, 0, 1) // no attributes, one parameter set
+		p = append(p, 0, 1) // no query attributes, one parameter set
 	}
 	return c.Send(append(p, text...))
 }
 
-// Do sends a command to which the server responds with OK.
+// Do sends a command, and reads the server's OK response.
 func (c *Conn) Do(command []byte) error {
 	if err := c.Send(command); err != nil {
 		return err
@@ -66,7 +66,7 @@ func (c *Conn) query(sql string, readResponse func() error) error {
 	return nil
 }
 
-// readFirstRow consumes a whole result set.
+// readFirstRow reads a whole result set, and returns only its first row.
 func (c *Conn) readFirstRow() ([]string, error) {
 	p, err := c.ReadPacket()
 	if err != nil {

@@ -19,8 +19,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// ErrProtocol is wrapped by errors about a server response that is malformed, unexpected or
-// unsupported, and about a packet that is too large.
+// ErrProtocol is wrapped by the errors for a malformed, unexpected or unsupported server response,
+// and for a packet that is too large.
 var ErrProtocol = errors.New("unexpected packet")
 
 // maxPayload is the largest payload that needs no continuation packet.
@@ -65,8 +65,8 @@ func New(conn net.Conn, o Options) *Conn {
 // NetConn returns the underlying connection, which is the TLS connection once TLS has started.
 func (c *Conn) NetConn() net.Conn { return c.conn }
 
-// Reader returns the read buffer, or nil if there is none. A caller that takes over a buffered
-// connection must read from it instead of NetConn.
+// Reader returns the buffered reader, or nil if the connection is unbuffered. A caller that takes
+// over a buffered connection must read from this reader instead of NetConn.
 func (c *Conn) Reader() *bufio.Reader { return c.br }
 
 // ReadPacket returns the next payload, which is never empty and belongs to the caller.

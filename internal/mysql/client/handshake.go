@@ -21,7 +21,7 @@ type Config struct {
 	PacketLimit uint32
 	// TLS, if not nil, is used when the server supports TLS.
 	TLS *tls.Config
-	// RequireTLS fails the handshake before any credentials are sent, unless TLS is used.
+	// RequireTLS makes the handshake fail if TLS is not available, before any credentials are sent.
 	RequireTLS bool
 }
 
@@ -48,7 +48,8 @@ func (c *Conn) Handshake(cfg Config) error {
 		login.Plugin = g.Plugin
 	}
 	if login.Answer, err = c.authResponse(login.Plugin, cfg.Password, g.Nonce); err != nil {
-		// The server's default plugin is unsupported. The server switches to the account's plugin.
+		// This client does not support the server's default plugin, so it offers another. The
+		// server then switches to the account's plugin if that differs.
 		login.Plugin = nativePassword
 	}
 	_, err = c.Authenticate(&login, cfg.Password, g.Nonce)
@@ -68,8 +69,9 @@ func (c *Conn) ReadGreeting() (wire.Greeting, error) {
 	return g, nil
 }
 
-// StartTLS adds CapSSL to login, sends the SSL request and continues on the connection that upgrade
-// returns. Buffered plaintext is discarded.
+// StartTLS adds CapSSL to the login's capabilities, and sends the SSL request. It then calls the
+// function upgrade, and continues on the connection that the function returns. Buffered plaintext
+// is discarded.
 func (c *Conn) StartTLS(login *wire.Login, upgrade func() (net.Conn, error)) error {
 	login.Capabilities |= wire.CapSSL
 	if err := c.writePacket(login.Append(nil)[:wire.TLSRequestSize]); err != nil {

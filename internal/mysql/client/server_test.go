@@ -30,7 +30,7 @@ func hasCode(err error, code uint16) bool {
 	return errors.As(err, &e) && e.Code == code
 }
 
-func TestWithServer(t *testing.T) {
+func TestClientWorksWithRealServer(t *testing.T) {
 	s := mysqltest.Start(t, mysqltest.Options{TCP: true})
 	t.Run("authentication", func(t *testing.T) { testAuthentication(t, s) })
 	t.Run("queries", func(t *testing.T) { testQueries(t, s) })
