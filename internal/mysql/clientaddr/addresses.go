@@ -16,12 +16,13 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/notify"
 )
 
-// Addresses maps each connection to the server to the address of its client. It serves one server
-// process at a time, and is safe for concurrent use.
+// Addresses records the real client address for each connection that this program opens to the
+// server. It serves one server process at a time, and is safe for concurrent use.
 type Addresses struct {
 	server netip.AddrPort
-	// replaced maps the inode of the server's Unix socket to its *clientConn. A signal can make the
-	// kernel repeat getpeername after the replacement, and the result must be the same.
+	// replaced finds the *clientConn for a Unix socket that has replaced a TCP socket in the
+	// server. Its key is the socket's inode. It is needed because a signal can make the kernel
+	// repeat getpeername after the replacement, and the result must be the same.
 	replaced sync.Map
 
 	mu       sync.Mutex
@@ -63,8 +64,8 @@ func (a *Addresses) Err() error {
 	return a.err
 }
 
-// Fault returns the reason why client addresses cannot work on this system. It returns nil if they
-// work, or if that is not known yet.
+// Fault returns the reason why this system cannot pass client addresses to the server. It returns
+// nil if the mechanism works, or if that is not known yet.
 func (a *Addresses) Fault() error {
 	if err := a.Err(); !errors.Is(err, errNotRunning) {
 		return err
@@ -72,8 +73,9 @@ func (a *Addresses) Fault() error {
 	return nil
 }
 
-// begin resets the state for a new server process and returns the function that updates it. That
-// function has no effect after the next begin, because a process's goroutine can outlive it.
+// begin resets the state for a new server process, and returns a function that sets the result of
+// Err. The function has no effect after the next call of begin, because the goroutine that serves a
+// process can outlive that process.
 func (a *Addresses) begin() (set func(error)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -118,9 +120,9 @@ func (a *Addresses) Dial(ctx context.Context, client netip.AddrPort) (net.Conn, 
 	return c, nil
 }
 
-// client looks up a connection by its local address. The server may call getpeername before Dial
-// has registered the connection, so client waits for dials in progress. If there are none, an
-// unknown connection belongs to another process.
+// client looks up a connection by its local address. It waits for dials in progress, because the
+// server may call getpeername before Dial has registered the connection. If no dial is in progress,
+// an unknown connection belongs to another process.
 func (a *Addresses) client(own netip.AddrPort) (v *clientConn, ok bool) {
 	for {
 		a.mu.Lock()
@@ -134,8 +136,8 @@ func (a *Addresses) client(own netip.AddrPort) (v *clientConn, ok bool) {
 	}
 }
 
-// Wrap changes cmd to start the server with getpeername intercepted. The caller must call started
-// after the command has started or failed to start.
+// Wrap changes cmd to start the server with getpeername intercepted. The caller must call the
+// returned function after the command has started or failed to start.
 func (a *Addresses) Wrap(cmd *exec.Cmd) (started func()) {
 	set := a.begin()
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)

@@ -15,13 +15,16 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
-// launcher is the argv[0] with which this program re-executes itself in order to exec the server.
+// launcher is the argv[0] that marks a launcher process: a re-executed copy of this program that
+// installs the seccomp filter and then execs the server.
 const launcher = "phxsql-launches-mysqld"
 
-// inheritedFD is where the launcher finds its end of the socket pair.
+// inheritedFD is the file descriptor on which the launcher process inherits its end of the socket
+// pair.
 const inheritedFD = 3
 
-// canLaunch is set in programs that call Launch first.
+// canLaunch is set once Launch has been called, which shows that this program can act as a
+// launcher.
 var canLaunch atomic.Bool
 
 // Launch must be called first in main. In a launcher process, it execs the server and never
@@ -85,7 +88,7 @@ func installFilter() (int, error) {
 	const flags = unix.SECCOMP_FILTER_FLAG_NEW_LISTENER | unix.SECCOMP_FILTER_FLAG_SPEC_ALLOW
 	fd, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags|unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV,
 		uintptr(unsafe.Pointer(&prog)))
-	if errno == unix.EINVAL { // before Linux 5.19
+	if errno == unix.EINVAL { // kernels before Linux 5.19 lack WAIT_KILLABLE_RECV
 		fd, _, errno = unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags, uintptr(unsafe.Pointer(&prog)))
 	}
 	runtime.KeepAlive(filter)

@@ -16,7 +16,8 @@ import (
 )
 
 // A round trip over TCP costs both ends several times as much as over a Unix socket. The server
-// checks only once that a connection is TCP, so the socket can then be replaced.
+// checks only once that a connection is TCP, so after that check its TCP socket is replaced with a
+// Unix socket.
 
 // clientConn is a connection to the server that this program has opened for a client.
 type clientConn struct {
@@ -31,7 +32,7 @@ type clientConn struct {
 
 var errWaitEnded = errors.New("the connection was canceled")
 
-// localAddr is this program's end of the TCP connection.
+// localAddr returns the address of this program's end of the TCP connection.
 func (v *clientConn) localAddr() netip.AddrPort { return v.tcp.LocalAddr().(*net.TCPAddr).AddrPort() }
 
 // awaitServer waits until the server has called getpeername or sent data, and returns the
@@ -55,7 +56,7 @@ func (a *Addresses) awaitServer(ctx context.Context, v *clientConn) (net.Conn, e
 		release()
 		return nil, ctx.Err()
 	}
-	c, err := net.FileConn(replacement) // a copy
+	c, err := net.FileConn(replacement) // duplicates the descriptor
 	_ = replacement.Close()
 	if err != nil {
 		release()
@@ -64,7 +65,8 @@ func (a *Addresses) awaitServer(ctx context.Context, v *clientConn) (net.Conn, e
 	return &conn{stream: c.(*net.UnixConn), local: v.tcp.LocalAddr(), forget: release}, nil
 }
 
-// replacedBy returns the client whose TCP connection was replaced by the socket fd, or nil.
+// replacedBy returns the client connection whose TCP socket was replaced by the Unix socket fd, or
+// nil.
 func (a *Addresses) replacedBy(fd int) (*clientConn, error) {
 	var stat unix.Stat_t
 	if err := unix.Fstat(fd, &stat); err != nil {
@@ -118,7 +120,7 @@ type addFDRequest struct {
 // replaceSocket replaces the descriptor in the server's getpeername call with a Unix socket. On
 // failure, nothing is changed.
 func (s *server) replaceSocket(n notification, v *clientConn, nonblocking bool) error {
-	v.mu.Lock() // the TCP connection closes before the replacement is recorded below
+	v.mu.Lock() // lock first: the TCP connection closes before v.replacement is set
 	defer v.mu.Unlock()
 	if v.waitEnded || v.replacement != nil {
 		return errWaitEnded
@@ -162,8 +164,8 @@ type conn struct {
 // LocalAddr returns the local address of the TCP connection.
 func (c *conn) LocalAddr() net.Addr { return c.local }
 
-// Close unregisters the client before it closes the socket, so that no other connection can have
-// the same local address yet.
+// Close unregisters the client, and then closes the socket. In the reverse order, a new connection
+// could reuse the local address and be unregistered by mistake.
 func (c *conn) Close() error {
 	c.once.Do(c.forget)
 	return c.stream.Close()

@@ -29,8 +29,8 @@ type response struct {
 	flags uint32
 }
 
-// serve receives the notification descriptor from the launcher, and handles notifications until the
-// server exits. It reports the state through set.
+// serve receives the seccomp notification descriptor from the launcher, and handles notifications
+// until the server exits. It calls the function set whenever the result of Err changes.
 func (a *Addresses) serve(launcher *os.File, pid int, set func(error)) {
 	fd, err := receive(launcher)
 	_ = launcher.Close()
@@ -48,7 +48,7 @@ func (a *Addresses) serve(launcher *os.File, pid int, set func(error)) {
 	s := &server{a: a, fd: fd, pidfd: pidfd, pid: pid}
 	if err := s.check(); err != nil {
 		set(err)
-		s.loop() // all connections are refused
+		s.loop() // keep answering, although every connection is refused
 		return
 	}
 	set(nil)
@@ -82,8 +82,9 @@ type server struct {
 	fd, pidfd, pid int
 }
 
-// check returns an error unless this program may access the server's descriptors and write its
-// memory. Some containers forbid that.
+// check returns an error unless this program may access the server's file descriptors, which some
+// containers forbid. This program must also be able to write the server's memory, which is not
+// tested separately.
 func (s *server) check() error {
 	fd, err := unix.PidfdGetfd(s.pidfd, 0, 0)
 	if err != nil && !errors.Is(err, unix.EBADF) {
@@ -118,7 +119,7 @@ func (s *server) loop() {
 func (s *server) answer(n notification) {
 	r := response{id: n.id, err: -int32(unix.ENOTCONN)}
 	switch v, nonblocking, err := s.lookup(int(n.args[0])); {
-	case err != nil: // r returns ENOTCONN
+	case err != nil: // keep the default response, ENOTCONN
 	case v == nil:
 		r.err, r.flags = 0, unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE
 	case s.write(n, v.address) == nil:
@@ -128,8 +129,9 @@ func (s *server) answer(n notification) {
 	_, _, _ = unix.Syscall(unix.SYS_IOCTL, uintptr(s.fd), unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&r)))
 }
 
-// lookup returns the client of a server descriptor, and whether the descriptor is nonblocking. It
-// returns nil for a connection that was not accepted on this program's dedicated address.
+// lookup returns the client connection that corresponds to a file descriptor in the server, and
+// whether the descriptor is nonblocking. It returns nil for a socket that the server did not accept
+// on the address that New chose.
 func (s *server) lookup(fd int) (v *clientConn, nonblocking bool, err error) {
 	c, err := unix.PidfdGetfd(s.pidfd, fd, 0)
 	if err != nil {
@@ -183,7 +185,7 @@ func (s *server) write(n notification, client netip.AddrPort) error {
 	return nil
 }
 
-// sockaddr is a struct sockaddr_in or sockaddr_in6.
+// sockaddr encodes an address as a struct sockaddr_in or sockaddr_in6.
 func sockaddr(a netip.AddrPort) []byte {
 	ip := a.Addr().Unmap()
 	port := []byte{byte(a.Port() >> 8), byte(a.Port())}

@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// start starts a real server and returns its client addresses.
+// start starts a real server, and returns the Addresses through which clients connect to it.
 func start(t *testing.T) *Addresses {
 	t.Helper()
 	testenv.NotShort(t)
@@ -79,8 +79,8 @@ func TestServerSeesClientAddress(t *testing.T) {
 	}
 }
 
-// openFor opens a pool for a client address. If dialed is not nil, it receives the newest
-// connection.
+// openFor opens a connection pool that appears to come from the given client address. If dialed is
+// not nil, each new connection is stored in it.
 func openFor(t *testing.T, a *Addresses, client, tls string, dialed *net.Conn) *sql.DB {
 	t.Helper()
 	cfg := mysql.NewConfig()

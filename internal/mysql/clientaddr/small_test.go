@@ -15,7 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// smallServer sends each client its getpeername result.
+// smallServer is a minimal stand-in for mysqld. It sends each client the address that getpeername
+// returns for the connection.
 func smallServer(addr string) {
 	ln, err := net.Listen("tcp", addr)
 	if err != nil {
@@ -29,7 +30,7 @@ func smallServer(addr string) {
 		}
 		raw, _ := c.(*net.TCPConn).SyscallConn()
 		_ = raw.Control(func(fd uintptr) {
-			_, _ = unix.Getpeername(int(fd)) // a signal makes the kernel repeat the call
+			_, _ = unix.Getpeername(int(fd)) // call it twice, as the kernel does after a signal
 			who, err := unix.Getpeername(int(fd))
 			fmt.Fprintf(c, "%v %v", addrOf(who), err)
 		})
@@ -37,8 +38,8 @@ func smallServer(addr string) {
 	}
 }
 
-// TestGetpeername needs neither mysqld nor privileges, so it runs anywhere.
-func TestGetpeername(t *testing.T) {
+// TestGetpeernameReturnsClientAddress needs neither mysqld nor privileges, so it runs anywhere.
+func TestGetpeernameReturnsClientAddress(t *testing.T) {
 	a, err := New()
 	if err != nil {
 		t.Fatal(err)
