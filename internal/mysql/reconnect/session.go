@@ -30,7 +30,7 @@ const (
 // Options configures a Session.
 type Options struct {
 	DB   *sql.DB
-	Lock string // name of the lock
+	Lock string // name of the session's GET_LOCK lock
 	// Busy is the error to return if another session holds the lock.
 	Busy error
 	// Prepare is a statement that each new connection executes after it acquires the lock.
@@ -89,7 +89,7 @@ func Discard(conn *sql.Conn) {
 	_ = conn.Close()
 }
 
-// transientCodes are the error codes caused by a failover or by lock conflicts.
+// transientCodes are the MySQL error codes that a failover or a lock conflict can cause.
 var transientCodes = []uint16{1040, 1053, 1205, 1213, 1290, 1792, 1836, 1927}
 
 // IsTransient reports whether a retry may succeed, because the server was unreachable or returned a
@@ -98,9 +98,9 @@ func IsTransient(err error) bool {
 	return !wire.IsServerError(err) || wire.HasCode(err, transientCodes...)
 }
 
-// Retry calls f with the session's connection until it succeeds, fails permanently, or RetryTimeout
-// has passed. A failed attempt may still have taken effect, because only its response may have been
-// lost.
+// Retry calls f with the session's connection until f succeeds, f fails permanently, or
+// RetryTimeout has passed. An attempt that appears to fail may still have taken effect, if only its
+// response was lost.
 func (s *Session) Retry(ctx context.Context, what string, f func(*sql.Conn) error) error {
 	for began := time.Now(); ; {
 		err := s.Open(ctx, lockTimeout)
