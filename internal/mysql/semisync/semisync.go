@@ -3,12 +3,11 @@
 //
 // It is not a replica: it has no connection and no goroutine.
 //
-// Invariants: an acknowledgement is cumulative, so only the newest position matters. It never
-// decreases, and never exceeds what the source has sent, which would release commits that no
-// replica has received.
+// Invariants: an acknowledgement is cumulative, so only the newest position matters. The
+// acknowledged position never decreases. It also never exceeds what the source has sent, because a
+// later position would release commits that no replica has received.
 //
-// The formats are those of the server's plugins semisync_source and semisync_replica
-// (ReplSemiSyncBase).
+// The formats follow the server's plugins semisync_source and semisync_replica (ReplSemiSyncBase).
 package semisync
 
 import (
@@ -62,8 +61,8 @@ type Position struct {
 	Pos  uint64
 }
 
-// Compare orders positions. The files of one server share a base name, and their sequence number
-// gains digits as needed.
+// Compare orders positions by file, and then by offset. The binary log files of one server differ
+// only in their sequence number, so a longer name is a later file.
 func (p Position) Compare(o Position) int {
 	if p.File != o.File {
 		if len(p.File) != len(o.File) {

@@ -48,7 +48,7 @@ func expect(t *testing.T, tr *Tracker, want int) {
 	}
 }
 
-func TestNewestChosenIsAcknowledgedOnce(t *testing.T) {
+func TestNewestChosenPositionIsAcknowledgedOnce(t *testing.T) {
 	var tr Tracker
 	tr.Sent(at(10))
 	tr.Propose(at(10))
@@ -64,7 +64,7 @@ func TestNewestChosenIsAcknowledgedOnce(t *testing.T) {
 	}
 }
 
-func TestChunksAreAcknowledgedAfterLastChunk(t *testing.T) {
+func TestSplitTransactionIsAcknowledgedAfterLastChunk(t *testing.T) {
 	var tr Tracker
 	tr.Propose(Position{})
 	tr.Propose(Position{})
@@ -77,7 +77,8 @@ func TestChunksAreAcknowledgedAfterLastChunk(t *testing.T) {
 	expect(t, &tr, 30)
 }
 
-// A resent transaction is already in the log, but an earlier one may not be.
+// A resent transaction is already in the log, but it must not be acknowledged while an earlier
+// transaction is still waiting to be chosen.
 func TestSkipWaitsForEarlierValues(t *testing.T) {
 	var tr Tracker
 	tr.Sent(at(10))
@@ -102,7 +103,7 @@ func TestReconnectAcknowledgesAgain(t *testing.T) {
 	if tr.Drained() {
 		t.Error("drained before the acknowledgement is repeated")
 	}
-	tr.Sent(at(5)) // sent again from an older position
+	tr.Sent(at(5)) // after the reconnect, the server resends from an older position
 	tr.Skip(at(5))
 	expect(t, &tr, 10)
 }

@@ -2,17 +2,19 @@ package semisync
 
 import "fmt"
 
-// Tracker tracks what a server has sent and how much of it is chosen, across all connections to one
-// server process. It is not safe for concurrent use.
+// Tracker tracks which binary log positions a server has sent, and which of them are chosen in the
+// replicated log. It spans all connections to one server process. It is not safe for concurrent
+// use.
 type Tracker struct {
 	sent   Position // newest position received from the server
 	chosen Position // newest position through which everything is chosen
 	acked  Position // newest position acknowledged on this connection
 
-	// pending holds the end positions of the values in flight, oldest first. A value without a
-	// position of its own (any chunk but the last) has the zero position.
+	// pending holds the end positions of the values that are proposed but not yet chosen, oldest
+	// first. If a transaction is split into several values, all but the last have the zero
+	// position.
 	pending []Position
-	head    int // pending[:head] are done
+	head    int // pending[:head] are already chosen
 }
 
 // Sent records that the server has sent everything up to p. An older position is normal, because
@@ -23,8 +25,8 @@ func (t *Tracker) Sent(p Position) {
 	}
 }
 
-// Propose records that a value ending at p is in flight. The position is zero if the value does not
-// complete a transaction.
+// Propose records that a value ending at p has been proposed to the log. The position is zero if
+// the value does not complete a transaction.
 func (t *Tracker) Propose(p Position) {
 	if p.After(t.sent) {
 		panic(fmt.Sprintf("semisync: propose %v, only %v was sent", p, t.sent))
@@ -32,8 +34,8 @@ func (t *Tracker) Propose(p Position) {
 	t.pending = append(t.pending, p)
 }
 
-// Skip records that the events ending at p are already in the log. They count as chosen once
-// everything before them is.
+// Skip records that the events ending at p are already in the log. They count as chosen once all
+// earlier values are chosen.
 func (t *Tracker) Skip(p Position) {
 	if p.After(t.sent) {
 		panic(fmt.Sprintf("semisync: skip %v, only %v was sent", p, t.sent))
@@ -79,9 +81,10 @@ func (t *Tracker) Next() (Position, bool) {
 	return t.acked, true
 }
 
-// Reconnected records a new connection to the same server process. The newest chosen position is
-// acknowledged again, because the acknowledgement may have been lost with the old connection, and
-// the server does not request one for transactions that the replica reports as received.
+// Reconnected records a new connection to the same server process, so that the newest chosen
+// position is acknowledged again. The previous acknowledgement may have been lost with the old
+// connection. The server would not ask for it again, because the replica reports those transactions
+// as received.
 func (t *Tracker) Reconnected() { t.acked = Position{} }
 
 // Drained reports whether everything that the server has sent is chosen and
