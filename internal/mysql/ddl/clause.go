@@ -15,7 +15,7 @@ const (
 	Other Op = iota
 
 	AddColumn
-	AlterColumn  // it changes the default value or the visibility
+	AlterColumn  // changes a column's default value or visibility
 	ModifyColumn // MODIFY or CHANGE
 	RenameColumn
 	DropColumn
@@ -26,12 +26,12 @@ const (
 	AddPrimaryKey
 	AddForeignKey
 	AddCheck
-	AlterKey // it renames an index, or changes its visibility or the enforcement of a constraint
+	AlterKey // renames an index, or changes index visibility or constraint enforcement
 	DropIndex
 	DropPrimaryKey // also DROP INDEX `PRIMARY`
 	DropForeignKey
 	DropCheck
-	DropConstraint // of any type
+	DropConstraint // DROP CONSTRAINT, for a constraint of any type
 
 	RenameTable
 	ExchangePartition
@@ -47,27 +47,28 @@ const (
 // Clause is one clause of ALTER TABLE. Its names are in the statement's character set.
 type Clause struct {
 	Op Op
-	// Name is the column of an operation on a column, or the index or constraint that is dropped. For
-	// Algorithm and Lock, it is the value in lowercase.
+	// Name is the column that the clause operates on, or the index or constraint that it drops. For
+	// Algorithm and Lock clauses, it is the option's value in lowercase.
 	Name string
 	// NewName is the column's name after ModifyColumn and RenameColumn.
 	NewName string
-	// Tokens are those of the whole clause. There is at least one.
+	// Tokens holds all tokens of the clause. It is never empty.
 	Tokens sqltext.Tokens
-	// Definition is what the clause adds or modifies. That of a column begins with its name, and that of
-	// a key has the key parts in its first parentheses.
+	// Definition holds the tokens that define the added or modified column or key. A column
+	// definition begins with the column's name. A key definition lists the key parts in its first
+	// parentheses.
 	Definition sqltext.Tokens
 }
 
-// Clauses splits the tokens that follow the table name of ALTER TABLE. ADD with a list of definitions
-// results in one clause for each.
+// Clauses splits the tokens after the table name of an ALTER TABLE into clauses. An ADD with a list
+// of definitions yields one clause for each definition.
 func Clauses(s sqltext.Tokens) (clauses []Clause) {
 	if end := s.Find(0, ";"); end >= 0 {
 		s = s[:end]
 	}
 	at := 0
 	for _, part := range s.Split(",") {
-		if op := partitionOp(part); op != Other { // it is the last clause, and any further commas separate partitions
+		if op := partitionOp(part); op != Other { // a partition clause comes last; its commas separate partitions
 			return append(clauses, Clause{Op: op, Tokens: s[at:]})
 		}
 		at += len(part) + 1
@@ -84,7 +85,8 @@ func Clauses(s sqltext.Tokens) (clauses []Clause) {
 	return clauses
 }
 
-// partitionOp returns Other unless the clause operates on partitions or on a tablespace.
+// partitionOp returns the operation of a clause on partitions or on a tablespace, and Other for any
+// other clause.
 func partitionOp(s sqltext.Tokens) Op {
 	switch {
 	case s.Is(0, "discard", "import") && s.Is(1, "partition", "tablespace"):
@@ -118,7 +120,7 @@ func definitions(s sqltext.Tokens) (clauses []Clause) {
 // definition describes a clause that adds a column or a key.
 func definition(whole, s sqltext.Tokens) Clause {
 	if s.Is(0, "constraint") {
-		if s = s[1:]; keyOp(s) == Other { // the name is optional
+		if s = s[1:]; keyOp(s) == Other { // skip the constraint's name, which is optional
 			s = s.From(1)
 		}
 		return Clause{Op: keyOp(s), Tokens: whole, Definition: s}
@@ -129,7 +131,8 @@ func definition(whole, s sqltext.Tokens) Clause {
 	return Clause{Op: AddColumn, Name: s.At(0).Value(), Tokens: whole, Definition: s}
 }
 
-// keyOp returns the operation that adds the index or constraint whose definition begins s, or Other.
+// keyOp returns the Add operation for the index or constraint definition at the start of s. It
+// returns Other if s does not start with such a definition.
 func keyOp(s sqltext.Tokens) Op {
 	switch {
 	case s.Is(0, "index", "key"):
@@ -148,7 +151,7 @@ func keyOp(s sqltext.Tokens) Op {
 	return Other
 }
 
-// clause describes a clause that adds nothing and does not operate on partitions.
+// clause parses an ALTER TABLE clause other than ADD and the partition clauses.
 func clause(s sqltext.Tokens) Clause {
 	c, column := Clause{Tokens: s}, s.Skip(1, "column")
 	name := s.At(column).Value()

@@ -97,7 +97,8 @@ func TestClauses(t *testing.T) {
 	}
 }
 
-// Any text must result in names that lie within its tokens, and in objects unless it is unknown.
+// For any text, the parsed names must lie within the tokens, and the statement must name its
+// objects unless it is marked as unknown.
 func FuzzParse(f *testing.F) {
 	for text := range statements {
 		f.Add(text, false)

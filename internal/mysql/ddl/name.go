@@ -10,16 +10,16 @@ import (
 )
 
 // Name is the name of an object in a statement. Until Statement.Resolve is called, it is in the
-// statement's character set, and an empty Schema stands for the default schema. A database has only
-// a Schema.
+// statement's character set, and an empty Schema stands for the default schema. For a database,
+// only Schema is set.
 type Name struct {
 	Schema, Name string
 	// From is the index of the name's first token, and To is the index after its last one.
 	From, To int
 }
 
-// readName reads name or schema.name at i. It accepts strings, because a statement that was prepared
-// with ANSI_QUOTES can be logged without that mode.
+// readName reads name or schema.name at token i. It also accepts string literals as names, because
+// a statement that was prepared with ANSI_QUOTES can be logged without that mode.
 func readName(s sqltext.Tokens, i int) (Name, bool) {
 	identifier := func(i int) string {
 		if t := s.At(i); t.IsName() || t.Kind == sqltext.String {
@@ -38,8 +38,9 @@ func readName(s sqltext.Tokens, i int) (Name, bool) {
 	return Name{"", first, i, i + 1}, true
 }
 
-// Resolve fills in the default schema of all object names. If convert is not nil, Resolve first
-// passes the names through it, to convert them to the character set of the default schema's name.
+// Resolve qualifies all unqualified object names with the default schema. If the function convert
+// is not nil, Resolve first applies it to each name, so that all names have the same character set
+// as defaultSchema.
 func (d *Statement) Resolve(defaultSchema string, convert func(string) string) {
 	resolve := func(n *Name) {
 		if n.To == 0 {
@@ -61,13 +62,14 @@ func (d *Statement) Resolve(defaultSchema string, convert func(string) string) {
 	resolve(&d.Exchanged)
 }
 
-// MayBe reports whether a resolved name can refer to a table, or to the database that contains it.
+// MayBe reports whether a resolved name can refer to the given table, or to the database that
+// contains that table.
 func (n Name) MayBe(schema, table string) bool {
 	return MayName(n.Schema, schema) && (n.Name == "" || MayName(n.Name, table))
 }
 
-// MayName reports whether an identifier in a statement can refer to name. It ignores case, and an
-// identifier that could not be converted to UTF-8 can refer to any name that is not ASCII.
+// MayName reports whether an identifier, as written in a statement, can refer to the given name. It
+// ignores case. An identifier that could not be converted to UTF-8 can refer to any non-ASCII name.
 func MayName(written, name string) bool {
 	return strings.EqualFold(written, name) || isGarbled(written) && !charset.IsASCII(name)
 }

@@ -18,10 +18,12 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// object is an entry of information_schema. Views have the kind "table", because they share its namespace.
+// object is an entry of information_schema. Views have the kind "table", because tables and views
+// share one namespace.
 type object struct{ kind, schema, name, column string }
 
-// catalog maps each object to a description that changes with it. That of a trigger is its table.
+// catalog maps each object to a description that changes whenever the object changes. A trigger's
+// description is its table.
 type catalog map[object]string
 
 var schemas = []string{"a", "b c", "encryption"}
@@ -122,7 +124,8 @@ func (g *generator) begin() {
 	for i, variable := range []string{"$t", "$u", "$v", "$w", "$c", "$d", "$g"} {
 		g.objects[variable] = object{schema: g.pick(g.current, g.pick(schemas...)), name: names[i]}
 	}
-	// A trigger is in the schema of its table. $o is that table, which needs no qualifier after $g.
+	// A trigger must be in the schema of its table. $g is the trigger and $o is its table, whose
+	// name needs no schema when it follows $g.
 	g.objects["$g"] = object{schema: g.objects["$t"].schema, name: g.objects["$g"].name}
 	g.objects["$o"], g.objects["$s"] = g.objects["$t"], object{schema: g.pick(schemas...)}
 }
@@ -154,7 +157,7 @@ func (g *generator) word(w string) string {
 		return g.identifier(o.name)
 	}
 	schema, dot, name := g.identifier(o.schema), g.pick(".", " . "), g.identifier(o.name)
-	if schema != o.schema && name == "1st" { // after a quote, the server reads .1 as a number
+	if schema != o.schema && name == "1st" { // after a quoted schema, the server would read ".1" as a number
 		dot = ". "
 	}
 	return schema + dot + name
@@ -181,8 +184,8 @@ func (g *generator) expand(template string) string {
 	return b.String()
 }
 
-// The parser must name every object that a generated statement changes in a real server's catalog, and
-// no object that the generator has not chosen.
+// The test runs generated statements on a real server. The parser must name every object that
+// changes in the catalog, and must name only objects that the generator has chosen.
 func TestParsedObjectsCoverCatalogChanges(t *testing.T) {
 	server := mysqltest.Start(t, mysqltest.Options{})
 	server.DB.SetMaxOpenConns(1)
@@ -234,7 +237,7 @@ func (g *generator) check(d ddl.Statement, before, after catalog) (problem strin
 	return ""
 }
 
-// covers reports whether a statement accounts for a change of an object.
+// covers reports whether a parsed statement explains the change of a catalog object.
 func covers(d ddl.Statement, o object, description string) bool {
 	in := func(names []ddl.Name, name string) bool {
 		return slices.ContainsFunc(names, func(n ddl.Name) bool { return n.Schema == o.schema && n.Name == name })
@@ -246,7 +249,7 @@ func covers(d ddl.Statement, o object, description string) bool {
 		return in(d.Objects, o.name) && slices.ContainsFunc(d.Clauses, func(c ddl.Clause) bool { return c.Name == o.column || c.NewName == o.column })
 	case o.kind == "table":
 		return in(d.Tables(), o.name)
-	case o.kind == "trigger" && !d.Is(ddl.Drop, ddl.Trigger): // it is created on a table, or dropped with it
+	case o.kind == "trigger" && !d.Is(ddl.Drop, ddl.Trigger): // a trigger is created on a table, or dropped with its table
 		return in(d.Tables(), strings.TrimPrefix(description, "|")) && (d.Verb == ddl.Drop || in(d.Objects, o.name))
 	}
 	return o.kind == string(d.Kind) && (in(d.Objects, o.name) || len(d.Renames) > 0 && in([]ddl.Name{d.Renames[0].New}, o.name))

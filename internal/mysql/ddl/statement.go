@@ -39,8 +39,8 @@ const (
 	Function  Kind = "function"
 	Library   Kind = "library"
 	Event     Kind = "event"
-	// Account is a user or a role, and Global is any other object that belongs to no database, such as
-	// a tablespace. The parser does not read the names of either.
+	// Account is a user or a role. Global is any other object that belongs to no database, such as
+	// a tablespace. The parser does not read object names for these two kinds.
 	Account Kind = "account"
 	Global  Kind = "global"
 )
@@ -53,7 +53,7 @@ var kinds = map[string]Kind{
 	"server": Global, "tablespace": Global,
 }
 
-// Statement describes a statement. The zero value describes one that is not DDL.
+// Statement describes a DDL statement. The zero value stands for a statement that is not DDL.
 type Statement struct {
 	Verb Verb
 	Kind Kind
@@ -61,29 +61,31 @@ type Statement struct {
 	// not be read. The other fields hold what was read, and the statement may affect any other object.
 	Unknown     bool
 	Temporary   bool
-	Conditional bool // it has IF EXISTS or IF NOT EXISTS
+	Conditional bool // the statement has IF EXISTS or IF NOT EXISTS
 
 	// Objects are the objects that the statement lists. For RENAME TABLE, they are the old names.
 	Objects []Name
 	// On is the table of CREATE INDEX, DROP INDEX and CREATE TRIGGER.
 	On Name
-	// Renames are those of RENAME TABLE, ALTER TABLE and ALTER EVENT, in the order of the text.
+	// Renames lists the old and new names in RENAME TABLE, ALTER TABLE and ALTER EVENT, in the
+	// order of the text.
 	Renames []Renaming
 	// Exchanged is the second table of ALTER TABLE ... EXCHANGE PARTITION.
 	Exchanged Name
-	// Clauses are those of ALTER TABLE. The definitions of CREATE TABLE, and the statements CREATE INDEX
-	// and DROP INDEX, appear as the equivalent clauses.
+	// Clauses lists the clauses of an ALTER TABLE. CREATE TABLE, CREATE INDEX and DROP INDEX are
+	// represented by the equivalent ALTER TABLE clauses.
 	Clauses []Clause
 
-	// Keyword is the index of the token that names the kind, and is 0 if there is none. Next is the
-	// index after the list of objects, or after Keyword and IF [NOT] EXISTS if no name was read.
+	// Keyword is the index of the token that names the kind of object, such as TABLE, or 0 if there
+	// is no such token. Next is the index of the token after the object names. If no name was read,
+	// Next is the index after the keyword and any IF [NOT] EXISTS.
 	Keyword, Next int
 }
 
 // Renaming is one pair of names in a statement that renames objects.
 type Renaming struct{ Old, New Name }
 
-// Is reports whether the statement has a verb and one of the given kinds.
+// Is reports whether the statement has the given verb and one of the given kinds.
 func (d Statement) Is(verb Verb, kinds ...Kind) bool {
 	return d.Verb == verb && slices.Contains(kinds, d.Kind)
 }
@@ -109,8 +111,9 @@ func (d Statement) Table() Name {
 	return d.On
 }
 
-// Tables returns the tables and views that the statement changes, under both their old and their new
-// names. It does not include those that a definition only refers to, or those in a dropped database.
+// Tables returns the tables and views that the statement changes, under both their old and their
+// new names. It omits tables that a definition only refers to, and the tables of a dropped
+// database.
 func (d Statement) Tables() []Name {
 	if d.On != (Name{}) {
 		return []Name{d.On}
@@ -197,7 +200,8 @@ func (d *Statement) readKind(s sqltext.Tokens) {
 // readDatabase reads the name of a database, which ALTER DATABASE can omit.
 func (d *Statement) readDatabase(s sqltext.Tokens) {
 	reserved := []string{"default", "character", "char", "collate", "read"}
-	// CHARSET and ENCRYPTION can also be names, in which case an option follows.
+	// CHARSET and ENCRYPTION are not reserved. Either word is the database name if an option
+	// follows it, and otherwise begins an option.
 	unreserved := s.Is(d.Next, "charset", "encryption") && !s.Is(d.Next+1, reserved...) && !s.Is(d.Next+1, "charset", "encryption")
 	if d.Verb == Alter && (s.Is(d.Next, reserved...) || unreserved) {
 		d.Objects = []Name{{From: d.Next, To: d.Next}}
@@ -209,7 +213,8 @@ func (d *Statement) readDatabase(s sqltext.Tokens) {
 	}
 }
 
-// readObjects reads the list of names, or of pairs of names, and reports whether it is complete.
+// readObjects reads the statement's object names, or the pairs of names in a RENAME. It reports
+// whether it could read all of them.
 func (d *Statement) readObjects(s sqltext.Tokens) bool {
 	for at := d.Next; ; at = d.Next + 1 {
 		n, ok := readName(s, at)
@@ -229,8 +234,8 @@ func (d *Statement) readObjects(s sqltext.Tokens) bool {
 	}
 }
 
-// readNewName records that an object gets the name at i. An unqualified name is in the default
-// schema, not in that of the object.
+// readNewName records that an object is renamed to the name at token i. An unqualified new name
+// belongs to the default schema, not to the object's schema.
 func (d *Statement) readNewName(s sqltext.Tokens, old Name, i int) bool {
 	n, ok := readName(s, i)
 	if ok {
@@ -239,7 +244,8 @@ func (d *Statement) readNewName(s sqltext.Tokens, old Name, i int) bool {
 	return ok
 }
 
-// readDetails reads what follows the objects, and reports whether it has found all further names.
+// readDetails reads the part of the statement after the object names. It reports whether it could
+// read all other names in that part, such as the table of an index.
 func (d *Statement) readDetails(s sqltext.Tokens) bool {
 	switch {
 	case d.Is(Create, Table):
@@ -266,7 +272,7 @@ func (d *Statement) readOn(s sqltext.Tokens) bool {
 		return false
 	}
 	switch d.On = table; {
-	case d.Kind == Trigger && table.Schema == "": // the server looks for it in the trigger's schema
+	case d.Kind == Trigger && table.Schema == "": // an unqualified table is in the trigger's schema
 		d.On.Schema = d.Object().Schema
 	case d.Is(Create, Index):
 		d.Clauses = []Clause{{Op: keyOp(s.From(1)), Tokens: s, Definition: s.From(table.To)}}
@@ -276,12 +282,13 @@ func (d *Statement) readOn(s sqltext.Tokens) bool {
 	return true
 }
 
-// readClauses reads the clauses of ALTER TABLE, two of which name another table.
+// readClauses reads the clauses of ALTER TABLE, including the second table name in RENAME and
+// EXCHANGE PARTITION.
 func (d *Statement) readClauses(s sqltext.Tokens) bool {
 	d.Clauses = Clauses(s.From(d.Next))
 	complete := true
 	for _, c := range d.Clauses {
-		// The index of the clause in the statement.
+		// Find the index of the clause's first token within the statement.
 		start, _ := slices.BinarySearchFunc(s, c.Tokens[0].From, func(t sqltext.Token, from int) int { return t.From - from })
 		switch c.Op {
 		case RenameTable:

@@ -10,9 +10,9 @@ import (
 // maxTracked limits the number of names in a Tracker. Beyond it, all tables count as changed.
 const maxTracked = 10_000
 
-// Tracker records when DDL has changed which tables, so that a comparison of rows can tell which of
-// its results are outdated. It ignores case, because lower_case_table_names can be set. The zero value
-// is ready for use, and it is safe for concurrent use.
+// Tracker records when DDL last changed each table, so that a comparison of rows can tell which of
+// its results are outdated. It ignores the case of names, because lower_case_table_names may be
+// set. The zero value is ready for use. It is safe for concurrent use.
 type Tracker struct {
 	mu     sync.Mutex
 	newest time.Time
@@ -20,7 +20,8 @@ type Tracker struct {
 	tables map[tableKey]time.Time
 }
 
-// tableKey is a name in lowercase. An empty table stands for all tables in the schema.
+// tableKey is a table's name in lowercase. If its table field is empty, it stands for all tables in
+// the schema.
 type tableKey struct{ schema, table string }
 
 func keyOf(schema, table string) tableKey {
