@@ -1,9 +1,10 @@
-// Package innodb translates between the pages of a tablespace file and the key ranges that they hold.
-// Servers with the same rows have them on different pages, so only key ranges identify cached data.
+// Package innodb translates between the pages of a tablespace file and the key ranges that they
+// hold. Two servers store the same rows on different pages, so only key ranges can describe one
+// server's cached data to another.
 //
 // The package reads the non-leaf pages of a running server's files, without locks and without table
-// definitions. A page can be outdated or torn, and the layout of its records is inferred. Results are
-// therefore only hints: they may select pages to prefetch, and must not affect data.
+// definitions. A page can be outdated or torn, and the layout of its records is inferred. Results
+// are therefore only hints: they may select pages to prefetch, and must not affect data.
 //
 // Only B-trees in the COMPACT and DYNAMIC row formats are translated, and only if they are neither
 // compressed nor encrypted.

@@ -42,7 +42,8 @@ func (p page) isRoot() bool    { return p.isIndex() && p.u32(offsetSegment) != 0
 func (p page) level() int      { return p.u16(offsetLevel) }
 func (p page) indexID() uint64 { return binary.BigEndian.Uint64(p[offsetIndexID:]) }
 
-// next returns the origin of the following record in a list, or 0.
+// next returns the origin (the offset of the key) of the next record in a linked list, or 0 at the
+// end of the list.
 func (p page) next(origin int) int {
 	if distance := p.u16(origin - 2); distance != 0 {
 		return (origin + distance) % len(p)
@@ -50,7 +51,8 @@ func (p page) next(origin int) int {
 	return 0
 }
 
-// list returns the origins of a linked list of records. It ends at the first one outside the heap.
+// list follows a linked list of records, and returns their origins. It stops at the first origin
+// that lies outside the page's record heap.
 func (p page) list(origin, top int) (origins []int) {
 	for ; origin >= heapStart+recordHeader && origin < top && len(origins) < len(p)/recordHeader; origin = p.next(origin) {
 		origins = append(origins, origin)

@@ -3,26 +3,29 @@ package innodb
 import "slices"
 
 const (
-	// firstChild is the lowest number of a non-root page.
+	// firstChild is the lowest page number that a child page can have.
 	firstChild = 4
-	// maxNullColumns is the number of variable-length NULL values that a first record may have.
+	// maxNullColumns is how many variable-length columns may be NULL in a page's first record, from
+	// which the record layout is inferred.
 	maxNullColumns = 2
-	// maxPrefix limits the search for the end of a record.
+	// maxPrefix is how many bytes before the next record's header are searched for the end of a
+	// record.
 	maxPrefix = 32
 )
 
-// pointer refers to the child page whose keys begin at key.
+// pointer is a record of a non-leaf page: a child page number, and the lowest key in that child.
 type pointer struct {
 	key   []byte
 	child uint32
 }
 
-// heap infers where the records of a non-leaf page end, and so where their child page numbers are.
+// heap is the record area of a non-leaf page. Its methods infer where each record ends, because the
+// child page number is in the record's last four bytes.
 type heap struct {
 	page
-	origins []int // of all records, including deleted ones, ascending
+	origins []int // offsets of all records, including deleted ones, ascending
 	top     int
-	pages   int64 // of the file
+	pages   int64 // number of pages in the file
 }
 
 // pointers returns the records of a non-leaf page in key order, except those that it cannot parse.
@@ -35,7 +38,7 @@ func (p page) pointers(pages int64) (pointers []pointer) {
 	h := heap{p, slices.Concat(live, p.list(p.u16(offsetFree), top)), top, pages}
 	slices.Sort(h.origins)
 	var ends map[int]int
-	for missing := range maxNullColumns + 1 { // the first record shows how many bytes precede an origin
+	for missing := range maxNullColumns + 1 { // infer the bytes before each origin from the first record, allowing for NULLs
 		if fitted := h.fit(h.origins[0] - heapStart + missing); len(fitted) >= len(ends) {
 			ends = fitted
 		}
@@ -52,8 +55,8 @@ func (p page) pointers(pages int64) (pointers []pointer) {
 	return pointers
 }
 
-// limit returns the end of a record if the next one follows without a gap, with prefix bytes before
-// its origin.
+// limit returns the offset at which a record would end if the next record followed without a gap.
+// The parameter prefix is the number of bytes that the next record has before its origin.
 func (h heap) limit(origin, prefix int) int {
 	if i, _ := slices.BinarySearch(h.origins, origin+1); i < len(h.origins) {
 		return h.origins[i] - prefix
@@ -61,7 +64,8 @@ func (h heap) limit(origin, prefix int) int {
 	return h.top
 }
 
-// plausible reports whether a record can end at an offset.
+// plausible reports whether a record can end at the given offset. It must fit before the next
+// record, and end with a valid page number.
 func (h heap) plausible(origin, end int) bool {
 	if end < origin+childBytes || end > h.limit(origin, recordHeader) {
 		return false
@@ -70,8 +74,10 @@ func (h heap) plausible(origin, end int) bool {
 	return child >= firstChild && int64(child) < h.pages
 }
 
-// fit returns the ends, by origin, of the records that have the page's usual layout. The bytes before
-// a header add up to the variable part of a key. The fixed part is the most frequent remainder.
+// fit finds the ends of the records that have the page's most common layout, and returns them by
+// origin. A record's length has a variable part and a fixed part. The variable part is the sum of
+// the length bytes before the record's header. The fixed part is taken to be the remaining length
+// that occurs most often on the page.
 func (h heap) fit(prefix int) map[int]int {
 	variable := func(origin int) (sum int) {
 		for _, length := range h.page[origin-prefix : origin-recordHeader] {
@@ -95,8 +101,9 @@ func (h heap) fit(prefix int) map[int]int {
 	return ends
 }
 
-// search finds the end of a record with NULL or long values: the last plausible page number before the
-// next header. A small number is also plausible when it is read a byte too late.
+// search finds the end of a record that has NULL or long values, which fit cannot handle. It takes
+// the last plausible page number before the next record's header. A small page number also looks
+// plausible when it is read one byte too late, so the earlier of two adjacent matches wins.
 func (h heap) search(origin int) (end int, ok bool) {
 	limit := h.limit(origin, recordHeader)
 	for end = limit; end > limit-maxPrefix; end-- {

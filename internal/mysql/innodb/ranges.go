@@ -15,12 +15,13 @@ type Range struct {
 	To   []byte `json:"t,omitempty"`
 }
 
-// rangeOverhead is the memory of a Range without its keys.
+// rangeOverhead is the memory that a Range needs in addition to its keys, in bytes.
 const rangeOverhead = 64
 
-// IndexRanges are parts of one index, in index order.
+// IndexRanges holds key ranges of one index, in index order.
 type IndexRanges struct {
-	// Position is the number of older indexes in the tablespace. Index IDs differ between servers.
+	// Position identifies the index by its order of creation in the tablespace, starting at 0. The
+	// index ID cannot be used, because it differs between servers.
 	Position uint    `json:"position"`
 	Order    Order   `json:"order"`
 	Ranges   []Range `json:"ranges"`
@@ -29,7 +30,8 @@ type IndexRanges struct {
 // Order approximates the collation of an index.
 type Order string
 
-// InnoDB stores integers, decimals and dates so that they sort as bytes.
+// The key orders. The binary order also suits integers, decimals and dates, which InnoDB stores so
+// that they sort bytewise.
 const (
 	binaryOrder     Order = "binary"
 	caseInsensitive Order = "case-insensitive"
@@ -60,7 +62,8 @@ func (x IndexRanges) overlaps(keys Range) bool {
 	return i < len(x.Ranges) && before(x.Ranges[i].From, keys.To)
 }
 
-// AddPages adds the pages that hold key ranges, and the non-leaf pages above them.
+// AddPages adds to a bitmap the leaf pages that hold the given key ranges, and the non-leaf pages
+// above them.
 func (t *Tablespace) AddPages(ctx context.Context, pages *Bitmap, indexes ...IndexRanges) error {
 	for _, x := range indexes {
 		if x.Position >= uint(len(t.roots)) {
@@ -80,8 +83,9 @@ func (t *Tablespace) AddPages(ctx context.Context, pages *Bitmap, indexes ...Ind
 	return nil
 }
 
-// Translate returns the key ranges of pages, and the pages that the ranges do not represent. It
-// subtracts the memory of the ranges from budget, and translates no more when that is used up.
+// Translate converts a set of pages to key ranges. It also returns the pages that the ranges do not
+// cover. It subtracts the memory that the ranges use from budget, and stops translating when the
+// budget is used up.
 func (t *Tablespace) Translate(ctx context.Context, pages Bitmap, budget *int) (indexes []IndexRanges, rest Bitmap, err error) {
 	rest = slices.Clone(pages)
 	for position, root := range t.roots {
@@ -102,8 +106,9 @@ func (t *Tablespace) Translate(ctx context.Context, pages Bitmap, budget *int) (
 	return indexes, rest, nil
 }
 
-// ranges returns the key ranges and the count of the leaf pages of one index that are in pages. It
-// descends only into those pages, because the parent of a cached page is nearly always cached.
+// ranges finds the leaf pages of one index that are in the given set, and returns their key ranges
+// and their number. It descends only into pages of the set, because the parent of a cached page is
+// nearly always cached.
 func (t *Tablespace) ranges(ctx context.Context, root node, pages Bitmap, budget *int) (ranges []Range, leaves int, err error) {
 	err = t.walk(ctx, root, func(n node) bool {
 		if !pages.Has(n.number) || *budget <= 0 {
@@ -123,9 +128,10 @@ func (t *Tablespace) ranges(ctx context.Context, root node, pages Bitmap, budget
 	return ranges, leaves, err
 }
 
-// chooseOrder sets the order under which the ranges locate the most wanted pages, and returns the
-// pages found. It sets no order unless the correct pages outnumber the wrong ones by half the
-// number of leaves.
+// chooseOrder guesses the key order of an index. It translates the ranges back to pages under each
+// order, and scores the order by the wanted pages minus the unwanted pages that it finds. It stores
+// the best order in x, and returns that order's pages. It sets no order unless the score exceeds
+// half the number of leaf pages.
 func (t *Tablespace) chooseOrder(ctx context.Context, x *IndexRanges, wanted Bitmap, leaves int) (found Bitmap, err error) {
 	best := leaves / 2
 	for _, order := range []Order{binaryOrder, caseInsensitive, descending} {

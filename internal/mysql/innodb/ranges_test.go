@@ -10,15 +10,16 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// Package mysqld tests the files of a real server. The synthetic file here has 4 KiB pages and one
-// index.
+// These tests use a synthetic file with 4 KiB pages and one index. Package sqladmin tests the files
+// of a real server.
 const (
 	testPageSize = 4 << 10
 	testRoot     = 3
 	testLeaves   = 100
 )
 
-// testFile returns the pages up to the root, and the size of the file with its leaves.
+// testFile returns the synthetic file's pages up to the root, and the size that the file would have
+// with its leaf pages.
 func testFile() (head []byte, size int64) {
 	head = make([]byte, (testRoot+1)*testPageSize)
 	put16, put32 := binary.BigEndian.PutUint16, binary.BigEndian.PutUint32
@@ -42,7 +43,8 @@ func testFile() (head []byte, size int64) {
 	return head, (testRoot + 1 + testLeaves) * testPageSize
 }
 
-// roundTrip translates the root and every other leaf to key ranges, and those back to pages.
+// roundTrip translates the root and every second leaf page to key ranges, and then translates the
+// ranges back to pages.
 func roundTrip(t *testing.T, head []byte, size int64, budget int) (want, got Bitmap, indexes []IndexRanges) {
 	t.Helper()
 	for page := uint32(testRoot); page <= testRoot+testLeaves; page += 2 {
@@ -61,7 +63,7 @@ func roundTrip(t *testing.T, head []byte, size int64, budget int) (want, got Bit
 	return want, got, indexes
 }
 
-func TestPagesBeyondTheBudgetKeepTheirNumbers(t *testing.T) {
+func TestPagesBeyondBudgetAreListedByNumber(t *testing.T) {
 	head, size := testFile()
 	for budget, ranges := range map[int]int{1 << 20: testLeaves / 2, 10 * (rangeOverhead + 8): 10} {
 		want, got, indexes := roundTrip(t, head, size, budget)
@@ -79,7 +81,7 @@ func checkDamaged(t *testing.T, head []byte, size int64) {
 	}
 }
 
-func TestDamagedFilesLoseNoPages(t *testing.T) {
+func TestRoundTripOfDamagedFileLosesNoPages(t *testing.T) {
 	random := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
 	for range 2000 {
 		head, size := testFile()

@@ -10,13 +10,14 @@ import (
 )
 
 const (
-	// offsetFlags is in page 0. Bits 1 to 4 are set for ROW_FORMAT=COMPRESSED, and bits 6 to 9 encode
-	// a page size other than the default.
+	// offsetFlags is the offset of the tablespace flags in page 0. Bits 1 to 4 are set for
+	// ROW_FORMAT=COMPRESSED, and bits 6 to 9 encode a page size other than the default.
 	offsetFlags     = 54
 	defaultPageSize = 16 << 10
 
-	// inodePage lists the first segments, two for each index. An entry has a fixed part, followed by
-	// the numbers of up to half an extent of pages. The first page of an index is its root.
+	// inodePage is the number of the page that lists the file's first segments. Each index has two
+	// segments. A segment's entry has a fixed part, followed by page numbers for up to half an
+	// extent. The first page of an index is its root.
 	inodePage      = 2
 	offsetInodes   = 50
 	inodeFixedPart = 64
@@ -27,10 +28,10 @@ type Tablespace struct {
 	file     io.ReaderAt
 	pageSize int
 	pages    int64
-	roots    []node // in the order in which the indexes were created
+	roots    []node // the root of each index, in order of creation
 }
 
-// node is a page of a B-tree with the keys that belong below it.
+// node is a page of a B-tree, with the range of keys in its subtree.
 type node struct {
 	number uint32
 	level  int
@@ -38,7 +39,8 @@ type node struct {
 	keys   Range
 }
 
-// Open finds the indexes of a file of size bytes. A file in an unsupported format has none.
+// Open finds the indexes in a tablespace file, given the file's size in bytes. For an unsupported
+// format, it returns a Tablespace without indexes.
 func Open(ctx context.Context, file io.ReaderAt, size int64) (*Tablespace, error) {
 	t := &Tablespace{file: file, pageSize: defaultPageSize}
 	header, err := t.read(ctx, 0, heapStart)
@@ -80,7 +82,7 @@ func (t *Tablespace) findRoots(ctx context.Context) error {
 	return nil
 }
 
-// read returns the first bytes of a page. They are zero beyond the end of the file.
+// read returns the first bytes of a page. Bytes beyond the end of the file read as zero.
 func (t *Tablespace) read(ctx context.Context, number uint32, bytes int) (page, error) {
 	p := make(page, bytes)
 	if _, err := t.file.ReadAt(p, int64(number)*int64(t.pageSize)); err != nil && !errors.Is(err, io.EOF) {
@@ -89,8 +91,8 @@ func (t *Tablespace) read(ctx context.Context, number uint32, bytes int) (page, 
 	return p, ctx.Err()
 }
 
-// walk calls visit for a root and, wherever that returns true, for the children in key order. It reads
-// no leaf page, and no page twice.
+// walk traverses a B-tree in key order, and calls visit for each node. It descends into a node only
+// if visit returns true. It never reads a leaf page, and reads no page twice.
 func (t *Tablespace) walk(ctx context.Context, root node, visit func(node) bool) error {
 	var seen Bitmap
 	var descend func(node) error
@@ -120,7 +122,7 @@ func (n node) children(p page, pages int64) (children []node) {
 	}
 	for i, pointer := range p.pointers(pages) {
 		children = append(children, node{pointer.child, n.level - 1, n.index, n.keys})
-		if i > 0 { // the first key of a level is not a lower bound
+		if i > 0 { // the first child inherits the lower bound; its own key is not one
 			children[i-1].keys.To, children[i].keys.From = pointer.key, pointer.key
 		}
 	}
