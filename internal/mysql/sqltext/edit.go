@@ -46,7 +46,8 @@ func (e *Editor) String() string {
 		return e.Text
 	}
 	slices.SortStableFunc(e.edits, func(a, b edit) int {
-		// At one position, insertions come first, and then the longest range.
+		// Among edits at the same position, insertions come first, followed by the longest
+		// replacement.
 		return cmp.Or(a.from-b.from, min(a.to-a.from, 1)-min(b.to-b.from, 1), b.to-a.to)
 	})
 	var out []byte

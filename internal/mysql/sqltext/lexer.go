@@ -19,14 +19,15 @@ type Lexer struct {
 	unterminated bool
 }
 
-// context is the kind of token that ends exactly at the current position.
+// context is the kind of token that ends exactly at the current position. It affects how the next
+// token is read.
 type context uint8
 
 const (
 	afterOther     context = iota
-	afterName              // a dot is a qualifier, not a decimal point
-	afterQualifier         // digits begin an identifier
-	afterAt                // dots are part of the name
+	afterName              // after a name, a dot is a qualifier and not a decimal point
+	afterQualifier         // after a qualifying dot, digits begin an identifier
+	afterAt                // after @, dots are part of the name
 )
 
 // dollarQuotesVersion is the first server version with dollar-quoted strings.
@@ -41,7 +42,7 @@ func (l *Lexer) Unterminated() bool { return l.unterminated }
 // InExecutableComment reports whether the last token is inside /*! ... */.
 func (l *Lexer) InExecutableComment() bool { return l.executable }
 
-// Next returns the next token, and End tokens after the last one.
+// Next returns the next token. At the end of the text, it keeps returning a token of kind End.
 func (l *Lexer) Next() Token {
 	previous, before := l.context, l.at
 	if l.skipIgnored(); l.at != before {
@@ -101,7 +102,7 @@ func (l *Lexer) skipIgnored() {
 		switch c := l.text[l.at]; {
 		case c > '/' && c != noBreakSpace:
 			return
-		case l.isSpace(c), c == 0 && l.at+1 == len(l.text): // some clients send a C string's terminator
+		case l.isSpace(c), c == 0 && l.at+1 == len(l.text): // some clients send the terminating NUL of a C string
 			l.at++
 		case c == '#', c == '-' && l.peek(1) == '-' && (l.peek(2) <= ' ' || l.peek(2) == 0x7f || l.isSpace(l.peek(2))):
 			l.skipLine()
@@ -128,7 +129,8 @@ func (l *Lexer) skipPast(end string) (found bool) {
 	return found
 }
 
-// comment skips a comment, or only the opening of one that the server executes.
+// comment skips a /* */ comment. For an executable comment that the server would execute, it skips
+// only the opening.
 func (l *Lexer) comment() {
 	if l.at += 2; l.peek(0) != '!' {
 		l.unterminated = !l.skipPast("*/")
@@ -143,7 +145,7 @@ func (l *Lexer) comment() {
 	if n != 6 || !l.isSpace(l.peek(6)) {
 		n = 5
 	}
-	version, _ := strconv.Atoi(l.text[l.at : l.at+n]) // only digits
+	version, _ := strconv.Atoi(l.text[l.at : l.at+n]) // cannot fail: the text is only digits
 	if l.at += n; version <= l.Mode.Version || l.Mode.Version == 0 && version < 100000 {
 		l.executable = true
 		return
@@ -151,7 +153,8 @@ func (l *Lexer) comment() {
 	l.skipVersioned()
 }
 
-// skipVersioned skips a comment for a later server version. It can contain one level of comments.
+// skipVersioned skips an executable comment that requires a later server version. Such a comment
+// can contain one level of nested comments.
 func (l *Lexer) skipVersioned() {
 	for l.at < len(l.text) {
 		switch c := l.text[l.at]; {

@@ -37,7 +37,7 @@ func TestTokens(t *testing.T) {
 	}
 }
 
-func TestUnterminated(t *testing.T) {
+func TestLexerDetectsUnterminatedText(t *testing.T) {
 	for text, want := range map[string]bool{"'a": true, `'a\'`: true, "`a``": true, "/*/": true, "/*! a": true, "$$ a": true, "# '": false, "/**/": false} {
 		l := NewLexer(text, Mode{})
 		if l.Take(10); l.Unterminated() != want {
@@ -46,7 +46,7 @@ func TestUnterminated(t *testing.T) {
 	}
 }
 
-func TestObject(t *testing.T) {
+func TestObjectFindsKindKeyword(t *testing.T) {
 	for text, want := range map[string]string{
 		"CREATE OR REPLACE ALGORITHM=MERGE DEFINER=event@10.0.0.1 SQL SECURITY INVOKER VIEW v": "VIEW",
 		"CREATE DEFINER=CURRENT_USER() EVENT e":                                                "EVENT",
@@ -59,14 +59,14 @@ func TestObject(t *testing.T) {
 	}
 }
 
-func TestFindSkipsNamesAndParentheses(t *testing.T) {
+func TestFindSkipsIdentifiersAndParentheses(t *testing.T) {
 	s := Tokenize("t.a, @a, (a, a), `a`, A", Mode{})
 	if i, parts := s.Find(0, "a"), s.Split(","); i != len(s)-1 || len(parts) != 5 {
 		t.Errorf("found token %d of %d, and %d parts", i, len(s), len(parts))
 	}
 }
 
-func TestEditorKeepsCommentsAndWordsApart(t *testing.T) {
+func TestEditorPreservesCommentsAndWordBoundaries(t *testing.T) {
 	e := Editor{Text: "a'b'c /*! d e */ f g"}
 	s := Tokenize(e.Text, Mode{})
 	e.Replace(s[4:6], "y")
@@ -78,7 +78,8 @@ func TestEditorKeepsCommentsAndWordsApart(t *testing.T) {
 	}
 }
 
-// Tokens are ordered, nonempty parts of the text, and quoting any text gives one token with that value.
+// Tokens must be nonempty parts of the text, in order. Quoting any text must yield a single token
+// whose value is that text.
 func FuzzLexer(f *testing.F) {
 	f.Add("CREATE /*!50003 DEFINER=`a``b`@c.d*/ 'x\\'' -- y\n1.e5 $a$b$a$ \"\xbf\\\"", uint8(8))
 	f.Fuzz(func(t *testing.T, text string, bits uint8) {
@@ -90,7 +91,8 @@ func FuzzLexer(f *testing.F) {
 			}
 			end = token.To()
 		}
-		// The final letter completes a trailing lead byte, which no valid identifier has.
+		// Append a letter to the name, in case the text ends with the first byte of a multibyte
+		// character. No valid identifier ends that way.
 		for quoted, want := range map[string]string{mode.Text(text): text, mode.Name(text + "a"): text + "a"} {
 			if s := Tokenize(quoted+";", mode); len(s) != 2 || s[0].Value() != want {
 				t.Fatalf("%q is read as %q", quoted, describe(s))

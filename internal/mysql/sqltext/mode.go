@@ -12,7 +12,7 @@ type Mode struct {
 	NoBackslashEscapes bool
 	ANSIQuotes         bool
 	Encoding           Encoding
-	// Version is the server version in the form of executable comments, such as 90704. If it is
+	// Version is the server version, written as in executable comments: 90704 for 9.7.4. If it is
 	// zero, all comments with a five-digit version are executed.
 	Version int
 }
@@ -25,7 +25,8 @@ func (m Mode) WithSQLMode(value string) Mode {
 	return m
 }
 
-// ParseVersion converts a version such as "9.7.4-log" for Mode.Version. It returns 0 for other text.
+// ParseVersion converts a version string such as "9.7.4-log" to the number that Mode.Version uses.
+// It returns 0 for other text.
 func ParseVersion(text string) int {
 	var major, minor, patch int
 	if _, err := fmt.Sscanf(text, "%d.%d.%d", &major, &minor, &patch); err != nil {
@@ -34,8 +35,8 @@ func ParseVersion(text string) int {
 	return major*10000 + minor*100 + patch
 }
 
-// Encoding is a class of client character sets. In some of them, the second byte of a character can
-// equal a backslash or a backtick.
+// Encoding is a class of client character sets that are tokenized alike. In some character sets,
+// the second byte of a character can equal a backslash or a backtick.
 type Encoding uint8
 
 // The classes of character sets.
@@ -66,7 +67,7 @@ func EncodingOf(charset string) Encoding {
 }
 
 // EncodingOfCollation returns the class of a character set, given the ID of one of its collations.
-// It does not distinguish OtherASCII from UTF8, which are split into the same tokens.
+// It returns UTF8 in place of OtherASCII, because both are tokenized alike.
 func EncodingOfCollation(id uint16) Encoding {
 	switch id {
 	case 28, 87, 248, 249, 250:

@@ -2,8 +2,8 @@ package sqltext
 
 import "strings"
 
-// optionModifiers are the prefixes that switch an option, limit it, or turn its errors into warnings. See
-// "Program Option Modifiers" in the MySQL manual.
+// optionModifiers are the prefixes that turn an option on or off, set its maximum, or turn its
+// errors into warnings. See "Program Option Modifiers" in the MySQL manual.
 var optionModifiers = []string{"loose_", "skip_", "disable_", "enable_", "maximum_"}
 
 // CanonicalOption returns the name of a mysqld option or system variable in lowercase, with underscores

@@ -1,7 +1,7 @@
 package sqltext
 
-// reservedSince holds the words that were reserved after MySQL 5.7, each with the version that gave
-// it a new meaning.
+// reservedSince maps each word that was reserved after MySQL 5.7 to the version that gave the word
+// its new meaning.
 var reservedSince = map[string]int{
 	"cube": 80001, "cume_dist": 80002, "dense_rank": 80002, "empty": 80004, "except": 80000, "first_value": 80002,
 	"function": 80001, "grouping": 80001, "groups": 80002, "json_table": 80004, "lag": 80002, "last_value": 80002,
@@ -12,8 +12,8 @@ var reservedSince = map[string]int{
 	"library": 90200, "external": 90400, "sets": 90600,
 }
 
-// QuoteReserved quotes the identifiers that a server of the given version (see ParseVersion) accepts
-// unquoted and that later versions reserve. The text must be valid for that server.
+// QuoteReserved quotes the identifiers that have become reserved words since the given server
+// version (see ParseVersion). The text must be valid for that version.
 func QuoteReserved(text string, mode Mode, version int) string {
 	s, e := Tokenize(text, mode), Editor{Text: text}
 	for i, t := range s {
@@ -24,7 +24,8 @@ func QuoteReserved(text string, mode Mode, version int) string {
 	return e.String()
 }
 
-// isOldKeyword reports whether token i is a keyword that MySQL 5.7 has but does not reserve.
+// isOldKeyword reports whether token i is used as a keyword that MySQL 5.7 already had without
+// reserving it, such as ROW in FOR EACH ROW. Such a token must not be quoted.
 func isOldKeyword(s Tokens, i int) bool {
 	switch s[i].Lower() {
 	case "row":

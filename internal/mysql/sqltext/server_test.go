@@ -11,7 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// fragments are joined at random, without regard to what they would mean.
+// fragments are pieces of SQL text that the test concatenates at random, whether or not the result
+// is valid.
 var fragments = []string{
 	"'", `"`, "''", `""`, `\`, `\\`, "`", " ", "\n", "\r", "\t", "\x00", "\x7f", "n", "Z", "0", "%", "_", ";", "$$",
 	"#", "--", "-- ", "/*", "*/", "/*!", "*", "/", "\x81", "\xa0", "\xa1", "\xbf", "\xe0", "\xfa", "\xfe", "\xff", "\xe0\\", "\x81\x30\x81\x30", "中",
@@ -35,8 +36,9 @@ func generate(rng *rand.Rand) string {
 	return text + " ) x"
 }
 
-// predict returns the result of a generated query if the argument consists of strings, which the
-// server concatenates. An argument with operators is not predicted.
+// predict uses the lexer to compute the value that the server should return for a generated query.
+// It makes a prediction only if the query's argument consists of string literals, which the server
+// concatenates, and has no operators.
 func predict(text string, mode sqltext.Mode) (value string, valid, predicted bool) {
 	l := sqltext.NewLexer(text, mode)
 	s := l.Take(len(text))

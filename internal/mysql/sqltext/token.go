@@ -95,12 +95,12 @@ func unescape(sequence string) string {
 		return "\x00\b\n\r\t\x1a"[i : i+1]
 	}
 	if sequence[1] == '%' || sequence[1] == '_' {
-		return sequence // kept for LIKE
+		return sequence // the backslash is kept, so that LIKE sees the escape
 	}
 	return sequence[1:]
 }
 
-// Tokens is a sequence of tokens. Its methods accept any index.
+// Tokens is a sequence of tokens. Its methods accept out-of-range indexes without a panic.
 type Tokens []Token
 
 // Tokenize returns all tokens of a text.
@@ -123,8 +123,8 @@ func (s Tokens) At(i int) Token {
 // Is reports whether the token at i is one of the given keywords or symbols.
 func (s Tokens) Is(i int, words ...string) bool { return i >= 0 && i < len(s) && s[i].Is(words...) }
 
-// Match reports whether a sequence of keywords or symbols begins at i. As in Find, a word after a
-// dot or an @ does not begin one.
+// Match reports whether the given sequence of keywords or symbols begins at token i. As in Find, a
+// word after a dot or an @ is an identifier and does not match.
 func (s Tokens) Match(i int, sequence ...string) bool {
 	for k, word := range sequence {
 		if !s.Is(i+k, word) {
@@ -161,8 +161,9 @@ func (s Tokens) SkipIfExists(i int) int {
 // From returns the tokens from i on.
 func (s Tokens) From(i int) Tokens { return s[min(max(i, 0), len(s)):] }
 
-// Find returns the index of the first of the given keywords or symbols at or after from that is
-// outside parentheses, or -1. A word after a dot or an @ is an identifier and does not match.
+// Find searches for any of the given keywords or symbols outside parentheses, starting at the given
+// index. It returns the index of the first match, or -1. A word after a dot or an @ is an
+// identifier and does not match.
 func (s Tokens) Find(from int, words ...string) int {
 	depth := 0
 	for i := max(from, 0); i < len(s); i++ {
@@ -212,7 +213,7 @@ func (s Tokens) Object() int {
 			i++
 		case s.Is(i, "algorithm", "definer", "sql"): // ALGORITHM = x, DEFINER = user, SQL SECURITY x
 			i += 3
-		case s.Is(i, "@") && s.At(i+1).From > s[i].To(): // an empty host
+		case s.Is(i, "@") && s.At(i+1).From > s[i].To(): // the definer has an empty host
 			i++
 		case s.Is(i, "@"): // the definer's host
 			i += 2
@@ -223,7 +224,8 @@ func (s Tokens) Object() int {
 	return -1
 }
 
-// DefinesProgram reports whether the tokens begin a statement that can contain other statements.
+// DefinesProgram reports whether the tokens begin the definition of a stored program, whose body
+// can contain other statements.
 func (s Tokens) DefinesProgram() bool {
 	return s.Is(0, "create") && s.Is(s.Object(), "procedure", "function", "trigger", "event") ||
 		s.Is(0, "alter") && s.Is(s.Object(), "event")
