@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// The events of a trigger, which are also the kinds of a change.
+// The kinds of row change, which are also the events that fire a trigger.
 const (
 	inserts = "insert"
 	updates = "update"
@@ -18,24 +18,25 @@ const (
 type change struct {
 	table  name
 	event  string
-	column string // of an update, in lowercase
+	column string // the updated column in lowercase, for an update
 }
 
 // body summarizes the possible effects of a stored program's statements.
 type body struct {
 	changes  []change
-	calls    []name   // in lowercase; includes built-in functions
-	assigned []string // the columns of NEW
+	calls    []name   // called routines in lowercase, including built-in functions
+	assigned []string // the columns of NEW that a trigger assigns
 	tables   []reference
 }
 
-// reference is a table in the FROM or UPDATE clause of a change.
+// reference is a table in the FROM or UPDATE clause of a data-changing statement.
 type reference struct {
 	table name
-	alias string // the table's name if there is no other
+	alias string // the alias, or else the table's name
 }
 
-// readBody recognizes statements by their keywords, wherever these appear.
+// readBody summarizes the statements of a stored program. It does not parse them, but recognizes
+// them by their keywords, wherever these appear.
 func readBody(s sqltext.Tokens, schema string) *body {
 	b := &body{}
 	for i, t := range s {
@@ -64,7 +65,8 @@ func readBody(s sqltext.Tokens, schema string) *body {
 
 func (n name) lower() name { return name{strings.ToLower(n.schema), strings.ToLower(n.name)} }
 
-// arguments returns the rest of the statement whose verb is at i, without modifiers.
+// arguments returns the tokens of a statement after its verb, which is at index i. It skips
+// modifiers such as IGNORE.
 func arguments(s sqltext.Tokens, i int) sqltext.Tokens {
 	for i++; s.Is(i, "low_priority", "high_priority", "delayed", "quick", "ignore", "into"); {
 		i++
@@ -100,7 +102,8 @@ func references(s sqltext.Tokens, schema string) (list []reference) {
 	return list
 }
 
-// add records a change of the tables that have the alias, or of all of them if it is empty.
+// add records a change to the table with the given alias. If the alias is empty, it records the
+// change for all of the tables.
 func (b *body) add(tables []reference, alias, event, column string) {
 	for _, r := range tables {
 		if alias == "" || strings.EqualFold(alias, r.alias) {

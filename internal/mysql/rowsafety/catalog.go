@@ -11,14 +11,14 @@ import (
 type catalog struct {
 	session      Session
 	logsCascades bool
-	foldsNames   bool // lower_case_table_names
+	foldsNames   bool // lower_case_table_names is set
 	inlineKeys   bool // REFERENCES in a column definition creates a foreign key
 
 	triggers    []trigger
 	routines    map[routine]*body
-	foreignKeys []foreignKey      // those with an action that changes rows
-	primaryKeys map[name][]string // those that were needed so far; empty for a table without one
-	err         error             // of the first query that has failed
+	foreignKeys []foreignKey      // only foreign keys with CASCADE or SET NULL
+	primaryKeys map[name][]string // loaded on demand; empty for a table without a primary key
+	err         error             // error of the first failed query
 }
 
 type trigger struct {
@@ -33,7 +33,7 @@ type routine struct {
 	kind string
 }
 
-// foreignKey has its columns and actions in lowercase.
+// foreignKey describes a foreign key. Its column names and actions are in lowercase.
 type foreignKey struct {
 	name                string
 	child, parent       name
@@ -53,7 +53,8 @@ func (c *catalog) list(rest string, expressions ...string) (rows [][]string) {
 	return rows
 }
 
-// table returns a name in the form of the data dictionary.
+// table returns a table's name as the data dictionary stores it: in lowercase if
+// lower_case_table_names is set.
 func (c *catalog) table(n name) name {
 	if c.foldsNames {
 		return n.lower()
@@ -78,7 +79,8 @@ func (c *catalog) loadSettings() {
 	}
 }
 
-// load reads everything but triggers and primary keys.
+// load reads the server's settings, routines and foreign keys. Triggers and primary keys are loaded
+// separately.
 func (c *catalog) load() {
 	c.loadSettings()
 	c.routines, c.primaryKeys = map[routine]*body{}, map[name][]string{}

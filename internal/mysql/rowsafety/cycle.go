@@ -10,7 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// MayDefine reports false if CheckDefinitions can be skipped for a text. It does not allocate.
+// MayDefine reports whether a text contains a CREATE or ALTER statement. If not, CheckDefinitions
+// can be skipped. It does not allocate.
 func MayDefine(text string, mode sqltext.Mode) bool {
 	l, first := sqltext.NewLexer(text, mode), true
 	for t := l.Next(); t.Kind != sqltext.End; t = l.Next() {
@@ -23,8 +24,8 @@ func MayDefine(text string, mode sqltext.Mode) bool {
 }
 
 // CheckDefinitions returns the reason to reject the statements of a text, or "". It detects
-// definitions that let a BEFORE trigger change its own row through a foreign key. The server then
-// logs the change that fired the trigger with a stale before image.
+// definitions that let a BEFORE trigger change its own row through a foreign key. With such a
+// trigger, the server would log the triggering change with a stale before image.
 func (s Session) CheckDefinitions(text string) (reason string, err error) {
 	statements := rewrite.Split(sqltext.Tokenize(text, s.Mode))
 	if !slices.ContainsFunc(statements, mayCloseCycle) {
@@ -37,7 +38,7 @@ func (s Session) CheckDefinitions(text string) (reason string, err error) {
 		return "", c.err
 	}
 	c.load()
-	known := c.cycles() // a cycle that exists already must not block other definitions
+	known := c.cycles() // existing cycles must not block unrelated definitions
 	for _, statement := range statements {
 		if c.apply(statement); !mayCloseCycle(statement) {
 			continue
@@ -51,7 +52,8 @@ func (s Session) CheckDefinitions(text string) (reason string, err error) {
 	return "", c.err
 }
 
-// runsEarly reports whether the trigger runs between the reading of a row and its change.
+// runsEarly reports whether the trigger runs after a row is read but before it is changed, as
+// BEFORE UPDATE and BEFORE DELETE triggers do.
 func (t trigger) runsEarly() bool { return t.before && t.event != inserts }
 
 // cycle is a trigger that changes its own row through a foreign key of its table.
@@ -78,7 +80,8 @@ func (c *catalog) cycles() (found []cycle) {
 	return found
 }
 
-// follow returns nil if the trigger's effects on its own table can be replicated.
+// follow traces the changes that a trigger causes. It returns the cycle if they lead back to the
+// trigger's own table in a way that cannot be replicated, and otherwise nil.
 func (c *catalog) follow(t trigger) *cycle {
 	w := walk{catalog: c, start: t, run: map[*body]bool{}, cascaded: map[change]bool{}}
 	w.execute(t.body)
@@ -118,7 +121,8 @@ func (w *walk) execute(b *body) {
 	}
 }
 
-// cascade follows a change to the child tables. It fires no triggers there.
+// cascade follows a change through foreign keys to the child tables. It ignores the child tables'
+// triggers, which cascades do not fire.
 func (w *walk) cascade(ch change) {
 	if w.cascaded[ch] {
 		return
@@ -137,7 +141,8 @@ func (w *walk) cascade(ch change) {
 	}
 }
 
-// effects returns what a change of the parent does to the child.
+// effects returns the changes that the foreign key makes in the child table when the parent table
+// is changed.
 func (k foreignKey) effects(ch change) (effects []change) {
 	at := slices.Index(k.referenced, ch.column)
 	rekeyed := ch.event == updates && at >= 0 && at < len(k.columns)
@@ -154,9 +159,10 @@ func (k foreignKey) effects(ch change) (effects []change) {
 	return effects
 }
 
-// replicates reports whether followers stay exact if the trigger has this effect on its own row. They
-// must still find the row by its primary key. If cascades are logged, package rowevent also omits a
-// repeated deletion, and restores the columns of an update.
+// replicates reports whether followers can correctly replicate the given effect of a trigger on its
+// own row. At a minimum, they must still find the row by its primary key. Some effects also need
+// the server to log cascades, so that package rowevent can omit a repeated deletion or correct the
+// columns of an update.
 func (w *walk) replicates(effect change) bool {
 	key := w.catalog.primaryKey(effect.table)
 	switch {

@@ -9,8 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// mayCloseCycle reports whether a statement defines a stored program or a foreign key action, or drops
-// a primary key.
+// mayCloseCycle reports whether a statement could make a trigger change its own row. That is
+// possible if it defines a stored program or a foreign key action, or drops a primary key.
 func mayCloseCycle(s sqltext.Tokens) bool {
 	d := ddl.Parse(s)
 	if d.Is(ddl.Create, ddl.Trigger, ddl.Procedure, ddl.Function) || d.Has(ddl.DropPrimaryKey) {
@@ -32,7 +32,7 @@ func (c *catalog) apply(s sqltext.Tokens) {
 	d := ddl.Parse(s)
 	d.Resolve(c.session.Schema, nil)
 	switch n := nameOf(d.Object()); {
-	case d.Unknown: // the server rejects it, or it defines no object that the catalog holds
+	case d.Unknown: // the statement is invalid, or irrelevant to the catalog
 	case d.Kind == ddl.Trigger:
 		n.schema = c.table(n).schema
 		named := func(t trigger) bool { return t.name == n }
@@ -63,7 +63,7 @@ func nameOf(n ddl.Name) name { return name{n.Schema, n.Name} }
 
 // alterTable applies the clauses of ALTER TABLE, or the definitions of CREATE TABLE.
 func (c *catalog) alterTable(table name, clauses []ddl.Clause) {
-	for _, clause := range clauses { // the server drops before it adds
+	for _, clause := range clauses { // apply all drops before any additions, as the server does
 		switch clause.Op {
 		case ddl.DropPrimaryKey:
 			c.primaryKeys[table] = nil
@@ -89,7 +89,7 @@ func (c *catalog) alterTable(table name, clauses []ddl.Clause) {
 	}
 }
 
-// addForeignKey takes the tokens after REFERENCES.
+// addForeignKey adds a foreign key to the catalog, given the tokens after REFERENCES.
 func (c *catalog) addForeignKey(child name, columns []string, s sqltext.Tokens) {
 	parent, next := nameAt(s, 0, child.schema)
 	k := foreignKey{child: child, parent: c.table(parent), columns: columns, referenced: columnList(s, next)}

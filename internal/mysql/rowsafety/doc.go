@@ -1,5 +1,5 @@
-// Package rowsafety detects statements that produce row events which no replica can apply exactly,
-// so that the proxy can reject them: definitions that let a trigger change its own row through a
+// Package rowsafety detects statements whose row events no replica can apply correctly, so that the
+// proxy can reject them. Examples are definitions that let a trigger change its own row through a
 // foreign key, and changes that distinguish rows only by a JSON type.
 //
 // It reads the data dictionary through the client's session, so it sees only what that session may

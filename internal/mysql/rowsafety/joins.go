@@ -43,8 +43,9 @@ func (s Session) CheckJoins(text string) (reason string, err error) {
 	return "", nil
 }
 
-// loadAncestors reads the keys of a table and of those whose changes cascade to it. Unlike a query of
-// information_schema, SHOW CREATE TABLE does not take the snapshot of the session's transaction.
+// loadAncestors reads the keys of a table, and of all parent tables whose changes cascade to it. It
+// uses SHOW CREATE TABLE, because a query of information_schema would establish the snapshot of the
+// client's transaction.
 func (c *catalog) loadAncestors(table name, loaded map[name]bool) {
 	if loaded[table] || c.err != nil {
 		return
@@ -53,7 +54,7 @@ func (c *catalog) loadAncestors(table name, loaded map[name]bool) {
 	s := c.session
 	var rows [][]string
 	if rows, c.err = s.Query("SHOW CREATE TABLE " + s.Mode.Name(table.schema) + "." + s.Mode.Name(table.name)); len(rows) != 1 || len(rows[0]) != 2 {
-		return // a view has more columns
+		return // not a table: the result for a view has more columns
 	}
 	s.Mode.NoBackslashEscapes = false
 	definition, known := sqltext.Tokenize(rows[0][1], s.Mode), len(c.foreignKeys)

@@ -7,11 +7,12 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// Session is the context of a statement.
+// Session is the client session in which the checked statements will run.
 type Session struct {
 	Schema string
 	Mode   sqltext.Mode
-	// Query returns the rows of a result, with "" for NULL, or the server's refusal as a *wire.Error.
+	// Query runs a query in the session and returns its rows, with "" for NULL. A server error is
+	// returned as a *wire.Error.
 	Query func(text string) ([][]string, error)
 }
 
@@ -20,7 +21,8 @@ type name struct{ schema, name string }
 
 func (n name) String() string { return n.schema + "." + n.name }
 
-// nameAt reads the name at i, whose schema defaults to the given one, and returns the index after it.
+// nameAt reads the object name at token i, and returns it with the index of the next token. An
+// unqualified name gets the given schema.
 func nameAt(s sqltext.Tokens, i int, schema string) (n name, next int) {
 	if n.schema, n.name, next = s.QualifiedName(i); n.schema == "" {
 		n.schema = schema
@@ -34,7 +36,8 @@ const (
 	noLimit      = " LIMIT 1000000000"
 )
 
-// list selects expressions as UTF-8, whatever the session's character sets are.
+// list runs a SELECT of the given expressions, followed by the clauses in rest. The results are in
+// UTF-8, whatever the session's character sets are.
 func (s Session) list(rest string, expressions ...string) ([][]string, error) {
 	columns := make([]string, len(expressions))
 	for i, e := range expressions {
@@ -43,7 +46,8 @@ func (s Session) list(rest string, expressions ...string) ([][]string, error) {
 	return s.Query(selectClause + strings.Join(columns, ", ") + " " + rest + noLimit)
 }
 
-// column describes a column. Key includes a unique key on NOT NULL columns that acts as the primary key.
+// column describes a table column. The key field is set for columns of the primary key, or of a
+// unique key on NOT NULL columns that acts as the primary key.
 type column struct {
 	name      string
 	json, key bool
