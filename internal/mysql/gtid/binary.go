@@ -21,8 +21,8 @@ const (
 	taggedMark     = 1
 )
 
-// AppendBinary appends the binary form. The classic form is used unless the set
-// has a tag, because servers before 8.3 support no other.
+// AppendBinary appends the binary form of the set. It uses the classic form unless the set has a
+// tag, because servers before 8.3 support only that form.
 func (s *Set) AppendBinary(b []byte) []byte {
 	le := binary.LittleEndian
 	all := s.sorted()

@@ -67,7 +67,8 @@ func ParseUUID(s string) (UUID, error) {
 	return u, nil
 }
 
-// Source is a sequence of transaction numbers: a server UUID and an optional lowercase tag.
+// Source is the origin of a sequence of transaction numbers: a server UUID and an optional
+// lowercase tag.
 type Source struct {
 	UUID UUID
 	Tag  string
@@ -127,5 +128,6 @@ func ValidTag(s string) bool {
 	return true
 }
 
-// maxQuoted limits, in bytes, the text from a peer that an error message repeats.
+// maxQuoted limits how many bytes of invalid input are quoted in an error message, because the
+// input can come from a peer.
 const maxQuoted = 80

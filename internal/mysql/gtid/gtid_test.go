@@ -99,7 +99,7 @@ func TestNilSetIsEmpty(t *testing.T) {
 	}
 }
 
-// model is the naive set that the real one is compared with.
+// model is a naive implementation of a GTID set, against which Set is compared.
 type model map[GTID]bool
 
 func (m model) equals(s *Set) bool {
@@ -127,7 +127,7 @@ func drawSet(t *rapid.T, name string) (*Set, model) {
 	return s, m
 }
 
-func TestSetAgainstModel(t *testing.T) {
+func TestSetAgreesWithNaiveModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a, ma := drawSet(t, "a")
 		b, mb := drawSet(t, "b")

@@ -13,8 +13,8 @@ type Interval struct{ First, Last int64 }
 // must not be copied by value. Concurrent use is safe only while it is not modified.
 type Set struct {
 	sources map[Source]*intervals
-	// newest caches the source that was added to most recently, because a master keeps adding to
-	// the same one.
+	// newest caches the intervals of the source that most recently got a new GTID, because a master
+	// keeps adding to the same source.
 	newest *intervals
 }
 
@@ -23,8 +23,8 @@ type intervals struct {
 	list   []Interval
 }
 
-// Add puts g into the set and reports whether it was missing. A number outside
-// 1 to MaxGNO is never a member.
+// Add adds g to the set, and reports whether it was newly added. A GTID whose number is outside 1
+// to MaxGNO is never added.
 func (s *Set) Add(g GTID) bool {
 	if g.GNO < 1 || g.GNO > MaxGNO {
 		return false
@@ -50,7 +50,8 @@ func (s *Set) AddInterval(src Source, in Interval) {
 	}
 }
 
-// at returns the intervals of a source, and creates them if necessary. The caller must add to them.
+// at returns the interval list of a source, and creates it if necessary. The caller must add an
+// interval, because a set must not contain an empty list.
 func (s *Set) at(src Source) *intervals {
 	if s.newest != nil && s.newest.source == src {
 		return s.newest
@@ -267,7 +268,7 @@ func (iv *intervals) containsAll(list []Interval) bool {
 
 // add merges one interval into the list.
 func (iv *intervals) add(in Interval) {
-	from := iv.search(in.First - 1) // the first interval that touches or follows in
+	from := iv.search(in.First - 1) // the first interval that touches or follows the new interval
 	to := from
 	for to < len(iv.list) && iv.list[to].First <= in.Last+1 {
 		in.First = min(in.First, iv.list[to].First)
@@ -282,7 +283,8 @@ func (iv *intervals) add(in Interval) {
 	iv.list = slices.Delete(iv.list, from+1, to)
 }
 
-// subtract returns a without the members of b; both are normalized.
+// subtract returns the intervals of a minus the intervals of b. Both lists must be sorted and free
+// of overlaps.
 func subtract(a, b []Interval) []Interval {
 	var out []Interval
 	j := 0
