@@ -17,7 +17,8 @@ import (
 	"sync/atomic"
 )
 
-// The agents' accounts are local to each server; package account creates them.
+// The agent's accounts are local to each server, and are not replicated. Package account creates
+// them.
 const (
 	// AgentUser is the agent's account. It has all privileges and its own random password.
 	AgentUser = "phxsql_agent"

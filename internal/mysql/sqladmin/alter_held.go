@@ -75,7 +75,8 @@ func (a *Alters) Hold(ctx context.Context, schema, table string, src Source) (*H
 // Holding reports whether a HeldAlter has not been closed yet.
 func (a *Alters) Holding() bool { return a.life.altering() }
 
-// Exclude makes Hold return ErrBusy until the returned function is first called.
+// Exclude prevents new HeldAlters: Hold returns ErrBusy until the caller calls the returned
+// function. Further calls of that function have no effect.
 func (a *Alters) Exclude() (end func()) {
 	add := func(n int) {
 		a.mu.Lock()

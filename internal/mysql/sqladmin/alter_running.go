@@ -59,8 +59,8 @@ const lockType = `IF(l.LOCK_TYPE = '` + LockUpgradable + `' AND (t.PROCESSLIST_S
 			AND s.OBJECT_NAME LIKE CONCAT('%/#sql-%!_', LOWER(HEX(t.PROCESSLIST_ID)), '%') ESCAPE '!' AND s.OBJECT_NAME NOT LIKE '%/#sql-ib%')),
 	'` + LockNoWrite + `', l.LOCK_TYPE)`
 
-// Locks returns the granted locks, oldest thread first. A statement keeps its lock until it has
-// committed or failed.
+// Locks returns the granted DDL locks on tables, oldest thread first. A statement keeps its lock
+// until it has committed or failed.
 func (a *Alters) Locks(ctx context.Context) ([]TableLock, error) {
 	locks, err := collectRows(ctx, a.db, `SELECT t.THREAD_ID, COALESCE(t.PROCESSLIST_ID, 0), COALESCE(t.PROCESSLIST_STATE, ''),
 			(SELECT COALESCE(MAX(EVENT_ID), 0) FROM performance_schema.events_statements_current WHERE THREAD_ID = t.THREAD_ID),
@@ -189,7 +189,7 @@ func eachRow(ctx context.Context, q table.Session, query string, args []any, f f
 	return table.Inspect(ctx, q, query, args, f)
 }
 
-// collectRows is table.Collect for a query that must finish within QueryTimeout.
+// collectRows is like table.Collect, but the query must finish within QueryTimeout.
 func collectRows[T any](ctx context.Context, q table.Queryer, query string, args []any, fields func(*T) []any) ([]T, error) {
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()

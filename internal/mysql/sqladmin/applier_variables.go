@@ -113,7 +113,7 @@ func (v *ApplierVariables) resume(ctx context.Context) error {
 	return v.startLocked(ctx, v.requested, v.startApplier)
 }
 
-// start calls f, which starts the applier with the global values.
+// start calls f to start the applier, which then uses the global values.
 func (v *ApplierVariables) start(ctx context.Context, f func(context.Context) error) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -190,7 +190,7 @@ func (v *ApplierVariables) closeTables(ctx context.Context) error {
 	return nil
 }
 
-// stop calls f, which stops the applier, and restores the global variables.
+// stop calls f to stop the applier, and then restores the global variables.
 func (v *ApplierVariables) stop(ctx context.Context, f func() error) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -216,8 +216,8 @@ func (v *ApplierVariables) restoreGlobals(ctx context.Context) error {
 	return err
 }
 
-// resolve returns the global values, and a copy of them overridden by values. Variables that this
-// server lacks are omitted. The caller holds mu.
+// resolve returns the server's global variables, and a copy in which the given values override
+// them. Variables that this server lacks are omitted. The caller holds v.mu.
 func (v *ApplierVariables) resolve(ctx context.Context, values map[string]string) (global, wanted map[string]string, err error) {
 	names := append(slices.Clone(DDLVariables), ReadThreads)
 	for name := range values {

@@ -9,7 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// LockTolerance is how long WaitForExecuted lets clients block replication.
+// LockTolerance is how long WaitForExecuted lets clients block replication before it kills their
+// sessions.
 const LockTolerance = waitStep
 
 // coordinators names the table with one coordinator thread per replication channel. The channel's
@@ -46,8 +47,8 @@ func (r *Replica) Appliers(ctx context.Context) ([]Applier, error) {
 	return list, nil
 }
 
-// AppliedRows returns the number of rows that the largest open transaction of replication has
-// changed, and whether any such transaction waits for a row lock.
+// AppliedRows examines the open transactions of the replication threads. It returns the largest
+// number of rows that one of them has changed, and whether any of them waits for a row lock.
 func (r *Replica) AppliedRows(ctx context.Context) (rows uint64, waits bool, err error) {
 	err = r.QueryRow(ctx, "read the progress of replication", `SELECT COALESCE(MAX(trx_rows_modified), 0), COALESCE(MAX(trx_state = 'LOCK WAIT'), 0)
 		FROM information_schema.innodb_trx WHERE trx_mysql_thread_id IN (SELECT id FROM information_schema.processlist WHERE `+isApplierSession+`)`, &rows, &waits)
@@ -60,8 +61,9 @@ type LockHolder struct {
 	Session uint64
 }
 
-// LockHolder returns a session that holds a lock on the table for which waiter is waiting. It
-// returns the zero value without the Performance Schema, and for locks on other objects.
+// LockHolder returns a session that holds a lock on the table for which the given session is
+// waiting. It returns the zero value if the Performance Schema is disabled, or if the awaited
+// object is not a table.
 func (r *Replica) LockHolder(ctx context.Context, waiter uint64) (LockHolder, error) {
 	var h LockHolder
 	err := r.inspect(ctx, "find the holder of a lock", `SELECT wanted.OBJECT_SCHEMA, wanted.OBJECT_NAME, holder.PROCESSLIST_ID
@@ -77,7 +79,7 @@ func (r *Replica) LockHolder(ctx context.Context, waiter uint64) (LockHolder, er
 	return h, err
 }
 
-// inspect calls row for each row of a query, which must finish within QueryTimeout.
+// inspect calls the given function for each row of a query, which must finish within QueryTimeout.
 func (c *Client) inspect(ctx context.Context, what, query string, args []any, row func(*sql.Rows) error) error {
 	if err := eachRow(ctx, c.db, query, args, row); err != nil {
 		return fmt.Errorf("%s: %w", what, err)
@@ -103,9 +105,9 @@ func (r *Replica) VariableColumns(ctx context.Context, executed string, name tab
 const errUnknownDatabase = 1049
 
 // ApplierBusy reports whether the applier is executing a long statement or waiting for a lock. In
-// either case, super_read_only could not be set again until it finishes. The time of an applier
-// thread counts from the start of the statement on the source, so a long statement is detected
-// immediately.
+// either case, super_read_only should not be cleared, because it could not be set again until the
+// applier finishes. A long statement is detected immediately, because the process list counts an
+// applier's time from the start of the statement on the source.
 func (r *Replica) ApplierBusy(ctx context.Context) (bool, error) {
 	ids, err := r.ids(ctx, "SELECT id FROM information_schema.processlist WHERE "+isApplierSession+
 		" AND ("+waitsForLock+" OR time > 1 AND state NOT LIKE 'Waiting%' AND state NOT LIKE 'Replica has%')")

@@ -8,8 +8,8 @@ type binlogFile struct {
 	size int64
 }
 
-// Purge deletes the oldest binary logs until the rest has at most size bytes. It keeps the two newest
-// files, and the server keeps any that a replica is reading.
+// Purge deletes the oldest binary logs until the remaining files total at most the given size in
+// bytes. It keeps the two newest files, and the server keeps any file that a replica is reading.
 func (b *Binlog) Purge(ctx context.Context, size int64) error {
 	files, err := b.files(ctx)
 	if err != nil {

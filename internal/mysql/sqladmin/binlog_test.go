@@ -11,8 +11,8 @@ import (
 
 func harmlessFlush(q string) bool { return strings.HasPrefix(q, "FLUSH") }
 
-// Statements that a read-only server logs do not wait for an acknowledgement, and Logged finds
-// them. On a writable server commits always wait, even after a delayed ReleaseCommits.
+// On a read-only server, logged statements do not wait for an acknowledgement, and Binlog.Logged
+// finds them. On a writable server, commits always wait, even after a delayed ReleaseCommits.
 func TestSemiSyncIsDisabledOnlyWhileReadOnly(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
@@ -87,7 +87,8 @@ func TestExecuteEmptyWritesToBinlog(t *testing.T) {
 	if err != nil || all.Count() != 5 || found.Count() != 4 {
 		t.Errorf("want all of %v except the row transaction: %v, %v", all, found, err)
 	}
-	// Logged skips everything before the server became read-only, because that part may be long.
+	// Binlog.Logged skips everything that was logged before the server became read-only, because
+	// that part may be long.
 	if err := s.Binlog.SetReadOnly(sqltest.Context(t), true); err != nil {
 		t.Fatal(err)
 	}

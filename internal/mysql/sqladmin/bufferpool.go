@@ -63,7 +63,7 @@ func (b BufferPool) loading(ctx context.Context) (bool, error) {
 	return strings.HasPrefix(status, "Loading ") || strings.HasPrefix(status, "Loaded "), err
 }
 
-// Turnover returns a number that changes whenever a page enters the buffer pool.
+// Turnover returns a counter that changes whenever a page enters the buffer pool.
 func (b BufferPool) Turnover(ctx context.Context) (uint64, error) {
 	counters, err := (&Sessions{b.Client}).Counters(ctx, "Innodb_pages_read", "Innodb_pages_created")
 	return uint64(counters["Innodb_pages_read"] + counters["Innodb_pages_created"]), err
@@ -107,8 +107,9 @@ func (b BufferPool) Save(ctx context.Context) (PageSet, error) {
 	return readPageList(list, spaces)
 }
 
-// Load reads a working set into the buffer pool, now and after the next start. Its pages enter the old
-// end of the LRU list, so they do not displace pages that are in frequent use.
+// Load reads a working set into the buffer pool. The server also loads the same pages after its
+// next start. The pages enter the old end of the LRU list, so they do not displace pages that are
+// in frequent use.
 func (b BufferPool) Load(ctx context.Context, set WorkingSet) error {
 	spaces, err := b.tablespaces(ctx)
 	if err != nil {

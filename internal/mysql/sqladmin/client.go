@@ -70,8 +70,8 @@ type Client struct {
 // Socket is the path of the server's Unix socket.
 func (c *Client) Socket() string { return c.cfg.Socket }
 
-// DB returns the agent's connection pool. Callers must not change the state of its sessions; see
-// Session.
+// DB returns the agent's connection pool. Callers must not change the state of pooled sessions; a
+// caller that needs to do so uses Session instead.
 func (c *Client) DB() *sql.DB { return c.db }
 
 // Logger returns the logger of the server's components.

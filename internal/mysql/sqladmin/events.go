@@ -65,7 +65,8 @@ func (e *Events) Enable(ctx context.Context, disabled func(schema, name string) 
 	return e.restoreStatus(ctx, disabled, e.cfg.EventScheduler)
 }
 
-// RestoreStatus is Enable without starting the scheduler.
+// RestoreStatus restores the status of replicated events as Enable does, but does not start the
+// scheduler.
 func (e *Events) RestoreStatus(ctx context.Context, disabled func(schema, name string) bool) error {
 	return e.restoreStatus(ctx, disabled, false)
 }

@@ -227,7 +227,8 @@ func conflicting(byType map[string][]uint32, wanted string, waiter uint32) []uin
 	return firstBlockers(all, waiter)
 }
 
-// incompatible lists each pair of conflicting metadata lock types once. EXCLUSIVE conflicts with all.
+// incompatible lists each pair of conflicting metadata lock types once. EXCLUSIVE is omitted,
+// because it conflicts with every type.
 var incompatible = map[string][]string{
 	"INTENTION_EXCLUSIVE": {"SHARED"},
 	"SHARED_UPGRADABLE":   {"SHARED_UPGRADABLE"},

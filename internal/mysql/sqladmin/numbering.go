@@ -10,15 +10,16 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// Scratch tables exist only on the master, in a schema that clients cannot change. Their binary log
-// events must be redirected to another table before they are proposed.
+// Scratch tables (see Scratch) exist only on the master, in a schema that clients cannot change.
+// Their binary log events must be redirected to the real table before they are proposed to the
+// replicated log.
 const (
 	ScratchSchema = "mysql"
 	ScratchPrefix = "phxsql_scratch_"
 )
 
-// Layout describes the parts of a table definition that determine the values of a new
-// AUTO_INCREMENT column.
+// Layout describes the parts of a table definition that determine which values a newly added
+// AUTO_INCREMENT column gives to the existing rows.
 type Layout struct {
 	Exists        bool
 	Keyed         bool   // the rows are ordered by a primary key, or a unique key in its place

@@ -17,8 +17,8 @@ const (
 	heartbeatSeconds = 2
 	// retryCount is the number of reconnection attempts, one per second. It outlasts any outage.
 	retryCount = 1_000_000_000
-	// waitStep limits each wait statement of WaitForExecuted, so that the session of a canceled
-	// caller ends within that time.
+	// waitStep limits the duration of each SQL statement with which WaitForExecuted waits. If the
+	// caller cancels, its session on the server therefore ends within this time.
 	waitStep = 2 * time.Second
 )
 
@@ -155,8 +155,8 @@ func (r *Replica) stopApplier(ctx context.Context) error {
 	return r.Exec(ctx, "stop the applier", "STOP REPLICA SQL_THREAD FOR CHANNEL ''")
 }
 
-// Stop stops replication after the applier has finished its current transactions. With reset, it
-// also removes the source configuration and the relay logs.
+// Stop stops replication after the applier has finished its current transactions. If reset is true,
+// it also removes the source configuration and the relay logs.
 func (r *Replica) Stop(ctx context.Context, reset bool) error {
 	if err := r.variables.stop(ctx, func() error { return r.Exec(ctx, "stop replication", "STOP REPLICA FOR CHANNEL ''") }); err != nil {
 		return err
@@ -191,8 +191,8 @@ type ReplicaStatus struct {
 	Retrieved string // GTID set received since the last start
 }
 
-// Err describes why replication has stopped; nil while it runs or is only
-// waiting for its source.
+// Err returns the reason why replication has stopped. It returns nil while replication is running
+// or is only waiting for its source.
 func (r ReplicaStatus) Err() error {
 	switch {
 	case !r.Configured, r.IO && r.SQL:

@@ -44,7 +44,7 @@ func TestReplicaFollowsAndStops(t *testing.T) {
 	if err := source.Agents.Rotate(sqltest.Context(t), secretA); err != nil {
 		t.Fatal(err)
 	}
-	at := forward(t, source) // with the new password
+	at := forward(t, source) // the returned Source has the new password
 	if err := replica.Replica.Login(sqltest.Context(t), at); err != nil {
 		t.Fatal(err)
 	}
@@ -298,7 +298,8 @@ func TestEventsRunOnlyOnMaster(t *testing.T) {
 	}
 }
 
-// stopIsAbandoned ends the caller's context while STOP REPLICA waits for a blocked transaction.
+// stopIsAbandoned tests a caller whose context ends while STOP REPLICA is waiting for a blocked
+// transaction.
 func stopIsAbandoned(t *testing.T, source, replica *Server) {
 	t.Helper()
 	sqltest.Exec(t, source, "CREATE DATABASE abandoned")

@@ -30,7 +30,8 @@ func (b *Binlog) HoldCommits(ctx context.Context) error {
 	return b.CommitsHeld(ctx)
 }
 
-// CommitsHeld returns nil if commits wait for acknowledgements.
+// CommitsHeld checks that semi-sync is enabled. It returns an error if commits do not wait for
+// acknowledgements.
 func (b *Binlog) CommitsHeld(ctx context.Context) error {
 	var on bool
 	if err := b.QueryRow(ctx, "read rpl_semi_sync_source_enabled", "SELECT @@GLOBAL.rpl_semi_sync_source_enabled", &on); err != nil {

@@ -38,9 +38,9 @@ func (s *Sessions) InTransaction(ctx context.Context) (map[uint64]bool, error) {
 	return open, nil
 }
 
-// These conditions classify sessions by properties that a client cannot imitate. A client can use
-// any user name except that of an existing localhost account, but its host is never empty and its
-// command is never Daemon.
+// These SQL conditions classify sessions by properties that a client cannot imitate. The user name
+// alone is not enough, because a client can use any name except that of an existing localhost
+// account. However, a client's host is never empty, and its command is never Daemon.
 const (
 	isApplierSession     = "(user = 'system user' AND COALESCE(host, '') = '')"
 	isReceiverSession    = "(user = 'system user' AND host = 'connecting host')"

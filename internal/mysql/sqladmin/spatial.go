@@ -83,7 +83,7 @@ func (s *SpatialIndexes) Show(ctx context.Context, executed string) error {
 // showAtStop makes all hidden indexes visible once replication has stopped. It disconnects clients
 // that block the change, because a promotion may be waiting.
 func (s *SpatialIndexes) showAtStop(ctx context.Context) error {
-	s.mu.Lock() // any later attempt to hide sees that replication has stopped
+	s.mu.Lock() // wait for any index change; later attempts see that replication has stopped
 	none := len(s.tables) == 0
 	s.mu.Unlock()
 	if none {
@@ -96,8 +96,8 @@ func (s *SpatialIndexes) showAtStop(ctx context.Context) error {
 	})
 }
 
-// showAtStart shows the indexes that were hidden when the server stopped or its data was copied. The
-// caller holds Supervisor.Work.
+// showAtStart makes the indexes visible that were hidden when the server stopped or its data was
+// copied. The caller holds Supervisor.Work.
 func (s *SpatialIndexes) showAtStart(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -196,7 +196,7 @@ func (s *SpatialIndexes) hide(ctx context.Context, name table.Name, indexes []st
 	if !slices.Contains(s.tables, name) {
 		s.tables = append(s.tables, name)
 	}
-	s.hidden.Store(true) // set before ctx is used: a caller that cancels ctx either sees the flag or prevents the change
+	s.hidden.Store(true) // set before ctx is used, so a caller that cancels ctx either sees the flag or prevents the change
 	if st, err := s.server.Replica.Status(ctx); err != nil || !st.IO && !st.SQL {
 		return err // without replication, the server may become the master at any time
 	}
