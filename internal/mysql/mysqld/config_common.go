@@ -171,7 +171,7 @@ func (o *Options) environment(env []string) []string {
 }
 
 // Apply sets the options from Configure and ForAll on the running server. It returns the options
-// that the server rejected, and whether a restart would apply any of them.
+// that the server rejected, and whether any of these would take effect after a restart.
 func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err error) {
 	o.mu.Lock()
 	told, want, proc := o.applied, newRuntimeOptions(o.wanted(), o.zone), o.life.current()

@@ -17,7 +17,7 @@ func TestApplyCommonOptions(t *testing.T) {
 	cfg.Options = map[string]string{"sql-mode": "ANSI", "default_time_zone": "Europe/Zurich"}
 	s := openServer(t, cfg)
 	s.Options.Configure(cfg.Options, "Asia/Tokyo")
-	sqltest.Start(t, s) // it must start although its time zone tables are empty
+	sqltest.Start(t, s) // the server must start although its time zone tables are empty
 	hours := "SELECT TIMESTAMPDIFF(HOUR, UTC_TIMESTAMP(), NOW())"
 	if n := sqltest.Scan[int](t, s, hours); n != 9 {
 		t.Errorf("the server is %d hours off UTC, Tokyo is 9", n)

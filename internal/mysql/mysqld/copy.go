@@ -226,8 +226,8 @@ func (c Config) copyComplete() bool {
 	return err == nil
 }
 
-// Adopt replaces the local data with a complete clone, and moves the local data aside. With keep,
-// the old data is retained for inspection. The server must be stopped.
+// Adopt replaces the local data with a complete clone, and moves the local data aside. If keep is
+// true, the old data is retained for inspection. The server must be stopped.
 func (c *Copies) Adopt(ctx context.Context, keep bool) error {
 	c.life.work.Lock()
 	defer c.life.work.Unlock()

@@ -13,8 +13,8 @@ type Data struct{ cfg Config }
 // Initialized reports whether a data directory created by this package exists.
 func (d *Data) Initialized() bool { return d.cfg.checkData() == nil }
 
-// Damaged returns the reason why the data directory is no longer recognized as one that this
-// package created. It returns nil if the directory is intact or missing.
+// Damaged returns an error if the data directory exists, but is no longer recognized as created by
+// this package. It returns nil if the directory is intact or missing.
 func (d *Data) Damaged() error {
 	err := d.cfg.checkData()
 	if errors.Is(err, ErrNotInitialized) {
@@ -47,8 +47,8 @@ func (d *Data) Refused() (path string, exists bool) {
 	return path, err == nil
 }
 
-// Replaced returns the path of the replaced data, whether it is retained for inspection, and
-// whether it exists.
+// Replaced describes the previous data directory. It returns the directory's path, whether the
+// directory is retained for inspection, and whether it exists.
 func (d *Data) Replaced() (path string, keep, exists bool) {
 	path = d.cfg.path(dataOldName)
 	if _, err := os.Stat(path); err != nil {

@@ -29,8 +29,8 @@ const freshSize = 256 << 20
 // operator removes it. When newer data is set aside, the directory is renamed to data.old.TIME.
 const keepName = "phxsql-keep"
 
-// SetAside replaces data on which the server cannot run with an empty data directory. The server
-// must be stopped. If it does not start on the new directory either, nothing is changed.
+// SetAside replaces unusable data with an empty data directory. The server must be stopped. If the
+// server does not start on the new directory either, nothing is changed.
 func (s *Server) SetAside(ctx context.Context) error {
 	s.work.Lock()
 	defer s.work.Unlock()

@@ -82,8 +82,8 @@ func TestDamagedDataIsSetAside(t *testing.T) {
 	}
 }
 
-// Data without a marker counts as damaged if this package has used the directory before. Otherwise
-// Open rejects it.
+// Data without a marker file counts as damaged if this package has used the directory before.
+// Otherwise Open rejects the data.
 func TestDataWithoutMarkerCountsAsDamaged(t *testing.T) {
 	cfg := Config{Dir: t.TempDir(), ServerID: 7, Install: mysqltest.Engine(t)}
 	data := filepath.Join(cfg.Dir, dataName)

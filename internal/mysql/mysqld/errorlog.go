@@ -23,8 +23,8 @@ const (
 // because they would hide the real cause.
 var abortNotice = regexp.MustCompile(`\[MY-(010020|010119|010334)\]|Plugin initialization aborted with error Generic error`)
 
-// lastErrors returns the likely cause of an exit from the error log after offset: the last [ERROR]
-// lines, or the last lines if there are none.
+// lastErrors returns the likely cause of an exit, from the part of the error log after the given
+// offset. The cause is the last [ERROR] lines, or just the last lines if no error was logged.
 func lastErrors(path string, offset int64) string {
 	f, err := os.Open(path)
 	if err != nil {

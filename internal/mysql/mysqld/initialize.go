@@ -67,7 +67,7 @@ func (c Config) initialize(ctx context.Context, run func(context.Context) error,
 	if err := c.makeFresh(ctx, run, unproved); err != nil {
 		return err
 	}
-	_ = os.Remove(c.path(dataName)) // checkData found it empty or missing
+	_ = os.Remove(c.path(dataName)) // checkData has found the data directory empty or missing
 	if err := os.Rename(c.path(dataNewName), c.path(dataName)); err != nil {
 		return fmt.Errorf("move the data directory into place: %w", err)
 	}

@@ -21,7 +21,8 @@ func TestLogsAreRotated(t *testing.T) {
 	s := startServer(t, cfg)
 	s.DB().SetMaxOpenConns(1)
 	logs := []string{s.cfg.path("data/slow.log"), s.cfg.path("general.log"), s.errorLog}
-	// rotate returns the number of logs whose NAME.1 exists, and checks that the server writes to NAME.
+	// rotate rotates the logs, and returns how many of them have a rotated file NAME.1. It also
+	// checks that the server still writes to NAME.
 	rotate := func(limit int64, mark string) (rotated int) {
 		t.Helper()
 		if err := s.Logs.Rotate(sqltest.Context(t), limit); err != nil {

@@ -33,9 +33,9 @@ const (
 	powerLimit   = 4 * time.Minute
 )
 
-// TestPowerCuts cuts the power while a server continuously writes pages, on a disk that keeps an
-// arbitrary part of unsynced data. The server must restart each time, without torn pages, and with
-// exactly the transactions in gtid_executed.
+// TestPowerCuts cuts the power while a server continuously writes pages. The simulated disk keeps
+// an arbitrary part of the unsynced data. The server must restart each time, without torn pages,
+// and with exactly the transactions in gtid_executed.
 func TestPowerCuts(t *testing.T) {
 	testenv.NotShort(t)
 	if err := powerloss.Possible(); err != nil {

@@ -64,7 +64,7 @@ func (c Config) isOurs(pid int) bool {
 // does. If the process cannot be inspected, the result is true. That is the safe answer, because a
 // process that shares the directory must exit before the data is used.
 func (c Config) sharesDirWith(pid int) bool {
-	dir, err := filepath.EvalSymlinks(c.Dir) // a symbolic link would resolve against our root instead of the process's
+	dir, err := filepath.EvalSymlinks(c.Dir) // resolve links here: they would resolve against our root, not the other process's
 	if err != nil {
 		return true
 	}

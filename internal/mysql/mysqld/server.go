@@ -82,8 +82,8 @@ func open(cfg Config) (*Server, error) {
 	}
 	err := cfg.checkData()
 	if errors.Is(err, ErrForeignData) && cfg.hasSecret() {
-		// This package has used the directory before, so the data is damaged. Data.Damaged reports
-		// that, and no server is started on it.
+		// This package has used the directory before, so unrecognized data must be damaged.
+		// Data.Damaged reports the damage, and no server is started on this data.
 		cfg.Logger.Error("data directory is damaged", telemetry.KeyError, err)
 	} else if err != nil && !errors.Is(err, ErrNotInitialized) {
 		return nil, err
