@@ -7,7 +7,8 @@ const (
 	imageOverhead = 40
 )
 
-// imageStore holds many row images without an allocation or a pointer for each.
+// imageStore packs many row images into large blocks, which avoids an allocation and a pointer for
+// each image.
 type imageStore struct {
 	blocks [][]byte // blocks[:used] hold images; the rest are kept for reuse
 	used   int

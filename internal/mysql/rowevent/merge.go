@@ -12,8 +12,8 @@ import (
 // list of tables for each event.
 const maxMergedTables = 32
 
-// Merger joins consecutive row-based statements, so that a replica opens and locks their tables once.
-// The row events keep their order. The zero value is ready.
+// Merger merges consecutive row-based statements into one statement, so that a replica opens and
+// locks their tables only once. The row events keep their order. The zero value is ready to use.
 type Merger struct {
 	tables tableTraits
 	mapped map[uint64]*Table // table maps by ID; scratch space for Check
@@ -141,7 +141,7 @@ func (m *Merger) add(event binlog.Event) {
 	}
 }
 
-// End appends the current statement to b.
+// End finishes the merged statement, and appends it to b.
 func (m *Merger) End(b []byte) []byte {
 	if len(m.rows) > 0 {
 		setFlags(m.rows[m.lastRow:], m.flags|rowsEnd)

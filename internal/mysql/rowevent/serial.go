@@ -47,7 +47,7 @@ func (d *SerialDetector) MustRunAlone(events []byte) bool {
 	return last != binlog.XID && last != binlog.Query && last != binlog.XAPrepare
 }
 
-// traits are the properties of a table that decide how its changes are sent.
+// traits are the properties of a table that determine how its changes are sent to a replica.
 type traits struct {
 	table      *Table // nil if the map cannot be read
 	documentID bool   // the table has an FTS_DOC_ID column
