@@ -14,7 +14,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// AlterChannel is the replication channel that executes a HeldAlter. It exists only until Close.
+// AlterChannel is the replication channel that executes a HeldAlter. The channel exists only until
+// HeldAlter.Close.
 const AlterChannel = "phxsql_alter"
 
 const (
