@@ -11,18 +11,19 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// Checksum is a version of the row checksum. Only checksums of the same version are comparable, so
-// the meaning of a version never changes.
+// Checksum identifies a version of the row checksum algorithm. Only checksums of the same version
+// are comparable, so the algorithm of a version must never change.
 type Checksum int
 
 const (
-	// ChecksumCRC32 is used with members that support no other version. It misses the low digits of
-	// floating-point numbers, the types inside JSON, and text that moves between columns.
+	// ChecksumCRC32 is used with members that support no other version. It does not detect
+	// differences in the low digits of floating-point numbers or in the types inside JSON
+	// documents, or text that has moved from one column to the next.
 	ChecksumCRC32 Checksum = iota
 	// ChecksumSHA256 is the first 64 bits of a SHA-256 over all values and their boundaries.
 	ChecksumSHA256
-	// ChecksumSHA256Raw covers the same, and is cheaper: a string is its length and its bytes instead
-	// of hexadecimal digits.
+	// ChecksumSHA256Raw covers the same data as ChecksumSHA256, but is cheaper: it hashes a string
+	// as its length and raw bytes instead of hexadecimal digits.
 	ChecksumSHA256Raw
 
 	// LatestChecksum is the newest version that this release computes.
@@ -42,7 +43,8 @@ func (d Definition) RowChecksum(version Checksum) string {
 	if version == ChecksumCRC32 {
 		return d.rowCRC32()
 	}
-	// CONCAT_WS omits NULL. In ChecksumSHA256Raw, a column's first string is otherwise never empty.
+	// CONCAT_WS omits NULL values. This is unambiguous in ChecksumSHA256Raw, because the first
+	// string of a non-NULL column is never empty.
 	concat, field, parts := "CONCAT_WS", "%s, ','", []string{"_binary''"}
 	if version == ChecksumSHA256 {
 		concat, field, parts = "CONCAT", "COALESCE(%s, 'N'), ','", []string{"''"}
@@ -55,8 +57,10 @@ func (d Definition) RowChecksum(version Checksum) string {
 	return "CAST(CONV(LEFT(SHA2(" + concat + "(" + strings.Join(parts, ", ") + "), 256), 16), 16, 10) AS UNSIGNED)"
 }
 
-// checksummed returns the strings that represent a column. Each has no commas, or follows its length.
-// Large values are hashed separately, because CONCAT is limited by max_allowed_packet.
+// checksummed returns the SQL string expressions that represent a column in the row checksum. Each
+// string either contains no comma or is preceded by its length, so the boundaries are unambiguous.
+// Large values are hashed separately, because the result of CONCAT is limited by
+// max_allowed_packet.
 func (d Definition) checksummed(c Column, version Checksum) []string {
 	name, raw := sqltext.Name(c.Name), version == ChecksumSHA256Raw
 	switch class := c.class(); {
@@ -101,12 +105,13 @@ func (d Definition) rowCRC32() string {
 type Sum struct {
 	Rows uint64
 	Xor  uint64
-	Add  string // a decimal number, which can exceed 64 bits
+	Add  string // sum of the row checksums as a decimal number, which can exceed 64 bits
 }
 
-// Sum has the server compute the checksum of the selected rows.
+// Sum computes the combined checksum of the selected rows on the server.
 func (d Definition) Sum(ctx context.Context, s Session, version Checksum, f Filter) (Sum, error) {
-	// LIMIT prevents a merge of the derived table, which would compute each checksum three times.
+	// LIMIT stops the optimizer from merging the derived table into the outer query, which would
+	// compute each checksum three times.
 	query := "SELECT COUNT(*), COUNT(c), BIT_XOR(c), COALESCE(SUM(c), 0) FROM (" +
 		d.Select(d.RowChecksum(version)+" AS c", f) + " LIMIT 9223372036854775807) x"
 	var sum Sum
@@ -121,11 +126,11 @@ func (d Definition) Sum(ctx context.Context, s Session, version Checksum, f Filt
 	return sum, nil
 }
 
-// Digest identifies the values of a row. Unlike a Checksum, it is computed by the client and does
-// not depend on how a server version prints floating-point numbers. It must not be stored.
+// Digest is a hash of a row's values. Unlike a Checksum, it is computed by the client, and does not
+// depend on how a server version prints floating-point numbers. It must not be stored.
 type Digest uint64
 
-// Digests is like Read, and also passes the digest of each row.
+// Digests is like Read, but also passes each row's digest to f.
 func (d Definition) Digests(ctx context.Context, s Session, filter Filter, f func(Row, Digest)) error {
 	columns := d.Stored()
 	var labels []string

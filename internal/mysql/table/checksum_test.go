@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// BenchmarkChecksum compares the versions on 100,000 rows of about 200 bytes.
+// BenchmarkChecksum compares the speed of the checksum versions on 100,000 rows of about 200 bytes.
 func BenchmarkChecksum(b *testing.B) {
 	s := mysqltest.Start(b, mysqltest.Options{})
 	const rows = " WITH RECURSIVE n AS (SELECT 1 id UNION ALL SELECT id + 1 FROM n WHERE id < 100000) SELECT id, "
@@ -33,7 +33,8 @@ func BenchmarkChecksum(b *testing.B) {
 	}
 }
 
-// An import compares the checksums of MySQL 5.7 with those of the cluster.
+// Checksums must be the same on MySQL 5.7, because an import compares a 5.7 source with the
+// cluster.
 func TestChecksumIsTheSameOnMySQL57(t *testing.T) {
 	var sums []table.Sum
 	old := mysqltest.Start(t, mysqltest.Options{Template: mysqltest.Template{Engine: mysqltest.Series(t, "5.7")}})

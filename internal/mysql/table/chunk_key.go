@@ -9,8 +9,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// The data types that can bound a chunk. Their values compare in a statement as they do in an index,
-// and the server turns such a comparison into an index range, which it does not for ENUM and SET.
+// These are the data types that a chunk boundary can have. Their values compare the same way in a
+// statement as in an index, and the server can turn such a comparison into an index range scan. It
+// cannot do that for ENUM and SET.
 var (
 	keyIntegers = map[string]bool{"tinyint": true, "smallint": true, "mediumint": true, "int": true, "bigint": true, "year": true, "bit": true}
 	keyTexts    = map[string]bool{
@@ -24,10 +25,10 @@ var (
 type keyColumn struct {
 	Column
 	descending bool
-	prefix     int // the length of the values in the index; 0 if it holds whole values
+	prefix     int // the length of the indexed prefix; 0 if the index holds whole values
 }
 
-// long reports whether a value can exceed maxKeyValue.
+// long reports whether a value of the column can be longer than maxKeyValue bytes.
 func (k keyColumn) long() bool {
 	var length int
 	if _, err := fmt.Sscanf(k.Type, "varchar(%d)", &length); err == nil {
@@ -39,15 +40,16 @@ func (k keyColumn) long() bool {
 	return strings.HasSuffix(k.DataType, "text") || strings.HasSuffix(k.DataType, "blob")
 }
 
-// chunkKey holds the leading columns of the index by which a table is divided. It has no parts if
-// there is no such index.
+// chunkKey holds the leading columns of the index that is used to divide a table into chunks. If
+// the table has no suitable index, the parts field is empty.
 type chunkKey struct {
 	index   string
 	parts   []keyColumn
-	partial bool // the index has further columns, so any number of rows can share a value
+	partial bool // the index has further columns, so any number of rows can have the same key value
 }
 
-// chunkKeyOf returns the columns of a unique index up to the first one that cannot bound a chunk.
+// chunkKeyOf returns the leading columns of a unique index. It stops before the first column that
+// cannot be used in a chunk boundary.
 func (d Definition) chunkKeyOf(key Key) chunkKey {
 	k, stored := chunkKey{index: key.Name}, d.Stored()
 	for _, p := range key.Parts {
@@ -64,8 +66,9 @@ func (d Definition) chunkKeyOf(key Key) chunkKey {
 	return k
 }
 
-// chooseKey prefers a whole unique index to the leading columns of the primary key. Without
-// extended, it chooses as AscendingPrimaryKey requires.
+// chooseKey selects the key that divides a table into chunks. It prefers a complete unique index,
+// and falls back to the leading columns of the primary key. If extended is false, it applies the
+// restrictions of AscendingPrimaryKey.
 func chooseKey(keys []chunkKey, extended bool) (key chunkKey) {
 	if i := slices.IndexFunc(keys, func(k chunkKey) bool { return !k.partial && (extended || k.index == PrimaryKey) }); i >= 0 {
 		key = keys[i]
@@ -79,8 +82,9 @@ func chooseKey(keys []chunkKey, extended bool) (key chunkKey) {
 	return key
 }
 
-// throughPrefix ends the key with the first column that is indexed by a prefix. The server derives no
-// lower limit from later columns, so each chunk would read all earlier rows with the same prefix.
+// throughPrefix drops the key columns after the first column that has a prefix index. The server
+// cannot start a range scan from those later columns, so each chunk would read all earlier rows
+// with the same prefix.
 func (k chunkKey) throughPrefix() chunkKey {
 	if i := slices.IndexFunc(k.parts, func(p keyColumn) bool { return p.prefix > 0 }); i >= 0 && i+1 < len(k.parts) {
 		k.parts, k.partial = k.parts[:i+1], true
@@ -88,7 +92,8 @@ func (k chunkKey) throughPrefix() chunkKey {
 	return k
 }
 
-// exact reports whether n consecutive results of query always span about n rows.
+// exact reports whether chunk sizes are predictable: n consecutive boundary candidates (see
+// chunkKey.query) always span about n rows of the table.
 func (k chunkKey) exact() bool {
 	return len(k.parts) > 0 && !k.partial && !slices.ContainsFunc(k.parts, func(p keyColumn) bool { return p.prefix > 0 || p.long() })
 }
@@ -100,8 +105,9 @@ func (k chunkKey) names() (names []string) {
 	return names
 }
 
-// expressions returns the SQL for each value of a bound. If the last column is indexed by a prefix,
-// so is its bound, because some versions of MySQL 8.4 derive no index range from a longer value.
+// expressions returns the SQL expression for each column of a chunk boundary. If the last column
+// has a prefix index, its value is truncated to that prefix, because some versions of MySQL 8.4
+// cannot use an index range for a longer value.
 func (k chunkKey) expressions() (list []string) {
 	for i, p := range k.parts {
 		value := sqltext.Name(p.Name)
@@ -116,8 +122,9 @@ func (k chunkKey) expressions() (list []string) {
 	return list
 }
 
-// query returns the clauses that select the values that can be bounds, in the order of the key.
-// Bounds travel as UTF-8, so it skips strings that would change when converted and converted back.
+// query returns the clauses of a query that selects the candidates for chunk boundaries, in key
+// order. Boundaries are transmitted as UTF-8, so the query skips strings that do not survive a
+// round trip through UTF-8.
 func (k chunkKey) query() (columns, condition, order string) {
 	selected, ordered := k.expressions(), make([]string, len(k.parts))
 	for i, p := range k.parts {
@@ -134,7 +141,7 @@ func (k chunkKey) query() (columns, condition, order string) {
 	return strings.Join(selected, ", "), condition, " ORDER BY " + strings.Join(ordered, ", ")
 }
 
-// scan reads a result row of query.
+// scan reads one chunk boundary from a result row of chunkKey.query.
 func (k chunkKey) scan(rows *sql.Rows) ([]KeyValue, error) {
 	raw := make([]sql.RawBytes, len(k.parts))
 	into := make([]any, len(raw))
@@ -160,7 +167,8 @@ func (k chunkKey) scan(rows *sql.Rows) ([]KeyValue, error) {
 	return values, nil
 }
 
-// fits reports whether the lower bound is a position in the order of a key.
+// fits reports whether the range's lower bound matches the given key in its column names, types and
+// sort directions.
 func (r Range) fits(key []keyColumn) bool {
 	if len(r.Key) != len(key) || len(r.After) != len(key) {
 		return false

@@ -15,11 +15,13 @@ var ErrNoChunkKey = fmt.Errorf("it has more than %d rows and no key suitable for
 type KeyChoice int
 
 const (
-	// AnyKey allows a unique index, or else the leading columns of the primary key.
+	// AnyKey allows any unique index or, if no unique index is suitable, the leading columns of the
+	// primary key.
 	AnyKey KeyChoice = iota
-	// AscendingPrimaryKey allows only the ranges that members of earlier releases can read.
+	// AscendingPrimaryKey allows only the primary key, in ascending order. Members of earlier
+	// releases can read only such ranges.
 	AscendingPrimaryKey
-	// WholeKey allows only all columns of a unique index, so that no two rows have the same key.
+	// WholeKey allows only a complete unique index, so that no two rows have the same key.
 	WholeKey
 )
 
@@ -29,7 +31,8 @@ type Chunker struct {
 	key chunkKey
 }
 
-// NewChunker reads the columns and keys of a table. It returns ErrNotFound if there is none.
+// NewChunker reads the columns and keys of a table. It returns ErrNotFound if the table does not
+// exist.
 func NewChunker(ctx context.Context, s Session, name Name, choice KeyChoice) (*Chunker, error) {
 	d, err := Describe(ctx, s, name)
 	if err != nil {
@@ -54,9 +57,9 @@ func NewChunker(ctx context.Context, s Session, name Name, choice KeyChoice) (*C
 	return &Chunker{d, key}, nil
 }
 
-// NextChunk is Chunker.Next with the table's current definition, which it also returns. It is for
-// callers that hold a digest of each row of a chunk in memory: it chooses a WholeKey, and returns
-// ErrNoChunkKey for a large table that has none.
+// NextChunk reads the table's current definition, and returns it with the next range as in
+// Chunker.Next. It is for callers that keep a digest of each row of a chunk in memory. It therefore
+// uses WholeKey, and returns ErrNoChunkKey for a large table without a suitable unique index.
 func NextChunk(ctx context.Context, s Session, name Name, rest Range, size int) (Definition, Range, error) {
 	c, err := NewChunker(ctx, s, name, WholeKey)
 	if err != nil {
@@ -72,8 +75,9 @@ func NextChunk(ctx context.Context, s Session, name Name, rest Range, size int) 
 // Exact reports whether all ranges but the last have about the requested number of rows.
 func (c *Chunker) Exact() bool { return c.key.exact() }
 
-// Next returns the range of about size rows that begins at the lower bound of rest, and an estimate of
-// its rows. If that bound belongs to another key, it returns the first range. The last range has no
+// Next returns the next range and an estimate of its row count. The range begins at the lower bound
+// of the parameter rest, and holds about the number of rows given by size. If that lower bound was
+// made for a different key, Next starts again with the table's first range. The last range has no
 // upper bound.
 func (c *Chunker) Next(ctx context.Context, s Session, rest Range, size int) (r Range, rows int, err error) {
 	if r.Key = c.key.names(); len(r.Key) > 0 {
@@ -96,13 +100,15 @@ func (c *Chunker) Next(ctx context.Context, s Session, rest Range, size int) (r 
 	return r, count[0], nil
 }
 
-// bound returns the key of the size-th row after the lower bound, or nil if there are fewer rows.
+// bound finds the upper bound for range r: the key of the row that is size rows past the lower
+// bound. It returns nil if fewer rows remain.
 func (c *Chunker) bound(ctx context.Context, s Session, r Range, size int) (key []KeyValue, err error) {
 	columns, condition, order := c.key.query()
 	where, args := r.bounds()
 	if slices.ContainsFunc(c.key.parts, func(k keyColumn) bool { return k.prefix > 0 }) {
-		// ORDER BY would sort the rest of the table. The order of the index is close enough, because
-		// any value after the lower bound is a correct upper bound.
+		// With a prefix index, ORDER BY would sort the rest of the table, so it is omitted. The
+		// index order is good enough, because any value after the lower bound is a valid upper
+		// bound.
 		advances, more := r.boundsOf(c.key.expressions())
 		where, args, order = where+" AND "+advances, append(args, more...), ""
 	}

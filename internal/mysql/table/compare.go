@@ -11,9 +11,12 @@ import (
 // ErrOriginal marks an error of Matches that occurred on the server with the original rows.
 var ErrOriginal = errors.New("read the original rows")
 
-// Matches reports whether a copy of the table has the same selected rows as the original, and returns
-// their number in the original. The two sessions must differ. The servers compute checksums. If those
-// differ, Matches reads and compares the rows, because MySQL versions format some numbers differently.
+// Matches reports whether the selected rows are the same in the original table and in a copy. It
+// also returns the number of selected rows in the original. The two sessions must be different
+// connections.
+//
+// Matches first compares checksums that the servers compute. If the checksums differ, it reads and
+// compares the rows, because MySQL versions format some numbers differently.
 func (d Definition) Matches(ctx context.Context, original Session, copyName Name, copied Session, f Filter) (same bool, rows int64, err error) {
 	var want Sum
 	var originalErr error

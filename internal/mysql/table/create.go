@@ -12,8 +12,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// ShowCreate returns the result of SHOW CREATE by column name. The object is a keyword and a quoted
-// name. The text is not converted, because that would replace characters outside utf8mb3 with "?".
+// ShowCreate runs SHOW CREATE and returns the result as a map from column name to value. The
+// parameter object is a keyword, such as TABLE, followed by a quoted name. Character set conversion
+// is disabled, because it would replace characters outside utf8mb3 with "?".
 func ShowCreate(ctx context.Context, s Session, object string) (map[string]string, error) {
 	if err := Exec(ctx, s, "SET SESSION character_set_results = binary, sql_quote_show_create = ON"); err != nil {
 		return nil, err
@@ -43,8 +44,9 @@ func (c Column) Clause(create string) string {
 	return name + strings.TrimSuffix(line, ",")
 }
 
-// HasAmbiguousMembers reports whether the server may print the members of an ENUM or SET column
-// inexactly. It converts them to utf8mb3, which is lossless for latin1.
+// HasAmbiguousMembers reports whether the server may print the members (permitted values) of an
+// ENUM or SET column inexactly. The server converts them to utf8mb3 for printing, which is lossless
+// for latin1 but not for all character sets.
 func (c Column) HasAmbiguousMembers() bool {
 	switch set, _, _ := strings.Cut(c.Collation, "_"); {
 	case c.class() != classEnum, set == "utf8", set == "utf8mb3", set == "latin1":
@@ -95,8 +97,9 @@ func (d Definition) withExactMembers(ctx context.Context, s Session, create stri
 	return before + start + c.DataType + "(" + strings.Join(members, ",") + ")" + after, nil
 }
 
-// members returns the members of an ENUM or SET column as hexadecimal literals. It stores each
-// possible number in a temporary copy of the column; a number without a member becomes 0.
+// members returns the permitted values of an ENUM or SET column as hexadecimal literals. To find
+// them, it inserts each possible numeric value into a temporary copy of the column. A number that
+// matches no member is stored as 0 and skipped.
 func (d Definition) members(ctx context.Context, s Session, c Column) (members []string, err error) {
 	var numbers []string
 	for i := range uint64(strings.Count(c.Type, ",") + 1) {
@@ -122,7 +125,8 @@ func (d Definition) members(ctx context.Context, s Session, c Column) (members [
 	return members, err
 }
 
-// scratchKey keeps the rows of the scratch table in insertion order.
+// scratchKey is the primary key column of the temporary scratch table. It keeps the rows in
+// insertion order.
 const scratchKey = "phxsql_row BIGINT AUTO_INCREMENT PRIMARY KEY"
 
 // scratch names the temporary table in which this package tests values.

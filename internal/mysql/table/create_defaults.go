@@ -11,7 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// MayBeInexact reports whether CreateStatement can differ from this output of SHOW CREATE TABLE.
+// MayBeInexact reports whether the given output of SHOW CREATE TABLE may be inexact, so that
+// CreateStatement could return a different statement.
 func MayBeInexact(create string) bool {
 	return mayBeConverted(create) || strings.Contains(create, "` float")
 }
@@ -21,8 +22,9 @@ func mayBeConverted(text string) bool {
 	return strings.ContainsFunc(text, func(r rune) bool { return r == '?' || r > unicode.MaxASCII })
 }
 
-// withExactDefault corrects the literal default of a column. SHOW CREATE TABLE prints six digits of
-// a FLOAT, and before MySQL 8.0.29 it replaces what utf8mb3 cannot hold or prints raw bytes.
+// withExactDefault corrects a column's literal default in the output of SHOW CREATE TABLE. That
+// output has only six digits of a FLOAT. Before MySQL 8.0.29, it also replaces characters outside
+// utf8mb3, or prints raw bytes.
 func (d Definition) withExactDefault(ctx context.Context, s Session, create string, c Column) (string, error) {
 	clause := c.Clause(create)
 	tokens := sqltext.Tokenize(clause, sqltext.Mode{})
@@ -52,9 +54,9 @@ func sameFloat(a, b string) bool {
 	return errX == nil && errY == nil && x == y
 }
 
-// storedDefault returns the stored default of a column. It needs only the SELECT privilege, and
-// works on an empty table: DEFAULT() is NULL for the missing row of an outer join, but not for a
-// materialized copy of that row.
+// storedDefault returns the exact default value of a column. It needs only the SELECT privilege. To
+// work on an empty table, it applies DEFAULT() to the all-NULL row of an outer join. That row is
+// materialized first, because DEFAULT() would otherwise return NULL.
 func (d Definition) storedDefault(ctx context.Context, s Session, c Column) (string, error) {
 	name := sqltext.Name(c.Name)
 	value := "DEFAULT(" + name + ")"

@@ -22,13 +22,13 @@ type Column struct {
 	DataType  string // lowercase, for example "varchar"
 	Type      string // for example "varchar(20)"
 	Collation string // empty for types that have none
-	Key       int    // position in the primary key, from 1; otherwise 0
+	Key       int    // 1-based position in the primary key; 0 if the column is not part of it
 
 	AutoIncrement bool
 	Generated     bool // a stored or virtual generated column
 	Virtual       bool
-	// Expression is the generation expression or the expression default. It is not valid SQL, and
-	// its form depends on the server version.
+	// Expression is the expression of a generated column, or of an expression default. The text is
+	// not valid SQL, and its form depends on the server version.
 	Expression string
 }
 
@@ -36,8 +36,8 @@ type Column struct {
 type Definition struct {
 	Name    Name
 	Columns []Column
-	// Version is the server version. It selects the SQL dialect, so use the older
-	// server's Definition on both sides of a comparison.
+	// Version is the server version, which selects the SQL dialect. To compare tables on two
+	// servers, use the older server's Definition for both.
 	Version string
 }
 
@@ -47,7 +47,7 @@ const columnsQuery = `SELECT c.column_name, LOWER(c.data_type), c.column_type, C
 		WHERE table_schema = ? AND table_name = ? AND index_name = 'PRIMARY') k ON k.column_name = c.column_name
 	WHERE c.table_schema = ? AND c.table_name = ? ORDER BY c.ordinal_position`
 
-// Describe reads the definition of a table. It returns ErrNotFound if there is none.
+// Describe reads the definition of a table. It returns ErrNotFound if the table does not exist.
 func Describe(ctx context.Context, s Session, name Name) (Definition, error) {
 	d := Definition{Name: name}
 	err := Each(ctx, s, columnsQuery, []any{name.Schema, name.Name, name.Schema, name.Name}, func(rows *sql.Rows) error {
@@ -77,7 +77,7 @@ func (d Definition) As(name Name) Definition {
 	return d
 }
 
-// Stored returns the columns of a Row: all except virtual ones.
+// Stored returns all columns except virtual generated columns. A Row has one value for each.
 func (d Definition) Stored() []Column {
 	return slices.DeleteFunc(slices.Clone(d.Columns), func(c Column) bool { return c.Virtual })
 }
@@ -102,7 +102,7 @@ const (
 	classNumber
 	classFloat
 	classBit
-	classEnum // and SET
+	classEnum // ENUM and SET
 	classTemporal
 	classTimestamp
 	classString

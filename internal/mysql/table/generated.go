@@ -12,17 +12,19 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// maxEnvironments limits the combinations of variables that the rows of one table may need.
+// maxEnvironments limits the number of different combinations of session variables that a Planner
+// uses for one table.
 const maxEnvironments = 256
 
-// Planner reproduces stored generated columns. Their values can depend on the session that wrote
-// the row: DATE(ts) depends on time_zone, and a / 3 on div_precision_increment. Nothing records
-// those variables, so the planner tries candidates in a temporary table. It caches those that match.
+// Planner finds the session variables that reproduce the values of stored generated columns. Those
+// values can depend on the session that wrote the row: DATE(ts) depends on time_zone, and a / 3 on
+// div_precision_increment. The server does not record these variables, so the planner tries
+// candidate values in a temporary table. It caches the combinations that match.
 type Planner struct {
 	table  Definition
 	known  []environment
-	create string // creates the scratch table
-	opened int    // the index of div_precision_increment with which it was created; -1 if absent
+	create string // the statement that creates the temporary scratch table
+	opened int    // which candidate value of div_precision_increment the scratch table was created with; -1 if it does not exist
 }
 
 // NewPlanner returns a planner for the rows of a table.
@@ -34,13 +36,14 @@ type Group struct {
 	environment *environment // nil if the variables do not matter
 }
 
-// Write is Definition.Write with the variables of the group.
+// Write writes the group's rows like Definition.Write, with the group's session variables set.
 func (g Group) Write(ctx context.Context, s Session, d Definition, verb Verb) error {
 	return g.with(ctx, s, func() error { return d.Write(ctx, s, verb, g.Rows) })
 }
 
-// Commit inserts the rows in one transaction. The variables stay set until it ends, because the log takes
-// them from the session at the commit.
+// Commit inserts the group's rows in one transaction. The session variables stay set until the
+// transaction ends, because they are read from the session at commit time and stored in the
+// replicated log.
 func (g Group) Commit(ctx context.Context, s Session, d Definition) error {
 	return g.with(ctx, s, func() error {
 		if err := Exec(ctx, s, "START TRANSACTION"); err != nil {
@@ -63,9 +66,10 @@ func (g Group) with(ctx context.Context, s Session, f func() error) error {
 	return errors.Join(f(), Exec(ctx, s, resetEnvironment))
 }
 
-// Reopen prepares a table for Write, outside a transaction. The server fixes the precision of
-// divisions when it opens a table, so a table with such a column is closed by the given statement,
-// such as FLUSH TABLES, and opened again. The zero Group restores the server's default.
+// Reopen prepares a table for Write, and must be called outside a transaction. The server reads
+// div_precision_increment only when it opens a table. If a generated column uses division, Reopen
+// therefore closes the table with the statement closeTable, such as FLUSH TABLES, and opens it
+// again with the group's variables. The zero Group restores the server's default.
 func (g Group) Reopen(ctx context.Context, s Session, d Definition, closeTable string) error {
 	if !d.Divides() {
 		return nil
@@ -78,8 +82,9 @@ func (d Definition) Divides() bool {
 	return d.HasStoredGenerated() && slices.ContainsFunc(d.Columns, func(c Column) bool { return c.Generated && strings.Contains(c.Expression, " / ") })
 }
 
-// Plan divides rows into groups. It returns ErrInexact if no variables reproduce a row. The session
-// must be outside a transaction, on a server that has the table; that table is not changed.
+// Plan groups rows by the session variables that reproduce their stored generated values. It
+// returns ErrInexact if no combination of variables reproduces a row. The session must be outside a
+// transaction, on a server that has the table. The table is not changed.
 func (p *Planner) Plan(ctx context.Context, s Session, rows []Row) (groups []Group, err error) {
 	if len(rows) == 0 || !p.table.HasStoredGenerated() {
 		return []Group{{Rows: rows}}, nil
@@ -105,8 +110,9 @@ func (p *Planner) Plan(ctx context.Context, s Session, rows []Row) (groups []Gro
 	return groups, nil
 }
 
-// prepare defines the scratch table. It has the columns but not the indexes and partitions, some of
-// which a temporary table cannot have.
+// prepare builds the statement that creates the temporary scratch table. That table has the columns
+// of the original, but not its indexes and partitions, because a temporary table does not support
+// all of them.
 func (p *Planner) prepare(ctx context.Context, s Session) error {
 	if p.opened = -1; p.create != "" {
 		return nil
@@ -134,7 +140,8 @@ func (p *Planner) prepare(ctx context.Context, s Session) error {
 	return nil
 }
 
-// match separates the rows that an environment reproduces from the rest.
+// match splits rows into a group whose generated values are reproduced by the session variables e,
+// and the remaining rows.
 func (p *Planner) match(ctx context.Context, s Session, e environment, rows []Row) (g Group, rest []Row, err error) {
 	wrong, err := p.try(ctx, s, e, rows)
 	if err != nil {
@@ -151,8 +158,8 @@ func (p *Planner) match(ctx context.Context, s Session, e environment, rows []Ro
 	return g, rest, nil
 }
 
-// search adds an environment that reproduces a row. It tries the variables one at a time, and keeps
-// for each the value with the fewest mismatched columns.
+// search finds a combination of session variables that reproduces a row, and adds it to p.known. It
+// varies one variable at a time, and keeps the value that gives the fewest mismatched columns.
 func (p *Planner) search(ctx context.Context, s Session, row Row) error {
 	var best environment
 	fewest, err := p.try(ctx, s, best, []Row{row})

@@ -7,11 +7,13 @@ import (
 	"fmt"
 )
 
-// serverDefaults selects the variables with which replicas and most clients compute expressions.
+// serverDefaults is the statement that resets the session variables to the server's defaults.
+// Replicas and most clients evaluate expressions with these values.
 const serverDefaults = resetEnvironment + ", time_zone = DEFAULT"
 
-// Variables are session variables for applying row events. The server computes generated columns
-// again even if an event has their values. The zero value selects the server's defaults.
+// Variables holds the session variables for applying row events. They matter because the server
+// recomputes generated columns even if an event contains their values. The zero value selects the
+// server's defaults.
 type Variables struct {
 	environment environment
 	custom      bool
@@ -29,10 +31,11 @@ func (v Variables) With(ctx context.Context, s Session, f func() error) error {
 	return cmp.Or(f(), Exec(ctx, s, resetEnvironment))
 }
 
-// PlanEvents is like Plan for rows that are written in order within one transaction. It returns the
-// variables for each row, and prefers the server's defaults. A transaction cannot reopen a table,
-// so a row that needs another div_precision_increment results in ErrInexact, as does one that needs
-// another sql_mode.
+// PlanEvents is like Plan, for rows that are written in order within one transaction. It returns
+// the variables for each row, and prefers the server's defaults.
+//
+// It returns ErrInexact if a row needs a different sql_mode or div_precision_increment. Changing
+// the latter requires reopening the table, which is impossible within a transaction.
 func (p *Planner) PlanEvents(ctx context.Context, s Session, rows []Row) ([]Variables, error) {
 	positions, rest, err := p.tryDefaults(ctx, s, rows)
 	list := make([]Variables, len(rows))
@@ -60,8 +63,9 @@ func (p *Planner) Replicates(ctx context.Context, s Session, rows []Row) (bool, 
 	return len(others) == 0, err
 }
 
-// tryDefaults returns the rows that the server's defaults do not reproduce, and their positions by
-// the address of their first value.
+// tryDefaults returns the rows whose generated values differ under the server's default variables.
+// The map positions gives each returned row's index in the input, keyed by the address of the row's
+// first value.
 func (p *Planner) tryDefaults(ctx context.Context, s Session, rows []Row) (positions map[*[]byte]int, rest []Row, err error) {
 	if err := p.prepare(ctx, s); err != nil {
 		return nil, nil, err
@@ -76,7 +80,7 @@ func (p *Planner) tryDefaults(ctx context.Context, s Session, rows []Row) (posit
 	}
 	positions, columns, i := map[*[]byte]int{}, scratch.Stored(), 0
 	err = scratch.Read(ctx, s, Filter{Index: PrimaryKey}, func(row Row) error {
-		wanted, differs := row.Clone(), false // as the server prints it, for example with ZEROFILL
+		wanted, differs := row.Clone(), false // start from the row as the server prints it, for example with ZEROFILL padding
 		for n, c := range columns {
 			if c.Generated && c.Literal(rows[i][n]) != c.Literal(row[n]) {
 				wanted[n], differs = rows[i][n], true

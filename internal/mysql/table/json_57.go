@@ -8,13 +8,14 @@ import (
 // storageSizeVersion is the first version with JSON_STORAGE_SIZE.
 const storageSizeVersion = 50722
 
-// jsonTypes57 is jsonTypes for MySQL 5.7, which has no JSON_TABLE. It looks up each value
-// separately, which takes quadratic time, for at most 4,096 members and 4,096 elements;
-// parseDocument rejects an incomplete list.
+// jsonTypes57 is the variant of jsonTypes for MySQL 5.7, which has no JSON_TABLE. The expression
+// looks up each value separately, which takes quadratic time. It handles at most 4,096 object
+// members and 4,096 array elements; parseDocument rejects an incomplete list of type codes.
 //
-// A document is skipped if parsing its text preserves its size. A decimal can have the size of a
-// double, so short documents with a fraction are never skipped. The size does not show whether an
-// integer is unsigned, so integers get no code.
+// As a shortcut, a document gets no type codes if reparsing its text gives the same storage size. A
+// decimal can have the same size as a double, so the shortcut is not taken for short documents that
+// contain a fraction. The size does not show whether an integer is unsigned, so integers never get
+// a type code.
 func jsonTypes57(name string, version int) string {
 	parts := []string{typeCode(name, scalarTypes)}
 	for _, path := range descendantPaths {
@@ -36,7 +37,8 @@ func jsonTypes57(name string, version int) string {
 		name, "CONVERT("+name+" USING utf8mb4)", codes)
 }
 
-// sequence returns a derived table with all numbers of an even number of bits.
+// sequence returns a derived table of the numbers from 0 to 2^bits - 1. The value of bits must be
+// even.
 func sequence(bits int) string {
 	var terms, tables []string
 	for shift := 0; shift < bits; shift += 2 {

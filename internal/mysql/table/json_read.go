@@ -20,7 +20,8 @@ import (
 // all children of one container together. If there are no codes, the text determines all types.
 var typesSeparator = []byte{0}
 
-// A type code is the hexadecimal position of a value's JSON_TYPE in this list.
+// These lists define the type codes. A value's code is the position of its JSON_TYPE in the list,
+// as a hexadecimal digit.
 const (
 	scalarTypes  = "'DOUBLE', 'DECIMAL', 'DATE', 'TIME', 'DATETIME', 'TIMESTAMP', 'BLOB', 'BIT', 'OPAQUE'"
 	integerTypes = ", 'INTEGER', 'UNSIGNED INTEGER'"
@@ -41,7 +42,7 @@ const (
 	jsonUnsigned  = 'B'
 )
 
-// maxJSONDepth is the server's limit.
+// maxJSONDepth is MySQL's limit on the nesting depth of a JSON document.
 const maxJSONDepth = 100
 
 var descendantPaths = []string{"'$**.*'", "'$**[*]'"}
@@ -65,17 +66,17 @@ func (d Definition) jsonTypes(c Column) string {
 	return "CONCAT_WS('', " + strings.Join(parts, ", ") + ")"
 }
 
-// jsonValue is a node of a document.
+// jsonValue is a node in the tree of a parsed JSON document.
 type jsonValue struct {
-	key      []byte // with its quotes; nil unless the value is an object member
-	text     []byte // never empty
+	key      []byte // the member name, including its quotes; nil unless the value is an object member
+	text     []byte // the value's JSON text; never empty
 	code     byte
 	children []jsonValue
 }
 
 var errJSONSyntax = errors.New("malformed JSON text")
 
-// parseDocument reads a JSON value of a Row.
+// parseDocument parses a JSON value in the format of a Row: the text, followed by the type codes.
 func parseDocument(v []byte) (*jsonValue, error) {
 	text, codes, _ := bytes.Cut(v, typesSeparator)
 	p := jsonParser{rest: text}
@@ -94,7 +95,8 @@ func parseDocument(v []byte) (*jsonValue, error) {
 	return &root, nil
 }
 
-// assignCodes sets the type codes of the children of all objects or all arrays, and returns the remaining codes.
+// assignCodes assigns type codes to all object members if container is '{', or to all array
+// elements if it is '['. It returns the unused codes.
 func (v *jsonValue) assignCodes(container byte, codes []byte) []byte {
 	if v.text[0] == container {
 		for i := range v.children {
@@ -159,7 +161,8 @@ func (p *jsonParser) children(end string, depth int) (list []jsonValue, ok bool)
 	return list, true
 }
 
-// quoted consumes a string and returns it with its quotes, or returns nil.
+// quoted consumes a JSON string and returns it with its quotes. It returns nil if no complete
+// string comes next.
 func (p *jsonParser) quoted() []byte {
 	text := p.rest
 	for i := 1; i < len(text) && text[0] == '"'; i++ {

@@ -33,8 +33,9 @@ func (v *jsonValue) typeCode() byte {
 	return v.code
 }
 
-// roundTripsAsText reports whether the server turns the text into the same value. Its JSON parser
-// rounds correctly only for numbers of up to 15 digits without an exponent.
+// roundTripsAsText reports whether the server gets exactly the same value by parsing the value's
+// text. The server's JSON parser rounds correctly only for numbers with up to 15 digits and no
+// exponent.
 func (v *jsonValue) roundTripsAsText() bool {
 	for i := range v.children {
 		if !v.children[i].roundTripsAsText() {
@@ -48,7 +49,7 @@ func (v *jsonValue) roundTripsAsText() bool {
 	return code == v.parsedCode()
 }
 
-// document adds an expression that rebuilds a JSON value of a Row.
+// document appends an SQL expression that recreates a JSON value from a Row exactly.
 func (b *statement) document(v []byte) error {
 	root, err := parseDocument(v)
 	if err != nil {
@@ -122,7 +123,8 @@ func (b *statement) jsonScalar(code byte, text []byte) error {
 	return fmt.Errorf("unknown JSON type code %q", code)
 }
 
-// throughColumn converts a value to a type that CAST does not offer but a column can have.
+// throughColumn appends an expression that converts a value to columnType by way of a JSON_TABLE
+// column. It is used for types that CAST does not support.
 func (b *statement) throughColumn(columnType string, value func()) {
 	b.add("(SELECT CAST(v AS JSON) FROM JSON_TABLE(JSON_ARRAY(")
 	value()
@@ -131,8 +133,9 @@ func (b *statement) throughColumn(columnType string, value func()) {
 
 var blobTypes = map[string]string{"249": "TINYBLOB", "250": "MEDIUMBLOB", "251": "LONGBLOB", "252": "BLOB"}
 
-// jsonBinary adds a value that the server prints as base64:typeN:DATA, where N is the protocol's
-// number for the type of the column that the value came from.
+// jsonBinary appends an expression for a binary value inside a JSON document. The server prints
+// such a value as base64:typeN:DATA, where N is the protocol's type code for the column that the
+// value came from.
 func (b *statement) jsonBinary(text string) error {
 	fieldType, encoded, _ := strings.Cut(strings.TrimPrefix(text, "base64:type"), ":")
 	data, err := base64.StdEncoding.DecodeString(strings.ReplaceAll(encoded, `\n`, ""))
@@ -140,8 +143,8 @@ func (b *statement) jsonBinary(text string) error {
 	case err != nil:
 		return fmt.Errorf("decode a binary string in a JSON document: %w", err)
 	case fieldType == "15":
-		b.add("x'", fmt.Sprintf("%x", data), "'") // a parameter would have another type
-	case fieldType == "16" && (len(data) == 0 || len(data) > 8): // a hexadecimal literal of MySQL 5.7
+		b.add("x'", fmt.Sprintf("%x", data), "'") // use a literal, because a statement parameter would get a different JSON type
+	case fieldType == "16" && (len(data) == 0 || len(data) > 8): // MySQL 5.7 produces such a value from a hexadecimal literal
 		return fmt.Errorf("a JSON document holds a BIT value of %d bytes", len(data))
 	case fieldType == "16":
 		b.throughColumn(fmt.Sprintf("BIT(%d)", 8*len(data)), func() { b.add(new(big.Int).SetBytes(data).String()) })

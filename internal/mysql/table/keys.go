@@ -9,7 +9,7 @@ import (
 // Key is a unique index.
 type Key struct {
 	Name    string
-	Visible bool // to the optimizer
+	Visible bool // the index is visible to the optimizer
 	Parts   []KeyPart
 }
 
@@ -18,7 +18,7 @@ type KeyPart struct {
 	Column     string // empty for a functional key part
 	Descending bool
 	Nullable   bool
-	Prefix     int // the length of the values in the index; 0 if it holds whole values
+	Prefix     int // the length of the indexed prefix; 0 if the index holds whole values
 }
 
 const keysQuery = `SELECT index_name, TRUE /*!80000 AND is_visible = 'YES' */,

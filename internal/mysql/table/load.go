@@ -37,8 +37,8 @@ func (l LoadFormat) Statement(file string) string {
 	return query
 }
 
-// Append appends a row to b. If text cannot carry the row exactly, it returns b unchanged and
-// false; the caller then writes the row with a Planner.
+// Append appends a row to b in the format of LOAD DATA. If that format cannot represent the row
+// exactly, Append returns b unchanged and false; the caller must then write the row with a Planner.
 func (l LoadFormat) Append(b []byte, row Row) ([]byte, bool) {
 	start := len(b)
 	for i, c := range l.columns {

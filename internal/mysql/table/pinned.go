@@ -7,17 +7,19 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// PinnedVariable is a variable on which stored values of expressions can depend, and that the log cannot
-// carry with rows. The server takes it from whichever session opens the table, even to read it, and later
-// sessions and the applier reuse that instance. So only sessions with the global value may use such a table.
+// PinnedVariable is a session variable that must keep its global value for tables whose stored
+// expressions depend on it. The replicated log cannot carry such a variable with the rows. The
+// server takes the value from whichever session opens the table, even for a read, and later
+// sessions and the applier reuse that open table. Only sessions with the global value may therefore
+// use such a table.
 type PinnedVariable struct {
 	Name string
 
-	operations []string // the operators and functions that read it
-	formatters []string // the functions that read it only for a format with the name of a month or a day
+	operations []string // the operators and functions that depend on the variable
+	formatters []string // the functions that depend on the variable only if their format includes a month or day name
 }
 
-// PinnedVariables lists all such variables. It must not be changed.
+// PinnedVariables lists all pinned variables. It must not be changed.
 var PinnedVariables = [...]PinnedVariable{
 	{Name: "div_precision_increment", operations: []string{"/"}},
 	{Name: "block_encryption_mode", operations: []string{"aes_encrypt", "aes_decrypt"}},
@@ -35,7 +37,8 @@ func (v PinnedVariable) Affects(expression sqltext.Tokens) bool {
 	return applies(expression, v.operations) || applies(expression, v.formatters) && slices.ContainsFunc(expression, isLocalized)
 }
 
-// applies reports whether an expression has one of the operators, or calls one of the functions.
+// applies reports whether an expression uses one of the given operations, which are operators or
+// function names.
 func applies(e sqltext.Tokens, operations []string) bool {
 	for i, t := range e {
 		if t.Is(operations...) && (t.Kind == sqltext.Symbol || e.Is(i+1, "(")) {

@@ -20,7 +20,8 @@ const processlistColumns = `id BIGINT UNSIGNED PATH '$[0]', user TEXT CHARSET ut
 	db TEXT CHARSET utf8mb4 PATH '$[3]', command TEXT CHARSET utf8mb4 PATH '$[4]', time BIGINT PATH '$[5]',
 	state TEXT CHARSET utf8mb4 PATH '$[6]', info TEXT CHARSET utf8mb4 PATH '$[7]'`
 
-// Inspect is Each for a query that may read information_schema.processlist, without an alias.
+// Inspect is like Each, for a query that may read information_schema.processlist. The query must
+// not give that table an alias.
 //
 // While any session runs a statement with a character outside utf8mb3, such as an emoji, the server
 // fails every query of that table, whichever columns it selects. Inspect then runs the query on the
@@ -38,11 +39,11 @@ func Inspect(ctx context.Context, s Queryer, query string, args []any, f func(*s
 	return Each(ctx, s, strings.ReplaceAll(query, processlist, shown), args, f)
 }
 
-// showProcesslist returns a JSON array of rows, which are arrays too.
+// showProcesslist returns the result of SHOW PROCESSLIST as a JSON array with one array per row.
 func showProcesslist(ctx context.Context, s Queryer) ([]byte, error) {
 	var list [][]any
 	err := Each(ctx, s, "SHOW PROCESSLIST", nil, func(rows *sql.Rows) error {
-		columns, err := rows.Columns() // Percona Server has more than MySQL
+		columns, err := rows.Columns() // Percona Server returns more columns than MySQL
 		if err != nil {
 			return err
 		}

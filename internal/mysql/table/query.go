@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Queryer is a session or a pool.
+// Queryer runs queries. It is a single session or a connection pool.
 type Queryer interface {
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 }
@@ -26,9 +26,9 @@ func Each(ctx context.Context, s Queryer, query string, args []any, f func(*sql.
 	return rows.Err()
 }
 
-// Collect returns one T for each row of a query. The function fields returns the destinations of the
-// columns, as for sql.Rows.Scan. Like Inspect, it can read the process list, as can the functions
-// that are built on it.
+// Collect returns one T for each row of a query. The callback named fields returns the destinations
+// for the columns, as for sql.Rows.Scan. Collect runs the query through Inspect, so Collect and the
+// functions built on it can read the process list.
 func Collect[T any](ctx context.Context, q Queryer, query string, args []any, fields func(*T) []any) ([]T, error) {
 	return collect(ctx, q, query, args, func(rows *sql.Rows) (item T, err error) {
 		err = rows.Scan(fields(&item)...)
@@ -62,8 +62,9 @@ func Strings(ctx context.Context, q Queryer, query string, args ...any) ([][]str
 	})
 }
 
-// Records returns the rows of a query as maps from lowercase column names to values; NULL is empty.
-// The column names of SHOW statements and system tables differ less between versions than their order.
+// Records returns the rows of a query as maps from lowercase column names to values. NULL becomes
+// the empty string. Use it for SHOW statements and system tables, whose column names are more
+// stable across versions than their column order.
 func Records[R ~map[string]string](ctx context.Context, q Queryer, query string, args ...any) ([]R, error) {
 	return collect(ctx, q, query, args, func(rows *sql.Rows) (R, error) {
 		names, values, err := scanStrings(rows)
@@ -75,7 +76,7 @@ func Records[R ~map[string]string](ctx context.Context, q Queryer, query string,
 	})
 }
 
-// FirstRecord returns the first result of Records, or nil if there is none.
+// FirstRecord returns the first row of a query in the form of Records, or nil if there are no rows.
 func FirstRecord(ctx context.Context, q Queryer, query string) (map[string]string, error) {
 	records, err := Records[map[string]string](ctx, q, query)
 	if len(records) == 0 {

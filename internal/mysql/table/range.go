@@ -11,8 +11,8 @@ import (
 // The limits of a Range.
 const (
 	MaxKeyColumns = 8
-	maxKeyValue   = 1 << 10 // bytes
-	// LargeRows is the number of rows above which a range that cannot be divided is Large.
+	maxKeyValue   = 1 << 10 // maximum length of a key value in a boundary, in bytes
+	// LargeRows is the row count above which an indivisible range is marked as Range.Large.
 	LargeRows = 500_000
 )
 
@@ -81,7 +81,7 @@ func (v KeyValue) Arg() any {
 		if n, err := strconv.ParseInt(*v.Int, 10, 64); err == nil {
 			return n
 		}
-		n, _ := strconv.ParseUint(*v.Int, 10, 64) // an invalid number gives the same bound on all members
+		n, _ := strconv.ParseUint(*v.Int, 10, 64) // the error is ignored: an invalid number gives the same bound on all members
 		return n
 	case v.Text != nil:
 		return *v.Text
@@ -101,8 +101,9 @@ func (r Range) Filter() Filter {
 	return f
 }
 
-// bounds returns the condition of the range. It compares column by column and without NOT, because the
-// server derives no exact index range from a row comparison or from a negated equality.
+// bounds returns the WHERE condition that selects the range. The condition compares column by
+// column and avoids NOT, because the server cannot derive an exact index range from a row
+// comparison or a negated equality.
 func (r Range) bounds() (where string, args []any) {
 	var columns []string
 	for _, name := range r.Key {
@@ -111,10 +112,12 @@ func (r Range) bounds() (where string, args []any) {
 	return r.boundsOf(columns)
 }
 
-// boundsOf is bounds for other expressions than the key's columns.
+// boundsOf is like Range.bounds, but compares the given SQL expressions instead of the key's
+// columns.
 func (r Range) boundsOf(columns []string) (where string, args []any) {
 	where = "TRUE"
-	// The operators are those for an ascending and a descending column.
+	// limit adds the condition for one bound. It compares ascending columns with the operator in
+	// up, and descending columns with the operator in down.
 	limit := func(key []KeyValue, up, down string, inclusive bool) {
 		var alternatives []string
 		for n, v := range key {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestBoundsOfCompositeKey(t *testing.T) {
+func TestRangeConditionComparesCompositeKeyByColumn(t *testing.T) {
 	ints := func(a, b string) []KeyValue { return []KeyValue{{Int: &a}, {Int: &b}} }
 	r := Range{Key: []string{"a", "b"}, After: ints("1", "2"), Through: ints("3", "4")}
 	where, args := r.bounds()
@@ -16,7 +16,7 @@ func TestBoundsOfCompositeKey(t *testing.T) {
 }
 
 // A bound for one key is not valid for another key.
-func TestBoundFitsOnlyItsKey(t *testing.T) {
+func TestBoundIsValidOnlyForItsOwnKey(t *testing.T) {
 	n, s := "7", "x"
 	at := Range{Key: []string{"a", "b"}, After: []KeyValue{{Int: &n}, {Text: &s}}}
 	for _, c := range []struct {

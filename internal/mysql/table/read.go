@@ -34,7 +34,7 @@ func (r Row) Size() int {
 	return size
 }
 
-// PrimaryKey is the name of the index of every primary key.
+// PrimaryKey is the index name that MySQL gives to every primary key.
 const PrimaryKey = "PRIMARY"
 
 // Filter selects rows. The zero value selects all.
@@ -44,10 +44,10 @@ type Filter struct {
 	// Index is the only index to use, such as PrimaryKey. If it is empty, the server chooses.
 	Index string
 
-	tail string // ORDER BY and LIMIT
+	tail string // the ORDER BY and LIMIT clauses, if any
 }
 
-// Select returns a query for a list of expressions on the selected rows.
+// Select returns a query that evaluates a list of expressions for the rows that f selects.
 func (d Definition) Select(list string, f Filter) string {
 	query := "SELECT " + d.Name.rangeHint() + list + " FROM " + d.Name.Quoted()
 	if f.Index != "" {
@@ -56,11 +56,11 @@ func (d Definition) Select(list string, f Filter) string {
 	return query + " WHERE " + cmp.Or(f.Where, "TRUE") + f.tail
 }
 
-// rangeHint makes the server read a range of an index whenever the condition allows it. If the
-// statistics say that a table is nearly empty, the server otherwise scans a covering index from its
-// beginning, despite FORCE INDEX. MySQL 5.7 ignores the hint.
+// rangeHint returns an optimizer hint that forces an index range scan whenever the condition allows
+// it. Without the hint, the server scans a covering index from its beginning, despite FORCE INDEX,
+// if the statistics say that the table is nearly empty. MySQL 5.7 ignores the hint.
 func (n Name) rangeHint() string {
-	if strings.Contains(n.Name, "*/") { // would end the comment
+	if strings.Contains(n.Name, "*/") { // this name would end the hint's comment early
 		return ""
 	}
 	return "/*+ INDEX_MERGE(" + sqltext.Name(n.Name) + ") */ "
@@ -75,14 +75,15 @@ func (c Column) selected() string {
 	case classEnum, classBit:
 		name = "CAST(" + name + " AS UNSIGNED)"
 	case classFloat:
-		// A FLOAT prints six digits, and a DOUBLE cast to a string is rounded to 22 characters.
+		// A cast to JSON keeps all digits. Otherwise a FLOAT would print only six digits, and a
+		// DOUBLE cast to a string would be rounded to 22 characters.
 		name = "CAST(" + name + " AS JSON)"
 	}
 	return "CAST(" + name + " AS BINARY)"
 }
 
-// Read calls f for each selected row. The values of the extra expressions follow those of the
-// columns. The row is valid until f returns.
+// Read calls f for each selected row. Each row holds the column values, followed by the values of
+// the extra expressions. The row is valid only until f returns.
 func (d Definition) Read(ctx context.Context, s Session, filter Filter, f func(Row) error, extra ...string) error {
 	var values, types []string
 	var documents []int
@@ -114,7 +115,7 @@ func (d Definition) Read(ctx context.Context, s Session, filter Filter, f func(R
 	})
 }
 
-// Text returns a value without the type information of a JSON document.
+// Text removes the type codes from a JSON value of a Row. It returns other values unchanged.
 func (c Column) Text(value []byte) []byte {
 	if c.class() == classJSON {
 		value, _, _ = bytes.Cut(value, typesSeparator)

@@ -11,7 +11,7 @@ import (
 // which tend to be the newest.
 func (d Definition) Sample(ctx context.Context, s Session, n int) (rows []Row, err error) {
 	f := Filter{tail: " LIMIT " + strconv.Itoa(n)}
-	if key := d.PrimaryKey(); len(key) > 0 && key[0].class() == classNumber { // a key on a prefix provides no order
+	if key := d.PrimaryKey(); len(key) > 0 && key[0].class() == classNumber { // only for numeric keys: a prefix index on a string could not provide the order
 		f.tail = " ORDER BY " + sqltext.Name(key[0].Name) + " DESC" + f.tail
 	}
 	err = d.Read(ctx, s, f, func(row Row) error {

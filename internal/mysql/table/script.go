@@ -28,7 +28,8 @@ func (d Definition) AppendInsert(b []byte, row Row) []byte {
 	return append(b, '\n')
 }
 
-// readable returns an SQL expression for a value, which is a quoted string if that is exact.
+// readable returns an SQL expression for a value. It uses a quoted string if that represents the
+// value exactly.
 func (c Column) readable(v []byte) string {
 	unprintable := func(r rune) bool { return !unicode.IsPrint(r) }
 	if (c.class() == classString || c.class() == classText) && strings.HasPrefix(c.Collation, "utf8") &&

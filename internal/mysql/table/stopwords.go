@@ -9,10 +9,10 @@ import (
 	"sync"
 )
 
-// ErrNoStopwords means that InnoDB does not show the configuration.
+// ErrNoStopwords means that InnoDB does not report a table's stopword configuration.
 var ErrNoStopwords = errors.New("the stopword configuration of its FULLTEXT indexes cannot be read")
 
-// auxTable serializes the use of innodb_ft_aux_table, which has no session value.
+// auxTable serializes the use of innodb_ft_aux_table, which is a global-only variable.
 var auxTable sync.Mutex
 
 var (
@@ -23,7 +23,7 @@ var (
 // Stopwords is the configuration that InnoDB has stored for the FULLTEXT indexes of a table.
 type Stopwords struct {
 	Enabled bool
-	Table   string // as "schema/table"; empty for the default list
+	Table   string // the stopword table as "schema/table"; empty for the default stopword list
 }
 
 func (s Stopwords) String() string {
@@ -44,7 +44,7 @@ func Tablespace(ctx context.Context, s Session, t Name) (id, path string, err er
 // needs the privilege to set global variables.
 func ReadStopwords(ctx context.Context, s Session, t Name) (config Stopwords, err error) {
 	name := t.Schema + "/" + t.Name
-	if !plainName.MatchString(name) { // InnoDB encodes the name as in the path of the file
+	if !plainName.MatchString(name) { // InnoDB encodes special characters in the name, as it does in the tablespace's file path
 		_, path, err := Tablespace(ctx, s, t)
 		if err != nil {
 			return config, err
@@ -66,7 +66,7 @@ func ReadStopwords(ctx context.Context, s Session, t Name) (config Stopwords, er
 	}
 	err = Each(ctx, s, "SELECT MAX(IF(`key` = 'use_stopword', value, NULL)), MAX(IF(`key` = 'stopword_table_name', value, NULL)), "+
 		"@@GLOBAL.innodb_ft_aux_table FROM information_schema.innodb_ft_config", nil, func(rows *sql.Rows) error { return rows.Scan(&enabled, &list, &current) })
-	if _, failed := s.ExecContext(ctx, "SET GLOBAL innodb_ft_aux_table = ?", previous); failed != nil { // that table may have been dropped
+	if _, failed := s.ExecContext(ctx, "SET GLOBAL innodb_ft_aux_table = ?", previous); failed != nil { // the table that the variable named before may have been dropped
 		err = errors.Join(err, Exec(ctx, s, "SET GLOBAL innodb_ft_aux_table = DEFAULT"))
 	}
 	switch {

@@ -8,19 +8,19 @@ import (
 	"strings"
 )
 
-// Storage extends a Column with the attributes that are needed to write it in a row event, for
-// which the server neither converts nor validates values.
+// Storage extends a Column with the attributes that are needed to encode its values in a row event.
+// The server neither converts nor validates the values in a row event.
 type Storage struct {
 	Column
 	Nullable   bool
-	HasDefault bool // other than NULL
+	HasDefault bool // the column has a default other than NULL
 	OnUpdate   bool // ON UPDATE CURRENT_TIMESTAMP
 	// CollationID is 0 for types without a collation.
 	CollationID uint16
-	// Characters and Bytes are the maximum length of a string.
+	// Characters and Bytes are the maximum length of a string column, in characters and in bytes.
 	Characters, Bytes int64
-	// Precision is the number of digits or bits. Scale is the number of fractional digits, also of
-	// temporal types.
+	// Precision is the number of digits or bits. Scale is the number of fractional digits,
+	// including fractional seconds for temporal types.
 	Precision, Scale int
 }
 
@@ -63,11 +63,11 @@ func (d Definition) Members(ctx context.Context, s Session, c Column) ([]string,
 	return members, err
 }
 
-// Literal returns a value of a Row as an SQL expression that is the same for identical values,
-// however they were printed, and that the column equals in a WHERE clause. A value that has no such
-// expression becomes a binary string.
+// Literal returns a canonical SQL expression for a value from a Row. Identical values give the same
+// expression, however the server printed them. The expression compares equal to the column in a
+// WHERE clause. A value without such an expression is returned as a binary string.
 func (c Column) Literal(v []byte) string {
-	for c.class() == classNumber && len(v) > 1 && v[0] == '0' && v[1] != '.' { // ZEROFILL
+	for c.class() == classNumber && len(v) > 1 && v[0] == '0' && v[1] != '.' { // strip ZEROFILL padding
 		v = v[1:]
 	}
 	if c.DataType == "set" { // the server compares a SET as a signed number
@@ -77,7 +77,7 @@ func (c Column) Literal(v []byte) string {
 	}
 	b := statement{canonical: true}
 	if set, _, ok := strings.Cut(c.Collation, "_"); ok && v != nil && c.class() != classEnum {
-		b.add("_", set, " ") // a binary string would be converted, which fails for unassigned characters
+		b.add("_", set, " ") // add a character set introducer: a binary string would be converted, which fails for unassigned characters
 	}
 	if b.value(c, v) != nil {
 		return fmt.Sprintf("x'%x'", v)

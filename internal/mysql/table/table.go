@@ -1,6 +1,6 @@
 // Package table reads table definitions, divides tables into chunks, and copies and compares rows
 // without changing a value. Row repair, table restore, import and the consistency check all use it.
-// It also has the functions that read the result of any query, such as Each and Collect.
+// It also provides general helpers for reading query results, such as Each and Collect.
 //
 // Values travel through SQL, because a client account cannot read or apply row images. Where the
 // server's usual text loses information, the package uses another form:
@@ -32,10 +32,12 @@ type Session interface {
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
 }
 
-// SQLMode accepts any value that a table can hold, such as zero dates and the AUTO_INCREMENT value 0.
+// SQLMode is an sql_mode that accepts any value that a table can hold, such as zero dates and the
+// AUTO_INCREMENT value 0.
 const SQLMode = "NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,NO_ENGINE_SUBSTITUTION"
 
-// Settings prepares a session of MySQL 5.7 or later. Callers may append further assignments.
+// Settings is the SET statement that prepares a session for this package, on MySQL 5.7 or later.
+// Callers may append further assignments.
 const Settings = "SET SESSION time_zone = '+00:00', sql_mode = '" + SQLMode + "', group_concat_max_len = 1073741824, sql_select_limit = 18446744073709551615"
 
 // Name identifies a table or another object of a schema.

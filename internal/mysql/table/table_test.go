@@ -55,7 +55,8 @@ func readAll(t *testing.T, conn *sql.Conn, d table.Definition) (rows []table.Row
 	return rows
 }
 
-// fingerprint holds the results of both row comparison methods for a table.
+// fingerprint holds a table's results for both comparison methods: the server's checksum and the
+// client's digests.
 type fingerprint struct {
 	sum     table.Sum
 	digests uint64
@@ -70,8 +71,9 @@ func fingerprintOf(t *testing.T, conn *sql.Conn, d table.Definition) (f fingerpr
 	return f
 }
 
-// A copy has the same row images, and a checksum changes exactly when the row images do.
-func TestGeneratedTables(t *testing.T) {
+// A copy of a randomly generated table has the same row images as the original. A checksum changes
+// if and only if the row images change.
+func TestRandomTablesAreCopiedAndChecksummedExactly(t *testing.T) {
 	conn := session(t)
 	tablegen.Run(t, 40, func(t *testing.T, g *tablegen.Table) {
 		g.Load(t, conn, "source")

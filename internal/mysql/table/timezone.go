@@ -9,15 +9,17 @@ import (
 // zoneFunctions are the functions that read the time zone.
 var zoneFunctions = []string{"from_unixtime", "unix_timestamp", "convert_tz"}
 
-// ZoneDependence reads the output of SHOW CREATE TABLE. It returns the generated columns that convert
-// between a TIMESTAMP and local time, in lowercase, and whether any such column, functional index or CHECK
-// constraint exists.
+// ZoneDependence finds time zone dependencies in the output of SHOW CREATE TABLE. It returns the
+// lowercase names of the generated columns that convert between a TIMESTAMP and local time. The
+// second result is true if any generated column, functional index or CHECK constraint makes such a
+// conversion.
 func ZoneDependence(definition string) (columns []string, depends bool) {
 	return dependence(definition, zoneFunctions...)
 }
 
-// VariableColumns is like ZoneDependence, and also returns the columns that may depend on one of the
-// PinnedVariables. It includes every column that formats a date, because the format need not be a literal.
+// VariableColumns returns the generated columns that may depend on the time zone (see
+// ZoneDependence) or on one of the PinnedVariables. It includes every column that formats a date,
+// because the format may not be a literal.
 func VariableColumns(definition string) []string {
 	operations := zoneFunctions
 	for _, v := range PinnedVariables {
@@ -27,7 +29,8 @@ func VariableColumns(definition string) []string {
 	return columns
 }
 
-// dependence finds the expressions with a TIMESTAMP column or one of the operations.
+// dependence implements ZoneDependence and VariableColumns. It finds the expressions that use a
+// TIMESTAMP column or one of the given operations.
 func dependence(definition string, operations ...string) (columns []string, depends bool) {
 	t := sqltext.Tokenize(definition, sqltext.Mode{})
 	clauses := t.From(t.Find(0, "(") + 1).Split(",")
@@ -44,7 +47,7 @@ func dependence(definition string, operations ...string) (columns []string, depe
 	}
 	for _, c := range clauses {
 		switch open := c.Find(0, "("); {
-		case c.Find(0, "generated") >= 0 && converts(c): // it can refer only to earlier generated columns
+		case c.Find(0, "generated") >= 0 && converts(c): // one pass is enough: a generated column can refer only to earlier generated columns
 			columns, inputs = append(columns, c[0].Lower()), append(inputs, c[0].Lower())
 		case c.Find(0, "check") >= 0:
 			depends = depends || converts(c)

@@ -13,8 +13,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// Values that the generator does not produce are copied exactly as well.
-func TestUnusualValues(t *testing.T) {
+// Unusual values, which the random table generator does not produce, are also copied exactly.
+func TestUnusualValuesAreCopiedExactly(t *testing.T) {
 	conn := session(t)
 	deep := strings.Repeat("JSON_ARRAY(", 99) + "1.50" + strings.Repeat(")", 99)
 	for name, statements := range map[string][]string{
@@ -45,8 +45,9 @@ func TestUnusualValues(t *testing.T) {
 	}
 }
 
-// Members of different releases compare checksums, so no version may change its input.
-func TestChecksumVersions(t *testing.T) {
+// Members of different releases compare checksums, so the bytes that each checksum version hashes
+// must never change.
+func TestChecksumVersionsAreStable(t *testing.T) {
 	conn := session(t)
 	tablegen.Exec(t, conn, "CREATE TABLE t (a CHAR(9), b CHAR(9), f FLOAT, n INT, e ENUM('x'), bits BIT(9), j JSON, s TEXT, d DATE, v INT AS (1))",
 		"INSERT INTO t VALUES ('a#', 'b', 2026027, NULL, 'x', 255, JSON_ARRAY(1.50), 's', '2026-01-02', DEFAULT)")
@@ -70,8 +71,8 @@ func TestChecksumVersions(t *testing.T) {
 	}
 }
 
-// The queries for MySQL 5.7 read the same values as the usual ones.
-func TestDialect57(t *testing.T) {
+// The queries for MySQL 5.7 read the same values as the queries for later versions.
+func TestMySQL57QueriesReadSameValues(t *testing.T) {
 	conn := session(t)
 	tablegen.Exec(t, conn, "CREATE TABLE t (j JSON)", `INSERT INTO t VALUES (NULL), ('{"a": [1, "b"]}'), (JSON_ARRAY(12345.67)), (CAST(NOW() AS JSON)),
 		(JSON_OBJECT('a', JSON_ARRAY(`+strings.Repeat("1.5e0, 1.50, x'ff', NULL, ", 10)+"JSON_OBJECT('b', CURDATE()))))")

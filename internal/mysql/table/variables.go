@@ -10,11 +10,11 @@ import (
 // variable is a session variable on which the value of a generated column can depend.
 type variable struct {
 	name   string
-	values []string // the candidates; the first is the usual value
+	values []string // the candidate values; the first is the most common
 }
 
-// divPrecision is the index of the only variable that the server reads when it opens a table,
-// rather than for each row.
+// divPrecision is the index of div_precision_increment in the variables array. The server reads
+// this variable when it opens a table; it reads all the other variables for each row.
 const divPrecision = 0
 
 var variables = [...]variable{
@@ -34,8 +34,8 @@ func numbers(from, to int) []string {
 	return list
 }
 
-// timeZones returns all offsets in use, whole hours first. They also stand in for named zones,
-// because each row can have its own offset.
+// timeZones returns all UTC offsets in use, whole hours first. Named time zones are not needed,
+// because each row can be written with its own offset.
 func timeZones() []string {
 	var list []string
 	for _, minute := range []int{0, 30, 45, 15} {
@@ -59,7 +59,8 @@ func encryptionModes() []string {
 	return list
 }
 
-// environment selects one value of each variable.
+// environment is a combination of session variable values. For each variable, it holds the index of
+// a candidate value.
 type environment [len(variables)]int
 
 func (e environment) statement() string {
@@ -70,6 +71,6 @@ func (e environment) statement() string {
 	return "SET SESSION " + strings.Join(assignments, ", ")
 }
 
-// resetEnvironment undoes environment.statement.
+// resetEnvironment is the SET statement that undoes environment.statement.
 const resetEnvironment = Settings +
 	", div_precision_increment = DEFAULT, default_week_format = DEFAULT, lc_time_names = DEFAULT, block_encryption_mode = DEFAULT"

@@ -64,7 +64,7 @@ type statement struct {
 	text     []byte
 	args     []any
 	argBytes int
-	// canonical gives equal values the same text, without parameters.
+	// canonical makes equal values produce identical SQL text, and disables statement parameters.
 	canonical bool
 }
 
@@ -120,8 +120,8 @@ func (b *statement) value(c Column, v []byte) (err error) {
 	return nil
 }
 
-// utcOffset returns the suffix that makes a TIMESTAMP independent of the session time zone. The
-// zero value takes none.
+// utcOffset returns the suffix that makes a TIMESTAMP literal independent of the session time zone.
+// A zero date cannot have a suffix.
 func utcOffset(v []byte) string {
 	if bytes.HasPrefix(v, []byte("0000")) {
 		return ""
@@ -176,8 +176,8 @@ func (b *statement) utf8(v []byte) {
 	b.add(" USING utf8mb4)")
 }
 
-// opaque adds a spatial value or a vector. An empty one is the implicit default of a NOT NULL
-// column, and cannot be assigned in another way.
+// opaque adds a spatial value or a vector. An empty value is written as DEFAULT: it is the implicit
+// default of a NOT NULL column, and cannot be assigned in any other way.
 func (b *statement) opaque(v []byte) {
 	if len(v) == 0 {
 		b.add("DEFAULT")
