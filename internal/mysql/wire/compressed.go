@@ -21,7 +21,7 @@ import (
 //	length of the data u24 | sequence number u8 | uncompressed length u24 | data
 //
 // Packets may begin and end anywhere in that stream. An uncompressed length of 0 means that the
-// data is not compressed. The sequence number continues from the peer's last one.
+// data is not compressed. Both directions share one counter for sequence numbers.
 //
 // One goroutine may read while others write.
 type Compressed struct {
@@ -34,7 +34,7 @@ type Compressed struct {
 	writing     sync.Mutex
 	compressing bool // outgoing data is compressed
 
-	sequence atomic.Uint32 // of the last chunk in either direction
+	sequence atomic.Uint32 // sequence number of the last chunk in either direction
 	in       *bufio.Reader // nil until compressed data arrives
 	chunk    io.Reader     // the rest of the current chunk; nil between chunks
 	release  func()        // returns the decompressor to its pool
@@ -58,7 +58,8 @@ func NewCompressed(c net.Conn, capabilities uint32) *Compressed {
 	return &Compressed{Conn: c, zstd: capabilities&CapCompress == 0}
 }
 
-// LoggedIn signals that the next Write contains the end of the login. Later calls do nothing.
+// LoggedIn announces that the next Write contains the end of the login, after which compression
+// begins. Only the first call has an effect.
 func (c *Compressed) LoggedIn() {
 	if !c.decompressing.Swap(true) {
 		c.loginEnding.Store(true)
@@ -143,8 +144,9 @@ func (c *Compressed) end() {
 	}
 }
 
-// chunkReader reads exactly the length that the header specifies. It returns io.EOF with the last
-// bytes, so that an idle session holds no pooled decompressor.
+// chunkReader reads the uncompressed data of one chunk, exactly as many bytes as its header
+// specifies. It returns io.EOF together with the last bytes, so that the decompressor goes back to
+// its pool before the session becomes idle.
 type chunkReader struct {
 	unpacked io.Reader
 	left     int64
@@ -159,7 +161,7 @@ func (p *chunkReader) Read(b []byte) (int, error) {
 	if p.left -= int64(n); p.left > 0 {
 		return n, nil
 	}
-	if more, err := io.Copy(io.Discard, io.LimitReader(p.unpacked, 1)); more > 0 || err != nil { // this also verifies the checksum
+	if more, err := io.Copy(io.Discard, io.LimitReader(p.unpacked, 1)); more > 0 || err != nil { // reading to the end also verifies the checksum
 		return 0, errors.Join(errCompressed, err)
 	}
 	if _, err := io.Copy(io.Discard, p.data); err != nil {
@@ -243,7 +245,7 @@ var (
 	zstdWriters = sync.Pool{New: func() any {
 		e, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(chunkSize), zstd.WithLowerEncoderMem(true))
 		if err != nil {
-			panic(fmt.Sprintf("wire: create a zstd writer: %v", err)) // the options are invalid
+			panic(fmt.Sprintf("wire: create a zstd writer: %v", err)) // only invalid options can cause this error
 		}
 		return e
 	}}

@@ -47,7 +47,7 @@ func (c *Cursor) U32() uint32 {
 	return 0
 }
 
-// CString reads up to a NUL, which it drops.
+// CString reads a NUL-terminated string, and returns it without the NUL.
 func (c *Cursor) CString() []byte {
 	i := bytes.IndexByte(c.Rest, 0)
 	if c.Bad || i < 0 {
@@ -57,7 +57,7 @@ func (c *Cursor) CString() []byte {
 	return c.Bytes(i + 1)[:i]
 }
 
-// LastString reads a string that ends with a NUL or with the payload.
+// LastString reads a string that ends at a NUL or at the end of the payload.
 func (c *Cursor) LastString() []byte {
 	if i := bytes.IndexByte(c.Rest, 0); i >= 0 {
 		return c.CString()
@@ -65,8 +65,8 @@ func (c *Cursor) LastString() []byte {
 	return c.Bytes(len(c.Rest))
 }
 
-// Lenenc reads a length-encoded integer: one byte up to 250, or fc, fd, fe and the number in
-// 2, 3 or 8 bytes.
+// Lenenc reads a length-encoded integer. A value up to 250 is a single byte. A larger value is the
+// prefix 0xfc, 0xfd or 0xfe, followed by 2, 3 or 8 bytes.
 func (c *Cursor) Lenenc() uint64 {
 	first := c.U8()
 	size := 0

@@ -1,7 +1,7 @@
 package wire
 
-// Capability flags, which both sides announce in the handshake. Only those that both announce are
-// in effect.
+// Capability flags, which both sides announce in the handshake. A capability is in effect only if
+// both sides announce it.
 const (
 	CapLongPassword     = 1 << 0
 	CapFoundRows        = 1 << 1 // UPDATE reports the rows matched instead of the rows changed
@@ -36,7 +36,7 @@ const (
 	StatusStateChanged        = 0x4000
 )
 
-// Commands: the first byte of a client's packet with sequence number 0.
+// Command codes. The code is the first payload byte of a client packet with sequence number 0.
 const (
 	ComQuit            = 0x01
 	ComInitDB          = 0x02

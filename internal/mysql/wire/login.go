@@ -13,7 +13,7 @@ type Login struct {
 	Capabilities uint32
 	PacketLimit  uint32
 	Charset      byte
-	// Collation is set by COM_CHANGE_USER, which has two bytes for it. Append ignores it.
+	// Collation is the two-byte collation ID from COM_CHANGE_USER. Append ignores it.
 	Collation uint16
 	// TLS is set if the packet is an SSLRequest, which ends before the user name.
 	TLS      bool

@@ -15,14 +15,14 @@ const (
 	MaxPayload = 1<<24 - 1
 )
 
-// First bytes of payloads.
+// Marker bytes, which begin a payload and identify its type.
 const (
 	MarkOK         = 0x00
-	MarkMore       = 0x01 // in a login: AuthMoreData
-	MarkNextFactor = 0x02 // in a login: AuthNextFactor
-	MarkNULL       = 0xfb // in a row
-	MarkInfile     = 0xfb // the server asks for a file of LOAD DATA LOCAL
-	MarkEOF        = 0xfe // also: AuthSwitchRequest in a login
+	MarkMore       = 0x01 // AuthMoreData, during a login
+	MarkNextFactor = 0x02 // AuthNextFactor, during a login
+	MarkNULL       = 0xfb // a NULL field in a row
+	MarkInfile     = 0xfb // the server requests the file for LOAD DATA LOCAL
+	MarkEOF        = 0xfe // an EOF packet, or AuthSwitchRequest during a login
 	MarkERR        = 0xff
 )
 
@@ -38,7 +38,8 @@ func AppendPacket(b []byte, seq byte, payload []byte) []byte {
 	return append(b, payload...)
 }
 
-// IsEOF reports whether a payload is an EOF packet of the form without CapDeprecateEOF.
+// IsEOF reports whether a payload is a classic EOF packet, as sent when CapDeprecateEOF is not in
+// effect.
 func IsEOF(payload []byte) bool {
 	return len(payload) > 0 && len(payload) < 9 && payload[0] == MarkEOF
 }

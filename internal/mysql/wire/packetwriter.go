@@ -6,11 +6,11 @@ import "bufio"
 // any size, and is never held in memory as a whole.
 type PacketWriter struct {
 	W   *bufio.Writer
-	Seq byte // of the next packet
+	Seq byte // sequence number of the next packet
 
 	payload int  // bytes of the payload that are not written yet
 	packet  int  // bytes of the current packet that are not written yet
-	full    bool // the packet has the maximum size, so another must follow
+	full    bool // the current packet has the maximum size, so another packet must follow
 	header  [HeaderSize]byte
 }
 

@@ -48,8 +48,8 @@ func TestLengthEncodedNumbers(t *testing.T) {
 	}
 }
 
-// The digest was computed by another program.
-func TestScramble(t *testing.T) {
+// The expected value was computed by an independent program.
+func TestScrambleMatchesReferenceValue(t *testing.T) {
 	const want = "1a2da2573c2faa367e2afddb54cdfd11a95ed22eef0167151196a6fc8e3d3813"
 	if got := hex.EncodeToString(Scramble("secret", []byte("01234567890123456789"))); got != want {
 		t.Errorf("got %s", got)
@@ -72,8 +72,8 @@ func TestPasswordEncryptionRoundTrip(t *testing.T) {
 	if got, err := DecryptPassword(key, blob, nonce); err != nil || string(got) != "a long enough password, longer than the nonce" {
 		t.Errorf("%q, %v", got, err)
 	}
-	// A wrong nonce is detected only by the terminating NUL, so the nonce must differ at that
-	// position.
+	// Decryption detects a wrong nonce only if it corrupts the password's terminating NUL, so
+	// change the nonce at that position.
 	other := slices.Clone(nonce)
 	other[len("a long enough password, longer than the nonce")%NonceSize] ^= 1
 	if _, err := DecryptPassword(key, blob, other); err == nil {
