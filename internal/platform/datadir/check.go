@@ -7,8 +7,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// CheckClaim returns the reason for which a node could not start with a directory, without changing
-// it. With automatic membership the rules are those of Settle, and otherwise those of Claim.
+// CheckClaim returns an error if the node could not start with the given data directory. It changes
+// nothing. With automatic membership it applies the rules of Settle, and otherwise the rules of
+// Claim.
 func CheckClaim(dir string, node paxos.NodeID, automatic bool) error {
 	if !automatic {
 		if err := checkRestored(dir); err != nil {

@@ -21,7 +21,7 @@ import (
 // nodeFile records which node owns a data directory, so that a copied configuration cannot run two
 // nodes on it.
 type nodeFile struct {
-	Format int          `json:"format"` // 1
+	Format int          `json:"format"` // version of the file format; always 1
 	Node   paxos.NodeID `json:"node"`
 }
 
@@ -31,8 +31,8 @@ const nodeFileName = "node.json"
 var ErrOtherNode = errors.New("the directory belongs to another node")
 
 // Claim creates the data directory and records this node as its owner. It rejects a directory that
-// belongs to another node (ErrOtherNode), contains foreign files, or holds an incomplete restore. A
-// blank node may change its ID.
+// belongs to another node (ErrOtherNode), contains unrelated files, or holds an incomplete restore.
+// The owner's ID may change as long as the log is empty; see Blank.
 func Claim(dir string, node paxos.NodeID) error {
 	if err := CheckClaim(dir, node, false); err != nil {
 		return err
@@ -59,13 +59,14 @@ func Owner(dir string) (paxos.NodeID, error) {
 	return f.Node, nil
 }
 
-// isContent excludes the lost+found of a dedicated file system, and hidden entries: the directory
-// may be the home of the node's user, and hold a downloaded MySQL.
+// isContent reports whether a directory entry counts as data. It ignores the lost+found directory
+// of a dedicated file system. It also ignores hidden entries, because the data directory may be the
+// home directory of the node's user and hold a downloaded MySQL.
 func isContent(e fs.DirEntry) bool {
 	return e.Name() != "lost+found" && !strings.HasPrefix(e.Name(), ".")
 }
 
-// checkUnused refuses a directory without an owner that has content.
+// checkUnused returns an error if a directory that no node has claimed already contains files.
 func checkUnused(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -109,9 +110,9 @@ func MakeDir(dir string) error {
 	return Sync(filepath.Dir(dir))
 }
 
-// CheckDisk writes and syncs a small file on the log's disk. A disk that cannot sync, or takes
-// longer than half a lease, is unusable for a member: a leader would lose its lease at every
-// commit.
+// CheckDisk writes and syncs a small file on the log's disk, and returns how long the sync took. It
+// fails if the disk cannot sync, or if the sync takes longer than limit, which is half a lease. On
+// such a disk, a leader would lose its lease at every commit.
 func CheckDisk(dir string, limit time.Duration) (took time.Duration, err error) {
 	path := filepath.Join(dir, "sync.probe")
 	defer os.Remove(path) //nolint:errcheck // a leftover probe is harmless

@@ -14,7 +14,7 @@ import (
 
 func TestDataDirBelongsToOneNode(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "a", "b")
-	for range 2 { // first creates the directory, then finds it
+	for range 2 { // the first call creates the directory, and the second finds it
 		if err := Claim(dir, 3); err != nil {
 			t.Fatal(err)
 		}
@@ -38,7 +38,7 @@ func TestDataDirBelongsToOneNode(t *testing.T) {
 
 func TestClaimRejectsForeignDirectory(t *testing.T) {
 	dir := t.TempDir()
-	for _, harmless := range []string{"lost+found", ".cache"} { // regression: a node rejected its own dedicated disk
+	for _, harmless := range []string{"lost+found", ".cache"} { // a node must accept a dedicated disk or a home directory with these entries
 		own := t.TempDir()
 		if err := os.Mkdir(filepath.Join(own, harmless), 0o700); err != nil {
 			t.Fatal(err)

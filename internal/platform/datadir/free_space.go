@@ -12,7 +12,8 @@ import (
 const reserve = 256 << 20
 
 // CheckFreeSpace returns an error unless the directory's volume has space for the given amount of
-// server data, plus a margin for the server's own writes. next is the hint for that error.
+// server data, plus a margin for the server's own writes. The parameter next is attached to the
+// error as its hint.
 func CheckFreeSpace(dir string, bytes int64, next string) error {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {

@@ -10,16 +10,17 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Directory entries of a node that chooses its own ID. They are hidden, so Claim accepts a
-// directory that contains nothing else.
+// These entries in the data directory are used by a node that chooses its own ID. They are hidden,
+// so Claim accepts a directory that contains nothing else.
 const (
-	creatingName = ".creating" // the node has decided to create a cluster
-	discardName  = ".discard"  // the content is to be moved to formerName
-	formerName   = ".former"   // what the directory held under its previous ID
+	creatingName = ".creating" // marks that the node has decided to create a cluster
+	discardName  = ".discard"  // marks that the directory's content must be moved to formerName
+	formerName   = ".former"   // holds the directory's content from the node's previous ID
 )
 
-// Settle returns the ID under which a node continues in a data directory, or 0 if it must choose
-// one. It first sets aside content that was discarded or that has lost its log.
+// Settle returns the node ID to use with a data directory, or 0 if the node must choose a new ID.
+// If Discard was called or the log is missing, Settle first moves the directory's content to a
+// hidden subdirectory.
 func Settle(dir string) (paxos.NodeID, error) {
 	id, err := Owner(dir)
 	switch {
@@ -55,11 +56,11 @@ func BeginCreation(dir string) error {
 // Creating reports whether BeginCreation was called, and EndCreation was not.
 func Creating(dir string) bool { return has(dir, creatingName) }
 
-// EndCreation records that the node has a cluster.
+// EndCreation records that the node now belongs to a cluster, and is no longer creating one.
 func EndCreation(dir string) error { return os.RemoveAll(filepath.Join(dir, creatingName)) }
 
-// Discard makes the next Settle set the content of a data directory aside, replacing any content
-// that was set aside earlier.
+// Discard marks a data directory so that the next Settle moves its content to a hidden
+// subdirectory. It deletes any content that was moved there earlier.
 func Discard(dir string) error {
 	if err := errors.Join(RemoveFormer(dir), EndCreation(dir)); err != nil {
 		return err
@@ -67,13 +68,14 @@ func Discard(dir string) error {
 	return WriteFile(filepath.Join(dir, discardName), nil)
 }
 
-// HasFormer reports whether a data directory holds content that was set aside.
+// HasFormer reports whether a data directory holds old content that Settle has moved aside.
 func HasFormer(dir string) bool { return has(dir, formerName) }
 
-// RemoveFormer deletes that content.
+// RemoveFormer deletes the old content that Settle has moved aside.
 func RemoveFormer(dir string) error { return os.RemoveAll(filepath.Join(dir, formerName)) }
 
-// setAside can be repeated after a crash: the marker is removed last.
+// setAside moves the directory's content to the subdirectory formerName. It removes the discard
+// marker last, so it can be repeated after a crash.
 func setAside(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err == nil {

@@ -12,8 +12,9 @@ import (
 // ErrCorrupt reports a state file whose content cannot be decoded.
 var ErrCorrupt = errors.New("the file is damaged")
 
-// Load reads a JSON state file. A missing file is not an error. Load returns the zero value and false
-// if the file is missing or there is an error, which wraps ErrCorrupt if the content is invalid.
+// Load reads a JSON state file. If the file is missing, it returns the zero value and false,
+// without an error. On an error, it also returns the zero value and false. The error wraps
+// ErrCorrupt if the content is invalid.
 func Load[T any](path string) (state T, found bool, err error) {
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
