@@ -1,9 +1,9 @@
-// Package hint attaches a remedy to an error. Programs that display the error print it on a
+// Package hint attaches a remedy to an error. Programs that display the error print the remedy on a
 // separate line.
 //
 // Add attaches a hint, and Of returns it. An error type with fields of its own can implement
-// ErrorHint instead. A message that reaches the user only as text, such as a MySQL error or the
-// reason of a problem in the status, ends with "(hint: ...)"; Cut separates the two parts.
+// ErrorHint instead. Some messages reach the user only as text, such as a MySQL error or a problem
+// in the cluster status. They end with "(hint: ...)", and Cut separates the hint from the reason.
 package hint
 
 import (
@@ -46,7 +46,8 @@ func Cut(message string) (reason, hint string) {
 	return message[:i], message[i+len(mark) : len(message)-1]
 }
 
-// Split returns the message of err and its hint, whether that was attached or ends the message.
+// Split returns the message of err and its hint. The hint may have been attached with Add, or may
+// be a "(hint: ...)" suffix of the message.
 func Split(err error) (reason, hint string) {
 	if hint = Of(err); hint != "" {
 		return err.Error(), hint
