@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// An online rotation has three steps, and nodes can be one step apart. Such nodes accept each
-// other. After the last step the old secret is no longer accepted.
+// An online rotation of the cluster secret has three steps. Nodes that are one step apart accept
+// each other. After the last step, the old secret is no longer accepted.
 func TestSecretRotationSteps(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, first, second string) *Secret {

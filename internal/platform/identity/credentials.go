@@ -23,7 +23,8 @@ import (
 const protocol = "phxsql-peer"
 
 // Node certificate lifetimes. A certificate is renewed at its first use after two thirds of its
-// lifetime, so a presented certificate has at least a third left, apart from clock skew.
+// lifetime. Any certificate that a node presents therefore has at least a third of its lifetime
+// left, apart from clock skew.
 const (
 	// CertificateLifetime is the default lifetime.
 	CertificateLifetime = 90 * 24 * time.Hour
@@ -31,13 +32,14 @@ const (
 	MinCertificateLifetime = 15 * time.Second
 	// MaxCertificateLifetime is the longest allowed lifetime.
 	MaxCertificateLifetime = 10 * 365 * 24 * time.Hour
-	// backdate is how long before its issue a certificate becomes valid, and thus how far the
-	// issuer's clock may be ahead of a peer's. It covers a clock that is wrongly set to local time.
+	// backdate is how long before its issue time a certificate becomes valid. The issuer's clock
+	// may be ahead of a peer's clock by this much, which covers a clock that is wrongly set to
+	// local time.
 	backdate = 24 * time.Hour
 )
 
-// The CA certificate never leaves a node, so its validity is unlimited. The end date is the one
-// from RFC 5280, 4.1.2.5.
+// The CA certificate never leaves a node, so it need not expire. The end date is the value that RFC
+// 5280, 4.1.2.5 defines for certificates without expiry.
 var (
 	authorityFrom  = time.Date(1990, 1, 1, 0, 0, 0, 0, time.UTC)
 	authorityUntil = time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
@@ -68,15 +70,16 @@ type Credentials struct {
 
 	mu   sync.Mutex
 	by   *authorities
-	cert *tls.Certificate // has Leaf set; replaced, never modified
-	key  *Key             // the key of cert; nil if that is ephemeral
+	cert *tls.Certificate // the current certificate, with Leaf set; it is replaced, never modified
+	key  *Key             // the node key that cert uses; nil if cert uses an ephemeral key
 }
 
-// authorities holds the CAs of the primary and the second secret. It is immutable.
+// authorities holds the CAs of the primary secret and, during a rotation, of the second secret. It
+// is immutable.
 type authorities struct {
 	of     *secretState
 	first  *authority
-	second *authority // nil if there is none
+	second *authority // nil if there is no second secret
 	roots  *x509.CertPool
 }
 
@@ -167,9 +170,9 @@ func (c *Credentials) certificate() (*tls.Certificate, error) {
 	return cert, nil
 }
 
-// CertificateFor returns a client certificate that the requesting server accepts, if there is one.
-// It is for clients that act for a node during a secret rotation, when the server may be at a
-// different step.
+// CertificateFor returns a client certificate that the requesting server accepts, if possible. It
+// is for clients that act for a node during a secret rotation, when the server may have reached a
+// different step of the rotation.
 func (c *Credentials) CertificateFor(info *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 	cert, err := c.certificate()
 	if err != nil || info.SupportsCertificate(cert) == nil {
@@ -184,15 +187,16 @@ func (c *Credentials) CertificateFor(info *tls.CertificateRequestInfo) (*tls.Cer
 	return c.issue(c.opts.Now(), c.key, by.second)
 }
 
-// fresh reports whether a certificate needs no renewal. A certificate that is not yet valid,
-// because the clock was set back by more than backdate, must be renewed too: peers reject it like
-// an expired one.
+// fresh reports whether a certificate can be used without renewal. A certificate also needs renewal
+// if it is not yet valid, because peers reject it. That happens after the clock is set back by more
+// than backdate.
 func fresh(leaf *x509.Certificate, now time.Time) bool {
 	life := leaf.NotAfter.Sub(leaf.NotBefore) - backdate
 	return !now.Before(leaf.NotBefore) && now.Before(leaf.NotAfter.Add(-life/3))
 }
 
-// issue creates a certificate for the node's key, or for an ephemeral key if own is nil.
+// issue creates a certificate for the node key in the parameter own, or for an ephemeral key if
+// that is nil.
 func (c *Credentials) issue(now time.Time, own *Key, by *authority) (*tls.Certificate, error) {
 	_, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -287,14 +291,14 @@ func (c *Credentials) ServerConfig() *tls.Config {
 func (c *Credentials) config() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
-		// These are called at each handshake, so an old configuration still presents a current
+		// These callbacks run at each handshake, so even an old configuration presents a current
 		// certificate.
 		GetCertificate:       func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return c.certificate() },
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return c.certificate() },
 		Time:                 c.opts.Now,
 		NextProtos:           []string{protocol},
-		// Connections are long-lived, so resumption would save nothing, and full-size records from
-		// the start cost fewer bytes and system calls.
+		// Connections are long-lived, so session resumption would gain nothing. Using full-size TLS
+		// records from the start saves bytes and system calls.
 		SessionTicketsDisabled:      true,
 		DynamicRecordSizingDisabled: true,
 	}

@@ -1,14 +1,15 @@
-// Package identity derives from the shared cluster secret what nodes need to authenticate each
-// other: mutual TLS configurations, and keys for other purposes.
+// Package identity derives the credentials with which nodes authenticate each other from the shared
+// cluster secret. It provides mutual TLS configurations, and keys for other purposes.
 //
 // Every node derives the same certificate authority from the secret (HKDF-SHA256, RFC 5869, then
-// Ed25519). It issues its own certificates, which contain its node ID and expire after 90 days, and
-// renews them in time. Anyone with the secret can issue a certificate for any node. Each node
-// therefore has its own private key, by which package membership distinguishes a member from a
-// removed one. An external authority could replace the derived one: users of this package request
-// configurations and a peer's node ID, never the secret.
+// Ed25519). Each node issues its own certificates, which contain its node ID and expire after 90
+// days, and renews them in time. Anyone with the secret can issue a certificate for any node. Each
+// node therefore also has its own private key, by which package membership distinguishes a current
+// member from a removed member.
 //
-// The package stores no user accounts and opens no connections.
+// An external authority could replace the derived authority, because users of this package request
+// only configurations and a peer's node ID, never the secret. The package stores no user accounts
+// and opens no connections.
 //
 // Invariants: the certificate authority's key is never stored, nor returned by Derive; a node needs
 // no other node to get a certificate, however long it was offline; a node's key never changes.

@@ -32,7 +32,7 @@ func testCredentials(t testing.TB, fill byte, node paxos.NodeID) *Credentials {
 	return c
 }
 
-func TestDeriveIsStableAndSeparated(t *testing.T) {
+func TestDerivedKeysAreDeterministicAndDistinct(t *testing.T) {
 	a, b := testSecret(t, 'a'), testSecret(t, 'b')
 	if !bytes.Equal(a.Derive("hop"), testSecret(t, 'a').Derive("hop")) {
 		t.Error("the same secret and label gave two keys")
@@ -48,7 +48,7 @@ func TestDeriveIsStableAndSeparated(t *testing.T) {
 	}
 }
 
-func TestSecretFile(t *testing.T) {
+func TestSecretFileIsCreatedOnceAndMustBePrivate(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "secret")
 	made, err := CreateSecret(path)
 	if err != nil {
@@ -73,7 +73,7 @@ func TestSecretFile(t *testing.T) {
 	}
 }
 
-func TestSecretSize(t *testing.T) {
+func TestSecretOfInvalidSizeIsRejected(t *testing.T) {
 	for _, n := range []int{0, 1, MinSecret - 1, maxSecret + 1} {
 		path := filepath.Join(t.TempDir(), "secret")
 		if err := os.WriteFile(path, bytes.Repeat([]byte{'x'}, n), 0o600); err != nil {
@@ -129,7 +129,7 @@ func TestHandshakeIdentifiesBothPeers(t *testing.T) {
 	}
 }
 
-func TestOtherSecretAndOtherNodeAreRefused(t *testing.T) {
+func TestHandshakeRejectsWrongSecretOrWrongNode(t *testing.T) {
 	one, two := testCredentials(t, 'a', 1), testCredentials(t, 'a', 2)
 	evil := testCredentials(t, 'b', 2)
 
@@ -143,7 +143,7 @@ func TestOtherSecretAndOtherNodeAreRefused(t *testing.T) {
 	if !errors.As(cerr, &host) || serr == nil {
 		t.Errorf("server is another node: client %v, server %v", cerr, serr)
 	}
-	// A client that does not check its server must still be refused by it.
+	// The server must refuse such a client even if the client skips verification of the server.
 	blind := evil.ClientConfig(2)
 	blind.InsecureSkipVerify = true
 	if _, _, cerr, serr = handshake(blind, two.ServerConfig()); serr == nil || cerr == nil {

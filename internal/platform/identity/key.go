@@ -32,7 +32,7 @@ type Key struct {
 	own    *Secret // private to this node
 	sign   ed25519.PrivateKey
 	share  *ecdh.PrivateKey
-	shared sync.Map // cache for Shared
+	shared sync.Map // caches the results of the Shared method
 }
 
 // LoadKey reads the key from a data directory. It returns fs.ErrNotExist if there is none.
@@ -118,8 +118,8 @@ func (p PublicKey) Valid() bool {
 	return err == nil
 }
 
-// Shared returns a key for the purpose named by label that only this node and the owner of the
-// public key can compute (X25519).
+// Shared returns a key for the purpose named by label. Only this node and the owner of the given
+// public key can compute that key (X25519).
 func (k *Key) Shared(with PublicKey, label string) ([]byte, error) {
 	at := string(with) + " " + label
 	if b, ok := k.shared.Load(at); ok {
@@ -157,7 +157,7 @@ func ProofOf(cs *tls.ConnectionState) Proof {
 	return Proof{key, strings.TrimPrefix(chain[len(chain)-1].Subject.CommonName, authorityName(""))}
 }
 
-// Proves reports whether a proof was made with this key.
+// Proves reports whether the peer that a Proof describes authenticated with this key.
 func (p PublicKey) Proves(by Proof) bool {
 	sign, _, err := p.parts()
 	return err == nil && sign.Equal(by.Key)

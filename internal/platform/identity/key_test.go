@@ -54,7 +54,7 @@ func TestKeyIsCreatedOnce(t *testing.T) {
 	}
 }
 
-func TestTwoNodesShareAKey(t *testing.T) {
+func TestTwoNodesDeriveSameSharedKey(t *testing.T) {
 	a, b, c := makeKey(t, t.TempDir()), makeKey(t, t.TempDir()), makeKey(t, t.TempDir())
 	shared := func(k, with *Key, use string) string {
 		t.Helper()
@@ -78,8 +78,8 @@ func TestTwoNodesShareAKey(t *testing.T) {
 	}
 }
 
-// A node's certificates use its key as soon as it has one, and identify the secret that signed
-// them.
+// As soon as a node has its own key, its certificates use that key. They also identify the secret
+// that signed them.
 func TestCertificatesUseNodeKey(t *testing.T) {
 	dir := t.TempDir()
 	secret := testSecret(t, 'a')

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestSecretFileModes(t *testing.T) {
+func TestSecretFileMustHavePrivateMode(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "secret")
 	if _, err := CreateSecret(path); err != nil {
 		t.Fatal(err)

@@ -39,7 +39,7 @@ func TestCertificatesAreRenewedInTime(t *testing.T) {
 			serials[cs.PeerCertificates[0].SerialNumber.String()] = true
 			time.Sleep(5 * 24 * time.Hour) // fake time
 		}
-		if n := len(serials); n < 11 || n > 13 { // one about every 60 days
+		if n := len(serials); n < 11 || n > 13 { // about one new certificate every 60 days
 			t.Errorf("%d certificates in two years", n)
 		}
 	})
@@ -63,8 +63,8 @@ func TestCertificatesAreRenewedAfterALongPause(t *testing.T) {
 	})
 }
 
-// A clock skew of hours is tolerated, even at the end of a short lifetime. A skew of months is not,
-// in either direction and on either side.
+// A clock skew of hours is tolerated, even at the end of a short certificate lifetime. A skew of
+// months is rejected, whichever clock is wrong and whether it is ahead or behind.
 func TestCertificatesWithClockSkew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const life = 24 * time.Hour
@@ -100,7 +100,7 @@ func check(t *testing.T, skew time.Duration, good bool, err error) {
 	}
 }
 
-func TestLifetimeHasLimits(t *testing.T) {
+func TestCertificateLifetimeOutsideLimitsIsRejected(t *testing.T) {
 	for _, d := range []time.Duration{-time.Hour, time.Second, MaxCertificateLifetime + 1} {
 		if _, err := testSecret(t, 'a').CredentialsWith(1, CertOptions{Lifetime: d}); err == nil {
 			t.Errorf("a certificate may live for %v", d)

@@ -9,9 +9,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 )
 
-// ReservedFile is a preallocated file for a secret that has yet to be received. Reserving it first
-// shows that the directory is writable and has free space, so that a write failure does not waste
-// the join token.
+// ReservedFile is a preallocated file for a cluster secret that a joining node has yet to receive.
+// Reserving the file first verifies that the directory is writable and has free space, so that a
+// write failure does not waste the single-use join token.
 type ReservedFile struct {
 	path string
 	file *os.File

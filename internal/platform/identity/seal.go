@@ -21,7 +21,7 @@ func (s *Secret) Seal(label string, plain []byte) ([]byte, error) {
 	return a.Seal(nonce, nonce, plain, nil), nil
 }
 
-// Open decrypts the output of Seal, with either this secret or the second one.
+// Open decrypts the output of Seal. It tries this secret and, during a rotation, the second secret.
 func (s *Secret) Open(label string, sealed []byte) ([]byte, error) {
 	plain, err := s.open(label, sealed)
 	if other := s.Second(); err != nil && other != nil {
@@ -32,8 +32,8 @@ func (s *Secret) Open(label string, sealed []byte) ([]byte, error) {
 	return plain, err
 }
 
-// Outdated reports whether data was sealed with the second secret or an unknown one. Such data is
-// unreadable once the second secret is removed.
+// Outdated reports whether data was sealed with a secret other than the primary secret. Such data
+// is unreadable once the second secret of a rotation is removed.
 func (s *Secret) Outdated(label string, sealed []byte) bool {
 	_, err := s.open(label, sealed)
 	return err != nil

@@ -6,7 +6,7 @@ import (
 )
 
 // Sealed data opens only with the same secret and label.
-func TestSeal(t *testing.T) {
+func TestSealedDataOpensOnlyWithSameSecretAndLabel(t *testing.T) {
 	one, err := NewSecret(bytes.Repeat([]byte{1}, MinSecret))
 	if err != nil {
 		t.Fatal(err)
@@ -35,7 +35,7 @@ func TestSeal(t *testing.T) {
 }
 
 // During a rotation, data sealed with the old secret still opens, and is reported as outdated.
-func TestOutdated(t *testing.T) {
+func TestDataSealedWithOldSecretIsReportedOutdated(t *testing.T) {
 	old, err := NewSecret(bytes.Repeat([]byte{1}, MinSecret))
 	if err != nil {
 		t.Fatal(err)

@@ -28,7 +28,7 @@ const (
 	salt         = "phxsql/v1"
 	labelCA      = "certificate authority"
 	labelPrint   = "fingerprint"
-	labelDerived = "derived/" // prefix of all Derive labels, so that none collides with the two above
+	labelDerived = "derived/" // prefix of all Derive labels, so that they cannot collide with labelCA or labelPrint
 )
 
 var (
@@ -55,8 +55,8 @@ func secretOf(prk []byte, second *Secret) *Secret {
 	return s
 }
 
-// Replace makes first the primary secret and second, which may be nil, the additionally accepted
-// one.
+// Replace sets the secrets. The parameter first becomes the primary secret. The parameter second,
+// which may be nil, becomes the secret that is also accepted from peers.
 func (s *Secret) Replace(first, second *Secret) {
 	if second != nil {
 		second = secretOf(second.state.Load().prk, nil)
@@ -64,7 +64,8 @@ func (s *Secret) Replace(first, second *Secret) {
 	s.state.Store(&secretState{first.state.Load().prk, second})
 }
 
-// SecondSuffix is appended to the secret file's name to give that of the second secret.
+// SecondSuffix is appended to the name of the secret file to form the file name of the second
+// secret.
 const SecondSuffix = ".second"
 
 // Second returns the secret that is additionally accepted during a rotation, or nil. A node does
@@ -86,8 +87,8 @@ func NewSecret(b []byte) (*Secret, error) {
 	return secretOf(prk, nil), nil
 }
 
-// Private reports whether a file mode suits a secret: only the owner has access, or the file is
-// read-only for its owner and group, as a Kubernetes Secret is mounted.
+// Private reports whether a file mode is safe for a secret. Either only the owner has access, or
+// the file is read-only for its owner and group, which is how Kubernetes mounts a Secret.
 func Private(mode fs.FileMode) bool { return mode.Perm()&0o077 == 0 || mode.Perm() == 0o440 }
 
 // LoadSecret reads the secret from a regular file whose mode satisfies Private. It also reads the

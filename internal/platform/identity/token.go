@@ -16,7 +16,7 @@ import (
 // Token is a single-use join token. It contains the public key of the cluster's CA, so that clients
 // send it only to that cluster.
 type Token struct {
-	Maker     uint64            `json:"n"` // the node that created it
+	Maker     uint64            `json:"n"` // ID of the node that created the token
 	Secret    string            `json:"s"`
 	Authority ed25519.PublicKey `json:"a"`
 	// Role is the role for the joining node; empty means any. It is not a security restriction: the
