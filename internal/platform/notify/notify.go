@@ -39,8 +39,8 @@ func (b *Broadcast) Send() {
 	}
 }
 
-// Wakeup wakes the one goroutine that receives from it. A notification stays pending until it is
-// received, and further ones are merged with it.
+// Wakeup wakes the single goroutine that receives from it. A notification stays pending until it is
+// received, and further notifications are merged with it.
 type Wakeup chan struct{}
 
 // NewWakeup returns a Wakeup with no pending notification.
