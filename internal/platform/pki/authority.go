@@ -22,7 +22,8 @@ const (
 	// lifetime is the lifetime of issued certificates. They are renewed after two thirds of it.
 	// Some clients reject longer lifetimes.
 	lifetime = 397 * 24 * time.Hour
-	// backdate is how far a client's clock may be behind.
+	// backdate is how long before its issue time a certificate becomes valid. A client's clock may
+	// be behind by this much.
 	backdate = 24 * time.Hour
 )
 

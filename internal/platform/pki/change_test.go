@@ -13,7 +13,7 @@ func TestPortsAcceptTheSecondSecret(t *testing.T) {
 	ports := func(own Source, second *Source) *Ports {
 		return newPorts(t, func(o *Options) { o.Derive, o.Cluster, o.Accepted = own.Derive, own.Cluster, second })
 	}
-	lived := ports(old, nil) // goes through all steps
+	lived := ports(old, nil) // this node goes through all steps of the rotation
 	for _, second := range []*Source{&old, nil} {
 		if err := lived.Renew(fresh, second); err != nil {
 			t.Fatal(err)

@@ -10,5 +10,5 @@
 //     It repeats the subject and issuer of the client's certificate, so that accounts with REQUIRE
 //     X509, SUBJECT or ISSUER work.
 //
-// A certificate supplied by the user replaces that of the public authority.
+// A user-supplied certificate replaces the certificate that the public authority would issue.
 package pki

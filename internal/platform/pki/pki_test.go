@@ -198,7 +198,7 @@ func TestCertificateFilesAreReloaded(t *testing.T) {
 }
 
 // A certificate is renewed before it expires.
-func TestRenewal(t *testing.T) {
+func TestCertificateIsRenewedBeforeExpiry(t *testing.T) {
 	now := time.Now()
 	p := newPorts(t, func(o *Options) { o.Now = func() time.Time { return now } })
 	cfg := &tls.Config{RootCAs: poolOf(t, p.Authority()), ServerName: "db1", Time: func() time.Time { return now }}
@@ -233,8 +233,8 @@ func TestCertificateIsVerifiedOnResumption(t *testing.T) {
 	}
 }
 
-// The server keeps its certificate for as long as it runs.
-func TestServerCertificateOutlastsTenYears(t *testing.T) {
+// mysqld keeps its certificate for as long as it runs, so the certificate must not expire.
+func TestServerCertificateIsStillValidAfterTenYears(t *testing.T) {
 	dir, now := t.TempDir(), time.Now()
 	p := newPorts(t, func(o *Options) { o.Now = func() time.Time { return now } })
 	if err := p.ServerFiles(dir); err != nil {
