@@ -9,8 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// parentDeathSignal is the signal that this process receives when its parent dies, or zero. Only the
-// main thread has the setting, and package initialization runs on that thread.
+// parentDeathSignal is the signal that this process receives when its parent dies, or zero. It is
+// read during package initialization, which runs on the main thread, because only that thread has
+// the setting.
 var parentDeathSignal = currentParentDeathSignal()
 
 func currentParentDeathSignal() (signal int32) {
@@ -18,8 +19,9 @@ func currentParentDeathSignal() (signal int32) {
 	return signal
 }
 
-// Exec replaces this process like syscall.Exec, and keeps its parent-death signal. With syscall.Exec
-// the new program outlives its parent unless the caller happens to run on the main thread.
+// Exec replaces this process like syscall.Exec, but preserves its parent-death signal. syscall.Exec
+// loses that setting unless the caller happens to run on the main thread, and the new program would
+// then outlive its parent.
 func Exec(program string, args, env []string) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

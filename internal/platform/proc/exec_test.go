@@ -10,12 +10,12 @@ import (
 
 const execStage = "PHXSQL_TEST_EXEC_STAGE"
 
-// init is the child process of TestExecKeepsTheParentDeathSignal.
+// init runs the child process of TestExecKeepsTheParentDeathSignal, if the environment selects it.
 func init() {
 	switch os.Getenv(execStage) {
 	case "before":
 		failed := make(chan error)
-		go func() { // on another thread, because init holds the main one
+		go func() { // runs on another thread, because init occupies the main thread
 			failed <- Exec(os.Args[0], os.Args, []string{execStage + "=after"})
 		}()
 		panic(<-failed)

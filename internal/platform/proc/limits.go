@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-// cpus is read before Adapt changes it. The runtime derives it from the CPU limit of the cgroup.
+// cpus is the number of usable CPUs, taken from GOMAXPROCS before Adapt changes that setting. The
+// runtime derives the initial GOMAXPROCS from the CPU limit of the cgroup.
 var cpus = min(runtime.GOMAXPROCS(0), runtime.NumCPU())
 
 // CPUs returns how many processors this process and its children can keep busy.
@@ -18,12 +19,13 @@ func CPUs() int { return cpus }
 // MemoryLimit returns the memory limit of the container in bytes, or 0 if there is none.
 func MemoryLimit() int64 { return memoryLimit(os.DirFS("/sys/fs/cgroup")) }
 
-// Memory returns the memory that this process and its children can use in bytes, or 0 if that is
-// unknown. System containers virtualize /proc/meminfo, whereas sysinfo(2) reports the host.
+// Memory returns how many bytes of memory this process and its children can use, or 0 if that is
+// unknown. It reads /proc/meminfo, which system containers virtualize, rather than sysinfo(2),
+// which reports the host's memory.
 func Memory() int64 { return memory(os.DirFS("/proc"), MemoryLimit()) }
 
 func memory(proc fs.FS, limit int64) int64 {
-	b, _ := fs.ReadFile(proc, "meminfo") // without it, only the limit is known
+	b, _ := fs.ReadFile(proc, "meminfo") // if this fails, only the cgroup limit is used
 	var kib int64
 	if _, err := fmt.Sscanf(string(b), "MemTotal: %d kB", &kib); err != nil || limit > 0 && limit < kib<<10 {
 		return limit
@@ -31,13 +33,15 @@ func memory(proc fs.FS, limit int64) int64 {
 	return kib << 10
 }
 
-// noMemoryLimit is below the value with which cgroup v1 says that there is no limit.
+// noMemoryLimit is the threshold from which a limit counts as unlimited. Cgroup v1 reports "no
+// limit" as a number above this threshold.
 const noMemoryLimit = 1 << 60
 
-// memoryLimit reads the root of the cgroup file system, which in a container is its own cgroup.
+// memoryLimit reads the memory limit at the root of the cgroup file system. In a container, that
+// root is the container's own cgroup.
 func memoryLimit(cgroup fs.FS) int64 {
 	for _, name := range []string{"memory.max", "memory/memory.limit_in_bytes"} {
-		b, _ := fs.ReadFile(cgroup, name) // each version of cgroups has one of the files
+		b, _ := fs.ReadFile(cgroup, name) // only one of the files exists, depending on the cgroup version
 		if n, err := strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64); err == nil && n < noMemoryLimit {
 			return n
 		}

@@ -11,11 +11,12 @@ import (
 // OOMKills returns how many processes of this process's cgroup the kernel has killed for lack of
 // memory, or 0 if that is unknown.
 func OOMKills() uint64 {
-	membership, _ := os.ReadFile("/proc/self/cgroup") // without it, only the root is read
+	membership, _ := os.ReadFile("/proc/self/cgroup") // if this fails, only the root cgroup is read
 	return oomKills(os.DirFS("/sys/fs/cgroup"), string(membership))
 }
 
-// oomKills falls back to the root of the file system, which in a container is its own cgroup.
+// oomKills reads the OOM kill count of the process's cgroup. It falls back to the root of the
+// cgroup file system, which in a container is the container's own cgroup.
 func oomKills(cgroup fs.FS, membership string) (n uint64) {
 	var files []string
 	for line := range strings.Lines(membership) {
@@ -26,7 +27,7 @@ func oomKills(cgroup fs.FS, membership string) (n uint64) {
 		}
 	}
 	for _, name := range append(files, "memory.events", "memory/memory.oom_control") {
-		b, _ := fs.ReadFile(cgroup, name) // each version of cgroups has one of the files
+		b, _ := fs.ReadFile(cgroup, name) // only one of the files exists, depending on the cgroup version
 		for line := range strings.Lines(string(b)) {
 			if _, err := fmt.Sscanf(line, "oom_kill %d", &n); err == nil {
 				return n

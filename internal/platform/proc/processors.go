@@ -19,10 +19,11 @@ import (
 
 const (
 	sampleInterval = 200 * time.Millisecond
-	// busyLoad is the fraction of one CPU at which the process immediately gets all CPUs.
+	// busyLoad is the CPU usage, as a fraction of one CPU, at which GOMAXPROCS is immediately
+	// raised to all CPUs.
 	busyLoad = 0.5
-	// idleLoad is the fraction below which it is limited to one CPU, after idleSamples consecutive
-	// samples.
+	// idleLoad is the CPU usage below which GOMAXPROCS is lowered to 1, after idleSamples
+	// consecutive samples.
 	idleLoad    = 0.25
 	idleSamples = 25
 )

@@ -30,8 +30,8 @@ func TestIdleProcessUsesOneProcessor(t *testing.T) {
 	}
 }
 
-// A burst gets all processors immediately, and the limit returns to one only after a sustained idle
-// period. An intermediate load changes nothing.
+// A burst of load raises GOMAXPROCS immediately. GOMAXPROCS returns to 1 only after a sustained
+// idle period. An intermediate load changes nothing.
 func TestLoadHysteresis(t *testing.T) {
 	var l load
 	at := func(used float64, samples int, one bool) {
@@ -50,7 +50,7 @@ func TestLoadHysteresis(t *testing.T) {
 	at(busyLoad, 1, false)
 	at((idleLoad+busyLoad)/2, 100, false)
 	at(0.01, idleSamples-1, false)
-	at(idleLoad, 1, false) // resets the count
+	at(idleLoad, 1, false) // resets the count of consecutive idle samples
 	at(0.01, idleSamples, true)
 	at(1.9, 1, false)
 }

@@ -12,15 +12,16 @@ import (
 // runQueueMaxAge is how long a reading of the run queues is reused.
 const runQueueMaxAge = 200 * time.Microsecond
 
-// machine holds /proc/loadavg open, and counts the online CPUs. The kernel reports runnable threads
-// only for the whole machine, so the process's CPU affinity does not apply.
+// machine returns an open descriptor for /proc/loadavg and the number of online CPUs. The count
+// ignores the process's CPU affinity, because the kernel reports runnable threads only for the
+// whole machine.
 var machine = sync.OnceValues(func() (loadavg, cpus int) {
 	stat, _ := os.ReadFile("/proc/stat")
 	loadavg, err := syscall.Open("/proc/loadavg", syscall.O_RDONLY|syscall.O_CLOEXEC, 0)
 	if err != nil {
 		return -1, 0
 	}
-	return loadavg, bytes.Count(stat, []byte("\ncpu")) // the first line is the sum of all CPUs
+	return loadavg, bytes.Count(stat, []byte("\ncpu")) // counts the per-CPU lines; the first line, which is the total, has no preceding newline
 })
 
 // RunQueue detects whether threads are waiting for a CPU. The zero value is ready to use. It is not

@@ -19,10 +19,12 @@ const (
 // does nothing if the slack is already that large.
 //
 // While a goroutine runs, the runtime's sysmon thread checks every 20 µs whether a system call is
-// holding a processor. That takes a sixth of the CPU time of an agent with few commits, and timer
-// slack saves most of it. The long system calls, which are log syncs, release their processor
-// explicitly (see package vfs). sysmon starts before any program code runs, and a thread can change
-// only its own slack, so the slack must be set before the program starts.
+// holding a processor. These checks take a sixth of the CPU time of an agent with few commits, and
+// a larger timer slack saves most of that. The agent does not rely on them: its only long system
+// calls are log syncs, which release their processor explicitly (see package vfs).
+//
+// The slack must be set before the program starts, because sysmon starts before any program code
+// runs, and a thread can change only its own slack.
 func Relax(program string) error {
 	slack, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
 	if err != nil {
