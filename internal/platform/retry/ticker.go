@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// Every yields once per period until ctx ends. The first tick comes at the next period boundary.
-// Ticks that are missed because of slow work are dropped. All periods are aligned, which coalesces
-// the wakeups of an idle process.
+// Every yields once per period until ctx ends. Ticks come at period boundaries, which are multiples
+// of the period, so all timers of an idle process wake it at the same time. Ticks that are missed
+// because of slow work are dropped.
 func Every(ctx context.Context, period time.Duration) iter.Seq[time.Time] {
 	return func(yield func(time.Time) bool) {
 		t := NewTicker(period)
@@ -27,7 +27,8 @@ func Every(ctx context.Context, period time.Duration) iter.Seq[time.Time] {
 	}
 }
 
-// Ticker is for select loops that also wait for other events. Call Again after each receive from C.
+// Ticker ticks at period boundaries like Every, for select loops that also wait for other events.
+// Call Again after each receive from C.
 //
 // A time.Ticker would keep its initial offset, so several tickers with the same period would each
 // wake the process at a slightly different time.
@@ -43,8 +44,8 @@ func NewTicker(period time.Duration) Ticker { return Ticker{time.NewTimer(UntilT
 // Again schedules a tick at the next period boundary.
 func (t Ticker) Again() { t.Reset(UntilTick(t.period)) }
 
-// A tick may come up to 1/early of a period before the boundary, because the monotonic clock and
-// the wall clock drift apart.
+// early sets a tolerance: a tick may come up to 1/16 of a period before its boundary, because the
+// monotonic clock and the wall clock drift apart.
 const early = 16
 
 // UntilTick returns the time until the next period boundary. Boundaries are at multiples of the period,

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestEvery(t *testing.T) {
+func TestEveryTicksOncePerPeriodUntilCanceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
