@@ -1,18 +1,20 @@
-// Package rowdata has the types that mark fields of admin API responses which can contain the contents
-// of tables. The admin API redacts every field of these types for the role look.
+// Package rowdata provides marker types for fields of admin API responses that can contain table
+// data. The admin API redacts every field of these types for callers with the read-only role
+// "look".
 package rowdata
 
 // Value is a key, a column value or a statement with its literals. Redaction removes it.
 type Value string
 
-// Message is diagnostic text that can quote a Value, as the errors of mysqld do. Redaction replaces it
-// with Redacted, so that its presence still reports a failure.
+// Message is diagnostic text that can quote table data, as the errors of mysqld do. Redaction
+// replaces the text with Redacted instead of removing it, so that the caller still sees that
+// something failed.
 type Message string
 
-// Redacted replaces a Message that is not empty.
+// Redacted is the text that redaction puts in place of a nonempty Message.
 const Redacted = "details require the role operate"
 
-// Messages marks each of a list of texts as a Message.
+// Messages converts a list of strings to a list of Message values.
 func Messages(texts []string) (list []Message) {
 	for _, text := range texts {
 		list = append(list, Message(text))
