@@ -4,8 +4,8 @@ package socket
 
 import "syscall"
 
-// The race detector treats socket I/O as synchronization only if both ends use the regular calls of
-// the same package. Package net uses package syscall.
+// Builds with the race detector use the regular calls of package syscall, as package net does. The
+// detector treats socket I/O as synchronization only if both ends use the same package's calls.
 
 func read(fd uintptr, b []byte) (int, error) { return syscall.Read(int(fd), b) }
 

@@ -84,9 +84,9 @@ func (l *Loop) Close() error {
 	return l.file.Close()
 }
 
-// startWorker starts a new worker goroutine, which replaces the current one. It needs no system
-// call, so its cost does not grow with the number of connections, as that of registering another
-// epoll descriptor would. The caller holds mu.
+// startWorker starts a new worker goroutine, which replaces the current worker. It makes no system
+// call, so its cost is constant. Registering a new epoll descriptor would instead take time in
+// proportion to the number of connections. The caller holds mu.
 func (l *Loop) startWorker() {
 	l.worker++
 	go l.work(l.worker)
@@ -125,7 +125,7 @@ func (l *Loop) work(worker uint64) {
 			l.armed = true
 			l.watchdog.Reset(loopStall)
 		}
-		w := l.conns[e.Fd] // nil if it is closed
+		w := l.conns[e.Fd] // nil if the connection is closed
 		l.mu.Unlock()
 		if w != nil {
 			w.handleEvent(e.Events, worker)
@@ -168,7 +168,7 @@ func (l *Loop) check() {
 	l.watchdog.Reset(loopStall)
 }
 
-// leave starts a new worker if the given one is still current.
+// leave starts a new worker goroutine if the given generation is still the current worker.
 func (l *Loop) leave(worker uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -20,8 +20,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxShort is the largest transfer that bypasses the scheduler, which cannot preempt the goroutine
-// during the call.
+// maxShort is the size in bytes of the largest read or write that bypasses Go's scheduler. The size
+// is limited because the goroutine cannot be preempted during such a call.
 const maxShort = 64 << 10
 
 // Stream is the interface common to TCP and Unix socket connections.
@@ -95,8 +95,8 @@ type transfer struct {
 	b   []byte     // the remainder of the caller's buffer
 	n   int
 	err error
-	try func(fd uintptr) bool // read or write; false means "wait until ready"
-	// poll calls try, and calls it again whenever the socket becomes ready.
+	try func(fd uintptr) bool // attempts the read or write; false means "wait until ready"
+	// poll calls the function try, and calls it again whenever the socket becomes ready.
 	poll func(try func(fd uintptr) bool) error
 }
 

@@ -14,19 +14,19 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/notify"
 )
 
-// Watched is a socket that a Loop watches. It underlies the Conn that the caller uses, whose
-// SyscallConn returns it.
+// Watched is a socket that a Loop watches. Callers use it through a Conn, whose SyscallConn method
+// returns the Watched.
 type Watched struct {
 	loop          *Loop
 	fd            int32
-	refs          atomic.Int32 // references to fd: the owner and each call in progress; the last one closes it
+	refs          atomic.Int32 // counts the references to fd: the owner and each call in progress; releasing the last closes fd
 	local, remote net.Addr
 	closed        atomic.Bool
 	paired        atomic.Pointer[Watched]
 	in, out       direction
 
 	mu       sync.Mutex
-	onRead   func(all bool) bool // set during Lend
+	onRead   func(all bool) bool // the read callback; set only while Lend runs
 	busy     bool                // onRead is running
 	again    bool                // an event arrived while onRead was running
 	wakeLend notify.Wakeup       // wakes the goroutine in Lend
@@ -86,8 +86,8 @@ func (l *Loop) add(w *Watched) error {
 	return nil
 }
 
-// Pair declares that data read from either connection is written to the other. If such a write
-// blocks, another goroutine takes over the loop.
+// Pair declares that data read from either connection is written to the other connection. If such a
+// write blocks, another goroutine takes over the event loop.
 func Pair(a, b net.Conn) {
 	x, y := watched(a), watched(b)
 	if x != nil && y != nil {
@@ -96,8 +96,8 @@ func Pair(a, b net.Conn) {
 	}
 }
 
-// Leave must be called before blocking by code that has read from c, whether directly or in a
-// callback of the loop.
+// Leave hands the event loop to another goroutine, so that the caller can block. Code that has read
+// from c, directly or in a loop callback, must call Leave before it blocks.
 func Leave(c net.Conn) {
 	if w := watched(c); w != nil {
 		w.Leave()
@@ -109,17 +109,21 @@ func watched(c net.Conn) *Watched {
 	return w
 }
 
-// Leave hands the loop to a new worker if the current one is running this connection's callback.
+// Leave hands the event loop to a new worker goroutine, if the current worker is running this
+// connection's callback.
 func (w *Watched) Leave() {
 	if worker := w.worker.Swap(0); worker != 0 {
 		w.loop.leave(worker)
 	}
 }
 
-// Lend makes the loop call onRead whenever data may have arrived. It returns nil when onRead
-// returns false, and an error when the read deadline passes or the connection is closed. onRead
-// must drain the socket. If all is false, a short read means that nothing is left, not even the end
-// of the stream.
+// Lend lets the event loop read the connection: the loop calls onRead whenever data may have
+// arrived. Lend returns nil when onRead returns false, and an error when the read deadline passes
+// or the connection is closed.
+//
+// onRead must drain the socket. If its argument is true, onRead must read until a read would block.
+// If the argument is false, onRead may stop after a short read, because neither data nor an EOF
+// remains.
 func (w *Watched) Lend(onRead func(all bool) bool) error {
 	w.mu.Lock()
 	w.onRead, w.busy, w.again = onRead, true, false
@@ -200,7 +204,7 @@ func (w *Watched) endErr(d *direction) error {
 	return nil
 }
 
-// Try calls try once.
+// Try calls the given function once with the socket's file descriptor, without waiting.
 func (w *Watched) Try(try func(fd uintptr) bool) (done bool, err error) {
 	if !w.ref() {
 		return false, net.ErrClosed
@@ -234,10 +238,12 @@ func (w *Watched) Control(f func(fd uintptr)) error {
 	return err
 }
 
-// Read calls try whenever the socket may be readable, until it returns true.
+// Read calls the function try whenever the socket may be readable, until that function returns
+// true.
 func (w *Watched) Read(try func(fd uintptr) bool) error { return w.poll(&w.in, try) }
 
-// Write calls try whenever the socket may be writable, until it returns true.
+// Write calls the function try whenever the socket may be writable, until that function returns
+// true.
 func (w *Watched) Write(try func(fd uintptr) bool) error { return w.poll(&w.out, try) }
 
 func (w *Watched) poll(d *direction, try func(fd uintptr) bool) error {
@@ -265,8 +271,8 @@ func (w *Watched) poll(d *direction, try func(fd uintptr) bool) error {
 	}
 }
 
-// awaitWritable hands off the loop and subscribes to EPOLLOUT. That event is normally disabled,
-// because it would wake the loop each time a server reads a command.
+// awaitWritable hands the event loop to another goroutine, and subscribes to EPOLLOUT. That event
+// is normally disabled, because it would wake the loop each time a server reads a command.
 func (w *Watched) awaitWritable() {
 	w.Leave()
 	if m := w.paired.Load(); m != nil {

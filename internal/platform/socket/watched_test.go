@@ -14,7 +14,7 @@ import (
 // testTimeout limits every wait. It is long enough for a busy machine.
 const testTimeout = 30 * time.Second
 
-// watchedPair is pair with a loop that watches both ends.
+// watchedPair returns the two ends of a connection, both watched by an event loop.
 func watchedPair(t *testing.T, network, addr string) (a, b net.Conn) {
 	t.Helper()
 	l, err := NewLoop()
@@ -31,8 +31,8 @@ func watchedPair(t *testing.T, network, addr string) (a, b net.Conn) {
 	return a, b
 }
 
-// lend calls Lend on c and sends the received data to got, with "" for EOF, until take returns
-// false. The result of Lend is sent to over.
+// lend calls Lend on c until the callback take returns false. It sends the received data to the
+// channel got, with "" for EOF, and the result of Lend to the channel over.
 func lend(c net.Conn, take func(b []byte) bool) (got chan string, over chan error) {
 	got, over = make(chan string, 1000), make(chan error, 1)
 	w := watched(c)
@@ -99,7 +99,7 @@ func TestLendReportsEOF(t *testing.T) {
 
 // Lend ends when the callback returns false, at the deadline, or on Close. In the first two cases
 // the connection remains usable.
-func TestLendEnds(t *testing.T) {
+func TestLendReturnsOnCallbackDeadlineOrClose(t *testing.T) {
 	a, b := watchedPair(t, "tcp", "127.0.0.1:0")
 	got, over := lend(b, func(b []byte) bool { return string(b) != "enough" })
 	send(t, a, "enough")
@@ -121,8 +121,8 @@ func TestLendEnds(t *testing.T) {
 	expect(t, over, net.ErrClosed)
 }
 
-// Other connections are served while one callback blocks: after calling Leave, in a write, or
-// without notice.
+// Other connections are still served while one callback blocks, whether it blocks after calling
+// Leave, inside a write, or without calling Leave.
 func TestBlockedCallbackDoesNotStallLoop(t *testing.T) {
 	l, err := NewLoop()
 	if err != nil {
@@ -141,7 +141,7 @@ func TestBlockedCallbackDoesNotStallLoop(t *testing.T) {
 		"leaves":   func(from, _ net.Conn, until chan struct{}) { Leave(from); <-until },
 		"is found": func(_, _ net.Conn, until chan struct{}) { <-until },
 		"writes": func(_, to net.Conn, _ chan struct{}) {
-			_, _ = to.Write(make([]byte, 64<<20)) // until to is closed
+			_, _ = to.Write(make([]byte, 64<<20)) // blocks until the destination connection is closed
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -155,7 +155,7 @@ func TestBlockedCallbackDoesNotStallLoop(t *testing.T) {
 				return false
 			})
 			send(t, peer, "before")
-			expect(t, got, "before") // the loop has taken over
+			expect(t, got, "before") // the event loop is now reading the connection
 			send(t, asker, "wait")
 			expect(t, waits, true)
 			for range 3 {
