@@ -19,8 +19,8 @@ const notifySocket = "NOTIFY_SOCKET"
 // notifications.
 type Socket string
 
-// Find returns the socket and removes it from the environment. Otherwise mysqld would send
-// its own notifications to it.
+// Find returns systemd's notification socket and removes its variable from the environment.
+// Otherwise mysqld would inherit the variable and send its own notifications.
 func Find() Socket {
 	s := Socket(os.Getenv(notifySocket))
 	_ = os.Unsetenv(notifySocket) // it fails for malformed names only
@@ -43,15 +43,16 @@ func (s Socket) Notify(log *slog.Logger, state string) {
 }
 
 const (
-	// Every startPoll, systemd is asked to wait for another startExtension if a starting node has read
-	// startProgress more bytes.
+	// A starting node checks its progress every startPoll. If it has read at least startProgress
+	// more bytes, it asks systemd to extend the start timeout by startExtension.
 	startPoll      = 5 * time.Second
 	startProgress  = 1 << 20
 	startExtension = 90 * time.Second
 )
 
-// ExtendStart keeps systemd waiting while the node reads its log, until ctx ends. A start that hangs
-// still times out. read returns the bytes that the process has read.
+// ExtendStart extends systemd's start timeout while the node reads its log, until ctx ends. A start
+// that hangs still times out. The function read returns the number of bytes that the process has
+// read so far.
 func ExtendStart(ctx context.Context, read func() uint64, notify func(state string)) {
 	for before := read(); retry.Sleep(ctx, startPoll) == nil; {
 		if now := read(); now >= before+startProgress {

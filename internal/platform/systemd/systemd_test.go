@@ -36,7 +36,8 @@ func TestNotifySocketIsHiddenFromChildren(t *testing.T) {
 	}
 }
 
-// The log is read for ten minutes, and then the start hangs.
+// The node reads its log for ten minutes, and then its start hangs. The timeout must be extended
+// only during the reading.
 func TestStartIsExtendedOnlyWhileTheNodeReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const reading = 10 * time.Minute
