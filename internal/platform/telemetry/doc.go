@@ -1,6 +1,6 @@
 // Package telemetry sets up a node's log, the ring buffer of its latest events, and its metrics.
 //
-// It is not the status (see api): no decision depends on what is logged or counted here.
+// Unlike the node's status (see package api), logs and metrics never affect a decision.
 //
 // Invariants:
 //

@@ -9,8 +9,8 @@ import (
 
 // Limits of the ring buffer.
 const (
-	DefaultEvents = 1000 // events kept; the oldest is dropped
-	maxEventAttrs = 32   // attributes of an event; further ones are dropped
+	DefaultEvents = 1000 // number of events kept; the oldest is dropped
+	maxEventAttrs = 32   // maximum attributes per event; further attributes are dropped
 	maxEventText  = 1024 // bytes per attribute value; the rest is truncated
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// Limits of a File. With its rotated files, it uses at most five times fileSize.
+// Limits of a File. Together with its rotated files, a File uses at most five times fileSize.
 const (
 	fileSize = 16 << 20
 	oldFiles = 4

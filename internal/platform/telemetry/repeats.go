@@ -8,21 +8,22 @@ import (
 	"time"
 )
 
-// Rate limits for repeated records. Records count as equal if they differ only in numbers, such as
-// ports and instances, other than node IDs.
+// Rate limits for repeated log records. Records count as equal if they differ only in numbers, such
+// as ports and log positions. Records with different node IDs are not equal.
 const (
 	repeatWindow = 10 * time.Minute
-	repeatInfo   = 100  // equal records per window
-	repeatWarn   = 20   // the same, for warnings and errors
+	repeatInfo   = 100  // maximum number of equal Info records per window
+	repeatWarn   = 20   // maximum number of equal warnings or errors per window
 	repeatKeys   = 1000 // distinct records tracked; beyond that, all counts are reset
 )
 
-// repeats is a handler that rate-limits repeated records. The last record written in a window
-// states when the suppression ends, and the next one states how many were suppressed.
+// repeats is a log handler that rate-limits repeated records. The last record written in a time
+// window states when the suppression ends. The next record that is written states how many records
+// were suppressed.
 type repeats struct {
 	out   slog.Handler
 	seen  *seenRecords
-	attrs string // of the handler
+	attrs string // the handler's own attributes, as text
 }
 
 type seenRecords struct {
@@ -72,8 +73,9 @@ func (h *repeats) Handle(ctx context.Context, r slog.Record) error {
 	return h.out.Handle(ctx, r)
 }
 
-// take counts a record. It returns the number suppressed in the previous window (only for the first
-// record of a window), the count in the current window, and the end of that window.
+// take counts one occurrence of a record. It returns the number of records suppressed in the
+// previous window, the count in the current window, and the end of the current window. The first
+// result is nonzero only for the first record of a window.
 func (s *seenRecords) take(key string, now time.Time, limit int) (left, count int, until time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -91,7 +93,8 @@ func (s *seenRecords) take(key string, now time.Time, limit int) (left, count in
 	return left, r.count, r.since.Add(repeatWindow)
 }
 
-// writeAttr writes an attribute without its digits, unless it identifies a node.
+// writeAttr writes an attribute as part of the key that identifies repeated records. It omits
+// digits, unless the attribute identifies a node.
 func writeAttr(b *strings.Builder, a slog.Attr) {
 	b.WriteByte(' ')
 	b.WriteString(a.Key)

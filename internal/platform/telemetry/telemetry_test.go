@@ -14,7 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestTextAndJSON(t *testing.T) {
+func TestLoggerWritesTextAndJSONFormats(t *testing.T) {
 	for format, want := range map[string]string{
 		"text": `level=INFO msg="lease lost" node=2 wait=900ms` + "\n",
 		"json": `"level":"INFO","msg":"lease lost","node":2,"wait":"900ms"}` + "\n",
@@ -70,7 +70,7 @@ func TestInfoEventsAreKeptAtAnyLogLevel(t *testing.T) {
 	}
 }
 
-func TestRingDropsTheOldest(t *testing.T) {
+func TestEventBufferDropsOldestEvent(t *testing.T) {
 	es := NewEvents(3)
 	for i := range 10 {
 		es.add(Event{Message: strings.Repeat("x", i)})
@@ -87,7 +87,7 @@ func TestRingDropsTheOldest(t *testing.T) {
 	}
 }
 
-func TestRingWakesReaders(t *testing.T) {
+func TestNewEventWakesReaders(t *testing.T) {
 	es := NewEvents(0)
 	_, changed := es.After(0)
 	var wg sync.WaitGroup
@@ -106,7 +106,7 @@ func TestEventTextIsTruncated(t *testing.T) {
 	}
 }
 
-func TestKeysAreComplete(t *testing.T) {
+func TestKeysListsEveryLogKeyOnce(t *testing.T) {
 	src, err := os.ReadFile("keys.go")
 	if err != nil {
 		t.Fatal(err)
@@ -129,7 +129,7 @@ func TestKeysAreComplete(t *testing.T) {
 	}
 }
 
-func TestMetrics(t *testing.T) {
+func TestMetricsIncludeBuildRuntimeAndProcessInfo(t *testing.T) {
 	rec := httptest.NewRecorder()
 	MetricsHandler(NewRegistry("v1.2.3")).ServeHTTP(rec, httptest.NewRequest("GET", "/metrics", nil))
 	for _, want := range []string{`phxsql_build_info{go_version="go`, `version="v1.2.3"} 1`, "go_goroutines ", "process_open_fds "} {
