@@ -13,7 +13,7 @@ import (
 	"unicode/utf16"
 )
 
-// maxSize limits a file in bytes.
+// maxSize is the maximum file size in bytes.
 const maxSize = 1 << 20
 
 // Read returns the decoded content of a file, which may be a pipe.
@@ -33,8 +33,8 @@ func Read(path string) (string, error) {
 	return Decode(data), nil
 }
 
-// Decode converts UTF-16 with a byte order mark to UTF-8, removes the mark, and ends lines with a line
-// feed. It leaves other bytes as they are.
+// Decode converts UTF-16 with a byte order mark to UTF-8, removes the byte order mark, and converts
+// line endings to line feeds. It leaves other bytes unchanged.
 func Decode(data []byte) string {
 	text := string(data)
 	for mark, order := range map[string]binary.ByteOrder{"\xff\xfe": binary.LittleEndian, "\xfe\xff": binary.BigEndian} {
