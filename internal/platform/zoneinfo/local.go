@@ -21,7 +21,7 @@ func Local() (name string, ok bool) {
 	return name, ok
 }
 
-// universal lists the aliases of UTC. Machines differ in which one they use.
+// universal lists the aliases of UTC. Different machines use different aliases.
 var universal = []string{"UTC", "UCT", "Universal", "Zulu", "GMT", "GMT0", "GMT+0", "GMT-0", "Greenwich"}
 
 func local(tz, etc, zones string) (string, bool) {
@@ -52,8 +52,8 @@ func local(tz, etc, zones string) (string, bool) {
 	return search(zones, data)
 }
 
-// OnMachine reports whether the zone is available to programs on this machine, such as mysqld. If
-// it is not, they silently use UTC.
+// OnMachine reports whether the time zone is available to programs on this machine, such as mysqld.
+// Programs silently use UTC in place of an unavailable zone.
 func OnMachine(name string) bool {
 	if name == "UTC" || name == "" {
 		return true
@@ -62,8 +62,8 @@ func OnMachine(name string) bool {
 	return err == nil || !Known(name) // a POSIX TZ rule needs no file
 }
 
-// InTables reports whether MySQL's time zone tables will contain this name. They are
-// case-insensitive.
+// InTables reports whether MySQL's time zone tables will contain this name. Names in those tables
+// are case-insensitive.
 func InTables(name string) bool {
 	if Known(name) {
 		return true

@@ -1,6 +1,6 @@
 // Package zoneinfo reads a machine's time zones in the form of MySQL's time zone tables, and
 // determines the machine's own zone. If the machine has no zone files (the package tzdata on most
-// systems), those built into this program are used.
+// systems), the zones built into this program are used.
 package zoneinfo
 
 import (
@@ -31,7 +31,8 @@ type Zone struct {
 	// Types are the local time types that the zone has used since 1970. The first applies before
 	// the first transition.
 	Types []Type
-	// Transitions are in order, from the last one before 1970 to the year horizon.
+	// Transitions are in chronological order, from the last transition before 1970 up to the year
+	// 2100 (see horizon).
 	Transitions []Transition
 }
 
@@ -132,7 +133,7 @@ func readDir(dir string) (Database, error) {
 	return b.db, nil
 }
 
-// readZone returns nil if the file is not a zone file.
+// readZone loads the zone file at path. It returns nil if the file is not a zone file.
 func readZone(name, path string) (*time.Location, error) {
 	fi, err := os.Stat(path) // names are often links
 	if err != nil || !fi.Mode().IsRegular() || fi.Size() > maxFile {
@@ -170,7 +171,7 @@ func version(dir string) string {
 // builder collects zones, and merges identical ones that have different names.
 type builder struct {
 	db  Database
-	own map[string]int // zone content -> index
+	own map[string]int // maps a zone's content to its index in db.Zones
 }
 
 func newBuilder() *builder { return &builder{own: map[string]int{}} }
@@ -208,8 +209,8 @@ func convert(loc *time.Location) Zone {
 		if end.IsZero() || end.Year() >= horizon || len(z.Transitions) == maxTransitions {
 			return z
 		}
-		// ZoneBounds also ends a period at the turn of some years, and on the last day of a leap
-		// year it can return a period that has already ended.
+		// ZoneBounds also ends a period at the end of some years. On the last day of a leap year,
+		// it can return a period that has already ended, so advance by one day.
 		if !end.After(t) {
 			end = t.Add(24 * time.Hour)
 		}

@@ -24,7 +24,8 @@ func find(t *testing.T, db Database, name string) Zone {
 	return Zone{}
 }
 
-// offset returns the offset that MySQL would use: that of the last transition up to the given time.
+// offset returns the UTC offset that MySQL would use at the given time, which is the offset of the
+// last transition up to that time.
 func (z Zone) offset(at time.Time) int {
 	typ := 0
 	for _, tr := range z.Transitions {
@@ -66,7 +67,7 @@ func TestZoneOffsets(t *testing.T) {
 		}{
 			{"Europe/Zurich", "2026-07-01T12:00:00Z", 7200},
 			{"Europe/Zurich", "2026-12-31T12:00:00Z", 3600},
-			{"Europe/Zurich", "2077-07-01T12:00:00Z", 7200}, // beyond the end of 32 bits
+			{"Europe/Zurich", "2077-07-01T12:00:00Z", 7200}, // beyond the range of 32-bit timestamps
 			{"America/New_York", "1970-01-01T00:00:01Z", -5 * 3600},
 			{"Australia/Sydney", "1972-01-15T00:00:00Z", 11 * 3600},
 			{"Asia/Kolkata", "2000-01-01T00:00:00Z", 19800},
@@ -94,7 +95,7 @@ func TestTransitionsAreComplete(t *testing.T) {
 		}
 		end := time.Date(horizon, 1, 1, 0, 0, 0, 0, time.UTC)
 		if last := len(z.Transitions) - 1; last+1 == maxTransitions {
-			end = time.Unix(z.Transitions[last].At, 0) // Gaza, with four changes in some years
+			end = time.Unix(z.Transitions[last].At, 0) // the zone has reached maxTransitions, as Gaza does with four changes in some years
 		}
 		for at := time.Unix(1, 0); at.Before(end); at = at.Add(41*24*time.Hour + 5*time.Hour) {
 			if _, want := at.In(loc).Zone(); z.offset(at) != want {
@@ -120,7 +121,7 @@ func TestBuiltInNamesMatchGoVersion(t *testing.T) {
 	}
 }
 
-func TestLocal(t *testing.T) {
+func TestLocalZoneIsDetectedFromTZOrLocaltime(t *testing.T) {
 	etc, zones := t.TempDir(), filepath.Join(t.TempDir(), "zoneinfo")
 	write := func(path, text string) {
 		t.Helper()
