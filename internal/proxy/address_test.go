@@ -59,7 +59,8 @@ func TestServerIsDialedWithClientAddress(t *testing.T) {
 	}
 }
 
-// The hop header of a forwarded client arrives after the greeting has been sent.
+// The server sees the address of a forwarded client even if the hop header arrives after the
+// greeting has been sent.
 func TestHopHeaderAfterGreetingSetsClientAddress(t *testing.T) {
 	s := realMysqld(t)
 	seen := &dialRecorder{}
@@ -86,9 +87,9 @@ func TestHopHeaderAfterGreetingSetsClientAddress(t *testing.T) {
 	}
 }
 
-// The client address from a load balancer's header is used, and a connection from its network
-// without a header is refused.
-func TestTrustedProxy(t *testing.T) {
+// The proxy uses the client address from a trusted load balancer's header, and refuses a connection
+// from the load balancer's network that has no header.
+func TestTrustedLoadBalancerMustSendClientAddress(t *testing.T) {
 	s := realMysqld(t)
 	seen := &dialRecorder{}
 	master, _ := masterNode(t, func(o *Options) {

@@ -75,7 +75,7 @@ func BenchmarkBulk(b *testing.B) {
 	}
 }
 
-// BenchmarkFollow measures only the cost of parsing, per response.
+// BenchmarkFollow measures the cost of parsing one response, without any I/O.
 func BenchmarkFollow(b *testing.B) {
 	for _, c := range []struct {
 		name   string

@@ -12,8 +12,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// TestDeadlockInACascadeIsReported makes a session wait for the second child of a parent, and then has
-// a larger transaction close the cycle.
+// TestDeadlockInACascadeIsReported checks that a deadlock in a foreign key cascade reaches the
+// client as an error. One session waits for the second child row of a parent row, and a larger
+// transaction then closes the lock cycle.
 func TestDeadlockInACascadeIsReported(t *testing.T) {
 	n, s := masterNode(t, func(opt *Options) { realMysqld(t).withTracking(t, opt) })
 	s.exec(t, "CREATE TABLE t.parent (k INT PRIMARY KEY)")

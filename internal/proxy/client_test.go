@@ -14,15 +14,15 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// testClient speaks the protocol without TLS, with the full RSA exchange of
-// caching_sha2_password, also in COM_CHANGE_USER.
+// testClient is a minimal MySQL client without TLS. It supports the full RSA exchange of
+// caching_sha2_password, both at login and in COM_CHANGE_USER.
 type testClient struct {
 	tb    testing.TB
 	conn  net.Conn
 	nonce []byte
 	// noFullAuth is set for a client that does not send its password without TLS.
 	noFullAuth bool
-	caps       uint32 // in addition to testCaps
+	caps       uint32 // capability flags that the client sets in addition to testCaps
 }
 
 const testCaps = wire.CapProtocol41 | wire.CapPluginAuth | wire.CapConnectWithDB | 1<<15
@@ -122,12 +122,12 @@ func encryptPassword(tb testing.TB, k *rsa.PublicKey, password string, nonce []b
 	return blob
 }
 
-// query returns the payload of the first row of a result with one column.
+// query runs q, which must return one column, and returns the payload of the first row.
 func (c *testClient) query(q string) string {
 	c.tb.Helper()
 	write(c.tb, c.conn, command(wire.ComQuery, q))
 	var row string
-	for i := range 5 { // count, column, EOF, row, EOF
+	for i := range 5 { // the packets are: column count, column definition, EOF, row, EOF
 		_, p := readPacket(c.tb, c.conn)
 		if p[0] == wire.MarkERR {
 			c.tb.Fatalf("query: %q", p)

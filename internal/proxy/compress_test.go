@@ -9,8 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 )
 
-// With each algorithm, the mysql client receives large results and sends statements above 16 MiB,
-// and the server sees an uncompressed connection.
+// With each compression algorithm, the mysql client can receive large results and send statements
+// above 16 MiB, while the server sees an uncompressed connection.
 func TestProxyTerminatesCompression(t *testing.T) {
 	n := startNodes(t)
 	script := "SHOW STATUS LIKE 'Compression';\n" +

@@ -71,7 +71,7 @@ func (s *session) connect() ([]byte, bool) {
 	}
 }
 
-// refuse ends a session that has no server.
+// refuse ends a session that could not be connected to a server, and reports err to the client.
 func (s *session) refuse(err error, waited bool, hold time.Duration) {
 	d := time.Duration(0)
 	if waited {
@@ -124,8 +124,8 @@ var (
 	errGateClosed  = errors.New("this node has no valid lease")
 )
 
-// tryConnect makes one attempt to connect using w. It is interrupted when the route changes or the
-// session ends.
+// tryConnect makes one attempt to connect to the target of route w. The attempt is interrupted when
+// the route changes or the session ends.
 func (s *session) tryConnect(w resolvedRoute, limit time.Time) ([]byte, error) {
 	ctx, cancel := context.WithDeadline(context.Background(), limit)
 	defer cancel()

@@ -18,14 +18,15 @@ type ConnectionEvent struct {
 	TLS    bool
 	// User, Schema and Plugin come from the login packet; they are empty if none was received.
 	User, Schema, Plugin string
-	// Server is the address of the member whose server has the session, or empty for this node.
-	// Connection is the session's connection ID there, or 0 if it has none yet.
+	// Server is the address of the member whose mysqld runs the session, or empty if this node's
+	// mysqld runs it. Connection is the session's connection ID on that mysqld, or 0 if no ID is
+	// assigned yet.
 	Server     string
 	Connection uint32
 	// Lasted is how long the client has been connected.
 	Lasted time.Duration
-	// Code and Reason are the error that was sent to a client whose login was refused or whose
-	// session was cut.
+	// Code and Reason describe the error that was sent to the client, if its login was refused or
+	// the proxy ended its session.
 	Code   uint16
 	Reason string
 }
@@ -43,10 +44,10 @@ const (
 // loginState records which login events a session has had. The session's mu guards it.
 type loginState struct{ loggedIn, refused bool }
 
-// reportEvent counts a connection event and passes it to Options.Visits. The caller holds mu.
+// reportEvent counts a connection event and passes it to Options.OnConnection. The caller holds mu.
 func reportEvent(s *session, k ConnectionEventKind, f wire.Error) {
 	if s.hopped() {
-		return // the forwarding member reports it
+		return // the member that forwards the session reports the event
 	}
 	switch k {
 	case LoggedIn:

@@ -15,7 +15,8 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
-// dial connects to the target of r on behalf of the client at from.
+// dial connects to the target of route r on behalf of a client. The parameter from is the client's
+// address.
 func (pt *port) dial(ctx context.Context, r Route, from netip.AddrPort) (net.Conn, error) {
 	d := net.Dialer{Timeout: pt.proxy.opt.DialLimit, KeepAliveConfig: keepAlive}
 	if r.Kind == RouteLocal {
@@ -28,8 +29,8 @@ func (pt *port) dial(ctx context.Context, r Route, from netip.AddrPort) (net.Con
 	return pt.proxy.watch(c), nil
 }
 
-// dialServer connects to the local server, subject to Options.ServerSessions. If from is valid, the
-// server sees it as the client's address.
+// dialServer connects to the local server, within the limit Options.ServerSessions. If the address
+// from is valid, the server sees that address as the client's address.
 func (p *Proxy) dialServer(ctx context.Context, d net.Dialer, from netip.AddrPort) (net.Conn, error) {
 	if n := p.served.Add(1); p.opt.ServerSessions > 0 && n > int64(p.opt.ServerSessions) {
 		p.served.Add(-1)
@@ -49,8 +50,8 @@ func (p *Proxy) dialServer(ctx context.Context, d net.Dialer, from netip.AddrPor
 	return &serverConn{Stream: p.watch(c).(socket.Stream), closed: sync.OnceFunc(func() { p.served.Add(-1) })}, nil
 }
 
-// serverConn is a connection to the local server that is counted until it is
-// closed.
+// serverConn is a connection to the local server. It counts toward Options.ServerSessions until it
+// is closed.
 type serverConn struct {
 	socket.Stream
 	closed func()
@@ -61,8 +62,8 @@ func (c *serverConn) Close() error {
 	return c.Stream.Close()
 }
 
-// greet sends the hop header with the client's address if the target is a member, and waits for the
-// server's first bytes.
+// greet waits for the first bytes from the server. If the target is another member, greet first
+// sends the hop header, which carries the client's address.
 func (w resolvedRoute) greet(conn net.Conn, down *connReader, hop header.Hop, proofFor func(string) []byte) ([]byte, error) {
 	marked := w.hop >= header.Markers
 	if w.route.Kind == RouteRemote {
@@ -91,9 +92,10 @@ func (w resolvedRoute) greet(conn net.Conn, down *connReader, hop header.Hop, pr
 	return first, nil
 }
 
-// markedGreeting reads the greeting for a forwarded client, which follows a marker. Packets before
-// the marker were sent while the member still took the connection for a direct client, and are
-// discarded. Error packets have no marker.
+// markedGreeting reads the server greeting from the member that a client is forwarded to. That
+// member sends a marker before the greeting. Packets before the marker are discarded, because the
+// member sent them while it still treated the connection as a direct client. An error packet has no
+// marker.
 func markedGreeting(down *connReader) ([]byte, error) {
 	var got []byte
 	marker := string(protocol.Marker.Append(nil))

@@ -18,20 +18,20 @@ var errDetached = errors.New("the connection to the server is lost")
 
 // dispatcher sends a session's commands to the server, one at a time.
 //
-// Only the goroutine that has acquired the dispatcher writes commands and uses state. Once a
-// client's command is sent, state is guarded by the session's mu, which the observer of the
-// response also holds.
+// Only the goroutine that has acquired the dispatcher may send commands and use the state field.
+// Once a client's command is sent, the session's mu guards the state field. The observer of the
+// response is called with mu held.
 type dispatcher struct {
 	s *session
 
 	// The session's mu guards the following fields.
-	busy         bool   // the dispatcher is acquired
+	busy         bool   // a goroutine has acquired the dispatcher
 	waiting      bool   // the client has sent a command that is neither forwarded nor answered
 	intercepting bool   // an Interceptor is responding
 	streaming    bool   // the Interceptor's response is an unbounded stream
 	peerOpaque   bool   // a forwarding member of an earlier release has stopped parsing the session
 	last         byte   // the code of the last command; 0 after the login
-	sentAt       uint64 // the newest chosen instance when it was sent
+	sentAt       uint64 // the newest chosen log position when the last command was sent
 
 	server  net.Conn // the session's server when the dispatcher was acquired
 	packet  []byte   // the current command, as the client has sent it
@@ -72,8 +72,8 @@ func (d *dispatcher) release(err error) {
 	d.s.changed.Broadcast()
 }
 
-// submit dispatches a command after the response to the previous one, and after any migration. It
-// reports false if the session has ended instead.
+// submit dispatches a command. It first waits until the previous command has been answered and any
+// migration has finished. It returns false if the session ends before the command is dispatched.
 func (d *dispatcher) submit(packet []byte) bool {
 	for s := d.s; ; {
 		s.mu.Lock()
@@ -100,7 +100,8 @@ func (d *dispatcher) submit(packet []byte) bool {
 	}
 }
 
-// dispatch forwards or answers the current command. After errDetached it has done neither.
+// dispatch forwards the current command to the server, or answers it in the proxy. If dispatch
+// returns errDetached, the command was neither forwarded nor answered.
 func (d *dispatcher) dispatch(draining bool) error {
 	s, c, payload := d.s, &d.command, d.packet[wire.HeaderSize:]
 	if s.hop.Version >= header.Notices || len(payload) == 0 || s.handshake.Phase == protocol.PhaseOpaque {
@@ -155,7 +156,8 @@ func (d *dispatcher) describe(payload []byte) error {
 	return err
 }
 
-// relay dispatches a command of a session whose state is kept by the member that forwards it.
+// relay dispatches a command without tracking session state. It is used when another member
+// forwards the session and tracks the state there.
 func (d *dispatcher) relay(payload []byte) error {
 	if bytes.Equal(payload, []byte{protocol.ComInspect}) {
 		return d.respond(wire.AppendPacket(nil, 1, d.s.port.proxy.inspections.encoded(d.s)))
@@ -173,7 +175,8 @@ func (d *dispatcher) relay(payload []byte) error {
 	return d.forward(payload, observer)
 }
 
-// forward sends the current command, with the given payload.
+// forward sends the current command to the server. The payload replaces the client's original
+// payload.
 func (d *dispatcher) forward(payload []byte, o protocol.Observer) error {
 	s, packet, code := d.s, d.packet, byte(0)
 	if len(payload) > 0 {
@@ -184,7 +187,7 @@ func (d *dispatcher) forward(payload []byte, o protocol.Observer) error {
 	s.mu.Lock()
 	if !d.connected() && (s.ending != nil || protocol.HasResponse(code) || len(payload) == wire.MaxPayload) {
 		s.mu.Unlock()
-		return errDetached // a command without a response is already part of the state
+		return errDetached // a command that has no response is already recorded in the session state
 	}
 	switch code {
 	case wire.ComChangeUser:
@@ -198,14 +201,15 @@ func (d *dispatcher) forward(payload []byte, o protocol.Observer) error {
 	d.last, d.sentAt = code, s.port.chosen(s.handshake.Track)
 	d.dispatched()
 	s.mu.Unlock()
-	_, _ = d.server.Write(packet) // reading the server reports a failure
+	_, _ = d.server.Write(packet) // a failure is detected by the next read from the server
 	return nil
 }
 
-// connected reports whether the session still has the dispatcher's server. The caller holds mu.
+// connected reports whether the session is still open and uses the same server connection as when
+// the dispatcher was acquired. The caller holds mu.
 func (d *dispatcher) connected() bool { return d.s.ending == nil && d.s.server == d.server }
 
-// dispatched records that the current command no longer waits. The caller holds mu.
+// dispatched records that the current command has been forwarded or answered. The caller holds mu.
 func (d *dispatcher) dispatched() {
 	if m := &d.s.migration; m.interrupted != nil {
 		m.interrupted = nil
@@ -218,7 +222,7 @@ func (d *dispatcher) dispatched() {
 func (d *dispatcher) respond(b []byte) error {
 	s := d.s
 	socket.Leave(s.socket)
-	s.writing.Lock() // first, so that the session's last packet cannot overtake
+	s.writing.Lock() // locked before mu, so that the packet that ends the session cannot be sent before this response
 	defer s.writing.Unlock()
 	s.mu.Lock()
 	if s.ending != nil {
@@ -257,7 +261,8 @@ func (d *dispatcher) showWarnings(payload []byte, rows [][]byte) error {
 // Do implements state.Conn.
 func (d *dispatcher) Do(payload []byte) (*protocol.Response, error) { return d.roundTrip(payload, nil) }
 
-// roundTrip runs a command whose response is not for the client.
+// roundTrip runs a command on the server, and returns the response instead of forwarding it to the
+// client.
 func (d *dispatcher) roundTrip(payload []byte, o protocol.Observer) (*protocol.Response, error) {
 	if len(payload) >= wire.MaxPayload {
 		return nil, &state.Obstacle{Reason: state.TooLarge, Detail: "its state does not fit into a packet"}
@@ -269,7 +274,7 @@ func (d *dispatcher) roundTrip(payload []byte, o protocol.Observer) (*protocol.R
 	if d.connected() {
 		s.conversation.Begin(packet, o, r)
 		s.mu.Unlock()
-		_, _ = d.server.Write(packet) // reading the server reports a failure
+		_, _ = d.server.Write(packet) // a failure is detected by the next read from the server
 		s.mu.Lock()
 	}
 	for d.connected() && s.conversation.Pending() {

@@ -8,28 +8,29 @@ import (
 	"time"
 )
 
-// Busy returns the connections of the local server, by connection ID, that must not be closed
-// because they are in a transaction or are running a statement. It is called for opaque sessions,
-// which the proxy cannot parse because their TLS passes through it.
+// Busy returns the IDs of the local server's connections that must not be closed, because they are
+// in a transaction or are running a statement. A drain needs it for opaque sessions: sessions that
+// the proxy cannot parse because their TLS passes through to the server.
 //
 // A transaction that has started but has done nothing yet is not in INNODB_TRX, only in
-// performance_schema.events_transactions_current. Because the result may omit it, opaque sessions
-// must also be idle for longer.
+// performance_schema.events_transactions_current. The result may omit such a transaction, so a
+// drain also requires a longer idle time before it closes an opaque session.
 //
 // INNODB_TRX is a cache that the server refreshes only if it has not been read for 100 ms, so more
 // frequent reads return the same stale result forever. Drain therefore calls Busy at most every 120
 // ms, and nothing else may read that table during a drain.
 type Busy func(ctx context.Context) (map[uint32]bool, error)
 
-// Drain takes the read-write sessions off the local server, each between two transactions, and
-// returns how many are left when ctx ends. New connections wait for the next route or for Resume.
+// Drain removes the read-write sessions from the local server, each at a point between two
+// transactions. It returns the number of sessions that remain when ctx ends. New connections wait
+// for the next route or for Resume.
 //
 // A session migrates before its next command, or after it has been idle for DrainGrace. A session
-// that cannot migrate is closed together with a response, or when it is idle. An opaque session is
-// closed only when it is idle. A command can race with the close; it is then not executed, and is
-// counted in Stats.
+// that cannot migrate is closed immediately after a response, or when it is idle. An opaque session
+// (TLS passthrough) is closed only when it is idle. A command can race with the close; the command
+// is then not executed, and is counted in Stats.
 //
-// An error from busy does not stop the drain: the affected sessions stay open.
+// An error from the busy function does not stop the drain: the affected sessions stay open.
 func (p *Proxy) Drain(ctx context.Context, busy Busy) (left int, err error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -95,7 +96,8 @@ func (p *Proxy) Resume() {
 	p.log.Info("drain ended", "port", pt.name)
 }
 
-// startDrain makes new connections wait, including those that are currently connecting to a server.
+// startDrain starts drain d, and returns false if a drain is already in progress. New connections
+// then wait, including connections that are currently connecting to a server.
 func (pt *port) startDrain(d *drain) bool {
 	if !pt.drain.CompareAndSwap(nil, d) {
 		return false
@@ -143,7 +145,8 @@ func (pt *port) countLocal() int {
 	return n
 }
 
-// sweepUntil repeatedly sweeps the sessions, until none is left or ctx ends.
+// sweepUntil repeatedly checks the port's sessions, and migrates or closes the idle ones. It
+// returns when no session is left or ctx ends.
 func (pt *port) sweepUntil(ctx context.Context, busy Busy) (left int, err error) {
 	tick := time.NewTicker(sweepInterval)
 	defer tick.Stop()

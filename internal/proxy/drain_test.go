@@ -48,9 +48,9 @@ func startLoad(db *sql.DB, workers int, pause time.Duration) *load {
 	return l
 }
 
-// end stops the load and checks the failures. If commands may race with the close of their
-// connection, the driver must report a lost connection, or an error that says that the command was
-// not executed.
+// end stops the load and checks its failures. The function mayRace reports whether that many
+// commands may have raced with the close of their connection. Each such failure must be a lost
+// connection, or an error that says that the command was not executed.
 func (l *load) end(t *testing.T, mayRace func(failures int64) bool) {
 	t.Helper()
 	close(l.stop)
@@ -121,10 +121,11 @@ func busyByProcessList(db *sql.DB) Busy {
 	}
 }
 
-// TestDrainUnderLoad repeatedly drains a loaded master and counts client errors. Busy sessions are
-// closed together with a response, so their clients see no error. Sessions with pauses are closed
-// while idle, and a command that races with the close is lost. That window is long on a machine
-// without a free CPU, so these failures are counted and logged, but depend on the machine.
+// TestDrainUnderLoad repeatedly drains a master under load and counts client errors. Busy sessions
+// are closed immediately after a response, so their clients see no error. Sessions that pause are
+// closed while idle, and a command that races with the close fails. The race is more likely on a
+// machine without a free CPU, so the number of these failures, which the test logs, depends on the
+// machine.
 func TestDrainUnderLoad(t *testing.T) {
 	master, s := masterNode(t, nil)
 	other := startNode(t, testOptions(s.socket))
@@ -178,10 +179,10 @@ func drainUnderLoad(t *testing.T, master *node, s *realServer, addr string, paus
 		worst, sum = max(worst, d), sum+d
 		master.Resume()
 	}
-	// A command may race with the close of its connection after a pause, or over a hop, where the
-	// close passes through two proxies. It was then not executed. A busy client that is connected
-	// directly to the master can lose that race only if it is starved of CPU, and then the master
-	// has counted its command as late.
+	// A command that races with the close of its connection is not executed. The race can occur
+	// after a pause, or in a forwarded session, where the close passes through two proxies. A busy
+	// client that is connected directly to the master loses the race only if it is starved of CPU;
+	// the master then counts the command in PortStats.Late.
 	l.end(t, func(failures int64) bool {
 		late := int64(master.Stats().RW.Late - before.Late)
 		return pause > 0 || addr != master.rw || failures <= late
@@ -228,8 +229,8 @@ func TestDrainWaitsForTheTransaction(t *testing.T) {
 	}
 }
 
-// A drain that times out counts the remaining sessions, which continue when the switchover is
-// abandoned.
+// A drain that times out returns the number of remaining sessions. Those sessions continue when the
+// switchover is abandoned.
 func TestDrainTimeoutKeepsRemainingSessions(t *testing.T) {
 	master, _ := masterNode(t, nil)
 	db := openDB(t, master.rw, "sha2", nil)
@@ -267,8 +268,8 @@ func TestNewSessionsWaitForTheEndOfADrain(t *testing.T) {
 	}
 }
 
-// A node that is shutting down closes all sessions, including those that it forwards to the master
-// and those on the read-only port, each when it has no open transaction.
+// A node that is shutting down closes each session once the session has no open transaction. This
+// includes sessions that it forwards to the master, and sessions of the read-only port.
 func TestDrainAllWaitsForForwardedAndReadOnlyTransactions(t *testing.T) {
 	master, s := masterNode(t, nil)
 	other := startNode(t, testOptions(s.socket))
@@ -313,7 +314,8 @@ func TestDrainAllWaitsForForwardedAndReadOnlyTransactions(t *testing.T) {
 }
 
 // A client that has just logged in or prepared a statement is about to send another command, which
-// can be delayed on a busy machine. It must not see a lost connection.
+// can be delayed on a busy machine. The drain must wait for that command, so that the client does
+// not lose its connection.
 func TestDrainAllWaitsForCommandAfterLoginOrPrepare(t *testing.T) {
 	master, s := masterNode(t, nil)
 	other := startNode(t, testOptions(s.socket))

@@ -10,8 +10,9 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-// drainer takes one session off a server that is draining, between two transactions. It migrates the
-// session, asks the forwarding member to do so, or closes it. The session's mu guards it.
+// drainer removes one session from a server that is being drained, at a point between two
+// transactions. It migrates the session, asks the forwarding member to migrate it, or closes it.
+// The session's mu guards the drainer.
 type drainer struct {
 	s          *session
 	activity   uint64 // session.activity at the last sweep
@@ -19,12 +20,12 @@ type drainer struct {
 	retryAt    time.Time // when to retry migrating the idle session
 	closing    error     // why the session cannot migrate
 	notified   bool      // the forwarding member knows of the drain
-	polling    bool      // a goroutine sweeps the session because the master is draining
+	polling    bool      // the master is being drained, and the goroutine of watchUpstream is running
 
-	inspected atomic.Bool // during this drain
+	inspected atomic.Bool // the session has been inspected during the current drain
 }
 
-// active reports whether the session should leave its server.
+// active reports whether a drain is in progress that requires the session to leave its server.
 func (d *drainer) active() bool {
 	s := d.s
 	drain := d.s.port.drain.Load()
@@ -44,19 +45,20 @@ func (d *drainer) migrates() bool {
 	return d.closing == nil
 }
 
-// retryIdle is the time between two attempts to migrate a session that has sent nothing meanwhile.
+// retryIdle is the delay before a postponed migration is tried again, if the session stays idle.
 const retryIdle = 1500 * time.Millisecond
 
-// postpone records why a migration was not possible.
+// postpone records that an obstacle prevents the migration, and schedules the next attempt. If the
+// client cannot remove the obstacle, the session is marked to be closed instead.
 func (d *drainer) postpone(o *state.Obstacle) {
 	if d.retryAt, d.activity = time.Now().Add(retryIdle), d.s.activity; !o.Reason.Releasable() {
 		d.closing = o
 	}
 }
 
-// counts reports whether a drain of this node waits for the session. A session that is ending
-// counts until all output has been sent to its client, including a response that is rebuilt from
-// the log.
+// counts reports whether a drain of this node must wait for the session. The drain waits for an
+// ending session until all output has been sent to its client, including a response that is rebuilt
+// from the log.
 func (d *drainer) counts() bool {
 	s := d.s
 	if s.server == nil && s.migration.interrupted == nil || s.target.Kind != RouteLocal && !s.port.draining().all {
@@ -70,8 +72,9 @@ func (d *drainer) counts() bool {
 	}
 }
 
-// sweep takes the session off its server if it has been idle for the given time. It returns true
-// for an idle opaque session, because only the server knows whether that is busy.
+// sweep migrates or closes the session if it has been idle for the grace period. For an idle opaque
+// session (TLS passthrough), sweep returns true instead: the caller must ask the server whether the
+// session is busy.
 func (d *drainer) sweep(grace time.Duration) (ask bool) {
 	s, dispatcher := d.s, &d.s.dispatcher
 	if d.activity != s.activity || d.quietSince.IsZero() {
@@ -79,7 +82,7 @@ func (d *drainer) sweep(grace time.Duration) (ask bool) {
 	}
 	switch quiet, phase := time.Since(d.quietSince), s.handshake.Phase; {
 	case s.ending != nil || s.migration.stage != attached:
-	case dispatcher.streaming || s.conversation.Streaming(): // the client continues elsewhere
+	case dispatcher.streaming || s.conversation.Streaming(): // the client can resume the stream on another server
 		s.stop(ending{kind: endDrained})
 	case phase == protocol.PhaseCommand && s.hop.Version >= header.Notices:
 		d.notify()
@@ -98,8 +101,9 @@ func (d *drainer) sweep(grace time.Duration) (ask bool) {
 	return false
 }
 
-// responded is called before the end of a response is written. A session that must be closed is closed
-// with it, so that a connection pool notices before it sends another command.
+// responded is called before the end of a response is written. If a drain must close the session,
+// the connection is closed together with that response. A connection pool then notices the close
+// before it sends another command.
 func (d *drainer) responded() {
 	s := d.s
 	if cap(s.dispatcher.packet) > maxIdleBuffer {
@@ -130,16 +134,17 @@ func (d *drainer) ending() ending {
 	return ending{kind: endDrained}
 }
 
-// returnsCommands reports whether the session has been drained, and was forwarded by a member of an
-// earlier release. That member is sent a marker, and then the commands that were not executed.
+// returnsCommands reports whether the session's unexecuted commands must be sent back, after a
+// marker, to the member that forwarded them. This applies to a drained session if that member runs
+// an earlier release.
 func (d *drainer) returnsCommands() bool {
 	s := d.s
 	return s.ending.kind == endDrained && (s.hop.Version == header.Markers || s.hop.Version == header.Positions) &&
 		s.handshake.Phase == protocol.PhaseCommand && s.conversation.Idle() && !s.dispatcher.peerOpaque
 }
 
-// appendNotice appends a message if a drain has started or ended since the forwarding member was
-// last notified.
+// appendNotice appends a drain notice for the forwarding member to b, if a drain has started or
+// ended since the last notice.
 func (d *drainer) appendNotice(b []byte) []byte {
 	if d.s.hop.Version < header.Notices || d.notified == d.active() {
 		return b
@@ -150,7 +155,8 @@ func (d *drainer) appendNotice(b []byte) []byte {
 	return protocol.DrainCanceled.Append(b)
 }
 
-// notify sends the drain notice for an idle session. For a busy session, it follows the response.
+// notify sends a drain notice to the forwarding member if the session is idle. A busy session sends
+// the notice after its current response instead.
 func (d *drainer) notify() {
 	s := d.s
 	if s.ending != nil || s.handshake.Phase != protocol.PhaseCommand || !s.dispatcher.ready() || !s.writing.TryLock() {
@@ -163,11 +169,12 @@ func (d *drainer) notify() {
 	}
 	go func() {
 		defer s.writing.Unlock()
-		_ = s.send(client, notice) // reading the client reports a failure
+		_ = s.send(client, notice) // a failure is detected by the next read from the client
 	}()
 }
 
-// watchUpstream sweeps the session for as long as the master's proxy reports a drain.
+// watchUpstream starts a goroutine that calls sweep repeatedly, for as long as the master's proxy
+// reports a drain.
 func (d *drainer) watchUpstream() {
 	s := d.s
 	if d.polling || !s.conversation.Upstream.Draining {

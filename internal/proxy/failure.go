@@ -8,8 +8,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// The proxy uses codes that drivers know. To connection pools, SQLSTATE 08xxx means that the connection
-// is lost or was refused.
+// These error codes are MySQL's own, so that drivers recognize them. Connection pools interpret
+// SQLSTATE 08xxx as a lost or refused connection.
 const (
 	codeTooMany   = 1040 // ER_CON_COUNT_ERROR
 	codeBadHop    = 1043 // ER_HANDSHAKE_ERROR
@@ -22,7 +22,7 @@ const (
 	stateLost    = "08S01"
 	stateGeneral = "HY000"
 
-	// tooMany is the server's text for codeTooMany, which applications look for.
+	// tooMany is MySQL's message for codeTooMany. Applications search error messages for this text.
 	tooMany = "Too many connections"
 )
 
@@ -33,7 +33,8 @@ func failure(code uint16, state, text string) wire.Error {
 // errCommitted is the error for a committed statement whose response cannot be rebuilt.
 var errCommitted = failure(codeUnknown, stateGeneral, "the statement was carried out, but the master was lost before it responded: do not repeat it")
 
-// maxReason keeps the end of a message within the limit of an ERR packet.
+// maxReason limits the length of the reason within an error message, so that the text after the
+// reason still fits into an ERR packet.
 const maxReason = 300
 
 // outcomeUnknown is the error for a session that ends while a command may be running.

@@ -46,16 +46,17 @@ func ParseReads(text string) (Reads, error) {
 // set their own.
 func (p *Proxy) SetReads(r Reads) { p.reads.Store(&r) }
 
-// readPolicy is what a session of the read-only port has requested in its user variable.
+// readPolicy is the freshness requirement that a session of the read-only port has requested
+// through the user variable @phxsql_reads.
 type readPolicy struct {
-	value string // of the variable; "" stands for the node's setting
-	// changed is set after a statement that may have assigned the variable. direct is set if only a SET
-	// statement can have done so.
+	value string // the value of the user variable; "" selects the node's default
+	// changed is set after a command that may have assigned the user variable. direct is set if
+	// that command was a SET statement that ran no stored program with side effects.
 	changed, direct bool
 }
 
-// await waits until the local server has the data that a command must see. C is nil for bytes of an
-// opaque session. An error is a *wire.Error for the client.
+// await waits until the local server's data is fresh enough for command c. For an opaque session
+// (TLS passthrough), c is nil. Any error is a *wire.Error that must be sent to the client.
 func (p *readPolicy) await(s *session, c *state.Command) error {
 	opt := &s.port.proxy.opt
 	if s.port.rw || opt.Fresh == nil {
@@ -68,7 +69,7 @@ func (p *readPolicy) await(s *session, c *state.Command) error {
 		if !readsData(c) {
 			return nil
 		}
-		if assigns { // a request also covers the command that contains it
+		if assigns { // the command may itself request fresh reads, so it waits for fresh data, too
 			reads, err = Reads{Wait: true}, nil
 		}
 	}
@@ -79,16 +80,18 @@ func (p *readPolicy) await(s *session, c *state.Command) error {
 		err = opt.Fresh(ctx, reads.Lag)
 	}
 	if err != nil {
-		p.changed = false // the command is not executed
+		p.changed = false // the command is not executed, so it cannot assign the variable
 		return new(failure(codeTimeout, stateGeneral, "this node cannot serve fresh data now: "+err.Error()))
 	}
 	return nil
 }
 
-// settleGTIDs ensures that a command on the read-only port sees a GTID set without the gaps that
-// batched apply leaves. The set cannot change under a global read lock, so it is also completed for
-// the command that follows the lock. A command that only waits for the set cannot see gaps, so batches
-// continue, and their GTIDs are added without delay.
+// settleGTIDs ensures that a command on the read-only port sees a complete GTID set, without the
+// gaps that batched apply leaves. The set cannot change under a global read lock, so the gaps are
+// also filled before the command that follows the lock.
+//
+// A command that only waits for a GTID set cannot see the gaps. For such a command, batched apply
+// continues, and the GTIDs of each batch are added without delay.
 func (d *dispatcher) settleGTIDs(c *state.Command) error {
 	s := d.s
 	opt := &s.port.proxy.opt
@@ -128,8 +131,9 @@ func readsData(c *state.Command) bool {
 	return c.Analysis.Effects&statement.ReadsData != 0 || code == wire.ComStmtPrepare || code == wire.ComInitDB || code == wire.ComFieldList
 }
 
-// observe records whether a command may assign the variable, and reports whether its text or a stored
-// program names the variable in an assignment.
+// observe records whether a command may assign @phxsql_reads. It returns true if the command's
+// text, or a stored program that the command may run, contains an explicit assignment to that
+// variable.
 func (p *readPolicy) observe(c *state.Command, programs state.Programs) bool {
 	if c.Code() == wire.ComReset {
 		*p = readPolicy{}
@@ -141,7 +145,8 @@ func (p *readPolicy) observe(c *state.Command, programs state.Programs) bool {
 	return effects&statement.SetsReadPolicy != 0
 }
 
-// refresh determines the value after a change. If the server cannot show it, reads are fresh.
+// refresh determines the value of @phxsql_reads after a command may have changed it. If the value
+// cannot be read from the server, the session gets fresh reads.
 func (p *readPolicy) refresh(s *session) {
 	if !p.changed {
 		return

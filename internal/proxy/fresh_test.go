@@ -31,7 +31,7 @@ func TestWaitingForGTIDsDoesNotSuspendBatches(t *testing.T) {
 			t.Fatalf("%s: settled %d times and hurried %d times, want %d and %d", c.query, s, h, c.settled, c.hurried)
 		}
 		for range c.hurried {
-			<-done // while the session is still open
+			<-done // the wait must end while the session is still open
 		}
 	}
 }

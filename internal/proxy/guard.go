@@ -11,27 +11,29 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// Guard intercepts statements on the local server that followers cannot reproduce without its help.
-// It also sees the sessions that other members forward, regardless of their release.
+// Guard checks statements before the local server executes them. It handles the statements that
+// followers could not otherwise reproduce. It also sees the sessions that other members forward,
+// whichever release those members run.
 type Guard interface {
 	// Concerns reports whether Admit must be called for a statement. It is called for every query,
 	// and must be cheap.
 	Concerns(text []byte) bool
-	// Admit is called before the command is executed. A *wire.Error rejects the command. Otherwise
-	// done, unless it is nil, is called when the response is complete; it must not block. The
-	// context ends with the session.
+	// Admit is called before the command is executed. It returns a *wire.Error to reject the
+	// command. Otherwise it may return a function done, which is called when the response is
+	// complete and must not block. The context is canceled when the session ends.
 	Admit(ctx context.Context, c *GuardedCommand) (done func(), err error)
 }
 
-// GuardedCommand is a query, or the preparation or an execution of a statement.
+// GuardedCommand is a command that the Guard checks: a query, or a request to prepare or execute a
+// prepared statement.
 type GuardedCommand struct {
-	Connection    uint32 // the server's ID of the session
+	Connection    uint32 // the session's connection ID on the server
 	Text          string
-	Executes      bool // it is executed on the master, not only prepared or sent to the read-only port
+	Executes      bool // true if the master executes the statement; false if it is only prepared, or sent to the read-only port
 	InTransaction bool
 	Session       *GuardedSession
-	// Query runs a statement in the session, and returns the number of its rows. It is nil if another
-	// member executes the command, and only Session is to be updated.
+	// Query runs a statement in the session, and returns the number of result rows. Query is nil if
+	// another member executes the command; the Guard must then only update Session.
 	Query func(sql string) (rows int, err error)
 }
 
@@ -39,23 +41,25 @@ type GuardedCommand struct {
 type GuardedSession struct {
 	Watched bool // the Guard sees every statement, regardless of Concerns
 	Notes   []string
-	// Definitions are statements that EXECUTE may run, and that the Guard must then check.
+	// Definitions holds statement texts that a later EXECUTE may run. The Guard must check them at
+	// that EXECUTE.
 	Definitions []string
 }
 
-// maxGuardedStatements limits the prepared statements that are remembered for a session. At the limit,
-// the oldest one is executed without the Guard.
+// maxGuardedStatements limits the prepared statements that are remembered for a session. At the
+// limit, the oldest statement is forgotten, and the Guard no longer sees its executions.
 const maxGuardedStatements = 1024
 
-// guardState has the same ownership rules as the dispatcher's state.
+// guardState is the session state that is kept for the Guard. The same locking rules apply as for
+// dispatcher.state.
 type guardState struct {
 	GuardedSession
-	prepared map[uint32]string // for a forwarded session, the prepared statements that concern the Guard
-	ctx      context.Context   // ends with the session; nil until it is needed
+	prepared map[uint32]string // texts of the prepared statements that the Guard must see, by ID; only for a forwarded session
+	ctx      context.Context   // canceled when the session ends; created on first use
 }
 
-// admitGuarded lets the Guard see a command, and returns the observer for its response. The command is
-// nil if another member keeps the session's state.
+// admitGuarded passes a command to the Guard, and returns the observer for the command's response.
+// The parameter c is nil if another member tracks the session's state.
 func (d *dispatcher) admitGuarded(payload []byte, c *state.Command) (protocol.Observer, error) {
 	var observer protocol.Observer
 	if c != nil {
@@ -69,7 +73,7 @@ func (d *dispatcher) admitGuarded(payload []byte, c *state.Command) (protocol.Ob
 	if text == "" {
 		return observer, nil
 	}
-	if s.target.Kind != RouteLocal { // the session may migrate to this node
+	if s.target.Kind != RouteLocal { // only update the Guard's session state, in case the session later migrates to this node
 		_, err := guard.Admit(context.Background(), &GuardedCommand{Text: text, Session: &d.guard.GuardedSession})
 		return observer, err
 	}
@@ -85,7 +89,7 @@ func (d *dispatcher) admitGuarded(payload []byte, c *state.Command) (protocol.Ob
 		Connection: s.handshake.Greeting.Connection, Text: text, Executes: s.port.rw && !prepares, InTransaction: open,
 		Session: &d.guard.GuardedSession, Query: d.countRows,
 	})
-	if err != nil { // the Guard may have failed because the server is gone, which must not be reported as a rejection
+	if err != nil { // check whether the server is gone, so that a lost connection is not reported as a rejection
 		if _, lost := d.Do([]byte{wire.ComPing}); lost != nil {
 			return observer, lost
 		}
@@ -136,7 +140,8 @@ func (d *dispatcher) countRows(sql string) (int, error) {
 	return len(r.Rows), nil
 }
 
-// guardObserver reports the end of a response. If state is set, it also records a new prepared statement.
+// guardObserver notifies the Guard when a response is complete. If the state field is set, it also
+// records the newly prepared statement there.
 type guardObserver struct {
 	next     protocol.Observer // can be nil
 	state    *guardState
@@ -180,8 +185,9 @@ func (o *guardObserver) Done(code uint16) {
 	}
 }
 
-// Refuse ends the session of one of the local server's connections, with an error as the response to its
-// current command. The caller must make sure that the command does not commit.
+// Refuse ends the session that has the given connection ID on the local server. The client receives
+// e as the response to its current command. The caller must make sure that the command does not
+// commit.
 func (p *Proxy) Refuse(connection uint32, e *wire.Error) {
 	for _, s := range p.rw.all() {
 		s.mu.Lock()

@@ -16,18 +16,19 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
-// inbound reads a session's client: first a PROXY protocol header, if any, and then packets.
+// inbound reads from a session's client: first a PROXY protocol header, if any, and then MySQL
+// packets.
 type inbound struct {
 	s       *session
-	trusted bool // the connection must begin with a header
+	trusted bool // the peer is a trusted load balancer, so the connection must begin with a PROXY protocol header
 
 	identified chan struct{} // closed when the header has been read, or is known to be absent
-	loginSent  chan struct{} // closed when TLS can no longer begin
+	loginSent  chan struct{} // closed when the login has been sent to the server, after which TLS can no longer begin
 	loginOnce  sync.Once
 	stopped    chan struct{} // closed when run has returned
 	unsent     []byte        // bytes that were read but not forwarded when the session ended
 
-	// The session's mu guards the rest.
+	// The session's mu guards the following fields.
 	packets protocol.Assembler
 	backlog bool // more bytes follow the packet that is being handled
 	eof     bool // the client has closed its side
@@ -59,7 +60,8 @@ func (in *inbound) run() {
 	}
 }
 
-// start returns the first bytes after the header, once the server is connected.
+// start waits until the server is connected, and returns the client's first bytes after any PROXY
+// protocol header.
 func (in *inbound) start(src *connReader) ([]byte, error) {
 	b, err := src.next()
 	switch {
@@ -108,7 +110,8 @@ func (in *inbound) readHeader(src *connReader, buf []byte) ([]byte, error) {
 	}
 }
 
-// parseHeader returns a length of 0 if b is too short.
+// parseHeader parses the PROXY protocol header at the start of b, and returns its length n. If the
+// header is still incomplete, n is 0.
 func (in *inbound) parseHeader(b []byte) (o origin, n int, err error) {
 	if in.trusted {
 		if o.source, n, err = header.ParseBalancer(b); n == 0 || !header.IsHop(b[:n]) {
@@ -122,8 +125,9 @@ func (in *inbound) parseHeader(b []byte) (o origin, n int, err error) {
 	return o, n, err
 }
 
-// identify records a header. If the session is a forwarded one and is already being routed to a
-// third member, that connection is aborted.
+// identify records the client information from a header. If the header shows that another member
+// forwarded the session, any connection to a third member is aborted, because a session is
+// forwarded only once.
 func (in *inbound) identify(o origin) {
 	s := in.s
 	s.mu.Lock()
@@ -143,7 +147,7 @@ func (in *inbound) identify(o origin) {
 	}
 }
 
-// accept handles bytes from the client. It reports false if no more are wanted.
+// accept handles bytes from the client. It returns false if the caller must stop reading.
 func (in *inbound) accept(b []byte) bool {
 	in.s.port.stats.fromClient.Add(uint64(len(b)))
 	ok := true
@@ -184,7 +188,7 @@ func (in *inbound) next(b []byte) (rest []byte, ok bool) {
 		return in.login(packet, rest)
 	case s.conversation.Continue(packet):
 		s.mu.Unlock()
-		_, _ = server.Write(packet) // reading the server reports a failure
+		_, _ = server.Write(packet) // a failure is detected by the next read from the server
 		return rest, true
 	}
 	s.dispatcher.waiting = true
@@ -215,7 +219,7 @@ func (in *inbound) loginDone() { in.loginOnce.Do(func() { close(in.loginSent) })
 func (in *inbound) login(packet, rest []byte) ([]byte, bool) {
 	s, h := in.s, &in.s.handshake
 	s.mu.Lock()
-	h.PassCompression = s.hopped() // a member of an earlier release would pass messages on in compressed data
+	h.PassCompression = s.hopped() // a forwarding member of an earlier release would relay control messages to its client inside the compressed stream
 	h.Track = s.port.rw && s.port.proxy.opt.Inspector != nil && s.hop.Version < header.Notices
 	step, err := h.FromClient(packet)
 	if _, compressed := s.client.(*wire.Compressed); h.Compression != 0 && !compressed {
@@ -237,7 +241,7 @@ func (in *inbound) login(packet, rest []byte) ([]byte, bool) {
 	}
 	if len(step.ToServer) > 0 && server != nil {
 		in.loginDone()
-		_, _ = server.Write(step.ToServer) // reading the server reports a failure
+		_, _ = server.Write(step.ToServer) // a failure is detected by the next read from the server
 	}
 	return rest, true
 }
@@ -283,8 +287,9 @@ func (in *inbound) skipLongCommand() (skipped byte) {
 	}
 }
 
-// linger reads what the client still sends after the session's end. Closing with unread bytes would
-// reset the connection, which can destroy the last response. If returns is set, the bytes are sent back.
+// linger reads what the client still sends after the session has ended. Closing a socket with
+// unread bytes would reset the connection, which can destroy the last response. If the parameter
+// returns is true, the bytes are sent back to the forwarding member instead of being discarded.
 func (in *inbound) linger(returns bool) {
 	s := in.s
 	s.mu.Lock()

@@ -19,22 +19,24 @@ type Inspector interface {
 	UserVariable(ctx context.Context, connection uint32, name string) (string, error)
 }
 
-// inspections shares one query among the sessions that ask for their inventory at the same time.
+// inspections lets concurrent sessions share one inspection query. The query returns each session's
+// inventory: its locks, temporary tables, user variables and prepared statements.
 type inspections struct {
 	inspector Inspector
 	log       *slog.Logger
 	queries   sharedQueries[struct{}, map[uint32]*state.Inventory]
 }
 
-// pauseAfterInspection limits slow inspections, as with thousands of sessions, to about half of the
-// server's time. After a fast one, a pause would only prolong the switchover.
+// pauseAfterInspection returns the delay before the next inspection. The delay limits slow
+// inspections, for example of thousands of sessions, to about half of the server's time. A fast
+// inspection gets no delay, which would only prolong the switchover.
 func pauseAfterInspection(took time.Duration) time.Duration {
 	const fast = 10 * time.Millisecond
 	return min(took-fast, inspectPause)
 }
 
-// inventory returns what the master's server shows about an idle session, or nil if that is not
-// available. The caller has acquired the session's dispatcher.
+// inventory returns the resources of an idle session as the master's server reports them, or nil if
+// no report is available. The caller has acquired the session's dispatcher.
 func (in *inspections) inventory(s *session) (*state.Inventory, error) {
 	if !s.viaMember {
 		return in.local(s), nil
@@ -50,7 +52,7 @@ func (in *inspections) inventory(s *session) (*state.Inventory, error) {
 	return inventory, nil
 }
 
-// encoded returns the response to protocol.ComInspect.
+// encoded returns the session's inventory as JSON, for the response to protocol.ComInspect.
 func (in *inspections) encoded(s *session) []byte {
 	b, err := json.Marshal(in.local(s))
 	if err != nil || len(b) >= wire.MaxPayload {

@@ -91,7 +91,7 @@ func (x *Exchange) run() error {
 		s.port.proxy.log.Debug("command handled by the proxy ended the session", "port", s.port.name, "err", err)
 		s.stop(ending{kind: endClosed})
 	}
-	d.intercepting = s.ending != nil // no error packet can follow
+	d.intercepting = s.ending != nil // if the session has ended, the flag stays set so that no error packet follows the response
 	s.mu.Unlock()
 	return d.respond(nil)
 }
@@ -168,8 +168,9 @@ func (x *Exchange) Amend(sql string, edit func(string) string, warning string) e
 	}
 	if changed {
 		r.Payloads[end] = protocol.WithWarnings(r.Payloads[end], 1)
-		// The warning is stored in the server, because another member may hold the session's state.
-		// The second statement resets ROW_COUNT() to its value after a query.
+		// The warning is raised in the server with SIGNAL, because another member may track the
+		// session's state. SHOW WARNINGS then gives ROW_COUNT() the value that it normally has
+		// after a query.
 		for _, q := range []string{"SIGNAL SQLSTATE '01000' SET MESSAGE_TEXT = " + sqltext.Text(warning), "SHOW WARNINGS LIMIT 0"} {
 			if _, err := x.execute(q); err != nil {
 				return err

@@ -71,8 +71,9 @@ func TestInterceptorRespondsInPlaceOfServer(t *testing.T) {
 	answer("\x00")
 }
 
-// A stream ends when its client disconnects, and a drain does not wait for it.
-func TestStreamEndsWithClientAndDrain(t *testing.T) {
+// A streamed response ends when its client disconnects. A drain also ends the stream instead of
+// waiting for it.
+func TestStreamEndsOnDisconnectOrDrain(t *testing.T) {
 	h := helpInterceptor{streams: make(chan error, 1)}
 	n, f := fakeMaster(t, func(o *Options) { o.Interceptor = h })
 	for _, end := range []string{"client", "drain"} {

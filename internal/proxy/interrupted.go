@@ -10,10 +10,11 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// Outcomes looks up commands whose response was lost with their server; see outcome.Finder.
+// Outcomes determines the outcome of commands whose server was lost before it responded; see
+// outcome.Finder.
 type Outcomes interface {
-	// Chosen is the newest instance that this node knows to be chosen. It is called for each command
-	// and each response, and must be cheap.
+	// Chosen returns the newest log position that this node knows to be chosen. It is called for
+	// each command and each response, and must be cheap.
 	Chosen() uint64
 	// Find waits for the end of the command's epoch, and returns what the command has committed.
 	Find(ctx context.Context, l outcome.Lost) (outcome.Done, error)
@@ -22,13 +23,14 @@ type Outcomes interface {
 // interruption is a command whose response was lost. The dispatcher still holds the command.
 type interruption struct {
 	lost outcome.Lost
-	seq  byte // of the response
-	// resolved is set once it is certain that the command has committed nothing. returned is set if it
-	// has not even reached a server.
+	seq  byte // sequence number of the response packet
+	// resolved is set once it is certain that the command has committed nothing. returned is set if
+	// the old master's proxy sent the command back without passing it to a server.
 	resolved, returned bool
 }
 
-// resolve looks the interrupted command up in the log, and responds to it if it has committed.
+// resolve looks up the interrupted command in the log. If the command has committed, resolve sends
+// the response to the client.
 func (m *migration) resolve() error {
 	s, d, i := m.s, &m.s.dispatcher, m.interrupted
 	if i == nil || i.resolved {
@@ -60,7 +62,7 @@ func (m *migration) resolve() error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if i.resolved = true; c.Analysis.Has(statement.XA) { // a prepared transaction has not been rolled back
+	if i.resolved = true; c.Analysis.Has(statement.XA) { // a prepared XA transaction is not rolled back when its server is lost
 		return &state.Obstacle{Reason: state.Transaction, Detail: "an XA statement is not repeated"}
 	}
 	return nil
@@ -75,14 +77,15 @@ func (i *interruption) retry(d *dispatcher) error {
 	return d.dispatch(false)
 }
 
-// renamesTables reports whether the command is RENAME TABLE. A tool that swaps tables queues it ahead of
-// blocked writers. At a new master they could run first, and write to the table that is swapped out.
+// renamesTables reports whether the command is RENAME TABLE, which must not be retried on a new
+// master. A tool that swaps tables relies on its RENAME being queued ahead of blocked writers. On a
+// new master, the writers could run first, and write to the table that is being replaced.
 func renamesTables(d *dispatcher) bool {
 	return ddl.ParseText(d.command.Text, d.command.Mode).Is(ddl.Rename, ddl.Table)
 }
 
-// abandon ends a detached session. A write that has committed nothing first gets the error that
-// applications retry.
+// abandon ends a session that has lost its server and cannot migrate. If an interrupted write has
+// committed nothing, the client first receives state.RolledBack, an error that applications retry.
 func (m *migration) abandon(err error) {
 	s, d := m.s, &m.s.dispatcher
 	if i := m.interrupted; i != nil && i.resolved && d.state.CanRollBack() &&

@@ -32,13 +32,15 @@ func (b *fakeOutcomes) Find(_ context.Context, l outcome.Lost) (outcome.Done, er
 	return outcome.Done{Transactions: int(b.has.Load())}, nil
 }
 
-// failoverFixture has two members. The first is the master until it is lost.
+// failoverFixture is a cluster of two members for failover tests. The first member is the master
+// until loseMaster is called.
 type failoverFixture struct {
 	*realServer
 	outcomes      fakeOutcomes
 	master, other *node
 	conn          *sql.Conn // a client that is connected to the other member
-	// since is a connection ID that is higher than those of earlier tests, whose statements may still run.
+	// since is a connection ID above all IDs of earlier tests. It excludes their statements, which
+	// may still be running.
 	since int64
 }
 
@@ -96,8 +98,8 @@ func (l *failoverFixture) checkVariable(t *testing.T, when, want string) {
 	}
 }
 
-// The client gets an error at the next statement that depends on the transaction, and the session
-// continues.
+// After a failover, the client gets an error at the next statement that depends on its lost
+// transaction, and the session continues.
 func TestFailoverRollsBackOpenTransaction(t *testing.T) {
 	for _, next := range []string{"INSERT INTO k (v) VALUES ('gone')", "COMMIT", "ROLLBACK"} {
 		l := startFailoverFixture(t)
@@ -120,8 +122,8 @@ func TestFailoverRollsBackOpenTransaction(t *testing.T) {
 	}
 }
 
-// A table swap relies on its position in the metadata lock queue, ahead of the writers. That
-// position is lost with the master.
+// A RENAME TABLE that swaps tables relies on being ahead of the writers in the metadata lock queue.
+// That position is lost with the master, so the statement must not be retried.
 func TestBlockedRenameIsNotRetriedAfterFailover(t *testing.T) {
 	l := startFailoverFixture(t)
 	lock, err := openDB(t, l.master.rw, "sha2", func(c *mysql.Config) { c.TLSConfig = "skip-verify" }).Begin()
@@ -156,8 +158,8 @@ func TestOutcomeOfInterruptedCommandComesFromLog(t *testing.T) {
 		{"START TRANSACTION", "SELECT SLEEP(5)", 0, "1213"},
 		{"", "DO SLEEP(5)", 2, "1053"},
 		{"", "INSERT INTO k (v) SELECT SLEEP(5)", 1, "1105"},
-		// Replicas start like this, in a session that cannot migrate. Any error other than a lost
-		// connection stops them.
+		// A replica begins its connection with these statements, and its session cannot migrate.
+		// Any error other than a lost connection would stop the replica.
 		{"SET @source_binlog_checksum = @@global.binlog_checksum", "SET @replica_uuid = SLEEP(5)", 0, "1053"},
 	} {
 		l := startFailoverFixture(t)
@@ -185,8 +187,8 @@ func TestOutcomeOfInterruptedCommandComesFromLog(t *testing.T) {
 	}
 }
 
-// The master is lost while another node is draining its clients. They must get the outcome of their
-// command, not a lost connection.
+// The master is lost while another node is draining its clients. Those clients must get the outcome
+// of their commands, not a lost connection.
 func TestOutcomeIsReportedDuringDrainAll(t *testing.T) {
 	for _, c := range []struct {
 		found int64
@@ -216,8 +218,9 @@ func TestOutcomeIsReportedDuringDrainAll(t *testing.T) {
 	}
 }
 
-// A client whose response was lost must not be told that its connection is refused, which would
-// imply that nothing was executed. The next master may find its transaction in the log and keep it.
+// A client whose response was lost must not get a "connection refused" error, which would imply
+// that nothing was executed. The next master may find the client's transaction in the log and keep
+// it.
 func TestOutcomeIsUnknownWithoutNewMaster(t *testing.T) {
 	l := startFailoverFixture(t)
 	l.other.SetLimits(10, time.Second)
@@ -236,7 +239,7 @@ func TestOutcomeIsUnknownWithoutNewMaster(t *testing.T) {
 	}
 }
 
-// awaitRunning returns when the server runs a statement of this test.
+// awaitRunning waits until the server is running the given query for this test.
 func (l *failoverFixture) awaitRunning(t *testing.T, query string) {
 	t.Helper()
 	db, err := sql.Open("mysql", "root@unix("+l.socket+")/")
@@ -283,7 +286,7 @@ func TestReadsWaitForFreshData(t *testing.T) {
 		{"SET @x = (SELECT 1)", 20, false}, {"SELECT 3", 20, true}, {"SELECT @@GLOBAL.SERVER_ID", -1, false}, {"SELECT @@GLOBAL.gtid_executed", 20, false},
 		{"SELECT 4", 20, false}, {"SET @phxsql_reads = 'any'", -1, false}, {"SELECT 5", -1, false},
 		{"/* app */ set @`PHXSQL_reads` := '30ms'", -1, false}, {"SELECT 6", 30, false},
-		{"SET @phxsql_reads = CONCAT('an', 'y')", 0, false}, {"SELECT 7", 0, false}, // the server cannot show the value
+		{"SET @phxsql_reads = CONCAT('an', 'y')", 0, false}, {"SELECT 7", 0, false}, // the variable's value cannot be read from the server, so reads wait
 	} {
 		lags, fail = nil, c.fails
 		_, err := conn.ExecContext(t.Context(), c.query)
@@ -304,7 +307,7 @@ func TestReadsWaitForFreshData(t *testing.T) {
 	}
 }
 
-// A master whose lease is renewed after a short gap closes no sessions.
+// During a short gap in the master's lease, responses are held back and no session is closed.
 func TestResponsesWaitForLease(t *testing.T) {
 	var closed atomic.Bool
 	var held atomic.Int64

@@ -28,15 +28,15 @@ type loginIDs struct {
 // loginID is a session's entry in loginIDs, and is guarded by loginIDs.mu.
 type loginID struct {
 	id      uint32
-	refused uint32 // the last ID that was rejected because another client has it
+	refused uint32 // the last connection ID that was rejected because another client uses it
 }
 
 // errIDInUse means that the server assigned a connection ID that another client received at login.
 var errIDInUse = errors.New("the connection ID belongs to another session")
 
-// register checks the connection ID in a server's greeting, and records it unless the session is
-// migrating, in which case the client does not see it. If the server offers the same conflicting ID
-// twice in a row, the ID is accepted.
+// register records the connection ID from a server's greeting. It returns errIDInUse if another
+// client received that ID at login, unless the server offers the same ID twice in a row. The new ID
+// of a migrating session is checked but not recorded, because its client never sees that ID.
 func (l *loginIDs) register(s *session, greeting []byte, migrating bool) error {
 	if len(greeting) < wire.HeaderSize || len(greeting) < wire.HeaderSize+wire.PayloadLen(greeting) {
 		return nil
@@ -80,8 +80,8 @@ func (l *loginIDs) find(id uint32) *session {
 	return l.byID[id]
 }
 
-// Known returns the session whose client received the given connection ID at login on this node, if
-// the session now has a different ID on its server.
+// Known looks up the client that received the given connection ID when it logged in on this node.
+// It returns that client only if its session has since migrated and now has a different ID.
 func (p *Proxy) Known(id uint32) []Client {
 	s := p.rw.logins.find(id)
 	if s == nil {
@@ -149,7 +149,7 @@ func (k *Killer) Answer(ctx context.Context, x *Exchange) error {
 		}
 		x.s.mu.Lock()
 		caller := Client{User: x.s.handshake.Login.User, Addr: x.s.address(x.s.socket)}
-		if query { // the caller has no other statement to interrupt, so it is not the target
+		if query { // KILL QUERY cannot target the caller, whose only running statement is the KILL itself
 			caller.Connection = x.s.handshake.Greeting.Connection
 		}
 		x.s.mu.Unlock()
@@ -176,14 +176,16 @@ func (k *Killer) Answer(ctx context.Context, x *Exchange) error {
 	return err
 }
 
-// resolveKillTarget returns the current connection ID of the session that the caller refers to by
-// id, and false if that is ambiguous. Known lists the sessions that received id at login, and local
-// lists all sessions of this server.
+// resolveKillTarget translates the id in a KILL statement to the current connection ID of the
+// intended session. It returns false if the target is ambiguous. The parameter known lists the
+// sessions that received id at login, and local lists all sessions of this server.
 //
-// Only the client itself knows its original ID; other callers take IDs from the server's process
-// list. A KILL from the same user and host as such a client therefore refers to that client's
-// session. If caller.Connection is set, the caller is not the target: drivers cancel from a new
-// session, which may have been assigned the original ID of the target.
+// Only a client itself knows the ID from its login; other callers take IDs from the server's
+// process list. A KILL from the same user and host as a client in known therefore refers to that
+// client's session.
+//
+// If caller.Connection is set, the caller is excluded as a target. Drivers cancel from a new
+// session, and that session may have been assigned the original ID of the target.
 func resolveKillTarget(caller Client, id uint32, known, local []Client) (current uint32, ok bool) {
 	same := func(c Client) bool { return c.User == caller.User && c.Addr.Addr() == caller.Addr.Addr() }
 	taken, takenBySame := false, false

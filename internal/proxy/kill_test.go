@@ -94,7 +94,7 @@ func TestLoginConnectionIDsAreNotReused(t *testing.T) {
 		t.Fatal(err)
 	}
 	logins, mine := &n.all[0].Proxy.rw.logins, connectionID(t, first)
-	other := &session{} // logged in at an earlier server, with higher IDs
+	other := &session{} // a session that logged in at an earlier server, which assigned higher connection IDs
 	logins.mu.Lock()
 	for i := range uint32(20) {
 		logins.byID[mine+1+i] = other

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Client describes a session with the local server, for listings.
+// Client describes a client session on the local server, for session listings.
 type Client struct {
 	Connection uint32 // the server's connection ID
 	Port       string // rw or ro
@@ -16,8 +16,8 @@ type Client struct {
 	Since      time.Time
 }
 
-// Clients lists the sessions with the local server. Sessions that are forwarded to another member
-// are listed by that member.
+// Clients lists the client sessions on the local server. A session that is forwarded to another
+// member is listed by that member.
 func (p *Proxy) Clients() []Client {
 	var all []Client
 	for _, pt := range []*port{p.rw, p.ro} {

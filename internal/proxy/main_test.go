@@ -76,7 +76,7 @@ func startServer() (*realServer, error) {
 	if err != nil {
 		return nil, err
 	}
-	server.DB.SetMaxIdleConns(0) // tests count the server's sessions
+	server.DB.SetMaxIdleConns(0) // keep no idle connections, because tests count the server's sessions
 	s := &realServer{Server: server, socket: server.Socket, ports: ports}
 	if err := s.prepare(); err != nil {
 		s.Close()
@@ -200,7 +200,7 @@ func listen(tb testing.TB, network, addr string) net.Listener {
 	return ln
 }
 
-// masterNode is a proxy in front of the real server, which is the master.
+// masterNode starts a proxy that routes to the real server as the master.
 func masterNode(tb testing.TB, change func(*Options)) (*node, *realServer) {
 	tb.Helper()
 	s := realMysqld(tb)
@@ -215,7 +215,7 @@ func masterNode(tb testing.TB, change func(*Options)) (*node, *realServer) {
 	return n, s
 }
 
-// openDB opens a pool; user is also the password.
+// openDB opens a connection pool. The user name also serves as the password.
 func openDB(tb testing.TB, addr, user string, change func(*mysql.Config)) *sql.DB {
 	tb.Helper()
 	cfg := mysql.NewConfig()
@@ -240,7 +240,7 @@ func openDB(tb testing.TB, addr, user string, change func(*mysql.Config)) *sql.D
 
 var hopSecret = []byte("the members' secret")
 
-// keysOfNodes returns the keys of nodes 1 and 2.
+// keysOfNodes returns an Options.ProofsOf function that accepts the given keys from nodes 1 and 2.
 func keysOfNodes(keys ...[]byte) func(uint64) [][]byte {
 	return func(node uint64) [][]byte {
 		if node > 2 {

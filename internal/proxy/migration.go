@@ -33,21 +33,22 @@ var transitions = [...][]stage{
 	restoring: {detached, attached},
 }
 
-// migration moves a session of the read-write port to another master. It is the task of the node that
-// the client is connected to. The session's mu guards it.
+// migration moves a session of the read-write port to another master. The node that the client is
+// connected to performs the migration. The session's mu guards the fields.
 type migration struct {
 	s     *session
 	stage stage
-	since time.Time // when the session was last attached
-	// interrupted is the command that the old server has not answered, until it is dispatched again or
-	// answered.
+	since time.Time // when the session last left the attached stage
+	// interrupted is the command that the old server has not answered. It is cleared when the
+	// command is dispatched again or answered.
 	interrupted *interruption
 
-	// closedByServer is set if the old server has closed the connection. If that server is still the
-	// master, it has ended this session alone (KILL, wait_timeout), and the session must not return.
+	// closedByServer is set if the old server has closed the connection. If that server is still
+	// the master, it ended the session deliberately (KILL, wait_timeout), and the session must not
+	// be reconnected.
 	closedByServer bool
-	epoch          uint64 // an instance of the old server's epoch; 0 if it is not known
-	version        uint64 // of the route to the old server
+	epoch          uint64 // a log position within the old master's epoch; 0 if unknown
+	version        uint64 // version of the route that led to the old server
 }
 
 func (m *migration) enter(next stage) {
@@ -61,7 +62,7 @@ func (m *migration) enter(next stage) {
 	m.s.changed.Broadcast()
 }
 
-// inProgress reports whether the session needs another server.
+// inProgress reports whether the session is detached from its server and is waiting for a new one.
 func (m *migration) inProgress() bool {
 	m.s.mu.Lock()
 	defer m.s.mu.Unlock()
@@ -79,7 +80,7 @@ func (m *migration) applies() bool {
 func (m *migration) detach() {
 	s := m.s
 	if t, ok := s.server.(tlsConn); ok {
-		s.server = t.transport // closing TLS can block
+		s.server = t.transport // close the underlying connection instead, because closing TLS can block
 	}
 	_ = s.server.Close()
 	s.server, s.conversation, s.position, s.drainer.closing = nil, protocol.Conversation{}, 0, nil
@@ -122,8 +123,9 @@ func (m *migration) handOff() error {
 	return cmp.Or(err, errDetached)
 }
 
-// detachFromLost detaches the session from a server that is lost. It reports false if the session must end,
-// because the log cannot show the outcome of its command. The caller holds mu.
+// detachFromLost detaches the session from a lost server. It returns false if the session must end
+// instead, for example because the log cannot show the outcome of the running command. The caller
+// holds mu.
 func (m *migration) detachFromLost() bool {
 	s, c := m.s, &m.s.conversation
 	if !m.applies() || s.dispatcher.intercepting || c.Streaming() {
@@ -147,8 +149,8 @@ func (m *migration) detachFromLost() bool {
 	return true
 }
 
-// evict takes the session off a server that is no longer the master. It reports false if that ends the
-// session. The caller holds mu.
+// evict detaches the session from a server that is no longer the master. If the session cannot
+// migrate, evict ends it and returns false. The caller holds mu.
 func (m *migration) evict(reason string) bool {
 	switch {
 	case m.detachFromLost():
@@ -177,8 +179,9 @@ func (m *migration) serverClosed() {
 
 var errLoginLost = &state.Obstacle{Reason: state.Authentication, Detail: "the connection to the master was lost during the login"}
 
-// handleDrainMarker handles the marker with which a master of an earlier release ends a drained session. An
-// unanswered command was not executed. The caller holds mu, and then writes the last response.
+// handleDrainMarker handles the marker that a master of an earlier release sends to end a drained
+// session. The marker means that any unanswered command was not executed. The caller holds mu, and
+// afterward writes the last response to the client.
 func (m *migration) handleDrainMarker() {
 	s, c := m.s, &m.s.conversation
 	if !m.applies() || c.ClientBusy() && (!c.Unanswered() || len(s.dispatcher.packet) > wire.MaxPayload) || c.Streaming() {
@@ -198,7 +201,8 @@ func (m *migration) fail(err error) {
 	}
 }
 
-// failure counts a session that cannot migrate, and returns its ending. The caller holds mu.
+// failure counts a failed migration in the statistics, and returns how the session must end. The
+// caller holds mu.
 func (m *migration) failure(kind endKind, err error) ending {
 	o, ok := errors.AsType[*state.Obstacle](err)
 	if !ok {
@@ -211,7 +215,8 @@ func (m *migration) failure(kind endKind, err error) ending {
 	return ending{kind: kind, failure: notExecuted(o.Error()), always: true}
 }
 
-// password returns the password for the next server. The caller holds mu.
+// password returns the password with which the proxy logs in to the next server on behalf of the
+// client. The caller holds mu.
 func (m *migration) password() (string, error) {
 	password, ok := m.s.handshake.Password(m.s.port.proxy.opt.Passwords)
 	if !ok {

@@ -19,7 +19,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-// nodes are three members in front of one server, which acts as each master in turn.
+// nodes is a set of three proxies that share one mysqld. Each proxy acts as the master in turn.
 type nodes struct {
 	*realServer
 	all    []*node
@@ -52,7 +52,7 @@ func startNodes(t *testing.T, changes ...func(*Options)) *nodes {
 		n.all = append(n.all, startNode(t, opt))
 	}
 	n.route()
-	n.flushAuthCache(t) // so that the proxies see each password once
+	n.flushAuthCache(t) // forces full authentication, so that the proxies learn each password
 	return n
 }
 
@@ -224,8 +224,8 @@ func work(conn *sql.Conn, i int) error {
 	return tx.Commit()
 }
 
-// A session that cannot migrate delays a switchover, and its client is told what it has lost. No
-// other session can acquire a lock while this one relies on it.
+// A session that cannot migrate delays a switchover, and its client is told what it has lost. While
+// the session relies on a lock, no other session can acquire that lock.
 func TestUnmigratableSessionDelaysDrain(t *testing.T) {
 	n := startNodes(t)
 	for _, c := range []struct{ makes, held string }{
@@ -264,7 +264,8 @@ func TestUnmigratableSessionDelaysDrain(t *testing.T) {
 	}
 }
 
-// A client that held a lock gets an error, and the lock is not acquired again.
+// After a failover, a client that held a user lock gets an error, and the proxy does not acquire
+// the lock again.
 func TestUserLocksAreNotRestoredAfterFailover(t *testing.T) {
 	n := startNodes(t)
 	conn, err := openDB(t, n.all[1].rw, "sha2", nil).Conn(t.Context())
@@ -356,7 +357,8 @@ func TestPreparedStatementsKeepTheirWeekFormat(t *testing.T) {
 	}
 }
 
-// No expression shows more than 30 decimal places of a user variable, so it cannot be copied.
+// A user variable with more than 30 decimal places cannot be copied to another server, because no
+// expression shows all its digits. The value must not be silently truncated.
 func TestLongDecimalIsNotTruncated(t *testing.T) {
 	n := startNodes(t)
 	conn, err := openDB(t, n.all[0].rw, "sha2", func(*mysql.Config) {}).Conn(t.Context())
@@ -389,7 +391,8 @@ func TestKilledIdleSessionIsNotRestored(t *testing.T) {
 	}
 }
 
-// The test server has no Performance Schema, so only the session's statements show what it holds.
+// The test server has no Performance Schema, so the proxy can learn which resources a session holds
+// only from the session's statements.
 func TestMigrationWithoutPerformanceSchema(t *testing.T) {
 	s := realMysqld(t)
 	s.exec(t, "CREATE FUNCTION t.hidden() RETURNS INT DETERMINISTIC RETURN GET_LOCK('hidden', 0)")
@@ -434,11 +437,11 @@ func TestMigrationWithoutPerformanceSchema(t *testing.T) {
 	}
 }
 
-func TestMigrationRepeatsALoginThatTimesOut(t *testing.T) {
+func TestMigrationRetriesLoginAfterTimeout(t *testing.T) {
 	var stall atomic.Bool
 	var n *nodes
 	n = startNodes(t, func(opt *Options) {
-		opt.Gate = func() bool { // it is called before each response of the server is passed on
+		opt.Gate = func() bool { // Gate is called before each response of the server is forwarded
 			if !stall.Load() {
 				return true
 			}

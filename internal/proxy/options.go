@@ -16,8 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-// Options configure a Proxy. Socket is required; zero values of the limits stand
-// for the defaults.
+// Options configures a Proxy. Socket is required. A limit that is zero takes its default value.
 type Options struct {
 	// Socket is the path of the local server's Unix socket.
 	Socket string
@@ -28,8 +27,8 @@ type Options struct {
 	// Key returns the local server's RSA key. Without it, plaintext clients cannot complete their
 	// first login to a caching_sha2_password account; TLS clients can.
 	Key protocol.KeySource
-	// TLS makes the proxy terminate client TLS. Without it, TLS passes through to the server, and
-	// such sessions are opaque.
+	// TLS, if set, makes the proxy terminate client TLS. If it is nil, TLS passes through to the
+	// server. Such sessions are called opaque, because the proxy cannot parse them.
 	TLS Security
 	// NeedsTLS reports whether the local server requires TLS for accounts with this user name. If
 	// nil, TLS is always used.
@@ -47,18 +46,19 @@ type Options struct {
 	// Outcomes determines the outcome of commands whose master was lost. If nil, their outcome is
 	// unknown.
 	Outcomes Outcomes
-	// Revocations completes REVOKE statements before the local server's response is passed on. With
-	// nil, no response waits.
+	// Revocations, if set, delays the local server's response to a REVOKE statement until the
+	// statement has taken full effect.
 	Revocations Revocations
 	// Guard, if set, sees commands before they are sent to the local server.
 	Guard Guard
 	// Fresh waits until the local server has applied every write that was acknowledged before the
-	// call or, with a lag, before some point at most that long ago. If nil, reads never wait.
+	// call. With a nonzero lag, writes from the last lag before the call may still be missing. If
+	// Fresh is nil, reads never wait.
 	Fresh func(ctx context.Context, lag time.Duration) error
 	// SettleGTIDs, if set, is called before a statement that reads the GTID set of a follower.
 	SettleGTIDs func(ctx context.Context) error
-	// HurryGTIDs, if set, is called before a statement that waits for the GTID set of a follower. Its
-	// result is called when the statement has ended.
+	// HurryGTIDs, if set, is called before a statement that waits for the GTID set of a follower.
+	// The function that it returns is called when the statement has ended.
 	HurryGTIDs func() (done func())
 	// DialServer connects to the local server so that the server sees the client's own address. It
 	// is used after SetClientAddresses enables it. Otherwise the server sees every client as
@@ -69,7 +69,7 @@ type Options struct {
 	// Trusted lists the networks whose connections begin with a PROXY protocol header (version 1 or
 	// 2) that carries the client's address.
 	Trusted []netip.Prefix
-	// NativeHash is passed to protocol.Config.
+	// NativeHash is passed on as protocol.Config.NativeHash; see there.
 	NativeHash func(user string) []byte
 	// Passwords caches the passwords that clients have logged in with. If nil, none are cached.
 	Passwords *authcache.Cache
@@ -78,16 +78,16 @@ type Options struct {
 	OnConnection func(ConnectionEvent)
 	// Interceptor, if set, responds to some commands in place of the local server.
 	Interceptor Interceptor
-	// ProofFor returns the key with which this node authenticates forwarded connections to the
-	// member at a Route's address. ProofsOf returns the keys with which a member may authenticate
-	// them to this node. The keys must not be used for anything else. Without them, no member
-	// accepts forwarded connections.
+	// ProofFor and ProofsOf supply the keys that authenticate forwarded connections. ProofFor
+	// returns the key that this node uses when it forwards to the member at addr. ProofsOf returns
+	// the keys that this node accepts from the given member. The keys must not be used for anything
+	// else. Without keys, no member accepts forwarded connections.
 	ProofFor func(addr string) []byte
 	ProofsOf func(node uint64) [][]byte
 	// Node is this node's ID, which is sent to the member that a connection is forwarded to.
 	Node uint64
-	// HoldLimit is how long a new connection to the read-write port waits for
-	// a master. It then gets an error packet.
+	// HoldLimit is how long a new connection to the read-write port waits for a master. After that
+	// time, the client gets an error packet.
 	HoldLimit time.Duration
 	// LoginLimit is how long a client may take from the server's greeting to the end of its login,
 	// as far as the proxy can observe it (TLS passthrough hides it). After that, the session is
@@ -95,8 +95,8 @@ type Options struct {
 	LoginLimit time.Duration
 	// DialLimit is how long one attempt to connect to a member may take.
 	DialLimit time.Duration
-	// DrainGrace is how long a session must have been idle before Drain closes it without a pending
-	// command.
+	// DrainGrace is how long a session must be idle before Drain migrates or closes it without
+	// waiting for its next command.
 	DrainGrace time.Duration
 	// MaxSessions limits each port's sessions, including waiting ones. Further connections get
 	// error 1040.
@@ -105,8 +105,8 @@ type Options struct {
 	// the server's connection limit stays free for other uses. Further connections get error 1040
 	// immediately. Zero means no limit.
 	ServerSessions int
-	// Logger receives route changes, cuts and drains at level Info, refusals at Warn, and events of
-	// single sessions at Debug. If nil, they are discarded.
+	// Logger receives route changes, forced closes and drains at level Info, refusals at Warn, and
+	// events of individual sessions at Debug. If it is nil, nothing is logged.
 	Logger *slog.Logger
 }
 
@@ -121,10 +121,10 @@ const (
 
 // Limits that are not options.
 const (
-	// hopHeaderTimeout is how long the proxy waits for a hop header before it forwards a
-	// connection. A member sends the header immediately; a client sends nothing before the
-	// greeting, so it is delayed by this long. If a header arrives later, the forwarding is aborted
-	// then.
+	// hopHeaderTimeout is how long the proxy waits for a hop header, which identifies a connection
+	// from another member, before it forwards a connection. A member sends the header immediately.
+	// A client sends nothing before the greeting, so it is delayed by the whole timeout. If a
+	// header arrives after the timeout, the forwarding is aborted.
 	hopHeaderTimeout = time.Millisecond
 	// minRetryDelay and maxRetryDelay bound the backoff between attempts to reach a server whose
 	// route is known.
@@ -135,8 +135,8 @@ const (
 	// epochTimeout is how long this node may take to learn of an epoch whose master is already
 	// serving.
 	epochTimeout = 500 * time.Millisecond
-	// gateTimeout is how long a response is held back when the gate closes. It exceeds the time for
-	// which a master keeps its server running without a lease.
+	// gateTimeout is how long a response is held back while the gate is closed. It is longer than
+	// the time that a master keeps mysqld running after its lease expires.
 	gateTimeout = 2 * time.Second
 	// errorWriteTimeout bounds the writing of an error packet to a client.
 	errorWriteTimeout = 200 * time.Millisecond
@@ -149,23 +149,24 @@ const (
 	lingerTimeout = 500 * time.Millisecond
 	// cutTimeout limits how long Cut waits for the sessions to close.
 	cutTimeout = time.Second
-	// minDrainAge is the minimum age at which a draining session may be closed together with a
-	// response. Drivers do not expect a close immediately after the login.
+	// minDrainAge is how long a session must have been connected before a drain may close it
+	// immediately after a response. Drivers do not expect a close right after the login.
 	minDrainAge = 50 * time.Millisecond
 	// loginGrace is how long a draining session may be idle during its login. Some health checks
 	// connect and never log in.
 	loginGrace = 250 * time.Millisecond
-	// nextCommandGrace is how long a client that is expected to send another command must have been
-	// idle before it is closed. On a busy machine, that command can be delayed.
+	// nextCommandGrace is the idle time after which a drain closes a session whose client is
+	// expected to send another command. On a busy machine, that command can be delayed.
 	nextCommandGrace = 500 * time.Millisecond
-	// opaqueGraceFactor is the multiple of DrainGrace for which an opaque session must have been
-	// idle.
+	// opaqueGraceFactor multiplies DrainGrace for opaque sessions (TLS passthrough), which must be
+	// idle for longer before a drain closes them.
 	opaqueGraceFactor = 3
 	// sweepInterval is the interval between two sweeps of a draining port's sessions.
 	sweepInterval = 5 * time.Millisecond
 	// busyInterval is the shortest time between two calls of Busy.
 	busyInterval = 120 * time.Millisecond
-	// inspectTimeout bounds one inspection of sessions. inspectPause is the longest pause between two.
+	// inspectTimeout limits the duration of one inspection of sessions. inspectPause is the longest
+	// pause between two inspections.
 	inspectTimeout = 5 * time.Second
 	inspectPause   = 250 * time.Millisecond
 	// returnTimeout bounds the reading of unexecuted commands after the end of a session.

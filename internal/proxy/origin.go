@@ -17,7 +17,8 @@ type origin struct {
 
 func (o *origin) hopped() bool { return o.hop.Version != 0 }
 
-// address is the client's own address. It is invalid for a connection that is not TCP.
+// address returns the client's real address. The result is invalid if the connection does not use
+// TCP.
 func (o *origin) address(socket net.Conn) netip.AddrPort {
 	switch {
 	case o.hopped():
@@ -28,7 +29,8 @@ func (o *origin) address(socket net.Conn) netip.AddrPort {
 	return header.Unmapped(addrPort(socket.RemoteAddr()))
 }
 
-// hopHeader returns the hop header for a client, without its version.
+// hopHeader returns the header with which a client is forwarded to another member. The caller sets
+// its version.
 func (p *Proxy) hopHeader(client netip.AddrPort, socket net.Conn) header.Hop {
 	return header.Hop{Client: client, Local: addrPort(socket.LocalAddr()), Node: p.opt.Node, Sent: time.Now()}
 }

@@ -8,11 +8,12 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
-// greet relays the bytes of the session's first server, given the first of them. It reports whether
-// the session must be connected again.
+// greet relays the greeting, and all later bytes, from the session's first server to the client.
+// The parameter b holds the bytes that have already been read. The result is true if the session
+// must connect to a server again.
 func (s *session) greet(b []byte) (again bool) {
 	s.mu.Lock()
-	down := s.serverReader // the client can start TLS, which replaces it, as soon as it has the greeting
+	down := s.serverReader // keep a copy: once the client has the greeting, it can start TLS, which replaces s.serverReader
 	s.mu.Unlock()
 	defer down.release()
 	var greeting []byte
@@ -40,7 +41,7 @@ func (s *session) greet(b []byte) (again bool) {
 		select {
 		case <-s.inbound.loginSent:
 			return s.relay()
-		case <-late: // the hop header arrived late; the member discards the first greeting
+		case <-late: // the hop header arrived late, so resend the greeting; the forwarding member discards the first copy
 			if again, ok := s.markGreeting(greeting); !ok {
 				return again
 			}
@@ -50,9 +51,9 @@ func (s *session) greet(b []byte) (again bool) {
 	}
 }
 
-// markGreeting sends the marker that a forwarding member expects, followed by b. If the server
-// connection was made with an address other than the client's, the session must be connected again
-// instead.
+// markGreeting sends the greeting marker that a forwarding member expects, followed by b. If the
+// server connection was made with an address other than the client's, markGreeting sends nothing
+// and returns again as true: the session must reconnect to the server.
 func (s *session) markGreeting(b []byte) (again, ok bool) {
 	s.mu.Lock()
 	marks := s.hop.Version >= header.Markers
@@ -66,8 +67,8 @@ func (s *session) markGreeting(b []byte) (again, ok bool) {
 	return again, !again && (!marks || s.write(append(protocol.Marker.Append(nil), b...)) == nil)
 }
 
-// relay passes the server's bytes on until its connection ends. It reports whether the session
-// migrates.
+// relay forwards the server's bytes to the client until the server connection ends. It returns true
+// if the session must then migrate to another server.
 func (s *session) relay() bool {
 	defer s.serverReader.release()
 	if stopped, _ := s.serverReader.each(s.deliver); !stopped {
@@ -76,13 +77,14 @@ func (s *session) relay() bool {
 	return s.migration.inProgress()
 }
 
-// deliver handles bytes from the server. It reports false if no more are wanted.
+// deliver passes bytes from the server to the client. It returns false if the caller must stop
+// reading.
 func (s *session) deliver(b []byte) bool {
 	gated := s.port.gated(s.target)
 	if gated && !s.awaitRevocations() {
 		return false
 	}
-	chosen := s.port.chosen(gated) // read before the gate is checked, so that it belongs to this node's epoch
+	chosen := s.port.chosen(gated) // read before the gate check, so that the log position belongs to this node's epoch
 	if gated && !s.port.proxy.opt.Gate() && !s.awaitGate() {
 		return false
 	}
@@ -98,10 +100,10 @@ func (s *session) deliver(b []byte) bool {
 		out = s.lastPacket(out)
 	}
 	closes := ends && !s.drainer.returnsCommands()
-	ordered := len(out) == 0 || s.writing.TryLock() // under mu, so that no later reply overtakes
+	ordered := len(out) == 0 || s.writing.TryLock() // locked while mu is held, so that no later response is written first
 	s.mu.Unlock()
 	if len(step.ToServer) > 0 {
-		_, _ = server.Write(step.ToServer) // the next read reports a failure
+		_, _ = server.Write(step.ToServer) // a failure is detected by the next read from the server
 	}
 	if len(out) == 0 {
 		return stays && !ends
@@ -158,7 +160,8 @@ func (s *session) parseServerBytes(b []byte, chosen uint64) (step protocol.Step)
 	return step
 }
 
-// authenticated handles the result of a login, if a step has one. The caller holds mu.
+// authenticated handles a successful or refused login, if the handshake step reports either result.
+// The caller holds mu.
 func (s *session) authenticated(step protocol.Step) {
 	if step.Refused != nil {
 		s.loginState.refused = true
@@ -188,11 +191,11 @@ func (s *session) appendMessages(b []byte) []byte {
 	return s.drainer.appendNotice(b)
 }
 
-// awaitGate holds a response back while this node cannot be sure that it is the master. It reports
+// awaitGate holds a response back while this node cannot be sure that it is the master. It returns
 // false if the client must not get the response.
 //
-// If the gate opens again, no other node was the master meanwhile, because all sessions are cut
-// before the gate opens for another epoch.
+// If the gate opens again, the response is safe to send, because no other node was the master in
+// the meantime: all sessions are closed before the gate opens for a new epoch.
 func (s *session) awaitGate() bool {
 	s.serverReader.leave()
 	for limit := time.Now().Add(gateTimeout); await(nil, s.done, minRetryDelay); {

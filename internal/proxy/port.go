@@ -32,12 +32,12 @@ type port struct {
 	mu       sync.Mutex
 	route    Route
 	version  uint64           // incremented when the result of routeFor changes
-	changed  notify.Broadcast // sent at each change
+	changed  notify.Broadcast // signaled whenever version changes
 	sessions map[*session]struct{}
 	closed   bool
 }
 
-// drain is one run of Drain.
+// drain describes a call of Drain or DrainAll that is in progress.
 type drain struct {
 	stop context.CancelFunc
 	all  bool // also drains sessions that are forwarded to other members
@@ -56,10 +56,12 @@ type resolvedRoute struct {
 	route   Route
 	version uint64
 	changed <-chan struct{}
-	// hop and passesTLS describe the member of a RouteRemote.
+	// hop and passesTLS describe the target member of a RouteRemote: its hop header version, and
+	// whether it passes TLS through to its server.
 	hop       header.Version
 	passesTLS bool
-	// poll is set if the route can become available without a signal.
+	// poll is set if the route can become available without a signal on the changed channel, so the
+	// caller must poll.
 	poll bool
 }
 
@@ -87,7 +89,8 @@ func (pt *port) routeFor(forwarded bool) resolvedRoute {
 // gated reports whether responses on route r require an open gate.
 func (pt *port) gated(r Route) bool { return pt.rw && r.Kind == RouteLocal }
 
-// chosen is the newest instance that this node knows to be chosen, if sessions need it.
+// chosen returns the newest log position that this node knows to be chosen. It returns 0 if needed
+// is false or Options.Outcomes is nil.
 func (pt *port) chosen(needed bool) uint64 {
 	if o := pt.proxy.opt.Outcomes; needed && o != nil {
 		return o.Chosen()
@@ -95,8 +98,9 @@ func (pt *port) chosen(needed bool) uint64 {
 	return 0
 }
 
-// maybeMember reports whether a connection from an address may have been forwarded by another
-// member, and that affects the client address that the local server sees.
+// maybeMember reports whether the proxy must wait for a hop header before it connects to the local
+// server. It must wait if the connection may come from another member and the server is to see real
+// client addresses, because the header carries that address.
 func (pt *port) maybeMember(from net.Addr) bool {
 	p := pt.proxy
 	return pt.rw && p.preservesClientAddrs() && (p.opt.Member == nil || p.opt.Member(header.Unmapped(addrPort(from)).Addr()))
@@ -119,7 +123,7 @@ func (pt *port) setRoute(r Route) {
 	old := pt.route
 	pt.route = r
 	if r.Kind != RouteNone && pt.rw && !pt.draining().all {
-		pt.endDrain() // before the signal, or a session that still saw the drain would miss the new route
+		pt.endDrain() // end the drain first, or a woken session could still see the drain and miss the new route
 	}
 	all := pt.signal()
 	pt.mu.Unlock()

@@ -24,7 +24,7 @@ func (n *nodes) logIn(t *testing.T, addr string, caps uint32) *testClient {
 }
 
 // prepare prepares a statement and returns its ID. The statement must have fewer than 255
-// parameters, and one column if it has any.
+// parameters and at most one result column.
 func (c *testClient) prepare(text string) uint32 {
 	c.tb.Helper()
 	write(c.tb, c.conn, command(wire.ComStmtPrepare, text))
@@ -65,7 +65,7 @@ func (c *testClient) execution(id uint32, typed bool, text string) []byte {
 func (c *testClient) row() string {
 	c.tb.Helper()
 	var row string
-	for i := range 5 { // count, column, EOF, row, EOF
+	for i := range 5 { // the packets are: column count, column definition, EOF, row, EOF
 		_, p := readPacket(c.tb, c.conn)
 		if p[0] == wire.MarkERR {
 			return string(p[1:])
@@ -140,7 +140,7 @@ func TestPreparedStatementIDsSurviveMigration(t *testing.T) {
 // even if many commands are queued.
 func TestPipelinedExecutionsSurviveMigration(t *testing.T) {
 	n := startNodes(t)
-	for range 2 { // on the session's first server, and on another one
+	for range 2 { // once on the session's first server, and once after a migration
 		c := n.logIn(t, n.all[(n.master+1)%3].rw, 0)
 		var ids [3]uint32
 		for round := range 3 {

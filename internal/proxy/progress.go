@@ -9,13 +9,14 @@ import (
 // clients.
 type drainProgress struct {
 	last       atomic.Pointer[time.Time]
-	inspecting atomic.Int32 // sessions that wait for their first inventory of this drain
+	inspecting atomic.Int32 // number of sessions that are waiting for their first inspection in this drain
 }
 
 func (p *drainProgress) advance() { p.last.Store(new(time.Now())) }
 
-// inspection counts a session's first inspection as progress until done is called. Later ones only
-// poll for the release of a resource.
+// inspection marks the drain as making progress from the start of a session's first inspection
+// until done is called. Later inspections of the session are not progress, because they only poll
+// for the release of a resource.
 func (p *drainProgress) inspection(s *session) (done func()) {
 	if s.drainer.inspected.Swap(true) {
 		return func() {}
@@ -27,7 +28,8 @@ func (p *drainProgress) inspection(s *session) (done func()) {
 	}
 }
 
-// DrainProgress returns when Drain has last made progress, or the zero time.
+// DrainProgress returns the time at which Drain last made progress, or the zero time if it has made
+// no progress.
 func (p *Proxy) DrainProgress() time.Time {
 	if p.rw.progress.inspecting.Load() > 0 {
 		return time.Now()

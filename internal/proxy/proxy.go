@@ -18,12 +18,12 @@ type Proxy struct {
 	opt         Options
 	log         *slog.Logger
 	rw, ro      *port
-	running     sync.WaitGroup // sessions
-	served      atomic.Int64   // connections to the local server
+	running     sync.WaitGroup // counts the running sessions
+	served      atomic.Int64   // number of open connections to the local server
 	done        chan struct{}  // closed by Close
 	limits      atomic.Pointer[limits]
 	inspections inspections
-	tlsAccounts sharedQueries[string, bool] // Options.NeedsTLS by user name
+	tlsAccounts sharedQueries[string, bool] // shares concurrent calls of Options.NeedsTLS for the same user name
 	loops       []*socket.Loop              // event loops, assigned to connections round-robin
 	nextLoop    atomic.Uint32               // round-robin counter for loops
 
@@ -94,12 +94,10 @@ func (p *Proxy) preservesClientAddrs() bool {
 	return p.opt.DialServer != nil && p.clientAddresses.Load()
 }
 
-// ServeRW accepts clients of the read-write port until ln or the proxy is
-// closed. It returns nil then.
+// ServeRW accepts clients of the read-write port. It returns nil when ln or the proxy is closed.
 func (p *Proxy) ServeRW(ln net.Listener) error { return p.serve(p.rw, ln) }
 
-// ServeRO accepts clients of the read-only port until ln or the proxy is
-// closed. It returns nil then.
+// ServeRO accepts clients of the read-only port. It returns nil when ln or the proxy is closed.
 func (p *Proxy) ServeRO(ln net.Listener) error { return p.serve(p.ro, ln) }
 
 func (p *Proxy) serve(pt *port, ln net.Listener) error {
@@ -114,11 +112,12 @@ func (p *Proxy) serve(pt *port, ln net.Listener) error {
 	return pt.serve(ln)
 }
 
-// SetRoute sets the route of the read-write port.
+// SetRoute sets the route of the read-write port. Waiting connections use the new route
+// immediately.
 //
-// Waiting connections use it immediately. Open sessions with a different target end if r names a
-// master (Local or Remote); None leaves them to the node that serves them. A route that names a
-// master also ends a Drain, but not DrainAll.
+// If r names a master (Local or Remote), open sessions with a different target migrate or end, and
+// a running Drain ends, but DrainAll continues. The route None leaves open sessions with the node
+// that serves them.
 func (p *Proxy) SetRoute(r Route) { p.rw.setRoute(r) }
 
 // SetLocal sets whether the local server may serve the read-only port. If not, new connections get
@@ -132,13 +131,12 @@ func (p *Proxy) SetLocal(ok bool, reason string) {
 	p.cut(p.ro, reason)
 }
 
-// Cut ends all open sessions of the read-write port and returns their number. A client that is
-// waiting for a response of which nothing has been sent gets an error packet, unless its session is
-// opaque. The other connections are just closed. Connections that are waiting for a route keep
-// waiting.
+// Cut ends all open sessions of the read-write port and returns their number. A client gets an
+// error packet if it is waiting for a response, no part of that response has been sent, and its
+// session is not opaque (TLS passthrough). All other sessions are closed without an error packet.
+// Connections that are waiting for a route keep waiting.
 //
-// When Cut returns, no data that was read from the server after the call has reached or will reach
-// a client.
+// No data that is read from the server after Cut is called ever reaches a client.
 func (p *Proxy) Cut(reason string) int { return p.cut(p.rw, reason) }
 
 func (p *Proxy) cut(pt *port, reason string) int {

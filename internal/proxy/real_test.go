@@ -52,7 +52,7 @@ func TestLoginsOfGoDriver(t *testing.T) {
 	}
 }
 
-func TestWrongPasswordIsTheServersError(t *testing.T) {
+func TestWrongPasswordReturnsServerError(t *testing.T) {
 	master, s := masterNode(t, nil)
 	s.flushAuthCache(t)
 	db := openDB(t, master.rw, "sha2", func(c *mysql.Config) { c.Passwd = "wrong" })
@@ -101,9 +101,9 @@ func TestLoginsOfTheRealClient(t *testing.T) {
 	}
 }
 
-// TestErrorBeforeTheGreeting shows how the real client reads an error packet in
+// TestRealClientShowsErrorSentInPlaceOfGreeting shows how the real client reads an error packet in
 // place of a greeting.
-func TestErrorBeforeTheGreeting(t *testing.T) {
+func TestRealClientShowsErrorSentInPlaceOfGreeting(t *testing.T) {
 	s := realMysqld(t)
 	n := startNode(t, testOptions(s.socket))
 	n.SetLocal(false, "it is being rebuilt")
@@ -142,7 +142,7 @@ func TestChangeUser(t *testing.T) {
 		if got := c.query("SELECT USER()"); !strings.Contains(got, "sha2@localhost") {
 			t.Errorf("after the change: %q", got)
 		}
-		c.changeUser("sha2", "sha2") // from the server's cache
+		c.changeUser("sha2", "sha2") // this login uses the server's password cache
 		if got := c.query("SELECT 'again'"); !strings.Contains(got, "again") {
 			t.Errorf("after the second change: %q", got)
 		}
@@ -150,7 +150,7 @@ func TestChangeUser(t *testing.T) {
 }
 
 // The server's own error for a killed session reaches the client.
-func TestKilledSession(t *testing.T) {
+func TestKilledSessionReceivesServerError(t *testing.T) {
 	master, s := masterNode(t, nil)
 	db := openDB(t, master.rw, "sha2", nil)
 	conn, err := db.Conn(t.Context())

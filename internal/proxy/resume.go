@@ -16,10 +16,11 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-// While a session is detached, its dispatcher is never acquired, and the goroutine of session.run
-// uses the state without a lock.
+// While a session is detached from its server, no goroutine acquires its dispatcher. The goroutine
+// of session.run can therefore use dispatcher.state without a lock.
 
-// review reports whether a detached session may be able to continue. Otherwise it ends the session.
+// review reports whether a detached session has a chance to continue on another server. If it has
+// none, review ends the session.
 func (m *migration) review() bool {
 	s := m.s
 	s.mu.Lock()
@@ -50,8 +51,9 @@ func (m *migration) timeLeft() time.Duration {
 	return m.s.port.proxy.limits.Load().hold - time.Since(m.since)
 }
 
-// checkEpoch determines whether the old server was lost even though the route is unchanged, because
-// the same node can become the master again.
+// checkEpoch handles a connection that the server closed although the route is unchanged. The same
+// node can fail and become the master again. If the old epoch has ended, the server was lost and
+// did not close the session deliberately, so the session may reconnect.
 func (m *migration) checkEpoch(w resolvedRoute) {
 	s := m.s
 	s.mu.Lock()
@@ -69,8 +71,9 @@ func (m *migration) checkEpoch(w resolvedRoute) {
 	}
 }
 
-// resume continues the session at a server that has sent its greeting, until that connection ends. It
-// reports whether the session needs another server then.
+// resume continues a detached session on a new server, which has sent the given greeting. It
+// returns when that server connection ends, and reports whether the session needs yet another
+// server.
 func (m *migration) resume(greeting []byte) (again bool) {
 	s, d := m.s, &m.s.dispatcher
 	greeting = bytes.Clone(greeting)
@@ -103,8 +106,8 @@ func (m *migration) resume(greeting []byte) (again bool) {
 	return await(nil, s.done, maxRetryDelay)
 }
 
-// loginRefused reports whether another login would fail, too. SQLSTATE 08S01 is a failure of the
-// connection, such as a timeout on a busy master.
+// loginRefused reports whether err is a final refusal of the login, so that a retry would fail too.
+// SQLSTATE 08S01 is not final: it means a connection failure, such as a timeout on a busy master.
 func loginRefused(err error) bool {
 	if e, ok := errors.AsType[*wire.Error](err); ok {
 		return e.State != stateLost
@@ -170,8 +173,9 @@ func (m *migration) secure(conn *client.Conn, server net.Conn, login *wire.Login
 	return conn.NetConn(), err
 }
 
-// restore sets the session's state, or completes its first login, and then dispatches the interrupted
-// command. It runs concurrently with the goroutine that reads the server.
+// restore recreates the session's state on the new server. If the client's first login was
+// interrupted, restore completes that login instead. It then dispatches any interrupted command. It
+// runs concurrently with the goroutine that reads from the server.
 func (m *migration) restore(login protocol.Step) (err error) {
 	s, d := m.s, &m.s.dispatcher
 	if login.LoggedIn {

@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// Revocations tracks the REVOKE statements that the local server has committed and that take effect
-// only with the agent's help. It reads them from the binary log, so they are also detected in
-// stored programs and in opaque sessions.
+// Revocations tracks committed REVOKE statements that take effect on the local server only after
+// the agent completes them. It finds these statements in the binary log, so it also detects them in
+// stored programs and in opaque sessions (TLS passthrough).
 type Revocations interface {
-	// Pending reports whether a connection has executed such a statement. It is called for each
-	// chunk of a response, and must be cheap.
+	// Pending reports whether a connection has executed a REVOKE statement that the agent must
+	// still complete. It is called for each chunk of a response, and must be cheap.
 	Pending(connection uint32) bool
 	// Complete waits until the connection's REVOKE statements have taken effect.
 	Complete(ctx context.Context, connection uint32) error
@@ -19,8 +19,8 @@ type Revocations interface {
 // revocationTimeout is how long a response waits for Revocations.
 const revocationTimeout = 10 * time.Second
 
-// awaitRevocations holds a response back until the session's REVOKE statements have taken effect. If
-// they do not, it ends the session and reports false.
+// awaitRevocations holds a response back until the session's REVOKE statements have taken effect.
+// If that fails or times out, it ends the session and returns false.
 func (s *session) awaitRevocations() bool {
 	r := s.port.proxy.opt.Revocations
 	if r == nil {

@@ -16,11 +16,11 @@ const (
 // Route is the target of the read-write port.
 type Route struct {
 	Kind   RouteKind
-	Addr   string // RouteRemote, RouteOutside: host:port; see Outside
-	Reason string // RouteNone: a human-readable reason
+	Addr   string // host:port of the target, for RouteRemote and RouteOutside; see Outside
+	Reason string // why there is no target, for RouteNone
 }
 
-// Local returns the route that the master itself uses.
+// Local returns the route to the local server, which the master's node uses.
 func Local() Route { return Route{Kind: RouteLocal} }
 
 // Remote returns the route to the master's read-write port.

@@ -31,7 +31,7 @@ func TestStatementsThatFollowersCannotApplyAreRefused(t *testing.T) {
 	)
 	unlogged := !mysqltest.Engine(t).Version.AtLeast(9, 6)
 	for _, c := range []struct {
-		refused    bool // the last statement
+		refused    bool // whether the last statement is refused
 		statements []string
 	}{
 		{false, []string{keyless, onDelete + "UPDATE parent SET n = n - 1 WHERE id = OLD.p"}},

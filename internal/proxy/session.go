@@ -20,30 +20,30 @@ import (
 type session struct {
 	port         *port
 	socket       net.Conn    // the client's connection as it was accepted
-	serverReader *connReader // reads the server
+	serverReader *connReader // reads from the server connection
 	accepted     time.Time
-	awaitedHop   bool // connect has waited for a hop header
+	awaitedHop   bool // set once session.connect has waited for a hop header
 
 	opened  chan struct{} // closed when the first server is connected
 	lateHop chan struct{} // closed when a hop header arrives after the greeting
-	done    chan struct{} // closed when ending is set
+	done    chan struct{} // closed when the ending field is set
 	gone    chan struct{} // closed when the client has been sent the last byte
 
 	writing  sync.Mutex // orders the writes to the client
 	writeErr error
 
 	mu sync.Mutex
-	// changed is signaled at the end of a response, of a dispatch, and of a stage of migration.
+	// changed is signaled when a response, a dispatch, or a stage of migration ends.
 	changed   sync.Cond
-	client    net.Conn // socket, with TLS and compression
-	server    net.Conn // nil without one
+	client    net.Conn // the client's socket, wrapped in TLS and compression if they are in use
+	server    net.Conn // the server connection; nil while the session has no server
 	target    Route
-	viaMember bool               // the target is a proxy that sends control messages
+	viaMember bool               // the target is another member's proxy, which sends control messages
 	connected time.Time          // when the server connection was made
 	attempt   context.CancelFunc // interrupts the attempt to connect
 	shownAddr netip.AddrPort     // the client's address as the local server sees it
 	greeted   bool               // the greeting is being sent to the client
-	// position is the newest chosen instance at the last response of the local server.
+	// position is the newest chosen log position at the time of the local server's last response.
 	position    uint64
 	activity    uint64 // counts reads in both directions
 	ending      *ending
@@ -64,17 +64,18 @@ type session struct {
 type endKind uint8
 
 const (
-	endClosed  endKind = iota // by the client or the server
-	endCut                    // by Cut, a lost lease or a change of master
-	endDrained                // by Drain
-	endRefused                // no route, a bad header or a failed login
+	endClosed  endKind = iota // closed by the client or the server
+	endCut                    // ended by Cut, a lost lease or a change of master
+	endDrained                // ended by Drain
+	endRefused                // refused because of a missing route, a bad header or a failed login
 )
 
-// ending is how a session ends.
+// ending describes why a session ends, and which error its client receives.
 type ending struct {
 	kind endKind
-	// failure, unless it is empty, is sent to a client that waits for a response. If always is set,
-	// an idle client gets it, too, and reads it as the response to its next command.
+	// failure, unless it is empty, is the error for a client that is waiting for a response. If the
+	// field always is true, an idle client also gets the error, and reads it as the response to its
+	// next command.
 	failure  wire.Error
 	always   bool
 	reported bool
@@ -99,7 +100,8 @@ func (s *session) addr() string {
 	return s.socket.RemoteAddr().String()
 }
 
-// from is like addr, but invalid for a connection that is not TCP.
+// from returns the client's real address as a netip.AddrPort. The result is invalid if the
+// connection does not use TCP.
 func (s *session) from() netip.AddrPort {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -132,14 +134,15 @@ func (s *session) run() {
 	s.end()
 }
 
-// finish sets how the session ends, and wakes its goroutines. It reports false if that was set before.
+// finish ends the session as described by e, and wakes its goroutines. It returns false if the
+// session was already ending.
 func (s *session) finish(e ending) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.stop(e)
 }
 
-// stop is finish for a caller that holds mu.
+// stop is like finish, but the caller holds mu.
 func (s *session) stop(e ending) bool {
 	if s.ending != nil {
 		return false
@@ -149,7 +152,8 @@ func (s *session) stop(e ending) bool {
 	return true
 }
 
-// conclude sets how the session ends, but lets a write to the client complete. The caller holds mu.
+// conclude ends the session like stop, but lets a write to the client complete. The caller holds
+// mu.
 func (s *session) conclude(e ending) {
 	s.ending = &e
 	close(s.done)
@@ -181,8 +185,8 @@ func (s *session) context(limit time.Duration) (context.Context, context.CancelF
 	return ctx, cancel
 }
 
-// cut takes the session off its server, and reports whether that ends it. A session that is still
-// connecting tries again.
+// cut disconnects the session from its server, and returns true if the session ends as a result. A
+// session that is still connecting restarts its connection attempt.
 func (s *session) cut(reason string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -273,8 +277,8 @@ func (s *session) end() {
 	_ = s.client.Close()
 }
 
-// lastPacket appends the packet that tells the client why the session has ended. It does so at most
-// once, and only if the protocol allows it at this point. The caller holds mu.
+// lastPacket appends to b the packet that tells the client why the session has ended. The packet is
+// sent at most once, and only if the protocol allows a packet at this point. The caller holds mu.
 func (s *session) lastPacket(b []byte) []byte {
 	if s.ending.reported {
 		return b
@@ -300,15 +304,16 @@ func (s *session) lastPacket(b []byte) []byte {
 	return wire.AppendError(b, seq, s.ending.failure)
 }
 
-// write sends the proxy's own packets to the client, after everything from the server.
+// write sends the proxy's own packets to the client, after any server data that is currently being
+// written.
 func (s *session) write(b []byte) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	return s.send(s.client, b)
 }
 
-// send writes to the client. The caller holds writing. After a failed write, the client may have a
-// part of a packet, so nothing else may follow.
+// send writes b to the client. The caller holds the mutex s.writing. After a failed write, the
+// client may have received a partial packet, so all later writes fail too.
 func (s *session) send(client net.Conn, b []byte) error {
 	if s.writeErr == nil {
 		s.port.stats.toClient.Add(uint64(len(b)))

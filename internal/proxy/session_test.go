@@ -64,7 +64,7 @@ func TestClosedGateDoesNotAffectReadOnlyPort(t *testing.T) {
 }
 
 // A response that has been partially sent cannot be replaced by an error.
-func TestCutMidResult(t *testing.T) {
+func TestCutSendsNoErrorInsidePartialResult(t *testing.T) {
 	n, f := fakeMaster(t, nil)
 	client, server := f.logIn(t, n.rw)
 	write(t, client, command(wire.ComQuery, "SELECT"))
@@ -81,7 +81,7 @@ func TestCutMidResult(t *testing.T) {
 }
 
 // An idle client gets no unsolicited packet.
-func TestCutIdle(t *testing.T) {
+func TestCutSendsNoPacketToIdleClient(t *testing.T) {
 	n, f := fakeMaster(t, nil)
 	client, server := f.logIn(t, n.rw)
 	n.Cut("test")
@@ -91,7 +91,7 @@ func TestCutIdle(t *testing.T) {
 }
 
 // A client that does not read does not block Cut.
-func TestCutSlowReader(t *testing.T) {
+func TestCutIsNotBlockedBySlowReader(t *testing.T) {
 	n, f := fakeMaster(t, nil)
 	client, server := f.logIn(t, n.rw)
 	write(t, client, command(wire.ComQuery, "SELECT"))
@@ -106,12 +106,12 @@ func TestCutSlowReader(t *testing.T) {
 		}
 	}()
 	testenv.Eventually(t, "the proxy is stuck in the write", func() bool { return n.Stats().RW.ToClient > 1<<16 })
-	n.Cut("test") // waits for a limited time only
+	n.Cut("test") // Cut waits for the client for a limited time only
 	testenv.Eventually(t, "the session ends although its client does not read", func() bool { return n.Stats().RW.Open == 0 })
 }
 
-// TestWaitForRoute: a failover looks like a slow connect.
-func TestWaitForRoute(t *testing.T) {
+// A new connection waits for a route, so that a failover looks like a slow connect.
+func TestNewConnectionWaitsForRoute(t *testing.T) {
 	f := newFakeServer(t)
 	n := startNode(t, testOptions(f.socket))
 	done := make(chan struct{})
@@ -127,7 +127,7 @@ func TestWaitForRoute(t *testing.T) {
 	}
 }
 
-func TestWaitForRouteIsLimited(t *testing.T) {
+func TestWaitForRouteTimesOut(t *testing.T) {
 	f := newFakeServer(t)
 	opt := testOptions(f.socket)
 	opt.HoldLimit = 20 * time.Millisecond
@@ -140,9 +140,9 @@ func TestWaitForRouteIsLimited(t *testing.T) {
 }
 
 // An attempt to connect to a hung master is aborted when another master is known.
-func TestNewMasterWhileConnecting(t *testing.T) {
+func TestNewMasterAbortsConnectAttemptToOldMaster(t *testing.T) {
 	f := newFakeServer(t)
-	hung := listen(t, "tcp", "127.0.0.1:0") // never greets
+	hung := listen(t, "tcp", "127.0.0.1:0") // never sends a greeting
 	n := startNode(t, testOptions(f.socket))
 	n.SetRoute(Remote(hung.Addr().String()))
 	client := dial(t, n.rw)
@@ -158,7 +158,7 @@ func TestNewMasterWhileConnecting(t *testing.T) {
 	}
 }
 
-// A route to a new master ends the sessions of the old one, but the route None does not.
+// A route to a new master ends the sessions of the old master. The route None leaves them open.
 func TestRouteChangeEndsSessionsOfTheOldMaster(t *testing.T) {
 	n, f := fakeMaster(t, nil)
 	client, server := f.logIn(t, n.rw)
@@ -174,7 +174,7 @@ func TestRouteChangeEndsSessionsOfTheOldMaster(t *testing.T) {
 
 // Two nodes that each consider the other to be the master do not forward a connection back and
 // forth.
-func TestHopIsNotForwardedAgain(t *testing.T) {
+func TestForwardedConnectionIsNotForwardedAgain(t *testing.T) {
 	f := newFakeServer(t)
 	opt := testOptions(f.socket)
 	opt.HoldLimit = 200 * time.Millisecond
@@ -185,19 +185,19 @@ func TestHopIsNotForwardedAgain(t *testing.T) {
 	if errorOf(t, p) != codeTooMany {
 		t.Errorf("got %q", p)
 	}
-	// On a busy machine, a header can arrive after the session has already been forwarded again.
-	// The number of such hops is still bounded.
+	// On a busy machine, the hop header can arrive after the session has already been forwarded
+	// again. The number of these extra forwardings must still be bounded.
 	if hops := a.Stats().RW.Hops; hops > 10 {
 		t.Errorf("%d connections came back", hops)
 	}
 }
 
 // A forwarded connection waits, because the new master may open its gate slightly later.
-func TestHopWaitsUntilNewMasterOpens(t *testing.T) {
+func TestForwardedConnectionWaitsForNewMasterGate(t *testing.T) {
 	master := newFakeServer(t)
 	a, b := startNode(t, testOptions("/nowhere")), startNode(t, testOptions(master.socket))
 	a.SetRoute(Remote(b.rw))
-	b.SetRoute(Remote(a.rw)) // stale
+	b.SetRoute(Remote(a.rw)) // this route is stale
 	client := dial(t, a.rw)
 	testenv.Eventually(t, "the hop waits", func() bool { return b.Stats().RW.Waiting == 1 })
 	b.SetRoute(Local())
@@ -207,7 +207,7 @@ func TestHopWaitsUntilNewMasterOpens(t *testing.T) {
 	}
 }
 
-func TestForgedHopIsRefused(t *testing.T) {
+func TestForgedHopHeaderIsRefused(t *testing.T) {
 	n, _ := fakeMaster(t, nil)
 	n.SetRoute(None("nobody"))
 	client := dial(t, n.rw)
@@ -224,7 +224,7 @@ func TestForgedHopIsRefused(t *testing.T) {
 
 // When the master's proxy closes a session together with a response, a client of another member
 // also receives EOF together with the response.
-func TestHopForwardsCloseWithResponse(t *testing.T) {
+func TestForwardedClientGetsEOFWithLastResponse(t *testing.T) {
 	f := newFakeServer(t)
 	master := startNode(t, testOptions(f.socket))
 	master.SetRoute(Local())
@@ -241,7 +241,7 @@ func TestHopForwardsCloseWithResponse(t *testing.T) {
 	readEnd(t, client)
 }
 
-func TestMaxSessions(t *testing.T) {
+func TestConnectionsAboveMaxSessionsAreRefused(t *testing.T) {
 	n, f := fakeMaster(t, func(o *Options) { o.MaxSessions = 1 })
 	f.logIn(t, n.rw)
 	c := dial(t, n.rw)
@@ -251,7 +251,7 @@ func TestMaxSessions(t *testing.T) {
 	readEnd(t, c)
 }
 
-func TestLoginLimit(t *testing.T) {
+func TestSlowLoginTimesOut(t *testing.T) {
 	n, f := fakeMaster(t, func(o *Options) { o.LoginLimit = 20 * time.Millisecond })
 	client := dial(t, n.rw)
 	// On a busy machine the limit may have passed before the client has its greeting.
@@ -263,7 +263,7 @@ func TestLoginLimit(t *testing.T) {
 }
 
 // A client that has half-closed its connection still gets its response.
-func TestHalfClosedClient(t *testing.T) {
+func TestHalfClosedClientGetsResponse(t *testing.T) {
 	n, f := fakeMaster(t, nil)
 	client, server := f.logIn(t, n.rw)
 	write(t, client, command(wire.ComQuery, "SELECT"))
@@ -292,7 +292,7 @@ func TestClientResetClosesSession(t *testing.T) {
 }
 
 // A waiting client that disconnects is no longer counted as waiting.
-func TestClientLeavesTheQueue(t *testing.T) {
+func TestDisconnectedClientIsNotCountedAsWaiting(t *testing.T) {
 	n := startNode(t, testOptions("/nowhere"))
 	client := dial(t, n.rw)
 	testenv.Eventually(t, "the client waits", func() bool { return n.Stats().RW.Waiting == 1 })

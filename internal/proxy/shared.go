@@ -9,7 +9,8 @@ import (
 // Queries run one at a time, and a result always comes from a query that began after the call. The
 // zero value is ready for use.
 type sharedQueries[K comparable, V any] struct {
-	// pause, if set, returns the time between a query of the given duration and the next one.
+	// pause, if set, returns the delay before the next query, given the duration of the previous
+	// query.
 	pause func(took time.Duration) time.Duration
 
 	running sync.Mutex

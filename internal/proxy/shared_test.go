@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-func TestSharedQueriesBeginAfterTheCall(t *testing.T) {
+func TestSharedQueryNeverReturnsResultOfEarlierQuery(t *testing.T) {
 	var q sharedQueries[int, [2]int64]
 	var version, running atomic.Int64
 	var callers sync.WaitGroup
@@ -35,9 +35,9 @@ func TestSharedQueriesBeginAfterTheCall(t *testing.T) {
 	}
 }
 
-func TestSharedQueriesJoinAWaitingQuery(t *testing.T) {
+func TestConcurrentCallersShareWaitingQuery(t *testing.T) {
 	var q sharedQueries[string, int]
-	q.running.Lock() // as during an earlier query
+	q.running.Lock() // simulates an earlier query that is still running
 	first := make(chan int)
 	go func() { first <- q.get("a", func() int { return 1 }) }()
 	joined := make(chan struct{})

@@ -36,7 +36,7 @@ type connReader struct {
 
 	end    bool
 	one    [1]byte
-	ahead  *[chunkSize]byte // data that ended has read ahead
+	ahead  *[chunkSize]byte // data that the method ended has read in advance
 	nahead int
 	peek   func(fd uintptr)
 }
@@ -96,14 +96,15 @@ func (s *connReader) each(handle func(b []byte) bool) (stopped bool, err error) 
 	return stopped, err
 }
 
-// leave must be called before the handler passed to each blocks.
+// leave stops using the event loop's goroutine. The handler of connReader.each must call it before
+// blocking.
 func (s *connReader) leave() {
 	if s.watched != nil {
 		s.watched.Leave()
 	}
 }
 
-// tryNext is the non-blocking form of next.
+// tryNext is the non-blocking form of connReader.next.
 func (s *connReader) tryNext() (b []byte, waits bool) {
 	if s.ahead != nil {
 		b, s.err = s.next()
@@ -120,8 +121,8 @@ func (s *connReader) tryNext() (b []byte, waits bool) {
 	return s.buf[:s.n], false
 }
 
-// next returns the next bytes, which are valid until release. An empty result without an error
-// means EOF.
+// next returns the next bytes from the connection. They are valid until the release method is
+// called. An empty result without an error means EOF.
 func (s *connReader) next() ([]byte, error) {
 	if s.ahead != nil {
 		s.release()
@@ -145,8 +146,9 @@ func (s *connReader) next() ([]byte, error) {
 // smallBufferSize is enough for most commands.
 const smallBufferSize = 512
 
-// readBlocking implements next for a connection that needs a buffer while it blocks. It uses a
-// small buffer while little data arrives. Data that does not fit is returned by the next call.
+// readBlocking implements connReader.next for a connection that is not a socket, which needs a
+// buffer while the read blocks. It uses a small buffer as long as little data arrives. Data that
+// does not fit is returned by the next call.
 func (s *connReader) readBlocking() ([]byte, error) {
 	if s.small == nil {
 		s.small = make([]byte, smallBufferSize)
@@ -181,7 +183,7 @@ func (s *connReader) read(fd uintptr) bool {
 	return true
 }
 
-// readTLS is read for a TLS connection.
+// readTLS is like connReader.read, for a TLS connection.
 func (s *connReader) readTLS(fd uintptr) bool {
 	s.acquire()
 	n, err := s.conn.(tlsConn).tryRead(fd, s.buf[:])
@@ -207,8 +209,8 @@ func (s *connReader) release() {
 	}
 }
 
-// ended reports whether the peer has closed its side and everything before that
-// has been read. It never waits.
+// ended reports whether the peer has closed its side of the connection and all its data has been
+// read. It never blocks.
 func (s *connReader) ended() bool {
 	if s.peek == nil {
 		return s.endedLayered()
@@ -218,8 +220,8 @@ func (s *connReader) ended() bool {
 	return s.end
 }
 
-// endedLayered implements ended for a connection that is layered on the socket, such as TLS, which
-// may have read EOF together with the preceding bytes.
+// endedLayered implements connReader.ended for a protocol on top of the socket, such as TLS. That
+// layer may already have read the EOF from the socket, together with the preceding bytes.
 func (s *connReader) endedLayered() bool {
 	if s.ahead != nil {
 		return false
@@ -248,7 +250,7 @@ func (s *connReader) readAvailable(b []byte) (n int, err error) {
 }
 
 func (s *connReader) peekEOF(fd uintptr) {
-	// Not unix.Recvfrom, which allocates the sender's address.
+	// This uses a raw system call, because unix.Recvfrom allocates memory for the sender's address.
 	n, _, errno := unix.RawSyscall6(unix.SYS_RECVFROM, fd, uintptr(unsafe.Pointer(&s.one[0])), 1,
 		unix.MSG_PEEK|unix.MSG_DONTWAIT, 0, 0)
 	s.end = n == 0 && errno == 0
@@ -265,7 +267,8 @@ func unread(c net.Conn) bool {
 	return n > 0
 }
 
-// cork delays a short write until the stream is closed, so that the peer gets both in one segment.
+// cork sets TCP_CORK, which holds back a short write until the connection is closed. The peer then
+// gets the data and the EOF in one segment.
 func cork(c net.Conn) {
 	if raw := socket.Raw(c); raw != nil {
 		_ = raw.Control(func(fd uintptr) {

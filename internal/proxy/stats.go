@@ -15,20 +15,21 @@ type Stats struct {
 type PortStats struct {
 	Open       int64  // sessions that currently have a server
 	Waiting    int64  // connections that are currently waiting for a route
-	Accepted   uint64 // connections
+	Accepted   uint64 // connections that the port has accepted
 	Hops       uint64 // accepted connections that another member forwarded
 	Closed     uint64 // sessions that their client or server ended
-	Cut        uint64 // sessions ended by Cut, a closed gate, or another master
+	Cut        uint64 // sessions ended by Cut, a closed gate, or a change of master
 	Drained    uint64 // sessions ended by Drain
 	Refused    uint64 // connections that got no server, and logins that failed in the proxy
 	Logins     uint64 // successful logins of this node's own clients
 	Denied     uint64 // logins that the server or the proxy refused
 	Late       uint64 // commands that arrived after their session had ended, excluding opaque sessions
-	Queries    uint64 // statements for the local server; for an opaque session, reads from the client
-	FromClient uint64 // bytes
-	ToClient   uint64 // bytes
+	Queries    uint64 // statements sent to the local server; in an opaque session, each read from the client counts as one
+	FromClient uint64 // bytes received from clients
+	ToClient   uint64 // bytes sent to clients
 	Migrated   uint64 // sessions that continued on another server
-	// NotMigrated counts the sessions that could not migrate, in the order of state.Reasons.
+	// NotMigrated counts the sessions that could not migrate, by reason. It is indexed like
+	// state.Reasons.
 	NotMigrated [len(state.Reasons)]uint64
 }
 

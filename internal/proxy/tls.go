@@ -21,8 +21,8 @@ import (
 
 // Security provides the configuration with which the proxy terminates client TLS.
 type Security interface {
-	// Config returns the configuration for incoming TLS, from a client or from a member that
-	// forwards one.
+	// Config returns the configuration for an incoming TLS connection, from a client or from a
+	// member that forwards a client.
 	Config(forwarded bool) *tls.Config
 	// Client returns the certificate that the client presented to this proxy or to the forwarding
 	// member, or nil if it presented none.

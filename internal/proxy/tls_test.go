@@ -111,9 +111,9 @@ func TestOneCAVerifiesAllNodes(t *testing.T) {
 	}
 }
 
-// TestAccountBoundToACertificate: the server sees the subject and the issuer of the
-// client's own certificate, through one proxy and through two.
-func TestAccountBoundToACertificate(t *testing.T) {
+// The server sees the subject and the issuer of the client's own certificate, through one proxy and
+// through two.
+func TestServerSeesSubjectAndIssuerOfClientCertificate(t *testing.T) {
 	ca, cert, key := clientCertificate(t)
 	ports, err := pki.New(pki.Options{Derive: derive, Cluster: "test", ClientCA: ca})
 	if err != nil {
@@ -133,7 +133,8 @@ func TestAccountBoundToACertificate(t *testing.T) {
 	}
 }
 
-// clientCertificate creates a CA like a user's own, and a client certificate signed by it.
+// clientCertificate creates a CA that stands in for a user's own CA, and a client certificate
+// signed by it.
 func clientCertificate(t *testing.T) (ca, cert, key string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -166,7 +167,7 @@ func clientCertificate(t *testing.T) (ca, cert, key string) {
 }
 
 // A client without TLS gets an error that explains how to enable it.
-func TestTLSRequired(t *testing.T) {
+func TestPlaintextClientIsRefusedWhenTLSIsRequired(t *testing.T) {
 	master, other, s := tlsNodes(t)
 	for _, n := range []*node{master, other} {
 		n.SetRequireTLS(true)
@@ -178,8 +179,8 @@ func TestTLSRequired(t *testing.T) {
 	}
 }
 
-// Once one client has completed full authentication, clients that cannot send their password can
-// log in to a server that has not cached it.
+// Some clients never send their password without TLS. Once another client has completed full
+// authentication, they can log in even if the server's password cache is empty.
 func TestPlaintextLoginWithColdServerCache(t *testing.T) {
 	master, other, s := tlsNodes(t)
 	plain := []string{"--ssl-mode=DISABLED", "-e", "SELECT 1"}

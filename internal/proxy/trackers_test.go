@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// expectOK sends a command and reads that many OK packets.
+// expectOK sends a command and reads the given number of OK packets.
 func (c *testClient) expectOK(count int, code byte, argument string) {
 	c.tb.Helper()
 	write(c.tb, c.conn, command(code, argument))
@@ -18,9 +18,9 @@ func (c *testClient) expectOK(count int, code byte, argument string) {
 	}
 }
 
-func TestClientDisablesSchemaTracker(t *testing.T) {
+func TestSchemaSurvivesFailoverWhenClientDisablesSchemaTracker(t *testing.T) {
 	n := startNodes(t)
-	failOver := func() { // without a drain
+	failOver := func() { // changes the master without a drain
 		n.master = 2 - n.master
 		n.all[1].SetRoute(Remote(n.all[n.master].rw))
 		n.route()
@@ -63,7 +63,7 @@ func TestClientDisablesSchemaTracker(t *testing.T) {
 		if got := c.query("EXECUTE p"); got != "\x01t" {
 			t.Errorf("got %q", got)
 		}
-		write(t, c.conn, command(wire.ComQuery, "EXECUTE q")) // its schema was never reported
+		write(t, c.conn, command(wire.ComQuery, "EXECUTE q")) // the server never reported the schema in which q was prepared
 		if _, p := readPacket(t, c.conn); !strings.Contains(string(p), "[lost_value]") {
 			t.Errorf("got %q", p)
 		}

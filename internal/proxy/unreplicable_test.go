@@ -59,11 +59,11 @@ func TestUnreplicableStatementsAreRefused(t *testing.T) {
 		{"XA START 'c', '', 2147483647; XA END 'c', '', 2147483647", "XA PREPARE 'c', '', 2147483647; XA COMMIT 'c', '', 2147483647", false},
 	} {
 		forms := []string{"text"}
-		if c.refused && !strings.Contains(c.before, "TEMPORARY") && !strings.Contains(c.before, "BACKSLASH") { // these must precede the text
+		if c.refused && !strings.Contains(c.before, "TEMPORARY") && !strings.Contains(c.before, "BACKSLASH") { // these setup statements must run as separate, earlier commands
 			forms = append(forms, "together")
 		}
 		if c.refused && !strings.HasPrefix(c.before, "SET ROLE") && !strings.HasPrefix(c.before, "XA") &&
-			!strings.Contains(c.statement, "EVENT") { // the server cannot prepare these
+			!strings.Contains(c.statement, "EVENT") { // the server cannot prepare these kinds of statements
 			forms = append(forms, "binary", "PREPARE")
 		}
 		for _, form := range forms {

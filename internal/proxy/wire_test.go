@@ -75,7 +75,7 @@ func readPacket(tb testing.TB, c net.Conn) (seq byte, payload []byte) {
 	return h[3], payload
 }
 
-// readEnd expects the end of the stream.
+// readEnd fails the test unless the next read returns EOF.
 func readEnd(tb testing.TB, c net.Conn) {
 	tb.Helper()
 	_ = c.SetReadDeadline(time.Now().Add(testLimit))
@@ -92,7 +92,7 @@ func write(tb testing.TB, c net.Conn, b []byte) {
 	}
 }
 
-// errorOf reads the code of an ERR payload.
+// errorOf returns the error code in the payload of an ERR packet.
 func errorOf(tb testing.TB, p []byte) uint16 {
 	tb.Helper()
 	if len(p) < 3 || p[0] != wire.MarkERR {
