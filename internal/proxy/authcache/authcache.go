@@ -43,7 +43,7 @@ type Cache struct {
 	changed notify.Broadcast    // sent when a record is added
 }
 
-// Record is one password of a user name.
+// Record holds one encrypted password for a user name.
 type Record struct {
 	User     string    `json:"user"`
 	Verifier []byte    `json:"verifier"`
@@ -56,7 +56,7 @@ const (
 	// one password for each host, and two while a password is being rotated.
 	maxPasswordUsers    = 10_000
 	maxPasswordsPerUser = 8
-	maxPassword         = 256 // bytes; the plugin's limit
+	maxPassword         = 256 // maximum password length in bytes, as in caching_sha2_password
 )
 
 // New returns an empty cache.
@@ -76,7 +76,7 @@ func (p *Cache) Learn(user string, password []byte) {
 	}
 	sealed, err := seal(user, hash[:], password)
 	if err != nil {
-		return // no random bytes; the client sends its password again at a later login
+		return // encryption failed for lack of random bytes; a later login supplies the password again
 	}
 	p.Merge([]Record{{User: user, Verifier: verifier[:], Sealed: sealed, Learned: time.Now().UTC().Truncate(time.Millisecond)}})
 }
@@ -126,7 +126,7 @@ func (p *Cache) Merge(records []Record) bool {
 			list = list[:maxPasswordsPerUser]
 		}
 		if !slices.ContainsFunc(list, func(k Record) bool { return bytes.Equal(k.Verifier, r.Verifier) }) {
-			continue // older than all retained records
+			continue // the record is older than all retained records
 		}
 		p.byUser[r.User], added = list, true
 	}

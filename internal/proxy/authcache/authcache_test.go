@@ -43,7 +43,7 @@ func TestFindRequiresValidScramble(t *testing.T) {
 }
 
 // The newest passwords of a user are retained, regardless of the merge order.
-func TestPasswordsAreLimited(t *testing.T) {
+func TestOnlyNewestPasswordsAreRetained(t *testing.T) {
 	var records []Record
 	for i := range 3 * maxPasswordsPerUser {
 		v := sha256.Sum256(fmt.Append(nil, i))
