@@ -1,9 +1,9 @@
 // Package freshness makes a read on a follower wait until its server has applied everything that
 // the master had acknowledged when the read began.
 //
-// Concurrent callers share one request to the master, and one to the server. Invariant: Wait
-// returns nil only if the server has executed everything that was acknowledged to any client before
-// the call, less the staleness that the caller allows.
+// Concurrent callers share one request to the master and one request to the local server. Wait
+// returns nil only if the server has executed every write that was acknowledged to any client
+// before the call, except for recent writes within the lag that the caller allows.
 package freshness
 
 import (
@@ -35,12 +35,13 @@ type Journal interface {
 type Server interface {
 	// AwaitExecuted waits until the server has executed all transactions of a GTID set.
 	AwaitExecuted(ctx context.Context, set string) error
-	// PID returns the server's process ID. After a restart, the server may lack transactions that
-	// it had executed.
+	// PID returns the server's process ID, which reveals a restart. After a restart, the server may
+	// lack transactions that it had executed before.
 	PID() int
 }
 
-// roundTimeout limits one round. Callers with a later deadline join the next round.
+// roundTimeout limits one round: a ReadIndex request and the wait for the server. Callers with a
+// later deadline join the next round.
 const roundTimeout = 3 * time.Second
 
 // Reads delays reads until the local server is up to date. It is safe for concurrent use.
@@ -50,11 +51,11 @@ type Reads struct {
 	server  Server
 
 	mu        sync.Mutex
-	current   *round    // in progress
-	next      *round    // for callers that arrived after the current round began
+	current   *round    // the round in progress
+	next      *round    // the round for callers that arrived after the current round began
 	freshAsOf time.Time // the server has every write that was acknowledged before this time
 	through   paxos.Instance
-	pid       int // the server process to which freshAsOf and through apply
+	pid       int // the server process that the fields freshAsOf and through describe
 }
 
 // round is one ReadIndex request, followed by a wait for the server to reach that position.
@@ -68,8 +69,8 @@ func New(log Log, j Journal, server Server) *Reads {
 	return &Reads{log: log, journal: j, server: server}
 }
 
-// Wait waits until the local server has applied every write that was acknowledged before the call
-// or, with a lag, before some point at most that long ago.
+// Wait waits until the local server has applied every write that was acknowledged before the call.
+// A nonzero lag allows the server's data to be stale by up to that duration.
 func (r *Reads) Wait(ctx context.Context, lag time.Duration) error {
 	for {
 		joined := r.join(lag)
@@ -90,7 +91,8 @@ func (r *Reads) Wait(ctx context.Context, lag time.Duration) error {
 	}
 }
 
-// join returns a round that begins after the call, or nil if none is needed.
+// join returns the round that the caller must wait for, which begins after this call. It returns
+// nil if the server's data is already fresh enough.
 func (r *Reads) join(lag time.Duration) *round {
 	r.mu.Lock()
 	defer r.mu.Unlock()

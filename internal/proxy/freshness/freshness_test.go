@@ -70,7 +70,7 @@ func TestConcurrentReadsShareReadIndex(t *testing.T) {
 			}
 		}
 		all.Go(func() { read(0) })
-		synctest.Wait() // its request is in flight
+		synctest.Wait() // wait until the first read's request is in flight
 		for range 50 {
 			all.Go(func() { read(0) })
 		}
@@ -108,6 +108,6 @@ func TestWaitFailsOnLogErrorOrTimeout(t *testing.T) {
 		if err := r.Wait(ctx, 0); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("timeout: %v", err)
 		}
-		time.Sleep(time.Second) // the last round ends
+		time.Sleep(time.Second) // let the last round end
 	})
 }
