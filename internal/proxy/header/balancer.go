@@ -11,18 +11,20 @@ import (
 
 // A load balancer in front of the nodes sends each client's address in a PROXY protocol header
 // (https://www.haproxy.org/download/2.9/doc/proxy-protocol.txt). The header is accepted only from a
-// trusted network, and is mandatory there, because a connection without one would appear to come
-// from the balancer itself.
+// trusted network. On that network it is mandatory, because a connection without a header would
+// appear to come from the balancer itself.
 
 const (
 	proxyV1    = "PROXY "
 	maxProxyV1 = 107 // maximum line length, including CRLF
-	// maxProxyV2 limits a header of version 2; balancers add fields (TLVs) of their own.
+	// maxProxyV2 limits the length of a version 2 header. Load balancers add fields (TLVs) of their
+	// own.
 	maxProxyV2 = 4096
 	proxyLocal = 0x20 // version 2, command LOCAL: the balancer's own health check
 )
 
-// IsHop reports whether a complete version 2 header is a member's hop header.
+// IsHop reports whether a complete version 2 header is a hop header, which a member sends when it
+// forwards a client.
 func IsHop(b []byte) bool {
 	at := hopPreamble + 2*4 + 4
 	if len(b) > 13 && b[13] == hopTCP6 {
@@ -31,9 +33,9 @@ func IsHop(b []byte) bool {
 	return StartsV2(b) && len(b) == at+3+hopFieldSize && b[at] == hopFieldType
 }
 
-// ParseBalancer parses a header of either version at the beginning of b. It returns the client's
-// address, which is invalid if the header has none, and the header's length, which is zero if b is
-// incomplete.
+// ParseBalancer parses a PROXY protocol header of version 1 or 2 at the beginning of b. It returns
+// the client's address and the header's length. The address is invalid if the header contains no
+// address. The length is zero if the header is incomplete.
 func ParseBalancer(b []byte) (netip.AddrPort, int, error) {
 	if StartsV2(b) {
 		return parseProxyV2(b)
@@ -81,7 +83,7 @@ func parseProxyV2(b []byte) (netip.AddrPort, int, error) {
 	}
 	n := map[byte]int{hopTCP4: 4, hopTCP6: 16}[b[13]]
 	if n == 0 {
-		return none, size, nil // a Unix socket, or unknown
+		return none, size, nil // the address family is Unix socket or unknown
 	}
 	if size < hopPreamble+2*n+4 {
 		return none, 0, fmt.Errorf("read PROXY protocol header: too short for its addresses: %w", ErrRefused)

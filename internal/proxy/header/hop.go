@@ -40,17 +40,18 @@ const (
 	hopTCP4      = 0x11
 	hopTCP6      = 0x21
 
-	// maxHop is the longest header that is read.
+	// maxHop is the maximum length of a hop header in bytes.
 	maxHop = 256
 )
 
-// Version selects the out-of-band messages that the sender expects. Each includes the earlier ones.
+// Version is the version of a hop header. It selects the out-of-band messages that the sender
+// expects in return. Each version includes the messages of the earlier versions.
 type Version uint8
 
 // The versions of the hop header.
 const (
 	Plain     Version = iota + 1 // no messages
-	Markers                      // a marker before the greeting, and one that ends a drained session
+	Markers                      // a marker before the greeting, and a marker that ends a drained session
 	Positions                    // the log position after each response
 	Notices                      // drain notices: the sender migrates the session itself
 )
@@ -58,8 +59,8 @@ const (
 // Hop is the header of a connection that one member forwards to another.
 type Hop struct {
 	Client  netip.AddrPort // the client's address
-	Local   netip.AddrPort // where the sender accepted the client
-	Node    uint64         // the sender
+	Local   netip.AddrPort // the address on which the sender accepted the client
+	Node    uint64         // the sender's node ID
 	Sent    time.Time
 	Version Version
 }
@@ -67,8 +68,8 @@ type Hop struct {
 // ErrRefused is wrapped by errors about a malformed or unauthenticated header.
 var ErrRefused = errors.New("hop refused")
 
-// StartsV2 reports whether b can be the beginning of a header. No packet of a
-// MySQL client begins like one.
+// StartsV2 reports whether b can be the beginning of a PROXY protocol version 2 header. No packet
+// from a MySQL client begins with those bytes.
 func StartsV2(b []byte) bool {
 	n := min(len(b), len(hopSignature))
 	return n > 0 && string(b[:n]) == hopSignature[:n]
@@ -104,7 +105,7 @@ func AppendHop(b, proof []byte, h Hop) ([]byte, error) {
 	return append(b, hopMAC(proof, b[start:])...), nil
 }
 
-// Unmapped converts an IPv4-mapped address to IPv4, and an invalid one to 0.0.0.0:0.
+// Unmapped converts an IPv4-mapped IPv6 address to IPv4, and an invalid address to 0.0.0.0:0.
 func Unmapped(a netip.AddrPort) netip.AddrPort {
 	if !a.IsValid() {
 		return netip.AddrPortFrom(netip.IPv4Unspecified(), 0)
