@@ -20,8 +20,8 @@ type Statement struct {
 	Schema        string
 	Analysis      *statement.Analysis
 	InTransaction bool
-	FoundRows     bool // UPDATE reports the rows that it has matched
-	Chains        bool // completion_type may not be NO_CHAIN
+	FoundRows     bool // UPDATE reports matched rows instead of changed rows (CLIENT_FOUND_ROWS)
+	Chains        bool // completion_type may differ from NO_CHAIN, so COMMIT may do more than commit
 }
 
 // Verdict is what the log proves about an interrupted command.
@@ -29,17 +29,18 @@ type Verdict uint8
 
 // The verdicts.
 const (
-	NotExecuted Verdict = iota // it has committed nothing, and never will
-	Rebuilt                    // it has completed, and its response is known
-	Executed                   // it has completed, but its response is not known
-	Partial                    // it has committed something, but may not have completed
+	NotExecuted Verdict = iota // the command has committed nothing, and never will
+	Rebuilt                    // the command has completed, and its response is known
+	Executed                   // the command has completed, but its response is unknown
+	Partial                    // the command has committed something, but may not have completed
 )
 
-// maxText limits the statements whose response is rebuilt.
+// maxText is the length in bytes of the longest statement whose response is rebuilt.
 const maxText = 1 << 20
 
-// Decide returns the verdict and, if that is Rebuilt, the response without its status flags. The log
-// does not show warnings, so statements that turn errors into warnings are not rebuilt.
+// Decide returns the verdict on an interrupted command. If the verdict is Rebuilt, it also returns
+// the response, without status flags. The log does not record warnings, so no response is rebuilt
+// for statements that turn errors into warnings.
 func Decide(s Statement, d Done) (Verdict, protocol.Result) {
 	kind, none := s.Analysis.Kind(), protocol.Result{}
 	if d.Transactions == 0 {
@@ -51,11 +52,11 @@ func Decide(s Statement, d Done) (Verdict, protocol.Result) {
 	t := sqltext.Tokenize(s.Text[:min(len(s.Text), maxText)], s.Mode).Split(";")[0]
 	_, revokesPattern := rewrite.RevokedPattern(s.Text, s.Schema, s.Mode)
 	switch {
-	case revokesPattern: // the matching schemas may still have the privileges
+	case revokesPattern: // the privileges may not yet be revoked on the schemas that match the pattern
 		return Partial, none
 	case kind == statement.Commit && !s.Chains && (len(t) == 1 || len(t) == 2 && t.Is(1, "work")), kind == statement.XA:
 		return Rebuilt, none
-	case s.InTransaction: // it may have committed implicitly, and failed after that
+	case s.InTransaction: // the statement may have committed the open transaction implicitly, and then failed
 		return Partial, none
 	case kind == statement.Insert, kind == statement.Update:
 		if result, ok := s.rowsResult(t, d); ok && len(s.Text) <= maxText {
@@ -70,7 +71,8 @@ func Decide(s Statement, d Done) (Verdict, protocol.Result) {
 	return Partial, none
 }
 
-// plainDDL reports whether a statement succeeds with an OK packet without rows or text.
+// plainDDL reports whether a statement is DDL whose successful response is a plain OK packet, with
+// no affected rows and no info text.
 func plainDDL(t sqltext.Tokens) bool {
 	switch d := ddl.Parse(t); {
 	case d.Unknown:
@@ -92,8 +94,9 @@ func contains(t sqltext.Tokens, words ...string) bool {
 	return slices.ContainsFunc(t, func(one sqltext.Token) bool { return one.Is(words...) })
 }
 
-// rowsResult rebuilds the response to a statement that names one table. All changes in the log must be
-// of that table, which its own triggers cannot modify.
+// rowsResult rebuilds the response to an INSERT, UPDATE or DELETE on one table. All logged changes
+// must belong to that table. They then come from the statement itself, because a table's triggers
+// cannot modify that table.
 func (s Statement) rowsResult(t sqltext.Tokens, d Done) (r protocol.Result, ok bool) {
 	rest := t.From(1)
 	for rest.Is(0, "low_priority", "high_priority", "quick", "into", "from") {
@@ -109,7 +112,7 @@ func (s Statement) rowsResult(t sqltext.Tokens, d Done) (r protocol.Result, ok b
 		if r.InsertID = d.First; d.Inserted > 1 {
 			r.Info = fmt.Appendf(nil, "Records: %d  Duplicates: 0  Warnings: 0", d.Inserted)
 		}
-		return r, d.Inserted == 1 || d.Column == "" // the log does not show which values were generated
+		return r, d.Inserted == 1 || d.Column == "" // with several rows, the log does not show which AUTO_INCREMENT values were generated
 	case t.Is(0, "delete") && d.Deleted == r.AffectedRows:
 		rest = skipAlias(rest)
 		return r, len(rest) == 0 || rest.Is(0, "where", "order", "limit")
@@ -132,8 +135,9 @@ func skipAlias(t sqltext.Tokens) sqltext.Tokens {
 	return t
 }
 
-// equalityColumns returns the columns that a WHERE clause compares with one value each, in lowercase.
-// It returns nil unless the clause is a conjunction of such comparisons and tests for NULL.
+// equalityColumns returns the lowercase names of the columns that a WHERE clause tests for equality
+// with a single value. It returns nil unless the clause consists only of such comparisons and NULL
+// tests, joined by AND.
 func equalityColumns(t sqltext.Tokens) (columns []string) {
 	where := t.Find(0, "where")
 	if where < 0 {

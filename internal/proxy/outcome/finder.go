@@ -1,10 +1,13 @@
-// Package outcome determines from the log what happened to a command whose response was lost with
-// its master.
+// Package outcome uses the log to determine what happened to a command whose master was lost before
+// it responded.
 //
-// The search begins when the next epoch is chosen, so no later value of the old one counts. It starts
-// after the session's previous response, so earlier commits are not attributed to the command. A session
-// is identified by its connection ID: an epoch has one server process, which repeats an ID only after
-// 2^32 others, and changing the ID in the log requires SESSION_VARIABLES_ADMIN.
+// The search waits until the next epoch is chosen, because any later log entry from the old master
+// is void. It covers only the log after the session's previous response, so earlier commits are not
+// attributed to the command.
+//
+// A session is identified by its connection ID. This is reliable because an epoch has one server
+// process, which repeats an ID only after 2^32 connections, and because changing the logged ID
+// requires SESSION_VARIABLES_ADMIN.
 package outcome
 
 import (
@@ -26,12 +29,12 @@ import (
 
 // Lost identifies a command whose response was lost.
 type Lost struct {
-	Epoch uint64 // an instance of the epoch in which its server was the master
+	Epoch uint64 // a log position within the epoch of the master that received the command
 	// After is a log position. The session's earlier commits are at or before it, and the command's
 	// commits are after it.
 	After      uint64
 	Connection uint32
-	Rows       bool // the changed rows must be counted
+	Rows       bool // whether Find must count the changed rows
 }
 
 // Done describes what a command has committed.
@@ -41,10 +44,12 @@ type Done struct {
 	Rows                       bool
 	Schema, Table              string
 	Inserted, Updated, Deleted uint64
-	// Column is the table's AUTO_INCREMENT column, and First its value in the first inserted row.
+	// Column is the table's AUTO_INCREMENT column. First is the value of that column in the first
+	// inserted row.
 	Column string
 	First  uint64
-	// Numbered is set if the only change is an update of one row, and Column alone identifies that row.
+	// Numbered is set if the only change is an update of one row, and the AUTO_INCREMENT column
+	// alone identifies that row.
 	Numbered bool
 }
 
@@ -67,12 +72,12 @@ type Finder struct {
 	tables  Tables
 	await   func(ctx context.Context, gtids string) error
 
-	mu    sync.Mutex // held while the log is read, because all lookups after a failover need the same range
+	mu    sync.Mutex // held while the log is read, so that the lookups after a failover, which need the same range, read it only once
 	cache commitRange
 }
 
-// commitRange caches the last range that was read: the transactions from one instance up to the end
-// of an epoch.
+// commitRange caches the part of the log that was read last: the transactions from a log position
+// to the end of an epoch.
 type commitRange struct {
 	from, end paxos.Instance
 	list      []journal.Commit
@@ -81,8 +86,8 @@ type commitRange struct {
 // cacheTTL is how long a commitRange is cached. All lookups happen soon after a failover.
 const cacheTTL = time.Minute
 
-// New returns a Finder that reads the journal. Await waits until the local server has executed a
-// GTID set.
+// New returns a Finder that reads the journal. The function await must wait until the local server
+// has executed a GTID set.
 func New(j *journal.Journal, log Log, t Tables, await func(ctx context.Context, gtids string) error) *Finder {
 	return &Finder{journal: j, log: log, tables: t, await: await}
 }
@@ -99,7 +104,7 @@ func (f *Finder) Find(ctx context.Context, l Lost) (Done, error) {
 	if err != nil {
 		return Done{}, err
 	}
-	if paxos.Instance(l.After) >= end { // sent after the epoch had ended, so nothing that it wrote is valid
+	if paxos.Instance(l.After) >= end { // the command was sent after the epoch had ended, so anything that it wrote is void
 		return Done{}, nil
 	}
 	list, err := f.commits(ctx, paxos.Instance(l.After), end)
@@ -188,7 +193,7 @@ func (f *Finder) countRows(ctx context.Context, g gtid.GTID, d *Done) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
-	if f.await(ctx, one.String()) != nil { // until then, the server can have an older definition
+	if f.await(ctx, one.String()) != nil { // until the server has applied the transaction, it may have an older table definition
 		return
 	}
 	d.Schema, d.Table = table.Schema, table.Table
@@ -202,8 +207,8 @@ func (f *Finder) countRows(ctx context.Context, g gtid.GTID, d *Done) {
 	d.Rows = err == nil
 }
 
-// applyTimeout limits the wait for the local server. After it, the row changes are treated as
-// unknown.
+// applyTimeout limits the wait for the local server to apply a transaction. After the timeout, the
+// row changes are treated as unknown.
 const applyTimeout = 3 * time.Second
 
 // maxExact is the smallest integer that a floating-point comparison may consider equal to another

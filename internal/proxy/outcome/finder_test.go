@@ -37,7 +37,7 @@ func TestCommittedBySelectsTransactionsOfConnection(t *testing.T) {
 	}
 }
 
-func TestGeneratedValue(t *testing.T) {
+func TestAutoIncrementValueIsReadFromRow(t *testing.T) {
 	row := rowevent.Row{{Column: "a", Text: "x"}, {Column: "Id", Text: "18446744073709551615"}}
 	if n, err := generated(row, "id"); n != 1<<64-1 || err != nil {
 		t.Errorf("%d, %v", n, err)
@@ -62,11 +62,11 @@ func TestAutoIncrementValueIdentifiesRow(t *testing.T) {
 		want   bool
 	}{
 		{row("5", "Id"), "id", true},
-		{row("5"), "id", false}, // AUTO_INCREMENT needs a key, but not a unique one
+		{row("5"), "id", false}, // an AUTO_INCREMENT column must be indexed, but need not be unique
 		{row("5", "Id", "part"), "id", false},
 		{row("5", "uuid"), "id", false},
 		{row("5", "Id"), "", false},
-		{row("9007199254740992", "Id"), "id", false}, // 9007199254740993 would be equal
+		{row("9007199254740992", "Id"), "id", false}, // as a floating-point number, 9007199254740993 would compare equal
 	} {
 		if got := identifiesRow(c.change, c.column); got != c.want {
 			t.Errorf("%+v, column %q: %v", c.change, c.column, got)
