@@ -1,9 +1,10 @@
-// Package programs tracks the names that refer to stored routines, triggers and views which can
-// change or read session state. After a crash, the proxy uses it to decide whether a session may
-// hold state that its statements do not show.
+// Package programs tracks the stored programs (routines, triggers and views) that can change or
+// read session state, by name. After a crash, the proxy uses it to decide whether a session may
+// hold state that its own statements do not show.
 //
-// Definitions come from the local server. The log reports new definitions before the server has
-// them, and dropped ones are remembered for the sessions that could have used them.
+// Definitions are loaded from the local server. New definitions are also taken from the log, which
+// has them before the server does. Dropped programs are remembered for the sessions that could have
+// used them.
 package programs
 
 import (
@@ -22,9 +23,11 @@ import (
 
 // Source connects a Catalog to the node.
 type Source struct {
-	// Load returns the definitions in the local server, once it has executed all observed statements.
+	// Load returns the stored programs of the local server, after that server has executed all
+	// statements that were passed to Catalog.Observe.
 	Load func(context.Context) ([]sqladmin.Program, error)
-	// CatchUp returns when all statements that were committed before the call have been observed.
+	// CatchUp returns when all statements that were committed before the call have been passed to
+	// Catalog.Observe.
 	CatchUp func(context.Context) error
 }
 
@@ -35,11 +38,11 @@ type Catalog struct {
 
 	mu       sync.Mutex
 	loaded   []definition
-	observed []definition  // since the beginning of the last load
-	effects  effectsByName // of loaded and observed; nil if it must be recomputed
+	observed []definition  // definitions seen in the log since the last load began
+	effects  effectsByName // combined effects of the loaded and observed definitions; nil if they must be recomputed
 	retired  map[object]retirement
-	gaps     int  // calls of Invalidate
-	complete bool // a load has begun and succeeded after the last gap
+	gaps     int  // number of times that statements may have been missed; see Invalidate
+	complete bool // a successful load began after statements were last missed
 }
 
 type retirement struct {
@@ -48,12 +51,13 @@ type retirement struct {
 }
 
 const (
-	// The pause after a load is at least minPause, and pauseFactor times the duration of the load, up
-	// to maxPause.
+	// The pause between two loads is pauseFactor times the duration of the last load, limited to
+	// the range from minPause to maxPause.
 	minPause    = 100 * time.Millisecond
 	maxPause    = time.Minute
 	pauseFactor = 10
-	// maxObserved limits the definitions that wait for a load. Beyond it, the catalog is incomplete.
+	// maxObserved limits the number of observed definitions that are kept until the next load.
+	// Beyond the limit, the catalog is incomplete.
 	maxObserved = 100_000
 )
 
@@ -142,8 +146,8 @@ func (c *Catalog) current() effectsByName {
 	return c.effects
 }
 
-// Effects returns what a statement with the given names can do through stored programs. If complete
-// is false, programs may be missing.
+// Effects returns the effects that a statement with the given identifiers can have through stored
+// programs. If the result complete is false, the catalog may be missing some programs.
 func (c *Catalog) Effects(names []statement.Name) (effects statement.Effects, complete bool) {
 	c.mu.Lock()
 	all, complete := c.current(), c.complete
@@ -156,8 +160,9 @@ func (c *Catalog) Effects(names []statement.Name) (effects statement.Effects, co
 	return effects, complete
 }
 
-// EffectsSince returns what a session may have done through stored programs since a time. Used must
-// hold its default schemas and the names in its statements. It waits until the catalog is complete.
+// EffectsSince returns the effects that a session may have had through stored programs since the
+// given time. The parameter used must hold the session's default schemas and the identifiers in its
+// statements. EffectsSince waits until the catalog is complete.
 func (c *Catalog) EffectsSince(ctx context.Context, used *statement.NameSet, since time.Time) (statement.Effects, error) {
 	if err := c.source.CatchUp(ctx); err != nil {
 		return 0, fmt.Errorf("read the log: %w", err)

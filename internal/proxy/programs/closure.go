@@ -21,13 +21,16 @@ func (o object) in(used *statement.NameSet) bool {
 	return used.Has(o.name) && (o.schema == anySchema || used.Has(o.schema))
 }
 
-// effectsByName maps a name and a schema to effects. It omits programs without any, and is immutable.
+// effectsByName maps a program's name and schema to its effects. It omits programs without effects,
+// and is immutable.
 type effectsByName map[statement.Name]map[statement.Name]statement.Effects
 
-// sysSchema stands for the routines of the sys schema, which keep their settings in user variables.
+// sysSchema is a single definition that represents all routines of the sys schema. Those routines
+// keep their settings in user variables.
 var sysSchema = definition{Program: statement.Program{Name: statement.NameOf("sys"), Effects: statement.SetsUserVariables}}
 
-// closure adds to each program the effects of those that it uses, directly or not. It modifies the slice all.
+// closure returns the effects of each program, including the effects of all programs that it uses
+// directly or indirectly. It modifies the slice that is passed in.
 func closure(all []definition) effectsByName {
 	all = append(all, sysSchema)
 	result := effectsByName{}
