@@ -21,7 +21,8 @@ func (a *Assembler) Next(b []byte) (packet, rest []byte) {
 	return nil, nil
 }
 
-// Expected returns the size of the incomplete packet as far as it is known, or 0 if there is none.
+// Expected returns the total size of the partly received packet, or 0 if no packet is partly
+// received. Until the packet's header is complete, it returns the header size.
 func (a *Assembler) Expected() int {
 	if len(a.partial) == 0 {
 		return 0
@@ -36,7 +37,8 @@ func (a *Assembler) Flush() []byte {
 	return b
 }
 
-// packetSize returns the size of the packet that b begins, or that of a header if b is shorter.
+// packetSize returns the total size of the packet at the start of b. If b does not yet hold a
+// complete header, it returns the header size.
 func packetSize(b []byte) int {
 	if len(b) < wire.HeaderSize {
 		return wire.HeaderSize

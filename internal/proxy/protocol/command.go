@@ -104,7 +104,8 @@ func StatementID(payload []byte) (id uint32, ok bool) {
 	return 0, false
 }
 
-// WithStatementID returns a copy of a command that refers to another prepared statement.
+// WithStatementID returns a copy of a command's payload in which the prepared statement ID is
+// replaced by id.
 func WithStatementID(payload []byte, id uint32) []byte {
 	payload = slices.Clone(payload)
 	binary.LittleEndian.PutUint32(payload[1:], id)
@@ -116,9 +117,10 @@ func WithStatementID(payload []byte, id uint32) []byte {
 //	17 | statement u32 | flags u8 | 1 u32 | with query attributes: count lenenc | NULL bitmap
 //	| types follow u8 | (type u16, with query attributes: name lenenc)... | values
 type Binding struct {
-	// Types are those of the statement's parameters; nil if the command relies on earlier ones.
+	// Types holds the encoded parameter types. It is nil if the command relies on the types from an
+	// earlier execution.
 	Types []byte
-	flag  int // offset of "types follow"
+	flag  int // offset of the "types follow" byte in the payload
 }
 
 // ParseBinding reads a COM_STMT_EXECUTE for a statement that has parameters.
@@ -137,7 +139,8 @@ func ParseBinding(payload []byte, parameters int, caps uint32) (b Binding, ok bo
 	return b, !c.Bad && (count == parameters || count > parameters && b.Types != nil)
 }
 
-// WithTypes returns a copy of a command that has no parameter types, with the given types added.
+// WithTypes inserts parameter types into a COM_STMT_EXECUTE payload that lacks them, and returns
+// the result as a copy.
 func (b Binding) WithTypes(payload, types []byte) []byte {
 	return slices.Concat(payload[:b.flag], []byte{1}, types, payload[b.flag+1:])
 }

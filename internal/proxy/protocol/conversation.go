@@ -14,20 +14,20 @@ var ErrProtocol = errors.New("protocol violation")
 
 // Conversation tracks the command phase of one server connection.
 type Conversation struct {
-	// Upstream is updated by the messages of the master's proxy.
+	// Upstream holds the state that the master's proxy reports in out-of-band messages.
 	Upstream Upstream
 
 	viaMember   bool
 	parser      parser
 	begun       bool // at least one packet of the response has arrived
 	seq         byte // sequence number of the last packet in either direction
-	uploading   bool // the client's next packet continues its last one
+	uploading   bool // the client's last packet had the maximum size, so a continuation follows
 	unsolicited bool
 	suspended   bool // see Suspend
 
 	held      []byte // the beginning of a packet that must be buffered until it is complete
-	skip      int    // the remaining bytes of a packet that is passed on as it arrives
-	continued bool   // the server's next packet continues its last one
+	skip      int    // remaining length of the packet that is being forwarded without buffering
+	continued bool   // the server's last packet had the maximum size, so a continuation follows
 }
 
 // NewConversation returns a Conversation for a login that ended with the given status. If viaMember
@@ -67,16 +67,17 @@ func (c *Conversation) Continue(packet []byte) bool {
 	return true
 }
 
-// Renumber gives a packet that continues a command the next sequence number. Some clients do not
-// maintain it within compressed data, but the server, which sees no compression, checks it.
+// Renumber sets the correct sequence number in a packet that continues a command. Some clients do
+// not maintain sequence numbers inside compressed data. The server checks them, because it receives
+// the data uncompressed.
 func (c *Conversation) Renumber(packet []byte) {
 	if c.uploading || c.parser.stage == stageFile {
 		packet[3] = c.seq + 1
 	}
 }
 
-// FromServer consumes bytes from the server, which it overwrites, and returns those for the client.
-// Done reports that they complete a response.
+// FromServer consumes bytes from the server, and returns the bytes to send to the client. It may
+// overwrite b. The result done is true if the bytes complete a response.
 func (c *Conversation) FromServer(b []byte) (out []byte, done bool, err error) {
 	if len(c.held) > 0 {
 		if c.held = append(c.held, b...); len(c.held) < packetSize(c.held) {
@@ -111,8 +112,8 @@ func (c *Conversation) FromServer(b []byte) (out []byte, done bool, err error) {
 	return out, pending && !c.Pending(), nil
 }
 
-// Suspend registers a COM_CHANGE_USER, whose response is handled by the Handshake. Out-of-band
-// messages can precede that response.
+// Suspend pauses parsing for a COM_CHANGE_USER, whose response is handled by the Handshake.
+// Out-of-band messages can precede that response; see SkipMessages.
 func (c *Conversation) Suspend() { c.suspended = c.viaMember }
 
 // SkipMessages consumes the messages that precede the response to a COM_CHANGE_USER, and returns
@@ -136,8 +137,9 @@ func (c *Conversation) SkipMessages(b []byte) []byte {
 	return nil
 }
 
-// passData returns how many leading bytes of b are rows or definitions for the client. It reads five
-// bytes of each packet, which keeps large results cheap.
+// passData returns how many leading bytes of b are rows or column definitions, which go to the
+// client unchanged. It inspects only the first five bytes of each packet, which keeps large results
+// cheap.
 func (c *Conversation) passData(b []byte) int {
 	p, at := &c.parser, c.skip
 	for p.capture == nil && at+wire.HeaderSize <= len(b) {
@@ -155,8 +157,9 @@ func (c *Conversation) passData(b []byte) int {
 	return at - c.skip
 }
 
-// control consumes the packet or message at the beginning of b, if it is complete. Kept holds the
-// bytes for the client. It aliases the start of b, unless it is longer than the bytes consumed.
+// control consumes the packet or out-of-band message at the beginning of b, if it is complete. The
+// result kept holds the bytes for the client. It aliases the start of b, unless the packet has
+// grown.
 func (c *Conversation) control(b []byte) (used int, kept []byte, err error) {
 	p, size := &c.parser, packetSize(b)
 	switch {
@@ -215,8 +218,9 @@ func (c *Conversation) Ending() bool { return c.unsolicited || c.parser.command 
 // Status returns the status flags of the last result.
 func (c *Conversation) Status() uint16 { return c.parser.result.Status }
 
-// ErrorSeq returns the sequence number for an ERR packet that replaces the response, or of
-// the next one. It reports false in the middle of a result.
+// ErrorSeq returns the sequence number for an ERR packet that replaces the pending response or, if
+// no command is in progress, the next response. It returns false in the middle of a result, where
+// no ERR packet can be sent.
 func (c *Conversation) ErrorSeq() (byte, bool) {
 	if !c.ClientBusy() {
 		return 1, true

@@ -121,13 +121,13 @@ var conversations = []struct {
 	}},
 }
 
-// TestConversations parses each conversation in whole steps and in chunks of odd sizes. The
+// Each conversation is parsed with each step's bytes at once, and again in chunks of odd sizes. The
 // resulting state must be the same, and no byte may change.
-func TestConversations(t *testing.T) {
+func TestConversationParsingIsIndependentOfChunking(t *testing.T) {
 	for _, c := range conversations {
 		for _, chunk := range []int{1 << 30, 1, 3, 7} {
 			if chunk < 7 && len(c.steps[0].b) > 1<<20 {
-				continue // slow, and shows nothing new
+				continue // this case is slow and adds no coverage
 			}
 			if chunk == 7 && len(c.steps[0].b) > 1<<20 {
 				chunk = 1<<20 + 7
@@ -137,7 +137,8 @@ func TestConversations(t *testing.T) {
 	}
 }
 
-// converse also sends messages after each response, which must not reach the client.
+// converse runs the steps through a Conversation. After each response it also sends out-of-band
+// messages, which must not reach the client.
 func converse(t *testing.T, caps uint32, steps []step, chunk int) {
 	c := NewConversation(caps, 2, true)
 	for i, s := range steps {
@@ -178,7 +179,7 @@ func feed(c *Conversation, from side, in []byte, chunk int) (passed []byte, err 
 	return passed, nil
 }
 
-func TestMalformedResponses(t *testing.T) {
+func TestMalformedResponseIsProtocolError(t *testing.T) {
 	for _, payload := range [][]byte{{wire.MarkOK, 1}, nil, {wire.MarkERR}, {0xfc}} {
 		c := NewConversation(capsNew, 0, false)
 		c.Begin(command(wire.ComQuery, "x"), nil, nil)
@@ -188,7 +189,7 @@ func TestMalformedResponses(t *testing.T) {
 	}
 }
 
-func TestMessagesBeforeChangeUser(t *testing.T) {
+func TestOutOfBandMessagesBeforeChangeUserResponseAreConsumed(t *testing.T) {
 	for chunk := 1; chunk < 30; chunk++ {
 		c, got := NewConversation(capsNew, 0, true), []byte(nil)
 		c.Suspend()
@@ -224,7 +225,7 @@ func FuzzConversation(f *testing.F) {
 	})
 }
 
-func TestRenumber(t *testing.T) {
+func TestRenumberCorrectsContinuationSequenceNumber(t *testing.T) {
 	c, tail := NewConversation(capsNew, 0, false), wire.AppendPacket(nil, 7, nil)
 	c.Begin(command(wire.ComQuery, strings.Repeat("x", wire.MaxPayload-1)), nil, nil)
 	if c.Renumber(tail); tail[3] != 1 {

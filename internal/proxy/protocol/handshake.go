@@ -16,13 +16,14 @@ type Phase uint8
 // The phases, in order.
 const (
 	PhaseGreeting Phase = iota // the server's first packet comes next
-	PhaseLogin                 // the client's response to it comes next
+	PhaseLogin                 // the client's handshake response comes next
 	PhaseAuth                  // the authentication exchange, up to OK or ERR
 	PhaseCommand               // commands and responses; see Conversation
 	PhaseOpaque                // bytes are relayed without parsing, for example TLS that the server terminates
 )
 
-// MaxLoginPacket limits a packet in the connection phase. A longer one ends the session.
+// MaxLoginPacket limits the size of a packet in the connection phase. A longer packet ends the
+// session.
 const MaxLoginPacket = 256 << 10
 
 const capsCompress = wire.CapCompress | wire.CapZstdCompress
@@ -37,14 +38,16 @@ type Config struct {
 	// the password.
 	Key       KeySource
 	Passwords *authcache.Cache
-	// NativeHash returns the mysql_native_password hash of an account whose logins the proxy converts
-	// to caching_sha2_password, and nil for others. It may be nil.
+	// NativeHash returns the mysql_native_password hash of an account, if the proxy converts that
+	// account's logins to caching_sha2_password. For other accounts it returns nil. The field
+	// itself may be nil.
 	NativeHash func(user string) []byte
 	// EndsTLS is set if the proxy terminates client TLS, and RequireTLS if clients must use TLS.
 	EndsTLS, RequireTLS bool
 	// OverTCP is set if the local server is not reached through its Unix socket.
 	OverTCP bool
-	// PassCompression leaves compression to the server, which makes the session opaque.
+	// PassCompression leaves compression to the server. The proxy then cannot parse a compressed
+	// session; see PhaseOpaque.
 	PassCompression bool
 	// Track requests CLIENT_SESSION_TRACK from the server even if the client does not.
 	Track bool
@@ -56,12 +59,13 @@ type Handshake struct {
 	Config
 	Phase    Phase
 	Greeting wire.Greeting
-	Login    wire.Login // as the client has sent it
-	// Caps are the capabilities in effect with the client, apart from those in Compression.
+	Login    wire.Login // the login packet as the client sent it
+	// Caps holds the capabilities negotiated with the client, except for the compression flags,
+	// which are in Compression.
 	Caps, Compression uint32
 	// Secure is set if the proxy terminates the client's TLS.
 	Secure bool
-	// Status and Schema are those at the end of the last login.
+	// Status and Schema are the status flags and the default schema at the end of the last login.
 	Status uint16
 	Schema string
 
@@ -100,11 +104,12 @@ func (h *Handshake) FromServer(b []byte) (step Step, rest []byte) {
 	return step, b
 }
 
-// serverPacket returns the payload for the client, which overwrites the given one.
+// serverPacket handles a handshake packet from the server, and returns the payload for the client.
+// It may modify the given payload in place.
 func (h *Handshake) serverPacket(payload []byte, step *Step) []byte {
 	a := &h.auth
 	if h.Phase == PhaseGreeting {
-		h.Phase = PhaseOpaque // an ERR packet, or an unknown protocol
+		h.Phase = PhaseOpaque // the phase stays opaque if this is an ERR packet or an unknown protocol
 		if g, ok := wire.ParseGreeting(payload); ok {
 			h.Greeting, h.Phase, a.nonce = g, PhaseLogin, g.Nonce
 		}
@@ -214,7 +219,8 @@ func (h *Handshake) TLSRequest(login []byte) []byte {
 	return request
 }
 
-// TLSStarted continues after TLS has started with the client and, if toServer is set, the server.
+// TLSStarted records that TLS has started with the client. The parameter toServer is true if TLS
+// has also started with the server.
 func (h *Handshake) TLSStarted(toServer bool) {
 	if h.Secure, h.serverTLS = true, toServer; !toServer {
 		h.auth.shift = 1
@@ -230,14 +236,14 @@ func (h *Handshake) ChangeUser(payload []byte) {
 // Connecting reports whether the first login is incomplete.
 func (h *Handshake) Connecting() bool { return h.Phase < PhaseCommand && !h.auth.change }
 
-// Resumable reports whether the client has sent its credentials for the first login and waits for
-// the result, so that another server can complete the login.
+// Resumable reports whether another server can complete the session's first login. That is possible
+// if the client has sent its credentials and is waiting for the result.
 func (h *Handshake) Resumable() bool {
 	return h.Phase == PhaseAuth && !h.auth.change && (h.clientWaiting || h.auth.fast)
 }
 
-// Relogin returns the handshake response for another server, without the scramble. An established
-// session logs in without a default schema.
+// Relogin returns the handshake response with which the proxy logs in to another server. The caller
+// must add the scramble. An established session logs in without a default schema.
 func (h *Handshake) Relogin() wire.Login {
 	l := h.Login
 	if l.Capabilities, l.Plugin = h.Caps&^wire.CapSSL, wire.CachingSHA2; h.Track {
@@ -249,8 +255,8 @@ func (h *Handshake) Relogin() wire.Login {
 	return l
 }
 
-// Moved records that the proxy has logged in to another server, which responded with the OK packet
-// ok. If the login was Resumable, the returned step completes it.
+// Moved records that the proxy has logged in to another server. The parameter ok is that server's
+// OK packet. If the client's login was Resumable, the returned step completes that login.
 func (h *Handshake) Moved(g wire.Greeting, serverTLS bool, ok []byte) (step Step) {
 	h.Greeting, h.serverTLS, h.in = g, serverTLS, Assembler{}
 	if !h.Resumable() {

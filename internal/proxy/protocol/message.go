@@ -16,14 +16,15 @@ type Message byte
 
 // The messages.
 const (
-	// Marker precedes the greeting. Later it means that the session has been closed, and that
-	// unanswered commands were not executed.
+	// Marker precedes the greeting. After the greeting, it means that the session has been closed,
+	// and that any unanswered commands were not executed.
 	Marker Message = iota
-	// Position follows each response. The session's commits so far are at or before the instance.
+	// Position follows each response and carries a log position. Everything that the session has
+	// committed so far is at or before that position.
 	Position
-	// DrainStarted asks the member to migrate the session.
+	// DrainStarted asks the forwarding member to migrate the session.
 	DrainStarted
-	// DrainCanceled withdraws that request.
+	// DrainCanceled withdraws an earlier DrainStarted.
 	DrainCanceled
 )
 
@@ -42,7 +43,7 @@ type Upstream struct {
 	Position uint64
 	Current  bool // Position was reported after the last response
 	Draining bool
-	Closed   bool // see Marker
+	Closed   bool // the master's proxy has closed the session; see Marker
 }
 
 // receive consumes the message at the beginning of b. It returns 0 if the message is incomplete.

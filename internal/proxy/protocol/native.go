@@ -7,12 +7,13 @@ import (
 )
 
 // MySQL 5.7 cannot log in with caching_sha2_password as a replica, and MySQL 9 lacks
-// mysql_native_password. For an account with a Config.NativeHash, the proxy therefore uses the
-// native plugin with the client and caching_sha2_password with the server; see wire.BridgedPassword. The server decides
-// whether the login succeeds.
+// mysql_native_password. For an account with a Config.NativeHash, the proxy therefore bridges the
+// login: it uses mysql_native_password with the client and caching_sha2_password with the server;
+// see wire.BridgedPassword. The server decides whether the login succeeds.
 
-// bridgeServer handles a server packet of a bridged login, and reports whether it is hidden from
-// the client. It rewrites an authentication switch request in place.
+// bridgeServer handles a server packet when the proxy converts a mysql_native_password login to
+// caching_sha2_password. It reports whether the packet must be hidden from the client. It rewrites
+// an authentication switch request in place.
 func (h *Handshake) bridgeServer(payload []byte, step *Step) (hidden bool) {
 	a := &h.auth
 	switch {
@@ -20,7 +21,7 @@ func (h *Handshake) bridgeServer(payload []byte, step *Step) (hidden bool) {
 		return false
 	case payload[0] == wire.MarkEOF && bytes.HasPrefix(payload[1:], []byte(wire.CachingSHA2+"\x00")):
 		if a.nativeHash = h.NativeHash(h.Login.User); a.nativeHash != nil && h.Login.Plugin == wire.NativePassword {
-			copy(payload[1:], wire.NativePassword) // the names have the same length
+			copy(payload[1:], wire.NativePassword) // both plugin names have the same length
 		}
 		return false
 	case payload[0] != wire.MarkMore || a.bridged == "":
@@ -29,7 +30,7 @@ func (h *Handshake) bridgeServer(payload []byte, step *Step) (hidden bool) {
 	if payload[1] == wire.AskFull {
 		sent, err := h.sendPassword(h.seq+1, []byte(a.bridged))
 		if err != nil {
-			return false // the client fails on the unexpected packet
+			return false // forward the packet; the client does not expect it, so the login fails
 		}
 		step.ToServer = sent.ToServer
 		a.shift--
@@ -39,7 +40,8 @@ func (h *Handshake) bridgeServer(payload []byte, step *Step) (hidden bool) {
 	return true
 }
 
-// bridgeClient converts the client's native scramble, if the packet is one.
+// bridgeClient converts a client's mysql_native_password scramble to a caching_sha2_password
+// response. It returns false if the packet is not such a scramble.
 func (h *Handshake) bridgeClient(packet []byte) (step Step, ok bool) {
 	a := &h.auth
 	if a.nativeHash == nil || a.plugin != wire.NativePassword {

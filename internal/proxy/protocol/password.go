@@ -17,17 +17,17 @@ import (
 // public key instead. The proxy supplies that key and decrypts the password, and hides the additional
 // packets from the server. sha256_password trusts only TLS, so the server handles it alone.
 type authentication struct {
-	change   bool // by COM_CHANGE_USER
+	change   bool // the exchange was started by COM_CHANGE_USER
 	plugin   string
 	nonce    []byte
 	response []byte // the client's scramble of the nonce
-	password []byte // if the proxy has seen it
+	password []byte // the cleartext password, if the proxy has seen it
 	full     bool   // the client has been asked for the password
-	fast     bool   // the client has been told that only OK follows
+	fast     bool   // the client has received FastOK, and expects only the final OK packet
 	shift    byte   // how far the client's sequence numbers are ahead of the server's
 
 	nativeHash []byte // see Config.NativeHash
-	bridged    string // the server's password, derived from the client's native scramble
+	bridged    string // the password for the server, derived from the client's mysql_native_password scramble
 }
 
 const (
@@ -44,8 +44,8 @@ func (h *Handshake) Password(cache *authcache.Cache) (string, bool) {
 	return string(password), a.plugin == wire.CachingSHA2 && (ok || len(wire.TrimNUL(a.response)) == 0)
 }
 
-// supplyPassword responds to the server's request for the password, if the client has proved that it
-// knows a cached one.
+// supplyPassword answers the server's request for the password from the password cache, if the
+// client's scramble matches a cached password.
 func (h *Handshake) supplyPassword(step *Step) bool {
 	a := &h.auth
 	password, ok := h.Passwords.Find(h.Login.User, a.nonce, a.response)
@@ -70,7 +70,7 @@ func (h *Handshake) authenticate(packet []byte) (Step, error) {
 	switch {
 	case a.plugin != wire.CachingSHA2:
 	case !a.full:
-		if len(payload) < minCiphertext { // otherwise it is a password for another member's server
+		if len(payload) < minCiphertext { // a longer payload is not a scramble, but an encrypted password for another member's server
 			a.response = bytes.Clone(payload)
 		}
 	case h.Key == nil:

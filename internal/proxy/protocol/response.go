@@ -8,7 +8,8 @@ import (
 
 // Observer sees a response before the client does.
 type Observer interface {
-	// Result is called at the end of each result. It may change the warning count, the changes and Failure.
+	// Result is called at the end of each result. It may modify r.Warnings, r.Changes and
+	// r.Failure.
 	Result(r *Result)
 	// Prepared is called for a new prepared statement, and returns the ID that the client gets.
 	Prepared(id uint32, parameters int, warnings uint16) uint32
@@ -16,14 +17,14 @@ type Observer interface {
 	Done(code uint16)
 }
 
-// stage is what comes next in a response.
+// stage identifies the part of a response that the parser expects next.
 type stage uint8
 
 const (
 	stageDone        stage = iota
 	stageFirst             // the first packet of a result
 	stageColumns           // a known number of column definitions
-	stageColumnsEnd        // the EOF packet after them
+	stageColumnsEnd        // the EOF packet after the column definitions
 	stageRows              // rows, up to an EOF or OK packet
 	stageDefinitions       // a known number of packets that describe a prepared statement
 	stageFile              // the client sends the file of LOAD DATA LOCAL
@@ -37,19 +38,21 @@ type parser struct {
 	command  byte
 	caps     uint32
 	observer Observer  // can be nil
-	capture  *Response // if set, the response is not for the client
+	capture  *Response // if set, the response is stored here instead of being sent to the client
 	stage    stage
-	left     int // packets in stageColumns and stageDefinitions
+	left     int // number of packets that remain in stageColumns or stageDefinitions
 	result   Result
 }
 
-// isData reports whether a packet of n bytes is a row or a definition, given its first byte. A row
-// that begins with fe has a field of 16 MiB or more, so its packet has the maximum size.
+// isData reports whether a packet of n bytes is a row or a column definition, given its first byte.
+// Both an EOF packet and a row can begin with 0xfe. Such a row has a field of 16 MiB or more, so
+// its packet has the maximum size.
 func (p *parser) isData(first byte, n int) bool {
 	return (p.stage == stageRows || p.stage == stageColumns) && first != wire.MarkERR && (first != wire.MarkEOF || n == wire.MaxPayload)
 }
 
-// data consumes a packet for which isData is true. It needs the payload only to capture it.
+// data consumes a row or a column definition. The payload is needed only if the response is being
+// captured.
 func (p *parser) data(payload []byte) {
 	if p.stage == stageRows {
 		if p.capture != nil {
@@ -74,8 +77,8 @@ func (p *parser) expectColumns(n int) {
 	}
 }
 
-// packet consumes a whole, nonempty payload. It returns the payload for the client, which overwrites
-// the given one if it fits, or nil if the packet is malformed.
+// packet consumes a complete, nonempty payload. It returns the payload for the client, or nil if
+// the packet is malformed. The result overwrites the given payload if it fits.
 func (p *parser) packet(payload []byte) []byte {
 	switch {
 	case payload[0] == wire.MarkERR:
@@ -115,7 +118,7 @@ func (p *parser) first(payload []byte) []byte {
 		return p.endResult(payload)
 	case payload[0] == wire.MarkInfile:
 		p.stage = stageFile
-	default: // column count lenenc | with optional metadata: definitions follow u8
+	default: // a result set begins: column count (lenenc), then with optional metadata a "definitions follow" byte
 		c := wire.Cursor{Rest: payload}
 		columns := c.Lenenc()
 		if c.Bad || columns > maxColumns {
@@ -151,7 +154,7 @@ func (p *parser) prepared(payload []byte) []byte {
 	if p.caps&wire.CapOptionalMetadata == 0 || len(c.Rest) == 0 || c.U8() != 0 {
 		p.left = columns + parameters
 	}
-	if p.caps&wire.CapDeprecateEOF == 0 { // an EOF packet ends each list, even an omitted one
+	if p.caps&wire.CapDeprecateEOF == 0 { // an EOF packet ends each list of definitions, even if the definitions are omitted
 		p.left += min(columns, 1) + min(parameters, 1)
 	}
 	if p.left == 0 {

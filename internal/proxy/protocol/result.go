@@ -42,7 +42,8 @@ func (r *Result) parse(payload []byte) bool {
 	return !c.Bad
 }
 
-// Append appends the payload. It can overwrite the payload that the result was parsed from.
+// Append appends the encoded OK or EOF payload to b. It is safe to overwrite the payload that the
+// result was parsed from.
 func (r *Result) Append(b []byte) []byte {
 	le, mark := binary.LittleEndian, byte(wire.MarkOK)
 	if r.ResultSet {
@@ -83,7 +84,7 @@ const (
 	TrackTransaction     Tracker = 5
 )
 
-// Change is one report of a session tracker. Only TrackVariable has a name.
+// Change is one state change that a session tracker reports. Name is set only for TrackVariable.
 type Change struct {
 	Tracker     Tracker
 	Name, Value []byte
@@ -108,7 +109,8 @@ func (r *Result) FilterChanges(keep func(Change) bool) {
 	}
 }
 
-// AddChanges adds changes that an earlier result had, except those for which this one has a newer value.
+// AddChanges adds the state changes of an earlier result to r. It skips each change for which r
+// already has a newer value.
 func (r *Result) AddChanges(earlier []byte) {
 	old := Result{Changes: bytes.Clone(earlier)}
 	r.FilterChanges(func(newer Change) bool {
@@ -123,9 +125,9 @@ func (r *Result) AddChanges(earlier []byte) {
 // Response is a complete response to a command that the proxy itself issued.
 type Response struct {
 	Payloads [][]byte
-	Columns  []Column // without metadata, all fields are zero
-	Rows     [][]byte // payloads; see Fields
-	Result   Result   // the last one
+	Columns  []Column // if the server omits the metadata, each Column is the zero value
+	Rows     [][]byte // the payload of each row; see Fields
+	Result   Result   // the last result of the response
 	// Statement is the ID of a prepared statement.
 	Statement uint32
 	// Err is the server's error, if the command failed.
@@ -163,7 +165,7 @@ func parseColumn(payload []byte) Column {
 	return Column{Name: name, Collation: collation, Type: c.U8(), Unsigned: c.U16()&unsignedFlag != 0}
 }
 
-// Fields splits a row of the text protocol. NULL is nil.
+// Fields splits a row of the text protocol into its values. A NULL value is returned as nil.
 func Fields(row []byte) [][]byte {
 	var fields [][]byte
 	for c := (wire.Cursor{Rest: row}); len(c.Rest) > 0 && !c.Bad; {
@@ -173,7 +175,8 @@ func Fields(row []byte) [][]byte {
 	return fields
 }
 
-// EditFields returns a row of the text protocol whose values, except NULL, have passed through edit.
+// EditFields applies edit to each non-NULL value in a row of the text protocol, and returns the new
+// row.
 func EditFields(row []byte, edit func(string) string) (edited []byte) {
 	const null = 0xfb
 	for _, field := range Fields(row) {
