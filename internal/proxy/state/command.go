@@ -11,12 +11,14 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// Command is one command of a client. It changes its session when it observes its response, so a
-// command without one can be described again for another server.
+// Command is one command from a client. The command updates the Session only when its response is
+// observed. A command that got no response can therefore be passed to Describe again, for another
+// server.
 type Command struct {
 	// Analysis describes the statements that the command executes. It is never nil.
 	Analysis *statement.Analysis
-	// Text is those statements, and Mode and Schema say how the server reads them.
+	// Text is the SQL text of the command's statements. Mode and Schema determine how the server
+	// interprets that text.
 	Text   string
 	Mode   sqltext.Mode
 	Schema string
@@ -26,23 +28,25 @@ type Command struct {
 	original []byte // the payload before rewriting
 	own      statement.Analysis
 	prepared *prepared // the statement that the command refers to
-	settings *settings // of the current statement; nil if they are not known
+	settings *settings // the settings in effect for the current statement; nil if unknown
 	rewriter rewrite.Session
-	notices  []string // about rewrites
-	recorded int      // statements so far
-	late     bool     // they are recorded after later statements have been executed
-	warnings uint16   // of the last result
-	// rolledBack is set once a statement has lost the transaction without an error.
+	notices  []string // warnings that tell the client how its statements were rewritten
+	recorded int      // number of statements that have been recorded in the session so far
+	late     bool     // statements are being recorded after the server has already executed later ones
+	warnings uint16   // warning count of the last result
+	// rolledBack is set once the server has rolled back the transaction during a statement without
+	// reporting an error.
 	rolledBack bool
 }
 
 var noStatements = &statement.Analysis{}
 
-// Describe fills in c for the first packet of a command, reusing its memory. The payload must remain
-// valid until the command is done.
+// Describe analyzes the first packet of a command and stores the result in c, reusing the memory of
+// c. The payload must remain valid until the command is done.
 func (s *Session) Describe(c *Command, payload []byte) { s.describe(c, payload, false) }
 
-// describe is Describe with an explicit rewrite.Context.NoPartialRevokes.
+// describe implements Describe. The parameter noPartialRevokes sets
+// rewrite.Context.NoPartialRevokes.
 func (s *Session) describe(c *Command, payload []byte, noPartialRevokes bool) {
 	*c = Command{Analysis: noStatements, Mode: s.Mode(), Schema: s.settings.schema, session: s, payload: payload, original: payload, own: c.own,
 		rewriter: s.rewriter}
@@ -93,7 +97,8 @@ func (c *Command) analyze(a *statement.Analysis, text string, multi bool) *state
 	return a
 }
 
-// includeExecuted adds the effects and names of the statements that EXECUTE runs.
+// includeExecuted extends the command's analysis with the effects and names of the prepared
+// statements that it runs with EXECUTE.
 func (c *Command) includeExecuted() {
 	a, local := &c.own, map[string]*statement.Analysis{}
 	include := func(executed *statement.Analysis) {
@@ -107,7 +112,7 @@ func (c *Command) includeExecuted() {
 			local[s.Name] = c.analyze(new(statement.Analysis), s.Source.Value, false)
 		case s.Kind == statement.Prepare:
 			local[s.Name] = statement.Unknown
-		case s.Kind == statement.Compound && s.Effects&statement.ReadsPrepared != 0: // it may execute any of them
+		case s.Kind == statement.Compound && s.Effects&statement.ReadsPrepared != 0: // a compound statement may execute any prepared statement
 			for _, p := range c.session.prepared.byName {
 				include(p.analysis)
 			}
@@ -133,13 +138,14 @@ func (c *Command) Code() byte {
 	return c.payload[0]
 }
 
-// runsPrograms reports whether the command runs statements that its text does not show, which can
-// return any number of results.
+// runsPrograms reports whether the command contains CALL, EXECUTE or a compound statement. These
+// run further statements, and can return any number of results.
 func (c *Command) runsPrograms() bool {
 	return c.Analysis.Has(statement.Call, statement.Execute, statement.Compound)
 }
 
-// hasAssigned reports whether the statements up to the current result assign a system variable.
+// hasAssigned reports whether the command's statements, up to and including the current statement,
+// assign the named system variable.
 func (c *Command) hasAssigned(name string) bool {
 	for i := range min(c.recorded+1, len(c.Analysis.Statements)) {
 		if slices.Contains(c.Analysis.Statements[i].Variables, name) {
@@ -162,7 +168,8 @@ func (c *Command) Indirect(p Programs) statement.Effects {
 	return effects
 }
 
-// NeedsThisServer reports whether the command reads a value that a migration can lose.
+// NeedsThisServer reports whether the command must run on the current server, because it reads a
+// value that a migration can lose, such as FOUND_ROWS().
 func (c *Command) NeedsThisServer() bool {
 	l := &c.session.last
 	atRisk := l.unknown & (statement.ReadsDiagnostics | statement.ReadsFoundRows)
@@ -172,14 +179,14 @@ func (c *Command) NeedsThisServer() bool {
 	return c.Analysis.Effects&atRisk != 0
 }
 
-// Admit prepares the server for the command. It returns a *wire.Error if the command must be refused
-// with it, and an Obstacle if the session must end.
+// Admit checks the command, and prepares the server to run it. It returns a *wire.Error to send to
+// the client if the command must be refused, and an Obstacle if the session must end.
 func (c *Command) Admit(conn Conn, programs Programs) error {
 	s, server := c.session, server{conn, c.session.caps}
 	if s.tx.rejects(c) {
 		return &RolledBack
 	}
-	if s.tracked && s.trackers.pending && c.assignsTracker() { // the assignment discards pending reports
+	if s.tracked && s.trackers.pending && c.assignsTracker() { // assigning a tracker variable makes the server discard its pending state reports
 		if err := s.flush(server); err != nil {
 			return err
 		}
@@ -227,7 +234,7 @@ func (c *Command) prepareMissing(server server) error {
 	}
 	p, current := c.prepared, c.session.settings
 	switch {
-	case c.Code() == wire.ComStmtReset: // see Send
+	case c.Code() == wire.ComStmtReset: // Send replaces this command with COM_PING
 		return nil
 	case c.Analysis.Kind() == statement.Deallocate:
 		return server.exec("PREPARE " + sqltext.Name(p.name) + " FROM 'DO 0'")
@@ -242,13 +249,13 @@ func (c *Command) prepareMissing(server server) error {
 	return prepareErr
 }
 
-// Send returns the payload for the server. The caller must pass the response to the command's
-// protocol.Observer methods.
+// Send returns the payload that must be sent to the server. The caller must pass the response to
+// the command's protocol.Observer methods.
 func (c *Command) Send() (payload []byte, err error) {
 	ps, p, payload := &c.session.prepared, c.prepared, c.payload
 	id, ok := protocol.StatementID(payload)
 	switch {
-	case c.Code() == protocol.ComInspect: // replaced by a code that the server also rejects as unknown
+	case c.Code() == protocol.ComInspect: // clients may not use this internal command; send a code that the server rejects as unknown
 		return append([]byte{protocol.ComInspect + 1}, payload[1:]...), nil
 	case !ok, p == nil && !ps.usesServerID(id):
 		return payload, nil
@@ -267,7 +274,7 @@ func (c *Command) Send() (payload []byte, err error) {
 		}
 	}
 	switch {
-	case p.missing && c.Code() == wire.ComStmtReset: // there is nothing to reset
+	case p.missing && c.Code() == wire.ComStmtReset: // the server does not have the statement, so there is nothing to reset
 		return []byte{wire.ComPing}, nil
 	case p.missing:
 		return protocol.WithStatementID(payload, 0), nil
@@ -277,7 +284,8 @@ func (c *Command) Send() (payload []byte, err error) {
 	return payload, nil
 }
 
-// Conditions returns the rows that must be added to the command's result set.
+// Conditions returns the extra rows that the proxy must add to the result, if the command is SHOW
+// WARNINGS.
 func (c *Command) Conditions() [][]byte {
 	if c.Analysis.Kind() != statement.ShowWarnings {
 		return nil
@@ -285,8 +293,8 @@ func (c *Command) Conditions() [][]byte {
 	return c.session.last.conditions
 }
 
-// Refuse leaves the session as if the server had refused the command with an error. RolledBack also
-// ends the transaction.
+// Refuse puts the session into the state that it would have if the server had refused the command
+// with error e. If e is RolledBack, Refuse also ends the transaction.
 func (c *Command) Refuse(conn Conn, e *wire.Error) error {
 	s, server := c.session, server{conn, c.session.caps}
 	if p := c.prepared; p != nil && c.Code() == wire.ComStmtExecute && !p.missing {
@@ -305,9 +313,9 @@ func (c *Command) Refuse(conn Conn, e *wire.Error) error {
 	if err := s.signal(conn, e); err != nil {
 		return err
 	}
-	s.tx = tx // only now: if the server is lost before this point, the client has not been told
+	s.tx = tx // assigned last: if the server is lost earlier, the client has not yet learned of the rollback
 	if p := c.prepared; p != nil && c.Code() == wire.ComStmtExecute {
-		_, _ = p.bind(c.payload, s.caps) // only the types matter
+		_, _ = p.bind(c.payload, s.caps) // called only to record the parameter types
 		s.prepared.clearLongData(p)
 		p.unbound, p.cursor = true, false
 	}
@@ -316,7 +324,7 @@ func (c *Command) Refuse(conn Conn, e *wire.Error) error {
 
 // signal puts an error that the proxy reports into the server's diagnostics area.
 func (s *Session) signal(conn Conn, e *wire.Error) error {
-	const maxMessage = 128 // characters in MESSAGE_TEXT
+	const maxMessage = 128 // maximum number of characters in MESSAGE_TEXT
 	message := fmt.Sprintf("%.*s", maxMessage, e.Message)
 	_, err := conn.Do(protocol.Query(fmt.Sprintf("SIGNAL SQLSTATE %s SET MYSQL_ERRNO = %d, MESSAGE_TEXT = _utf8mb4 X'%x'", sqltext.Text(e.State), e.Code,
 		message), s.caps))

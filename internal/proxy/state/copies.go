@@ -13,15 +13,16 @@ import (
 
 const createThenInsert = "use CREATE TABLE, then INSERT ... SELECT"
 
-// tableOfQuery examines CREATE TABLE. With SELECT, the server logs the result of SHOW CREATE TABLE, which
-// is not exact for some columns, and has no table options in the SQL mode ANSI.
+// tableOfQuery refuses a CREATE TABLE ... SELECT that would not replicate exactly. For this
+// statement, the server logs the output of SHOW CREATE TABLE. That output is inexact for some
+// columns, and omits the table options in the SQL mode ANSI.
 func (r *review) tableOfQuery(t sqltext.Tokens, d ddl.Statement) error {
 	schema, at := d.Object().Schema, d.Next
 	options := t.From(t.SkipParentheses(at))
 	if t.Is(at, "(") && t.Is(at+1, "select", "table", "with", "(") {
 		options = t.From(at)
 	}
-	if !slices.ContainsFunc(options, func(one sqltext.Token) bool { return one.Is("select", "table", "row") }) { // ROW follows VALUES
+	if !slices.ContainsFunc(options, func(one sqltext.Token) bool { return one.Is("select", "table", "row") }) { // the keyword ROW identifies a VALUES ROW(...) query
 		return nil
 	}
 	if err := r.checkColumns(t.From(at)[:len(t.From(at))-len(options)], options); err != nil {
@@ -47,7 +48,8 @@ func (r *review) tableOfQuery(t sqltext.Tokens, d ddl.Statement) error {
 	return unreplicable("the table options of CREATE TABLE ... SELECT are not replicated in the SQL mode ANSI", createThenInsert)
 }
 
-// checkColumns examines the columns that CREATE TABLE ... SELECT defines, and the rest of the statement.
+// checkColumns refuses a CREATE TABLE ... SELECT whose columns would not replicate exactly. It
+// checks both the explicit column definitions and the tables that the query names.
 func (r *review) checkColumns(columns, query sqltext.Tokens) error {
 	refuse := func(what string) error {
 		return unreplicable("CREATE TABLE ... SELECT does not replicate "+what, createThenInsert)
@@ -64,7 +66,8 @@ func (r *review) checkColumns(columns, query sqltext.Tokens) error {
 		}
 	}
 	slices.Sort(names)
-	// The server shows a supplementary character as a question mark.
+	// Search for question marks, because information_schema shows each 4-byte character as a
+	// question mark.
 	rows, err := r.query(selectClause + `CAST(CONCAT(table_name, '.', column_name) AS BINARY) FROM information_schema.columns
 		WHERE table_name IN (` + strings.Join(slices.Compact(names), ", ") + `) AND data_type IN ('enum', 'set') AND column_type LIKE '%?%'
 		AND character_set_name IN ('utf8mb4', 'utf16', 'utf16le', 'utf32', 'gb18030') LIMIT 1`)
@@ -79,7 +82,8 @@ func columnsOf(t sqltext.Tokens) []sqltext.Tokens { return t.From(t.Find(0, "(")
 // floatDigits is the number of significant digits with which the server shows a FLOAT.
 const floatDigits = 6
 
-// inexactPart returns what SHOW CREATE TABLE would change in a column definition, or "".
+// inexactPart describes the part of a column definition that SHOW CREATE TABLE would print
+// inexactly. It returns "" if the whole definition is printed exactly.
 func inexactPart(c sqltext.Tokens, mode sqltext.Mode) string {
 	for i, t := range c {
 		switch {
@@ -106,8 +110,9 @@ func hasExpression(column sqltext.Tokens) bool {
 	return false
 }
 
-// tableLike examines the source of CREATE TABLE ... LIKE. For a temporary one, the server logs the result of
-// SHOW CREATE TABLE as if the client had sent it.
+// tableLike refuses a CREATE TABLE ... LIKE that would not replicate exactly. If the source table
+// is temporary, the server logs the output of SHOW CREATE TABLE as if the client had sent that
+// text.
 func (r *review) tableLike(source sqltext.Tokens) error {
 	values, err := r.values("@@sql_mode", "@@character_set_client")
 	if values == nil {

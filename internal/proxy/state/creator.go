@@ -9,9 +9,10 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
-// creatorGrants examines the creation of a routine. Each server grants EXECUTE and ALTER ROUTINE on it to a
-// creator who lacks them, and does not log that. The master decides by the session's active roles, and a
-// replica by the account's default roles.
+// creatorGrants refuses to create a routine if members would give its creator different privileges.
+// Each server grants EXECUTE and ALTER ROUTINE to a creator who lacks them, and does not log the
+// grant. To decide whether the creator lacks them, the master uses the session's active roles, but
+// a replica uses the account's default roles.
 func (r *review) creatorGrants(schema string) error {
 	const roles = "(SELECT CONCAT('[', GROUP_CONCAT(JSON_ARRAY(role_name, role_host)), ']') FROM information_schema.applicable_roles"
 	values, err := r.values("@@automatic_sp_privileges", "CURRENT_USER()", "CURRENT_ROLE()",
@@ -50,7 +51,7 @@ func (r *review) creatorGrants(schema string) error {
 		"use SET ROLE DEFAULT, or make them the default with SET DEFAULT ROLE")
 }
 
-// roleList converts a JSON array of names and hosts to SQL.
+// roleList converts a JSON array of [name, host] pairs to a list of roles in SQL syntax.
 func roleList(array string) string {
 	var roles [][2]string
 	if json.Unmarshal([]byte(array), &roles) != nil {

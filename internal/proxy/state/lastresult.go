@@ -9,37 +9,43 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// lastResult holds what earlier statements have left for LAST_INSERT_ID(), FOUND_ROWS(), ROW_COUNT()
-// and SHOW WARNINGS. Not all values can be set in another server, and most are never read. So a
-// session migrates without them, and only a statement that reads a lost value is refused.
+// lastResult holds the values that LAST_INSERT_ID(), FOUND_ROWS(), ROW_COUNT() and SHOW WARNINGS
+// return about earlier statements. Some of these values cannot be set on another server, and most
+// are never read. A session therefore migrates even if it loses such a value, and only a statement
+// that reads a lost value is refused.
 type lastResult struct {
 	insertID, foundRows uint64
 	rowCount            int64
-	// unknown are the values that only the server has. lost are those that it does not have.
+	// unknown is the set of values that the server has but the proxy does not know. lost is the set
+	// of values that the current server does not have.
 	unknown, lost statement.Effects
-	// strayRows is set after a failed query. It leaves a count that FOUND_ROWS() does not show yet, and
-	// that a later statement can expose.
+	// strayRows is set after a failed query. Such a query leaves a row count in the server that
+	// FOUND_ROWS() does not show yet, but may show after a later statement.
 	strayRows bool
 
-	// conditions are rows that the proxy adds to SHOW WARNINGS: those of a former server, and the
-	// notices of rewritten statements. If captured is set, no others are lost.
+	// conditions are rows that the proxy adds to SHOW WARNINGS: warnings from a former server, and
+	// notices about rewritten statements. captured is set if conditions includes all the warnings
+	// that the server no longer has.
 	conditions [][]byte
 	captured   bool
-	// Commands such as COM_PING repeat the warning count of the last statement. If repeat is set, the
-	// server's count is not that one.
+	// warnings is the warning count of the last statement, which responses to commands such as
+	// COM_PING repeat. repeat is set if the server's own count differs, so that the proxy must
+	// substitute this count.
 	warnings uint16
 	repeat   bool
 }
 
-// maxFoundRows limits the FOUND_ROWS() that is restored, which takes time in proportion.
+// maxFoundRows is the largest value of FOUND_ROWS() that is restored. The time to restore the value
+// is proportional to the value.
 const maxFoundRows = 10_000
 
-// afterReset returns what survives COM_RESET_CONNECTION.
+// afterReset returns the values that survive COM_RESET_CONNECTION.
 func (l *lastResult) afterReset() lastResult {
 	return lastResult{foundRows: l.foundRows, strayRows: l.strayRows, unknown: l.unknown & statement.ReadsFoundRows, lost: l.lost & statement.ReadsFoundRows}
 }
 
-// overwritten records that the server has new values.
+// overwritten records that the server has replaced the given values, so they no longer count as
+// lost.
 func (l *lastResult) overwritten(values statement.Effects) { l.lost &^= values }
 
 func (l *lastResult) setRowCount(n int64) {
@@ -60,7 +66,7 @@ func (l *lastResult) setDiagnostics(count uint16, notices []string) {
 	}
 }
 
-// apply records a statement.
+// apply records how an executed statement affects LAST_INSERT_ID() and FOUND_ROWS().
 func (l *lastResult) apply(s *statement.Statement, result outcome) {
 	switch s.Kind {
 	case statement.Call, statement.Execute, statement.Compound:
@@ -84,8 +90,8 @@ func (l *lastResult) apply(s *statement.Statement, result outcome) {
 	}
 }
 
-// capture reads the values that only the server has. Afterward the server's own are overwritten,
-// until reinstate.
+// capture reads from the server the values that the proxy does not know. Its queries overwrite
+// those values in the server; the reinstate method sets them again.
 func (l *lastResult) capture(server server) error {
 	if l.unknown&statement.ReadsDiagnostics != 0 {
 		r, err := server.query("SHOW WARNINGS LIMIT 65535")
@@ -105,13 +111,13 @@ func (l *lastResult) capture(server server) error {
 	if err != nil {
 		return fmt.Errorf("read the last result: %w: %w", err, protocol.ErrProtocol)
 	}
-	if l.unknown = 0; l.insertID != 0 { // a lost value is 0 until a statement generates a new one
+	if l.unknown = 0; l.insertID != 0 { // a lost insert ID reads as 0, so a nonzero ID was generated since and is valid
 		l.overwritten(statement.ReadsInsertID)
 	}
 	return nil
 }
 
-// abandon gives up the values that only the former server had.
+// abandon marks as lost the values that only the former server knew.
 func (l *lastResult) abandon() {
 	if l.strayRows {
 		l.unknown |= statement.ReadsFoundRows
@@ -129,7 +135,7 @@ func (l *lastResult) restoreFoundRows(server server) error {
 		return nil
 	}
 	query := fmt.Sprintf("1 LIMIT %d", l.foundRows)
-	if l.foundRows > 1 { // rows that LIMIT skips are counted
+	if l.foundRows > 1 { // FOUND_ROWS() also counts the rows that the LIMIT offset skips
 		query = fmt.Sprintf("n FROM JSON_TABLE(CONCAT(_utf8mb4'[0', REPEAT(_utf8mb4',0', %d), _utf8mb4']'), '$[*]' COLUMNS (n FOR ORDINALITY)) j LIMIT %d, 1",
 			l.foundRows-1, l.foundRows)
 	}
@@ -140,7 +146,8 @@ func (l *lastResult) restoreFoundRows(server server) error {
 	return err
 }
 
-// restoreRowCount must follow a command that has set ROW_COUNT() to 0.
+// restoreRowCount restores ROW_COUNT(), or marks the value as lost if it is positive. The previous
+// command must have set ROW_COUNT() to 0.
 func (l *lastResult) restoreRowCount(server server) error {
 	l.repeat = true
 	if l.rowCount < 0 {
@@ -152,7 +159,8 @@ func (l *lastResult) restoreRowCount(server server) error {
 	return nil
 }
 
-// reinstate undoes the effects of the proxy's queries after capture.
+// reinstate restores the values in the server that the proxy's own queries have overwritten since
+// the call of lastResult.capture.
 func (l *lastResult) reinstate(server server) error {
 	if err := l.restoreFoundRows(server); err != nil {
 		return err
@@ -163,7 +171,8 @@ func (l *lastResult) reinstate(server server) error {
 	return l.restoreRowCount(server)
 }
 
-// admit returns an Obstacle if a command reads a lost value.
+// admit returns an Obstacle if a command reads a value, such as FOUND_ROWS(), that was lost in a
+// migration.
 func (l *lastResult) admit(server server, kind statement.Kind, reads statement.Effects) error {
 	if kind == statement.ShowWarnings && l.captured {
 		return nil

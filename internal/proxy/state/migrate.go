@@ -14,12 +14,14 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// Inventory is what the server shows about a session to another connection.
+// Inventory lists a session's resources, such as locks and user variables, as another connection to
+// the server sees them.
 type Inventory = sqladmin.Inventory
 
 var errInTransaction = &Obstacle{Transaction, "it had an open transaction"}
 
-// Settle returns an Obstacle if the session is in a transaction. After an error, it asks the server.
+// Settle returns an Obstacle if the session is in a transaction. If an error response has left the
+// transaction state unknown, Settle first asks the server.
 func (s *Session) Settle(conn Conn) error {
 	t := &s.tx
 	if err := s.Track(conn); err != nil || t.aborted {
@@ -36,8 +38,9 @@ func (s *Session) Settle(conn Conn) error {
 	return nil
 }
 
-// Review returns an Obstacle unless Capture can read the whole state of a settled session. Without an
-// inventory, the session's statements must show all that it holds.
+// Review checks that Capture can read the whole state of the session, and otherwise returns an
+// Obstacle. Settle must have succeeded. If inventory is nil, the state must be fully known from the
+// session's own statements.
 func (s *Session) Review(ctx context.Context, inventory *Inventory, programs Programs) error {
 	if inventory != nil {
 		s.held.inspected(inventory)
@@ -129,7 +132,8 @@ func (s *Session) Restore(conn Conn) error {
 	return nil
 }
 
-// restoreFailed turns a refusal of the server into an Obstacle.
+// restoreFailed converts an error response from the server into an Obstacle. It returns other
+// errors unchanged.
 func restoreFailed(err error) error {
 	if refused(err) {
 		return &Obstacle{RestoreFailed, err.Error()}
@@ -137,8 +141,9 @@ func restoreFailed(err error) error {
 	return err
 }
 
-// restoreResetSchema selects a schema that the session had before COM_RESET_CONNECTION, which resets
-// collation_database to the global value.
+// restoreResetSchema selects the default schema early, if the session selected it before its last
+// COM_RESET_CONNECTION. The order matters, because the reset sets collation_database to the global
+// value.
 func (s *Session) restoreResetSchema(e *environment) error {
 	if !s.wasReset || s.schemaChanged || s.settings.schema == "" || !charset.IsASCII(s.settings.schema) {
 		return nil
@@ -147,7 +152,8 @@ func (s *Session) restoreResetSchema(e *environment) error {
 	return e.command(wire.ComInitDB, e.schema)
 }
 
-// restoreConnection repeats the commands that have changed the defaults of the login.
+// restoreConnection repeats the commands, such as COM_RESET_CONNECTION and COM_SET_OPTION, that
+// changed connection settings after the login.
 func (s *Session) restoreConnection(server server) (err error) {
 	switch {
 	case s.wasReset:
@@ -168,10 +174,11 @@ func (s *Session) restoreConnection(server server) (err error) {
 	return err
 }
 
-// restoreIdentity switches to UTF-8, and sets the values that the later steps depend on.
+// restoreIdentity switches the session to UTF-8, and sets the variables and roles that the later
+// steps of Restore depend on.
 func (s *Session) restoreIdentity(server server) error {
 	mode := "''"
-	if s.settings.mode.ANSIQuotes { // CURRENT_ROLE() quotes by the session's mode
+	if s.settings.mode.ANSIQuotes { // the saved output of CURRENT_ROLE() is quoted according to the session's sql_mode
 		mode = "ANSI_QUOTES"
 	}
 	assignments := fmt.Sprintf("%s, %s, autocommit = ON, sql_mode = %s, last_insert_id = %d", enableTrackers, useUTF8, mode, s.last.insertID)
@@ -202,8 +209,9 @@ func (s *Session) restoreVariables(server server) error {
 	return nil
 }
 
-// restoreRestricted sets a variable that can require a privilege. The session may have set it through
-// a rewritten statement, or it was only reported, unchanged, because of a SET_VAR hint.
+// restoreRestricted restores a variable that the account may lack the privilege to set. Such a
+// variable can be part of the state for two reasons: the session set it through a statement that
+// the proxy rewrote, or a SET_VAR hint made the server report it although its value did not change.
 func (s *Session) restoreRestricted(server server, v variable) error {
 	err := server.exec("SET " + v.assignment())
 	if !refused(err) {

@@ -16,7 +16,7 @@ type outcome uint8
 const (
 	succeeded outcome = iota
 	failed
-	uncertain // it succeeded, failed, or was not executed
+	uncertain // it is unknown whether the statement succeeded, failed, or was not executed
 )
 
 // Result implements protocol.Observer.
@@ -33,7 +33,7 @@ func (c *Command) Result(r *protocol.Result) {
 	if kind != statement.Compound && (kind != statement.Call || !r.ResultSet) {
 		c.recordNext(succeeded)
 	}
-	if r.InsertID != 0 { // it can also be an explicit value, which LAST_INSERT_ID() ignores
+	if r.InsertID != 0 { // the reported ID can be an explicitly inserted value, which LAST_INSERT_ID() ignores
 		l.unknown |= statement.ReadsInsertID
 	}
 	c.recordRowCount(r, kind)
@@ -46,7 +46,7 @@ func (c *Command) Result(r *protocol.Result) {
 			r.Warnings += min(uint16(len(c.notices)), ^r.Warnings)
 		}
 	case wire.ComStmtFetch:
-		if c.prepared != nil && !c.prepared.cursor { // the last row resets the parameters
+		if c.prepared != nil && !c.prepared.cursor { // fetching the last row resets the statement's parameters
 			s.prepared.clearLongData(c.prepared)
 		}
 	case wire.ComPing, wire.ComInitDB, wire.ComSetOption:
@@ -60,9 +60,9 @@ func (c *Command) recordRowCount(r *protocol.Result, kind statement.Kind) {
 	switch l := &c.session.last; {
 	case r.ResultSet:
 		l.setRowCount(-1)
-	case kind == statement.GetDiagnostics: // it keeps the value
+	case kind == statement.GetDiagnostics: // GET DIAGNOSTICS leaves ROW_COUNT() unchanged
 	case kind == statement.Compound && c.Analysis.Effects&statement.ReadsDiagnostics != 0:
-		l.setRowCount(1) // it may have kept the value; a positive one is never restored
+		l.setRowCount(1) // ROW_COUNT() may be unchanged; a positive value ensures that it is never restored
 	default:
 		l.setRowCount(int64(r.AffectedRows))
 	}
@@ -101,14 +101,14 @@ func (c *Command) Done(code uint16) {
 	case command == wire.ComInitDB && s.trackers.stale[trackSchema]:
 		name := string(c.payload[1:])
 		s.schemaSelected(name)
-		s.trackers.staleSchema = !charset.IsASCII(name) // it is in the client's character set
+		s.trackers.staleSchema = !charset.IsASCII(name) // the name is in the client's character set, so only an ASCII name is reliable
 	case command == wire.ComReset:
 		stale := s.trackers.staleSchema || s.trackers.failure != "" || s.unknown&statement.SetsSystemVariables != 0
 		s.reset(s.settings.schema)
 		s.wasReset, s.trackers.staleSchema = true, stale
 	}
 	c.payload, c.original, c.Text = nil, nil, ""
-	if cap(c.own.Statements) > 4 || cap(c.own.Names) > 256 { // an idle session holds little memory
+	if cap(c.own.Statements) > 4 || cap(c.own.Names) > 256 { // free large slices, so that an idle session holds little memory
 		c.own = statement.Analysis{}
 	}
 }
@@ -156,7 +156,8 @@ func (c *Command) recordDiagnostics(code uint16) {
 	}
 }
 
-// recordStatements applies the statements that have not ended with a result of their own.
+// recordStatements records the command's remaining statements: those that no result has been
+// matched to.
 func (c *Command) recordStatements(code uint16) {
 	s, statements := c.session, c.Analysis.Statements
 	if s.rewriter = c.rewriter; s.tracked {
@@ -180,8 +181,8 @@ func (c *Command) recordStatements(code uint16) {
 	}
 }
 
-// current returns the class of the statement that the next result belongs to, or Compound if that is
-// not known.
+// current returns the kind of the statement that the next result belongs to, or Compound if that
+// statement is unknown.
 func (c *Command) current() statement.Kind {
 	if c.recorded == len(c.Analysis.Statements) {
 		return statement.Compound
@@ -205,10 +206,11 @@ func (c *Command) recordNext(result outcome) {
 	}
 }
 
-// hidden are the effects that leave the session in an unknown state.
+// hidden is the set of statement effects that leave the session in an unknown state.
 const hidden = statement.SetsUserVariables | statement.SetsSystemVariables | statement.TakesLocks | statement.CreatesTemporaryTables | statement.PreparesStatements
 
-// record applies one statement. The argument in holds its settings, or nil if they are not known.
+// record updates the session state for one executed statement. The parameter in holds the settings
+// under which the statement ran, or nil if they are unknown.
 func (c *Command) record(st *statement.Statement, result outcome, in *settings) {
 	s := c.session
 	s.unknown |= st.Effects&hidden | s.held.apply(st, result, in)
@@ -239,9 +241,10 @@ func (c *Command) record(st *statement.Statement, result outcome, in *settings) 
 	}
 }
 
-// recordUntracked applies a statement whose changes the trackers may not have reported.
+// recordUntracked updates the session state for a statement that ran while the client had
+// overridden the session trackers, so its changes may not have been reported.
 func (s *Session) recordUntracked(st *statement.Statement) {
-	if s.trackers.stale[trackSchema] && (st.Kind == statement.Show || st.Kind == statement.Compound) { // it may be USE
+	if s.trackers.stale[trackSchema] && (st.Kind == statement.Show || st.Kind == statement.Compound) { // the statement may be USE, which changes the default schema
 		s.trackers.staleSchema = true
 	}
 	switch st.Kind {
@@ -278,7 +281,8 @@ func (c *Command) recordSet(st *statement.Statement, result outcome) {
 	}
 }
 
-// recordCollation applies Statement.Collation. Latest is set if no later statement has been executed.
+// recordCollation records the connection collation that a statement has set (see
+// Statement.Collation). The parameter latest is true if no later statement has been executed.
 func (s *Session) recordCollation(collation string, latest bool) {
 	t := &s.trackers
 	switch {
@@ -302,7 +306,8 @@ func (c *Command) recordPrepare(st *statement.Statement, result outcome, in *set
 		s.prepared.define(st.Name, nil)
 	case result == succeeded:
 		p := &prepared{settings: in}
-		// A variable is read only by Capture, because a stored program can have changed it.
+		// Record the text only if it is a literal. If it comes from a user variable, a stored
+		// program may have changed that variable, so the text must be read from the server later.
 		if st.Source.Kind == sqltext.String && in != nil && (charset.IsASCII(st.Source.Value) || in.mode.Encoding == sqltext.UTF8) {
 			p.text = st.Source.Value
 		}

@@ -12,7 +12,7 @@ import (
 // Reason says why a session cannot migrate. It is a metric label and part of the client's error.
 type Reason string
 
-// The reasons.
+// The reasons why a session cannot migrate.
 const (
 	Transaction    Reason = "transaction"
 	Lock           Reason = "lock"
@@ -33,7 +33,8 @@ var Reasons = [...]Reason{
 	Transaction, Lock, TemporaryTable, Handler, Cursor, UnknownState, TooLarge, LostValue, RestoreFailed, Authentication, UnknownOutcome, Unavailable,
 }
 
-// Releasable reports whether the client can remove the obstacle, so that a switchover waits for it.
+// Releasable reports whether the client can remove the obstacle, for example by ending its
+// transaction. A switchover waits for such obstacles.
 func (r Reason) Releasable() bool {
 	return r == Transaction || r == Lock || r == TemporaryTable || r == Handler || r == Cursor
 }
@@ -46,8 +47,8 @@ type Obstacle struct {
 
 func (o *Obstacle) Error() string { return fmt.Sprintf("[%s] %s", o.Reason, o.Detail) }
 
-// maxSize limits, in bytes, a session's user variables, and its prepared statements with their long
-// data. A session with more does not migrate.
+// maxSize is the size limit in bytes for a session's user variables, and separately for its
+// prepared statements with their long data. A session that exceeds the limit does not migrate.
 const maxSize = 8 << 20
 
 func tooLarge(what string) error {
@@ -60,8 +61,8 @@ type Programs interface {
 	EffectsSince(ctx context.Context, used *statement.NameSet, since time.Time) (statement.Effects, error)
 }
 
-// Holds returns an Obstacle if the session's statements show that it may hold a resource that cannot
-// move.
+// Holds returns an Obstacle if the session's statements show that it may hold a resource that
+// cannot migrate, such as a lock or a cursor.
 func (s *Session) Holds() error {
 	if s.prepared.hasCursor() {
 		return &Obstacle{Cursor, "it had an open cursor"}
@@ -69,10 +70,10 @@ func (s *Session) Holds() error {
 	return s.held.check()
 }
 
-// Check returns an Obstacle unless the state is known well enough for Restore, as far as the
-// session's own statements show.
+// Check returns an Obstacle if too little of the session's state is known for Restore. It considers
+// only the session's own statements; see CheckPrograms.
 func (s *Session) Check() error {
-	if s.settings == nil { // it has not logged in yet
+	if s.settings == nil { // the session has not logged in yet
 		return nil
 	}
 	err := cmp.Or(s.Holds(), s.tx.check(), s.trackers.check(), s.user.check(), s.prepared.check(), s.unexplained(s.unknown, "a statement"))
@@ -90,8 +91,9 @@ func (s *Session) Check() error {
 	return nil
 }
 
-// CheckPrograms completes Check with the stored programs that the session may have run. It needs a
-// master, and waits for the catalog.
+// CheckPrograms returns an Obstacle if stored programs that the session may have run could have
+// changed its state. It complements Check. It needs a master, and waits for the catalog of stored
+// programs.
 func (s *Session) CheckPrograms(ctx context.Context, p Programs) error {
 	effects, err := s.programEffects(ctx, p)
 	if err != nil {
@@ -113,7 +115,8 @@ func (s *Session) programEffects(ctx context.Context, p Programs) (statement.Eff
 	return p.EffectsSince(ctx, &s.used, s.since)
 }
 
-// unexplained returns an Obstacle for effects whose result is not known.
+// unexplained returns an Obstacle if the effects include a change of session state that the proxy
+// could not observe. The parameter cause names the origin of the effects in the message.
 func (s *Session) unexplained(effects statement.Effects, cause string) error {
 	if !s.trackers.pending {
 		effects &^= statement.SetsSystemVariables

@@ -15,38 +15,40 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// prepared is a statement of COM_STMT_PREPARE, or of PREPARE if it has a name.
+// prepared is a prepared statement. It was created by COM_STMT_PREPARE or, if it has a name, by the
+// SQL statement PREPARE.
 type prepared struct {
 	name     string
 	text     string    // "" if it is not known or was too large
-	settings *settings // at its preparation; nil if they are not known
+	settings *settings // the settings in effect when the statement was prepared; nil if unknown
 	analysis *statement.Analysis
 	// missing is set if the current server does not have the statement, because preparing it failed.
 	missing bool
-	// doubtful is set if it is not known whether the name exists.
+	// doubtful is set if it is unknown whether the server has a prepared statement with this name.
 	doubtful bool
 
-	id         uint32 // in the current server
+	id         uint32 // the statement's ID on the current server
 	parameters int
-	types      []byte   // as the client has last sent them
-	unbound    bool     // the server does not have the types
-	longData   [][]byte // COM_STMT_SEND_LONG_DATA for the next execution
+	types      []byte   // the parameter types that the client last sent
+	unbound    bool     // the current server has not received the parameter types
+	longData   [][]byte // the COM_STMT_SEND_LONG_DATA payloads for the next execution
 	longSize   int
-	overflow   bool // long data has not been kept
+	overflow   bool // some long data was not kept, because it exceeded maxSize
 	cursor     bool
 }
 
-// preparedStatements are a session's prepared statements. The client keeps the IDs that it knows, and
-// no ID gets a second meaning.
+// preparedStatements holds a session's prepared statements. The statement IDs that the client knows
+// stay valid after a migration, and are never reused for another statement.
 type preparedStatements struct {
 	byID    map[uint32]*prepared // by the client's ID
 	byName  map[string]*prepared
-	highest uint32 // of the client's IDs
-	moved   bool   // they have been restored in another server
+	highest uint32 // the highest statement ID given to the client
+	moved   bool   // the statements have been restored on another server
 	size    int
 }
 
-// keep accounts for a statement's text.
+// keep adds the size of a statement's text to the total. It discards the text if the total would
+// exceed maxSize.
 func (ps *preparedStatements) keep(p *prepared) {
 	if ps.size+len(p.text) > maxSize {
 		p.text = ""
@@ -67,7 +69,7 @@ func (ps *preparedStatements) open(p *prepared) uint32 {
 		ps.byID = map[uint32]*prepared{}
 	}
 	ps.highest = max(ps.highest+1, p.id)
-	for ps.highest == 0 || ps.byID[ps.highest] != nil { // after a wraparound
+	for ps.highest == 0 || ps.byID[ps.highest] != nil { // after the IDs wrap around, skip 0 and the IDs in use
 		ps.highest++
 	}
 	ps.keep(p)
@@ -105,15 +107,16 @@ func (ps *preparedStatements) clearLongData(p *prepared) {
 	p.longData, p.longSize, p.overflow = nil, 0, false
 }
 
-// bind records the parameter types of an execution. It adds them to a command that relies on types
-// which the server does not have.
+// bind records the parameter types in a COM_STMT_EXECUTE payload, and returns the payload to send.
+// If the client omits the types and the current server has not received them yet, bind adds the
+// recorded types.
 func (p *prepared) bind(payload []byte, caps uint32) ([]byte, error) {
 	if p.parameters == 0 {
 		return payload, nil
 	}
 	b, ok := protocol.ParseBinding(payload, p.parameters, caps)
 	switch {
-	case !ok: // the server refuses it
+	case !ok: // the payload is malformed, and the server will refuse it
 		return payload, nil
 	case b.Types != nil:
 		p.types = append(p.types[:0], b.Types...)
@@ -127,7 +130,7 @@ func (p *prepared) bind(payload []byte, caps uint32) ([]byte, error) {
 	return payload, nil
 }
 
-// usesServerID reports whether an ID can belong to one of the statements in the current server.
+// usesServerID reports whether id may be the current server's ID for one of the statements.
 func (ps *preparedStatements) usesServerID(id uint32) bool {
 	for _, p := range ps.byID {
 		if p.id == id {
@@ -164,10 +167,12 @@ func (ps *preparedStatements) check() error {
 	return nil
 }
 
-// maxInspectedText is less than the length at which the Performance Schema truncates a statement.
+// maxInspectedText is the length up to which a statement text from the Performance Schema is known
+// not to be truncated.
 const maxInspectedText = 1020
 
-// inspected reconciles the named statements with the server's list, which maps names to texts.
+// inspected updates the named prepared statements to match the server's list, which maps statement
+// names to texts.
 func (ps *preparedStatements) inspected(listed map[string]string) {
 	for name, p := range ps.byName {
 		if _, ok := listed[name]; !ok && !p.missing {
@@ -178,7 +183,7 @@ func (ps *preparedStatements) inspected(listed map[string]string) {
 		switch p := ps.byName[name]; {
 		case p != nil && p.text == "" && len(text) < maxInspectedText && charset.IsASCII(text):
 			ps.define(name, &prepared{text: text, settings: p.settings})
-		case p == nil, !sameText(p.text, text): // a stored program has prepared it
+		case p == nil, !sameText(p.text, text): // a stored program has prepared this statement
 			ps.define(name, &prepared{})
 		default:
 			p.doubtful = false
@@ -191,8 +196,8 @@ func sameText(text, inspected string) bool {
 	return text == inspected || len(inspected) >= maxInspectedText && strings.HasPrefix(text, inspected[:maxInspectedText])
 }
 
-// restore prepares all statements in a new session. One that fails, for example because its table has
-// been dropped, is tried again when it is executed.
+// restore prepares all statements again on a new server. If preparing a statement fails, for
+// example because its table was dropped, it is retried when the client executes the statement.
 func (ps *preparedStatements) restore(e *environment) error {
 	ps.moved = true
 	all := slices.AppendSeq(slices.Collect(maps.Values(ps.byID)), maps.Values(ps.byName))
@@ -200,7 +205,7 @@ func (ps *preparedStatements) restore(e *environment) error {
 		p.missing = true
 	}
 	all = slices.DeleteFunc(all, func(p *prepared) bool { return p.text == "" || p.settings == nil || p.doubtful })
-	slices.SortFunc(all, func(a, b *prepared) int { // a session cannot return to having no schema
+	slices.SortFunc(all, func(a, b *prepared) int { // statements without a schema come first, because a default schema cannot be unset
 		return cmp.Or(cmp.Compare(a.settings.schema, b.settings.schema), cmp.Compare(a.id, b.id))
 	})
 	for _, p := range all {
@@ -238,7 +243,7 @@ func (p *prepared) prepare(e *environment) error {
 // environment switches a session between the settings that statements were prepared with.
 type environment struct {
 	server
-	schema, assignments string // in effect
+	schema, assignments string // the default schema and the variable assignments that are currently in effect
 }
 
 func (e *environment) enter(s *settings) error {

@@ -7,26 +7,30 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// resources are what a session may hold that exists only in its server. The lists can contain too
-// much, for example a lock that was requested but not granted.
+// resources lists what a session may hold that exists only on its current server, such as locks and
+// temporary tables. The lists can have extra entries, for example a lock that was requested but not
+// granted.
 type resources struct {
 	locks        []string
 	temporary    []statement.Table
 	handlers     int
-	lockedTables bool // by LOCK TABLES, as the transaction tracker reports
-	flushed      bool // by FLUSH TABLES ... WITH READ LOCK or FOR EXPORT
-	// unconfirmed is set if the tracker has stopped reporting locked tables for no visible reason. It
-	// does so at DROP TEMPORARY TABLE, although the locks remain.
+	lockedTables bool // tables are locked by LOCK TABLES, according to the transaction tracker
+	flushed      bool // tables are locked by FLUSH TABLES ... WITH READ LOCK or FOR EXPORT
+	// unconfirmed is set if the transaction tracker has stopped reporting locked tables, but no
+	// statement has unlocked them. This happens at DROP TEMPORARY TABLE, although the locks remain.
 	unconfirmed bool
-	// reported is what the server has last shown in an Inventory.
+	// reported is the Obstacle for a resource in the server's last Inventory, or nil if that listed
+	// no resource.
 	reported error
 }
 
-// maxResources limits each list. Further entries count as unknown effects.
+// maxResources limits the length of each list of resources. A resource beyond the limit makes the
+// session's state unknown.
 const maxResources = 256
 
-// apply records a statement, and returns the effects that it cannot record exactly. The argument in holds the
-// statement's settings, or nil if they are not known.
+// apply records the resources that a statement acquires or releases, and returns the effects that
+// it cannot record exactly. The parameter in holds the statement's settings, or nil if they are
+// unknown.
 func (r *resources) apply(s *statement.Statement, result outcome, in *settings) (unknown statement.Effects) {
 	if s.Lock != "" && len(r.locks) == maxResources {
 		unknown = statement.TakesLocks
@@ -51,7 +55,8 @@ func (r *resources) apply(s *statement.Statement, result outcome, in *settings) 
 	return unknown
 }
 
-// tracked applies a report of the transaction state. An explicit transaction unlocks all tables.
+// tracked updates the table lock state from the flags that the transaction tracker reports.
+// Starting an explicit transaction unlocks all tables.
 func (r *resources) tracked(flags []byte) {
 	locked := slices.Contains(flags, 'L')
 	r.lockedTables, r.unconfirmed = locked, (r.lockedTables || r.unconfirmed) && !locked && !slices.Contains(flags, 'T')
@@ -79,8 +84,8 @@ func qualify(t statement.Table, in *settings) statement.Table {
 	return t
 }
 
-// inspected replaces the lists by the server's report. Handlers are kept, because the server does not
-// show one whose table has been flushed.
+// inspected replaces the lists of resources with the server's inventory. The count of open HANDLERs
+// is kept, because the inventory omits a handler whose table has been flushed.
 func (r *resources) inspected(i *Inventory) {
 	*r = resources{handlers: r.handlers, lockedTables: r.lockedTables, flushed: r.flushed, unconfirmed: r.unconfirmed && i.Handler}
 	switch {

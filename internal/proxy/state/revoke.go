@@ -8,8 +8,9 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
-// revokeDirectly withdraws the rewrites that only an account with partial revokes needs, if the
-// session has none. Their procedures require more privileges than the statements do.
+// revokeDirectly undoes the rewrite of a REVOKE into a procedure call, if the session's account has
+// no partial revokes. Only accounts with partial revokes need the rewrite, and the procedure
+// requires more privileges than the original statement.
 func (c *Command) revokeDirectly(server server) error {
 	if !rewrite.RevokesByProcedure(c.notices) || len(c.Analysis.Statements) != 1 {
 		return nil

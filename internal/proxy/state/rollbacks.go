@@ -8,8 +8,9 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// Since 9.6, MySQL drops the error if a foreign key action deadlocks. It rolls the transaction back, but
-// reports success for the statement and for a later COMMIT. Only the status flags show that.
+// Since 9.6, MySQL drops the error if a foreign key action deadlocks. It rolls the transaction
+// back, but reports success for the statement and for a later COMMIT. Only the status flags reveal
+// the rollback.
 
 const firstSQLCascades = 90600
 
@@ -18,7 +19,8 @@ var (
 		Code: codeDeadlock, State: "40001",
 		Message: "Deadlock found when trying to get lock; try restarting transaction (phxsql: in a foreign key action)",
 	}
-	// errEarlierDeadlock has another code, because a retry could repeat statements that have committed.
+	// errEarlierDeadlock does not use the deadlock error code, because clients retry after that
+	// code, and a retry could repeat statements that have committed.
 	errEarlierDeadlock = wire.Error{
 		Code: 1105, State: "HY000",
 		Message: "phxsql: a deadlock in a foreign key action rolled the transaction back, but the server executed the remaining statements of this text",
@@ -27,8 +29,8 @@ var (
 	performanceSchema = statement.NameOf("performance_schema")
 )
 
-// reportRollback replaces the last result with an error if the transaction has ended without one. It
-// must see a result before the session does.
+// reportRollback replaces the command's last result with an error if the server rolled back the
+// transaction without reporting an error. It must be called for each result before Session.absorb.
 func (c *Command) reportRollback(r *protocol.Result) {
 	earlier := c.rolledBack
 	c.rolledBack = earlier || c.endsTransaction(r)
@@ -41,13 +43,14 @@ func (c *Command) reportRollback(r *protocol.Result) {
 	}
 }
 
-// endsTransaction reports whether a statement that cannot commit has left its transaction.
+// endsTransaction reports whether result r shows that the transaction has ended, although the
+// current statement cannot commit. That indicates a silent rollback.
 func (c *Command) endsTransaction(r *protocol.Result) bool {
 	s, kind := c.session, c.current()
 	switch {
 	case r.Status&wire.StatusInTransaction != 0, s.version < firstSQLCascades:
 		return false
-	case kind != statement.Select && kind != statement.Update && (kind != statement.Insert || r.ResultSet): // LOAD INDEX commits
+	case kind != statement.Select && kind != statement.Update && (kind != statement.Insert || r.ResultSet): // LOAD INDEX counts as an insert, but returns a result set and commits
 		return false
 	case s.tx.active() && !s.tx.mayHaveEnded && !s.tx.mayBeRolledBack:
 		return true

@@ -12,8 +12,9 @@ import (
 
 var jsonType = statement.NameOf(rowsafety.TypeFunction)
 
-// checkRowSafety returns a *wire.Error if the command leads to row events that followers cannot apply
-// exactly. If the session may not read the definitions, the command is admitted.
+// checkRowSafety returns a *wire.Error if the command would produce row events that followers
+// cannot apply exactly. If the session lacks the privilege to read the table definitions, the
+// command is allowed.
 func (c *Command) checkRowSafety(server server) error {
 	defines := c.Analysis.Has(statement.Other, statement.RenameTable, statement.Compound) && rowsafety.MayDefine(c.Text, c.Mode)
 	changes := c.Analysis.Has(statement.Update) && slices.Contains(c.Analysis.Names, jsonType)
@@ -42,14 +43,16 @@ func (c *Command) checkRowSafety(server server) error {
 	return nil
 }
 
-// inspection runs queries in a session before a command that does not reset FOUND_ROWS().
+// inspection runs the proxy's own queries in a session before a client's command. It saves and
+// restores FOUND_ROWS(), which that command would not overwrite.
 type inspection struct {
 	session *Session
 	server  server
-	saved   *lastResult // nil before the first query
+	saved   *lastResult // the saved FOUND_ROWS(); nil before the first query
 }
 
-// save must precede each query.
+// save stores the session's FOUND_ROWS(), unless it is already stored. It must be called before
+// each query.
 func (in *inspection) save() error {
 	if in.saved != nil {
 		return nil
@@ -61,7 +64,7 @@ func (in *inspection) save() error {
 	if err != nil {
 		return err
 	}
-	n, _ := strconv.ParseUint(values[0], 10, 64) // it is a number
+	n, _ := strconv.ParseUint(values[0], 10, 64) // FOUND_ROWS() always returns a valid number
 	in.saved = &lastResult{foundRows: n}
 	return nil
 }

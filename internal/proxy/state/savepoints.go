@@ -6,27 +6,29 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// savepoints are those that were set before a transaction's first table access. No status flag shows
-// them, or the implicit commit that removes them.
+// savepoints tracks the savepoints that were set before a transaction's first table access. No
+// status flag shows such a savepoint, or the implicit commit that removes it.
 type savepoints struct {
 	names []string // oldest first; some may no longer exist
-	// verified is set from capture until restore: exactly these exist, and the transaction is empty.
+	// verified is set between the calls of capture and restore. It means that names lists exactly
+	// the existing savepoints, and that the transaction is empty.
 	verified bool
-	unknown  bool // there may be others
-	called   bool // a procedure has had the chance to set one
+	unknown  bool // savepoints may exist that are not in names
+	called   bool // a procedure was called, and may have set a savepoint
 }
 
 // mayBeLost reports whether a savepoint may exist that restore would not recreate.
 func (p *savepoints) mayBeLost() bool { return p.unknown || len(p.names) > 0 && !p.verified }
 
-// add records a savepoint. An empty name stands for any.
+// add records a savepoint. An empty name means that the savepoint's name is unknown.
 func (p *savepoints) add(name string) {
 	if p.unknown = p.unknown || name == "" || len(p.names) == maxResources; !p.unknown {
 		p.names = append(slices.DeleteFunc(slices.Clone(p.names), func(n string) bool { return n == name }), name)
 	}
 }
 
-// capture finds the existing savepoints by releasing them. A release also removes all newer ones.
+// capture determines which savepoints exist by trying to release each. It starts with the newest,
+// because releasing a savepoint also removes all newer savepoints.
 func (p *savepoints) capture(server server) error {
 	var existing []string
 	for _, name := range slices.Backward(p.names) {

@@ -11,11 +11,13 @@ import (
 
 // Conn runs the proxy's own commands in a session.
 type Conn interface {
-	// Do sends a command and returns its response. It fails only if the connection does.
+	// Do sends a command and returns its response. It returns an error only if the connection
+	// fails.
 	Do(payload []byte) (*protocol.Response, error)
 }
 
-// server adds SQL statements to a Conn. Its methods return a refusal of the server as a *wire.Error.
+// server wraps a Conn with methods that run SQL statements. The methods return an error response
+// from the server as a *wire.Error.
 type server struct {
 	conn Conn
 	caps uint32
@@ -53,10 +55,11 @@ func (s server) exec(statements ...string) error {
 	return nil
 }
 
-// selectClause exempts the proxy's queries from the session's limits.
+// selectClause begins the proxy's own queries. Its hint overrides the session's max_execution_time.
 const selectClause = "SELECT /*+ MAX_EXECUTION_TIME(60000) */ "
 
-// row evaluates expressions. NULL is nil.
+// row evaluates the expressions in one SELECT, and returns the columns and values. A NULL value is
+// returned as nil.
 func (s server) row(expressions []string) ([]protocol.Column, [][]byte, error) {
 	r, err := s.query(selectClause + strings.Join(expressions, ", ") + " LIMIT 1")
 	if err != nil {
@@ -70,7 +73,8 @@ func (s server) row(expressions []string) ([]protocol.Column, [][]byte, error) {
 	return nil, nil, fmt.Errorf("read session state: unexpected result: %w", protocol.ErrProtocol)
 }
 
-// values evaluates expressions as UTF-8 text, whatever the session's character sets are. NULL is "".
+// values evaluates the expressions and returns their values as UTF-8 text, regardless of the
+// session's character sets. A NULL value is returned as "".
 func (s server) values(expressions ...string) ([]string, error) {
 	list := make([]string, len(expressions))
 	for i, e := range expressions {

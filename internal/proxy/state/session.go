@@ -1,9 +1,10 @@
-// Package state records what a session has set up in its server, and recreates it in another one.
+// Package state records the state of a session on its server, and recreates that state on another
+// server.
 //
-// State is a set of values. The server's session trackers report the schema, the system variables and
-// the transaction state. What they miss is known only if package statement describes it exactly, and
-// is otherwise marked as unknown. Capture resolves unknown state by asking the server. Restore sets
-// values; it never executes a client's statement again.
+// The state is a set of values. The server's session trackers report the schema, the system
+// variables and the transaction state. Any other change is known only if package statement can
+// derive it exactly from the SQL text; otherwise it is marked as unknown. Capture resolves unknown
+// state by asking the server. Restore sets values; it never executes a client's statement again.
 //
 // A Session is not safe for concurrent use, and does I/O only through Conn.
 package state
@@ -31,10 +32,10 @@ type Session struct {
 	last     lastResult
 	rewriter rewrite.Session
 
-	schemaChanged bool // since the login or the last reset
+	schemaChanged bool // the default schema has changed since the login or the last reset
 
-	// unknown are changes that may have happened since the last Capture, and used are the names in
-	// all statements since then.
+	// unknown is the set of unobserved changes that may have happened since the last Capture. used
+	// holds the identifiers of all statements since that Capture.
 	unknown statement.Effects
 	used    statement.NameSet
 	since   time.Time
@@ -44,7 +45,7 @@ type Session struct {
 type connection struct {
 	caps      uint32
 	version   int
-	collation uint16 // requested by COM_CHANGE_USER
+	collation uint16 // the collation that the login or COM_CHANGE_USER requested
 	multi     bool   // multiple statements are enabled
 	wasReset  bool
 	tracked   bool
@@ -52,11 +53,12 @@ type connection struct {
 }
 
 type role struct {
-	argument string // of SET ROLE; empty for the default roles
+	argument string // the argument of SET ROLE; empty for the default roles
 	unknown  bool
 }
 
-// LoggedIn starts afresh after a login or a COM_CHANGE_USER. Defaults are the server's global values.
+// LoggedIn resets the state after a login or a COM_CHANGE_USER. The parameter defaults holds the
+// server's global tracker settings.
 func (s *Session) LoggedIn(h *protocol.Handshake, defaults TrackerSettings) {
 	multi := s.multi
 	if s.settings == nil {
@@ -69,8 +71,9 @@ func (s *Session) LoggedIn(h *protocol.Handshake, defaults TrackerSettings) {
 	s.reset(h.Schema)
 }
 
-// reset discards what the server discards at COM_RESET_CONNECTION. Roles survive, so the names that
-// could have changed them are kept, too.
+// reset discards the state that the server discards at COM_RESET_CONNECTION. Active roles survive a
+// reset. The used names are therefore kept too, because they may refer to stored programs that
+// changed the roles.
 func (s *Session) reset(schema string) {
 	*s = Session{
 		connection: s.connection, role: s.role, used: s.used, since: s.since, settings: &settings{schema: schema, mode: sqltext.Mode{Version: s.version}},
@@ -79,7 +82,7 @@ func (s *Session) reset(schema string) {
 	}
 }
 
-// Mode returns how the server reads the session's next statement.
+// Mode returns the settings with which the server will parse the session's next statement.
 func (s *Session) Mode() sqltext.Mode {
 	m := s.settings.mode
 	m.NoBackslashEscapes = s.tx.status&wire.StatusNoBackslashEscapes != 0
@@ -100,7 +103,8 @@ func (s *Session) Status() uint16 {
 // InTransaction reports whether a transaction may be open.
 func (s *Session) InTransaction() bool { return s.tx.open() }
 
-// CanRollBack reports whether error RolledBack describes the loss of the session's transaction.
+// CanRollBack reports whether the loss of the session's transaction can correctly be reported to
+// the client as the error RolledBack.
 func (s *Session) CanRollBack() bool { return s.tx.check() == nil }
 
 // UserVariable returns the literal that a statement has last assigned to a user variable.

@@ -10,15 +10,17 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// settings are the default schema and the system variables that the server has reported. They are
-// immutable, so that a prepared statement can keep those that it was prepared with.
+// settings holds the default schema and the system variables that the server has reported. A
+// settings value is immutable, so that each prepared statement can keep the settings from its
+// preparation.
 type settings struct {
 	schema string
 	// The character sets are empty until the trackers are enabled. An empty collation stands for the
 	// default of the connection character set.
 	client, connection, collation string
-	// results is an assignment that sets character_set_results, or "" while that is as at the login. The
-	// variable also holds a collation, which only SET NAMES sets and only column definitions show.
+	// results is the SET assignment that restores character_set_results, or "" if the variable is
+	// unchanged since the login. Internally the variable also holds a collation. Only SET NAMES
+	// sets that collation, and only the column definitions of a result reveal it.
 	results   string
 	variables []variable // in the order of their last change
 	mode      sqltext.Mode
@@ -84,10 +86,11 @@ func (s *settings) withSchema(schema string) *settings {
 	return &c
 }
 
-// preparing are the variables, besides the character sets, that a statement keeps from its preparation.
+// preparing lists the system variables, besides the character sets, whose values a prepared
+// statement keeps from the time of its preparation.
 var preparing = []string{"sql_mode", "default_week_format", "div_precision_increment", "group_concat_max_len", "lc_time_names", "time_zone"}
 
-// useUTF8 is an assignment for the proxy's own statements.
+// useUTF8 is the SET assignment that switches a session to UTF-8 for the proxy's own statements.
 const useUTF8 = "character_set_client = utf8mb4, character_set_connection = utf8mb4"
 
 // connectionCollation returns an assignment for the connection collation.

@@ -19,18 +19,21 @@ const (
 	trackTransaction = "session_track_transaction_info"
 
 	enableTrackers = trackVariables + " = '*', " + trackSchema + " = ON, " + trackTransaction + " = CHARACTERISTICS"
-	// reportSettings makes the server report the variables that Session always needs.
+	// reportSettings assigns variables to themselves, so that the server reports their values.
+	// Session always needs these values.
 	reportSettings = "sql_mode = @@sql_mode, autocommit = @@autocommit, completion_type = @@completion_type, character_set_client = @@character_set_client, " +
 		"collation_connection = @@collation_connection"
-	// clearDiagnostics is a statement that changes neither FOUND_ROWS() nor the next transaction.
+	// clearDiagnostics is a statement that clears the diagnostics area. It changes neither
+	// FOUND_ROWS() nor the characteristics of the next transaction.
 	clearDiagnostics = "SET " + trackSchema + " = ON"
 )
 
 const changedTrackers = "reports may have been missed while it changed its session trackers"
 
-// TrackerSettings are the reports that a client expects. The zero value stands for MySQL's defaults.
+// TrackerSettings describes which session state changes a client expects the server to report. The
+// zero value stands for MySQL's defaults.
 type TrackerSettings struct {
-	variables                    []string // nil for the default
+	variables                    []string // the tracked system variables; nil for MySQL's default list
 	noSchema                     bool
 	transaction, characteristics bool
 }
@@ -62,22 +65,25 @@ func isTrackerVariable(name string) bool {
 type trackers struct {
 	client  TrackerSettings
 	enabled bool
-	refused bool // by the server
+	refused bool // the server has refused to enable the trackers
 	// overridden is set after the client has assigned a tracker variable, until Track runs again.
 	overridden bool
-	// pending is set after a response that could not carry reports. The next OK packet has them.
+	// pending is set after a response that could not carry state change reports. The server sends
+	// those reports in its next OK packet.
 	pending bool
-	// deferred are reports for the client that flush has collected. Its next OK packet gets them.
+	// deferred holds state change reports that Session.flush has collected for the client. They are
+	// added to the client's next OK packet.
 	deferred []byte
-	stale    map[string]bool // variables whose value must be read
-	failure  string          // if set, why changes may have been missed permanently
+	stale    map[string]bool // variables whose current value is unknown and must be read from the server
+	failure  string          // if set, state changes may have been missed irrecoverably, and this is the reason
 	// staleSchema is set if a change of the default schema may not have been reported.
 	staleSchema bool
 }
 
-// expected reports whether the client gets a change that a command has caused.
+// expected reports whether the client expects to be told of a state change that command c has
+// caused.
 func (t *trackers) expected(change protocol.Change, c *Command) bool {
-	unfiltered := func(variable string) bool { return t.stale[variable] || c.hasAssigned(variable) } // it has the client's value
+	unfiltered := func(variable string) bool { return t.stale[variable] || c.hasAssigned(variable) } // the client has set this tracker variable itself, so the server already reports what the client wants
 	switch change.Tracker {
 	case protocol.TrackVariable:
 		list := t.client.variables
@@ -107,13 +113,14 @@ func (t *trackers) markStale(names ...string) {
 	}
 }
 
-// syntaxUnknown reports whether a variable is stale that determines the meaning of statements.
+// syntaxUnknown reports whether the proxy lacks the current value of a variable that affects how
+// statements are parsed, such as sql_mode.
 func (t *trackers) syntaxUnknown() bool {
 	return len(t.stale) > 0 && (t.stale["sql_mode"] || t.stale["character_set_client"] || t.stale["collation_connection"])
 }
 
-// settingsKnown reports whether the session's settings are those of the next statement. An assignment
-// to a tracker variable alone does not change that.
+// settingsKnown reports whether the recorded settings are certain to apply to the next statement.
+// They remain certain if the client has assigned only tracker variables.
 func (t *trackers) settingsKnown() bool {
 	if !t.overridden {
 		return !t.outdated()
@@ -138,8 +145,8 @@ func (t *trackers) check() error {
 	return nil
 }
 
-// absorb records the status and the changes in a result. If the result is for a client's command, it
-// removes the changes that the client does not expect.
+// absorb records the status flags and the state change reports of a result. If the result is for a
+// client's command, absorb also removes the reports that the client does not expect.
 func (s *Session) absorb(r *protocol.Result, c *Command) {
 	s.tx.reported(r.Status)
 	if s.trackers.pending = r.EOF; !s.tracked || r.Changes == nil {
@@ -166,7 +173,7 @@ func (s *Session) absorb(r *protocol.Result, c *Command) {
 
 func (s *Session) schemaSelected(name string) {
 	s.settings, s.schemaChanged, s.trackers.staleSchema = s.settings.withSchema(name), true, false
-	s.settings = s.settings.without("character_set_database").without("collation_database") // reset without a report
+	s.settings = s.settings.without("character_set_database").without("collation_database") // the server resets these variables without reporting it
 	s.used.Add(statement.NameOf(name))
 }
 
@@ -178,7 +185,7 @@ func (s *Session) variableChanged(name, value string, transient bool) {
 		s.last.unknown |= statement.ReadsInsertID
 	case "rand_seed1", "rand_seed2":
 		s.trackers.failure = "the state of its random number generator cannot be read"
-	case "timestamp", "insert_id": // these also change without a report
+	case "timestamp", "insert_id": // these variables can also change without being reported
 		s.trackers.markStale(name)
 	default:
 		if !transient {
@@ -191,22 +198,26 @@ func (s *Session) variableChanged(name, value string, transient bool) {
 	}
 }
 
-// outdated reports whether retrack is due.
+// outdated reports whether the recorded settings may be out of date, so that Session.retrack must
+// run.
 func (t *trackers) outdated() bool { return t.overridden || t.staleSchema || t.syntaxUnknown() }
 
 func (s *Session) needsTracking() bool {
 	return s.tracked && !s.trackers.refused && (!s.trackers.enabled || s.trackers.outdated())
 }
 
-// NeedsTracking reports whether Track must precede the command, which must then be described again.
-// Track's queries overwrite the last result, so they wait for a statement that does not read it. Other
-// commands keep the warnings for a later statement.
+// NeedsTracking reports whether Track must be called before the command. After Track, the caller
+// must call Describe again.
+//
+// The queries of Track overwrite values such as FOUND_ROWS() and the warnings, so Track is
+// postponed until a statement that does not read them. It is also postponed for commands that are
+// not statements, because those commands preserve the warnings for a later statement.
 func (c *Command) NeedsTracking() bool {
 	t := &c.session.trackers
 	switch code := c.Code(); {
 	case !c.session.needsTracking(), !protocol.HasResponse(code), code == wire.ComPing, code == wire.ComChangeUser:
 		return false
-	case code == wire.ComReset: // the default schema survives it, and a change may not have been reported
+	case code == wire.ComReset: // the default schema survives the reset, and the server may not have reported a change of schema
 		return t.stale[trackSchema]
 	case !t.enabled, code == wire.ComStmtPrepare:
 		return true
@@ -214,8 +225,9 @@ func (c *Command) NeedsTracking() bool {
 	return len(c.Analysis.Statements) > 0 && (!c.NeedsThisServer() || c.runsPrograms())
 }
 
-// Track enables the session trackers, and reads unreported variables on which the meaning of
-// statements depends. It returns an error only if the connection fails.
+// Track enables the session trackers. It also reads any variables that affect the parsing of
+// statements and that the server has not reported. It returns an error only if the connection
+// fails.
 func (s *Session) Track(conn Conn) error {
 	t := &s.trackers
 	if !s.needsTracking() {
@@ -245,14 +257,14 @@ func (s *Session) enableTrackers(server server) error {
 	if s.trackers.enabled = true; s.settings.client == "" {
 		s.trackers.failure = "the server does not report session state"
 	}
-	if r.Result.Warnings > 0 { // about a deprecated character set or SQL mode
+	if r.Result.Warnings > 0 { // the warnings concern a deprecated character set or SQL mode
 		return server.exec(clearDiagnostics)
 	}
 	return nil
 }
 
-// retrack reads the client's own tracker settings, and what the trackers have missed, and then enables
-// all reports again.
+// retrack reads the client's own tracker settings and any state that the trackers have missed. It
+// then enables all trackers again.
 func (s *Session) retrack(server server) error {
 	if err := s.flush(server); err != nil {
 		return err
@@ -276,7 +288,7 @@ func (s *Session) retrack(server server) error {
 	if s.trackers.overridden, s.trackers.staleSchema = false, false; schema[0] != s.settings.schema {
 		s.schemaSelected(schema[0])
 	}
-	if assigned && !s.trackers.client.transaction { // OFF has cleared the transaction tracker
+	if assigned && !s.trackers.client.transaction { // the client set session_track_transaction_info to OFF, which cleared that tracker's state
 		s.held.flushed, s.held.lockedTables = s.held.flushed || locked, false
 		if err := s.tx.retrack(server, tx); err != nil {
 			return err
@@ -286,8 +298,8 @@ func (s *Session) retrack(server server) error {
 	return s.last.reinstate(server)
 }
 
-// flush collects pending reports, which the proxy's own statements would otherwise consume. COM_PING
-// keeps the diagnostics area.
+// flush collects the server's pending state change reports, which the proxy's own statements would
+// otherwise consume. It uses COM_PING, because that command preserves the diagnostics area.
 func (s *Session) flush(server server) error {
 	if !s.trackers.pending || s.tx.aborted {
 		return nil
@@ -303,7 +315,8 @@ func (s *Session) flush(server server) error {
 	return s.last.restoreRowCount(server)
 }
 
-// deferReports keeps the changes that the client expects from a result that it does not get.
+// deferReports saves the state change reports of a result that is not forwarded to the client, so
+// that the client receives them later. It saves only the reports that the client expects.
 func (s *Session) deferReports(r protocol.Result) {
 	t := &s.trackers
 	if s.caps&wire.CapSessionTrack == 0 || t.overridden {
@@ -320,7 +333,7 @@ func (t *trackers) addDeferred(r *protocol.Result, c *Command) {
 	if t.deferred == nil || r.EOF {
 		return
 	}
-	if c.Code() != wire.ComReset && !t.overridden && !c.assignsTracker() { // these discard pending reports
+	if c.Code() != wire.ComReset && !t.overridden && !c.assignsTracker() { // after a reset or a tracker assignment, the server would also discard pending reports
 		r.AddChanges(t.deferred)
 	}
 	t.deferred = nil
@@ -335,7 +348,7 @@ func (s *Session) readStale(server server) error {
 		}
 		value, keep := values[0], true
 		switch name {
-		case "timestamp": // it is fixed if it does not advance
+		case "timestamp": // the session has set a fixed timestamp if two reads return the same value
 			again, err := server.values("@@SESSION." + name)
 			if err != nil {
 				return err

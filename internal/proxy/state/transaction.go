@@ -14,22 +14,27 @@ type transaction struct {
 	// characteristics is the server's SQL for recreating the current or the next transaction.
 	characteristics string
 	savepoints      savepoints
-	// An ERR packet has no status flags. These say what the failed statement may have done.
+	// These fields record what a failed statement may have done to the transaction. The proxy
+	// cannot be sure, because an ERR packet has no status flags.
 	mayHaveBegun, mayHaveEnded, mayBeRolledBack bool
-	// aborted is set while the client is unaware that its transaction was lost with its server. An empty
-	// transaction stands in for it, so that the status flags remain what the client expects.
+	// aborted is set if the transaction was lost with its server, and the client has not been told
+	// yet. The proxy opens an empty transaction as a placeholder, so that the client sees the
+	// status flags that it expects.
 	aborted bool
-	// inexact is set if the stand-in has other status flags than the lost transaction.
+	// inexact is set if the placeholder transaction has different status flags from the lost
+	// transaction.
 	inexact bool
-	// redefined is set if the session's default characteristics have changed during the transaction,
-	// which keeps the former ones.
+	// redefined is set if the session's default transaction characteristics have changed during the
+	// open transaction. That transaction keeps the former characteristics.
 	redefined bool
-	// changed is set if the characteristics may have changed while the client had overridden the
-	// trackers. untracked is set if they are not known, until a transaction ends.
+	// changed is set if the transaction characteristics may have changed while the client had
+	// overridden the trackers. untracked is set while the characteristics are unknown, which lasts
+	// until a transaction ends.
 	changed, untracked bool
 }
 
-// RolledBack is the error for a transaction that was lost. Frameworks retry it as after a deadlock.
+// RolledBack is the error for a transaction that was lost with its server. It uses the deadlock
+// error code, so that application frameworks retry the transaction.
 var RolledBack = wire.Error{
 	Code: codeDeadlock, State: "40001",
 	Message: "Deadlock found when trying to get lock; try restarting transaction (phxsql: the master has changed; it was rolled back)",
@@ -44,7 +49,8 @@ func (t *transaction) active() bool     { return t.status&wire.StatusInTransacti
 func (t *transaction) autocommit() bool { return t.status&wire.StatusAutocommit != 0 }
 func (t *transaction) open() bool       { return t.pinned() || t.savepoints.mayBeLost() }
 
-// pinned reports whether a transaction may be open that Capture cannot read.
+// pinned reports whether the session must stay on its server, because it may have an open
+// transaction that Capture cannot read.
 func (t *transaction) pinned() bool { return t.active() || t.mayHaveBegun || t.savepoints.unknown }
 
 func isCharacteristic(variable string) bool {
@@ -61,7 +67,8 @@ func (t *transaction) reported(status uint16) {
 	}
 }
 
-// apply records a statement after its status has been reported.
+// apply records how a statement affects the transaction. The status flags of its result must
+// already be recorded.
 func (t *transaction) apply(s *statement.Statement, result outcome) {
 	switch {
 	case result == succeeded && (s.Kind == statement.Commit || s.Kind == statement.Rollback):
@@ -78,8 +85,8 @@ func (t *transaction) apply(s *statement.Statement, result outcome) {
 	}
 }
 
-// mayHaveSavepoint marks the savepoints as unknown if a stored program with these effects may have
-// set one.
+// mayHaveSavepoint marks the savepoints as unknown if a stored program with the given effects may
+// have set a savepoint.
 func (t *transaction) mayHaveSavepoint(effects statement.Effects) {
 	p := &t.savepoints
 	p.unknown = p.unknown || p.called && effects&statement.SetsSavepoint != 0
@@ -96,7 +103,7 @@ func (t *transaction) failed(c *Command, code uint16) {
 		t.mayHaveEnded = t.mayHaveEnded || t.savepoints.mayBeLost() && c.runsPrograms()
 	case code == codeDeadlock && !c.runsPrograms():
 		t.status &^= wire.StatusInTransaction | wire.StatusReadOnlyTransaction
-		t.mayHaveBegun = true // SIGNAL can raise this code, too
+		t.mayHaveBegun = true // SIGNAL can also raise this error code, without any rollback
 	default:
 		t.mayHaveEnded = t.mayHaveEnded || c.runsPrograms() ||
 			a.Has(statement.Other, statement.Commit, statement.XA, statement.DropTable, statement.RenameTable, statement.FlushWithLock, statement.LockTables)
@@ -119,7 +126,8 @@ func (t *transaction) statements() []string {
 	return strings.FieldsFunc(t.characteristics, func(r rune) bool { return r == ';' })
 }
 
-// retrack continues after the transaction tracker has been disabled for a time.
+// retrack updates the transaction state after the client has temporarily disabled the transaction
+// tracker.
 func (t *transaction) retrack(server server, before transaction) error {
 	if t.untracked = t.untracked || t.changed || t.active(); t.untracked {
 		return nil
@@ -128,7 +136,8 @@ func (t *transaction) retrack(server server, before transaction) error {
 	return server.exec(t.statements()...)
 }
 
-// restore sets the characteristics of the next transaction, or replaces a lost one.
+// restore sets the characteristics of the next transaction on a new server. If an open transaction
+// was lost, restore opens an empty transaction as a placeholder.
 func (t *transaction) restore(server server) error {
 	t.aborted = t.aborted || t.open()
 	statements := t.statements()
@@ -152,7 +161,7 @@ func (t *transaction) rejects(c *Command) bool {
 	case !t.aborted, !protocol.HasResponse(code), code == wire.ComReset, code == wire.ComChangeUser:
 		return false
 	case code == wire.ComQuery, code == wire.ComStmtExecute:
-		return c.Analysis.Kind() != statement.Rollback || t.redefined // it could chain
+		return c.Analysis.Kind() != statement.Rollback || t.redefined // ROLLBACK could chain a new transaction with the former characteristics
 	}
-	return t.mayHaveBegun || t.inexact || t.redefined // the response would be a guess
+	return t.mayHaveBegun || t.inexact || t.redefined // in these cases, the status flags of the response could be wrong
 }

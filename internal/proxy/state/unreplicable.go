@@ -20,19 +20,20 @@ func unreplicable(reason, hint string) error {
 	return &wire.Error{Code: codeNotSupported, State: "42000", Message: "phxsql: " + reason + " (hint: " + hint + ")"}
 }
 
-// review examines the statements of a command, with what the earlier ones would change.
+// review checks whether the statements of a command can be replicated. It tracks the session
+// changes that earlier statements of the same command would make.
 type review struct {
 	c *Command
 	inspection
 	ansi bool   // a statement may have set sql_mode to ANSI
 	role string // the argument of a SET ROLE
 
-	assigned  []string // system variables
-	redefined []string // prepared statements
+	assigned  []string // system variables that earlier statements of the command assign
+	redefined []string // prepared statements that earlier statements of the command redefine
 }
 
-// refuseUnreplicable returns a *wire.Error for a command with a statement that the master would accept,
-// but that would stop the followers or leave them different.
+// refuseUnreplicable returns a *wire.Error if the command contains a statement that cannot be
+// replicated. The master would accept such a statement, but the followers would stop or diverge.
 func (c *Command) refuseUnreplicable(server server) error {
 	r := review{c: c, inspection: inspection{session: c.session, server: server}}
 	var err error
@@ -45,8 +46,9 @@ func (c *Command) refuseUnreplicable(server server) error {
 	return cmp.Or(r.restore(), err)
 }
 
-// samePreparation refuses prepared DDL that would now be parsed differently. The server executes it as it
-// was parsed, but logs its text with the present settings.
+// samePreparation refuses to execute prepared DDL if the session's current settings would parse its
+// text differently. The server executes the statement as originally parsed, but logs its text with
+// the current settings.
 func (r *review) samePreparation(p *prepared) error {
 	then, now := p.settings, r.c.session.settings
 	if then == nil || then == now && r.assigned == nil || len(p.analysis.Statements) != 1 {
@@ -132,7 +134,8 @@ func (r *review) statement(t sqltext.Tokens) error {
 	return nil
 }
 
-// checkFormatID examines an XA identifier. The XA_PREPARE event has a signed 32-bit field for its format ID.
+// checkFormatID refuses an XA identifier whose format ID does not fit into the signed 32-bit field
+// of the XA_PREPARE event.
 func checkFormatID(xid sqltext.Tokens) error {
 	parts := xid.Split(",")
 	if len(parts) != 3 {
@@ -149,7 +152,8 @@ func checkFormatID(xid sqltext.Tokens) error {
 	return unreplicable("an XA transaction with a format ID above 2147483647 cannot be replicated", "roll it back, and use a lower format ID")
 }
 
-// checkCertificate examines CREATE USER and ALTER USER, whose REQUIRE values the server logs without escaping.
+// checkCertificate refuses CREATE USER and ALTER USER if a REQUIRE value needs escaping, because
+// the server logs these values unescaped.
 func checkCertificate(t sqltext.Tokens, mode sqltext.Mode) error {
 	for i := t.Find(2, "require"); i >= 0 && i < len(t); i++ {
 		switch value := t.At(i + 1).Value(); {
@@ -163,7 +167,8 @@ func checkCertificate(t sqltext.Tokens, mode sqltext.Mode) error {
 	return nil
 }
 
-// checkSchedule examines CREATE EVENT and ALTER EVENT, whose times each server evaluates itself.
+// checkSchedule refuses CREATE EVENT and ALTER EVENT if the schedule could differ between members,
+// because each server evaluates the schedule itself.
 func checkSchedule(t sqltext.Tokens) error {
 	for i := t.Find(0, "schedule"); i >= 0 && i < len(t) && !t.Is(i, "do"); i++ {
 		if t.Is(i, "sysdate", "connection_id", "uuid", "uuid_short", "random_bytes") && t.Is(i+1, "(") {
@@ -173,8 +178,8 @@ func checkSchedule(t sqltext.Tokens) error {
 	return nil
 }
 
-// values evaluates expressions in the session. It returns nothing if the server refuses that, because the
-// statement itself will report the reason.
+// values evaluates expressions in the session. If the server refuses the query, values returns nil
+// without an error, because the client's statement will report the cause.
 func (r *review) values(expressions ...string) ([]string, error) {
 	if err := r.save(); err != nil {
 		return nil, unlessRefused(err)

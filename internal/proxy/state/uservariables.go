@@ -19,17 +19,20 @@ import (
 type userVariables struct {
 	values   map[string]value
 	size     int
-	overflow bool // assignments have not been recorded, because of maxSize
+	overflow bool // some assignments were not recorded, because they exceeded maxSize
 }
 
 type value struct {
-	// sql is an expression with the value's type, or "" if the value is not known. If null is set,
-	// NULL is assigned after it, which keeps the type.
+	// sql is an expression that has the variable's value and type, or "" if the value is unknown.
+	// If the field null is set, the variable is first assigned sql and then NULL, which preserves
+	// its type.
 	sql  string
 	null bool
-	// collation is an assignment of the connection collation, which a numeric value keeps, too.
+	// collation is the SET assignment for the connection collation under which the value was
+	// assigned. Even a numeric variable keeps that collation.
 	collation string
-	// text is the literal that a statement has assigned, if literal is set.
+	// text is the literal that a statement assigned to the variable. It is valid only if the field
+	// literal is true.
 	text    string
 	literal bool
 }
@@ -42,7 +45,7 @@ func (u *userVariables) put(name string, v value) {
 		u.size -= entrySize + len(old.sql)/2
 		delete(u.values, name)
 	}
-	size := entrySize + len(v.sql)/2 // strings are in hexadecimal
+	size := entrySize + len(v.sql)/2 // halved, because v.sql encodes strings in hexadecimal
 	if u.size+size >= maxSize {
 		u.overflow = true
 		return
@@ -53,8 +56,9 @@ func (u *userVariables) put(name string, v value) {
 	u.values[name], u.size = v, u.size+size
 }
 
-// assign records an assignment. The argument in holds the settings of its statement, or nil if they are not known.
-// They differ from the current ones in a prepared statement.
+// assign records an assignment to a user variable. The parameter in holds the settings of the
+// assigning statement, or nil if they are unknown. For a prepared statement, those settings can
+// differ from the current settings.
 func (u *userVariables) assign(a statement.Assignment, in, current *settings) {
 	v := value{text: a.Value, literal: a.Kind != sqltext.End}
 	if current.connection != "" {
@@ -70,7 +74,7 @@ func (u *userVariables) assign(a statement.Assignment, in, current *settings) {
 		if old, ok := u.values[a.Name]; ok {
 			v.sql, v.collation = old.sql, old.collation
 		}
-	case sqltext.String: // otherwise the server has converted it
+	case sqltext.String: // the value is known only if the server did not convert it to another character set
 		if in != nil && in.client != "" && in.client == in.connection && (charset.IsASCII(a.Value) || in.mode.Encoding == sqltext.UTF8 && utf8.ValidString(a.Value)) {
 			v.sql = stringLiteral([]byte(a.Value), in.connection, in.collation)
 		}
@@ -80,7 +84,7 @@ func (u *userVariables) assign(a statement.Assignment, in, current *settings) {
 
 func stringLiteral(b []byte, charset, collation string) string {
 	sql := fmt.Sprintf("_%s X'%x'", charset, b)
-	if charset != "binary" && (charset != "utf8mb4" || !utf8.Valid(b)) { // a hexadecimal literal must be well-formed
+	if charset != "binary" && (charset != "utf8mb4" || !utf8.Valid(b)) { // the server rejects a hexadecimal literal that is invalid in its character set
 		sql = "_" + charset + " " + sqltext.Text(string(b))
 	}
 	if collation != "" {
@@ -106,7 +110,8 @@ func (u *userVariables) check() error {
 // batchSize is the number of variables that one statement reads or sets.
 const batchSize = 200
 
-// readUserVariables reads values with their types. It changes the session's character sets.
+// readUserVariables reads the values and types of the named user variables. As a side effect, it
+// changes the session's character sets.
 func readUserVariables(server server, names []string) (userVariables, error) {
 	var u userVariables
 	if len(names) == 0 {
@@ -146,7 +151,7 @@ func (u *userVariables) read(server server, names []string) error {
 	}
 	for i, name := range names {
 		field, collation := fields[2*i], string(fields[2*i+1])
-		const shownPlaces = 30 // a variable can hold more than any expression shows
+		const shownPlaces = 30 // a variable can hold more decimal places than any expression shows
 		if _, places, _ := strings.Cut(string(field), "."); columns[2*i].Type == protocol.TypeDecimal && len(places) >= shownPlaces {
 			exact, err := server.values("@" + sqltext.Name(name) + " = " + string(field))
 			if err != nil {
@@ -161,7 +166,8 @@ func (u *userVariables) read(server server, names []string) error {
 	return nil
 }
 
-// inherit adds the connection collations, which the server does not show for numeric values.
+// inherit fills in the connection collations from the previously recorded variables, because the
+// server does not show the collation of a numeric value.
 func (u *userVariables) inherit(from userVariables, current *settings) {
 	for name, v := range u.values {
 		v.collation = cmp.Or(from.values[name].collation, current.connectionCollation())
@@ -169,7 +175,8 @@ func (u *userVariables) inherit(from userVariables, current *settings) {
 	}
 }
 
-// expression returns SQL with the type and, unless it is NULL, the value of a field.
+// expression returns an SQL expression with the type and value of a result field. For a NULL field,
+// only the type is preserved.
 func expression(column protocol.Column, field []byte, collation string) string {
 	number := cmp.Or(string(field), "0")
 	switch {
