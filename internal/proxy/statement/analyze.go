@@ -10,21 +10,23 @@ import (
 )
 
 const (
-	// maxTokens limits a statement whose tokens are stored; queries and DML need no stored tokens.
-	// maxStatements limits a text. Beyond either limit the rest of a text is uncertain.
+	// maxTokens limits the number of tokens in a statement whose tokens must be stored, which
+	// excludes queries and DML. maxStatements limits the number of statements in a text. Beyond
+	// either limit, the rest of the text is not analyzed and may have any effect.
 	maxTokens     = 1 << 17
 	maxStatements = 1 << 14
 )
 
-// Analyze describes a text, reusing the memory of a. If multi is false, the server accepts only one
-// statement. From the first statement whose tokens are uncertain, the rest is one Compound statement.
+// Analyze analyzes an SQL text and stores the result in a, reusing its memory. If multi is false,
+// the server accepts only one statement. If a statement cannot be tokenized with certainty, it and
+// all later statements are described as one Compound statement.
 func (a *Analysis) Analyze(text string, mode sqltext.Mode, multi bool) {
 	*a = Analysis{Statements: a.Statements[:0], Names: a.Names[:0]}
 	s := scanner{lexer: sqltext.NewLexer(text, mode), names: a.Names}
 	var (
 		produced      Effects
-		certain       int  // the length of the statements so far
-		syntaxChanged bool // one of those statements may have changed how text is tokenized
+		certain       int  // length in bytes of the statements analyzed so far
+		syntaxChanged bool // an earlier statement may have changed how text is tokenized
 	)
 	for s.advance(); s.token.Kind != sqltext.End; s.advance() {
 		s.statement(multi)
@@ -45,10 +47,10 @@ func (a *Analysis) Analyze(text string, mode sqltext.Mode, multi bool) {
 	}
 }
 
-// assumeAll returns the effects of a text whose tokens are uncertain, and appends its names. Such a
-// text may change any state. It can read a session value only if it contains the corresponding
-// keyword, in any kind of token. ReadsPrepared covers the values that earlier prepared statements
-// read.
+// assumeAll returns the possible effects of a text that cannot be tokenized with certainty, and
+// appends the text's words to names. Such a text may change any session state. It is assumed to
+// read a value such as FOUND_ROWS() only if the corresponding keyword appears anywhere in it.
+// ReadsPrepared stands for any value that an earlier prepared statement may read.
 func assumeAll(text string, names []Name) (Effects, []Name) {
 	effects := All &^ (ReadsInsertID | ReadsFoundRows | ReadsRowCount | ReadsDiagnostics | ReadsPrepared)
 	separates := func(r rune) bool {
@@ -91,8 +93,8 @@ func DependsOnSyntax(text string) bool {
 	return strings.ContainsAny(text, `\"`) || !charset.IsASCII(text)
 }
 
-// tokensUncertain is DependsOnSyntax for a text that begins between two statements. Quotes and
-// backslashes in comments do not count.
+// tokensUncertain is like DependsOnSyntax, but ignores quotes and backslashes in comments. The text
+// must begin at a statement boundary.
 func tokensUncertain(text string, mode sqltext.Mode) bool {
 	if !charset.IsASCII(text) {
 		return true
@@ -106,7 +108,8 @@ func tokensUncertain(text string, mode sqltext.Mode) bool {
 	return false
 }
 
-// produces returns the values that a successful statement leaves for the next one.
+// produces returns the values, such as ROW_COUNT(), that a successful statement of this kind sets
+// for the next statement to read.
 func (k Kind) produces() Effects {
 	switch k {
 	case GetDiagnostics:
@@ -123,7 +126,8 @@ func (s *Statement) changesSyntax() bool {
 	return s.Kind == Execute || slices.Contains(s.Variables, "sql_mode") || slices.Contains(s.Variables, "character_set_client")
 }
 
-// scanner finds effects in expressions, which look the same in all statements.
+// scanner finds the effects of expressions. It needs no statement grammar, because expressions have
+// the same syntax in all statements.
 type scanner struct {
 	lexer           sqltext.Lexer
 	previous, token sqltext.Token
@@ -131,7 +135,7 @@ type scanner struct {
 	names           []Name
 	outputs         bool // every user variable in the statement may be assigned
 	into            bool // the last user variable was in an INTO list
-	locks           int  // calls of the locking functions
+	locks           int  // number of calls of locking functions, such as GET_LOCK
 	unsure          bool
 }
 
@@ -160,7 +164,7 @@ func (s *scanner) statement(multi bool) {
 			inTables = false
 		}
 	}
-	const shortQuery = 5 // SELECT @@GLOBAL.x
+	const shortQuery = 5 // the number of tokens in SELECT @@GLOBAL.x
 	if s.current.Kind != Other && s.locks == 0 && count > shortQuery {
 		return
 	}
@@ -185,8 +189,9 @@ func (s *scanner) statement(multi bool) {
 	s.current.describe(tokens)
 }
 
-// definition consumes the definition of a stored program, whose body is not executed. If the body
-// contains a semicolon, other statements may follow, and the rest of the text counts as executed.
+// definition consumes the definition of a stored program. Defining a program does not execute its
+// body. But if the body contains a semicolon, further statements may follow the definition, so the
+// rest of the text is treated as executed.
 func (s *scanner) definition(head sqltext.Tokens, multi, first bool) {
 	body := s.lexer
 	s.current = Statement{Effects: ReadsData}
@@ -219,13 +224,14 @@ func kindOf(first sqltext.Token) Kind {
 // variableTables are the tables of the Performance Schema that show the GTID set.
 var variableTables = [...]Name{NameOf("global_variables"), NameOf("session_variables"), NameOf("log_status")}
 
-// inspect examines the current token.
+// inspect records the names and effects of the current token.
 func (s *scanner) inspect() {
 	switch t := &s.token; {
 	case t.IsName():
 		name := NameOf(t.Value())
 		s.names = appendName(s.names, name)
-		// Some single-byte character sets have a space above 0x7f.
+		// In some single-byte character sets, a byte above 0x7f is white space, so this word may
+		// really be several words.
 		s.unsure = s.unsure || name == nonASCII && t.Kind == sqltext.Word && s.lexer.Mode.Encoding == sqltext.OtherASCII
 		if slices.Contains(variableTables[:], name) {
 			s.current.Effects |= ReadsGTIDs
@@ -300,7 +306,7 @@ func variableReads(name string) Effects {
 
 func (s *Statement) assign(a Assignment) {
 	switch {
-	case !charset.IsASCII(a.Name): // the server's comparison of such names is not reproduced
+	case !charset.IsASCII(a.Name): // the proxy cannot compare non-ASCII names the way that the server does
 		s.Effects |= SetsUserVariables
 		return
 	case a.Name == ReadPolicyVariable:

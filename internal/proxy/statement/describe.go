@@ -88,8 +88,8 @@ func (s *Statement) describeShow(t sqltext.Tokens) {
 
 var likeToGlob = strings.NewReplacer(`\_`, "_", "%", "*", "_", "?")
 
-// mayListGTIDs reports whether the filter of SHOW VARIABLES may match a GTID set variable. It is
-// false for the lists of names that drivers send.
+// mayListGTIDs reports whether the filter of SHOW VARIABLES may match a variable that holds a GTID
+// set. It returns false for the explicit lists of variable names that drivers usually send.
 func mayListGTIDs(filter sqltext.Tokens) bool {
 	return len(filter) == 0 || slices.ContainsFunc(filter, func(t sqltext.Token) bool {
 		if t.Kind != sqltext.String {
@@ -139,8 +139,8 @@ func (s *Statement) describeTableLock(t sqltext.Tokens) {
 	}
 }
 
-// describeLocks recognizes a statement that consists of one call of a locking function with a
-// literal name. Such a call is evaluated exactly once.
+// describeLocks records the lock name if the statement is a single call of a locking function with
+// a literal name, such as SELECT GET_LOCK('a', 0). Such a call is evaluated exactly once.
 func (s *Statement) describeLocks(t sqltext.Tokens, calls int) {
 	end := t.Find(3, ")")
 	alias := t.From(end + 1)

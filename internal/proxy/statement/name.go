@@ -6,12 +6,15 @@ import "slices"
 // conservative. It is never zero.
 type Name uint32
 
-// nonASCII is the Name of all identifiers whose bytes depend on the character set.
+// nonASCII is the Name that all non-ASCII identifiers share, because their bytes depend on the
+// character set.
 const nonASCII Name = 2
 
-// The server ignores accents in routine names, so a name that is not ASCII can equal one that is. A
-// call therefore also uses the Name of its class, and a routine also has the Names of the classes
-// that can reach it under another spelling.
+// The server ignores accents in routine names, so a non-ASCII name can match an ASCII name. To
+// cover this, calls are divided into four classes, each with its own Name: function or procedure,
+// ASCII or non-ASCII. A call uses the Name of its class in addition to the routine's Name. A
+// routine is also registered under the class of the calls that can reach it with a different
+// spelling.
 const (
 	asciiFunctionCall Name = 4 + 2*iota
 	nonASCIIFunctionCall
@@ -19,7 +22,8 @@ const (
 	nonASCIIProcedureCall
 )
 
-// callClass returns the class of a call of a routine.
+// callClass returns the Name that stands for all calls of one class: procedure or function, with an
+// ASCII or a non-ASCII name.
 func callClass(procedure, ascii bool) Name {
 	switch {
 	case procedure && ascii:
@@ -44,7 +48,8 @@ func NameOf(identifier string) Name {
 	return Name(h | 1)
 }
 
-// maxNames limits a NameSet. A set with more names contains every name.
+// maxNames limits the size of a NameSet. A set that exceeds the limit is treated as containing
+// every name.
 const maxNames = 8192
 
 // NameSet is a set of names. The zero value is empty.

@@ -7,15 +7,17 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// Program is code that runs when a statement uses a name: a routine, a view, or a trigger of a table.
+// Program is stored code that runs when a statement refers to its name: a routine, a view, or a
+// trigger. A trigger has the name of its table.
 type Program struct {
 	Name    Name
 	Effects Effects
 	Uses    []Name
 }
 
-// Programs returns the programs that a DDL statement defines. A renamed table or view is a program
-// that uses its former name. Relevant is also set if the statement can remove a program.
+// Programs returns the stored programs that a DDL statement defines. A renamed table or view is
+// modeled as a program that uses the former name. The result relevant is true if the statement can
+// define or remove a program.
 func Programs(text string, mode sqltext.Mode) (defined []Program, relevant bool) {
 	d := ddl.ParseText(text, mode)
 	name := d.Object()
@@ -34,8 +36,9 @@ func Programs(text string, mode sqltext.Mode) (defined []Program, relevant bool)
 	}
 	p := Program{Name: NameOf(name.Name)}
 	p.Effects, p.Uses = bodyEffects(sqltext.NewLexer(text, mode), nil)
-	// A program starts with an empty diagnostics area. Only a procedure keeps its insert ID, and
-	// every CALL is assumed to change that.
+	// Two effects never concern the caller. A program cannot read the caller's diagnostics, because
+	// it starts with an empty diagnostics area. Only a procedure can change the caller's
+	// LAST_INSERT_ID(), and every CALL is already assumed to do so.
 	p.Effects &^= ReadsDiagnostics | SetsInsertID
 	defined = []Program{p}
 	if d.Kind == ddl.Procedure || d.Kind == ddl.Function {
@@ -49,20 +52,21 @@ func nameAt(t sqltext.Tokens, i int) Name {
 	return NameOf(name)
 }
 
-// body finds the effects of compound statements. It recognizes statements by their keywords, wherever
-// these appear.
+// body finds the effects of a stored program's body. It recognizes statements by their keywords,
+// wherever the keywords appear.
 type body struct {
 	scanner
 	effects  Effects
-	produced Effects // values that certainly come from the body itself
-	pending  Effects // values that the current statement produces
+	produced Effects // values, such as ROW_COUNT(), that earlier statements of the body have certainly set
+	pending  Effects // values that the current statement sets
 	locals   NameSet // words that may be parameters or local variables
 	declares bool    // in a DECLARE or a parameter list
 	sets     bool    // in a SET statement
 	prepares bool
 }
 
-// bodyEffects scans the rest of a text. Head holds the tokens before it.
+// bodyEffects scans the rest of a text as the body of a stored program, and returns its effects and
+// names. The parameter head holds the tokens that have already been read.
 func bodyEffects(l sqltext.Lexer, head sqltext.Tokens) (Effects, []Name) {
 	b := body{scanner: scanner{lexer: l}, declares: head == nil}
 	for _, t := range head {
@@ -118,7 +122,8 @@ func (b *body) keyword() {
 	}
 }
 
-// sessionStatement returns the effects of a statement that begins with two tokens.
+// sessionStatement returns the effects on the session of a statement whose first two tokens are t
+// and next.
 func (b *body) sessionStatement(t, next sqltext.Token) Effects {
 	switch {
 	case t.Is("execute", "prepare") && next.IsName() && !b.prepares, t.Is("language") && next.Is("javascript"):

@@ -75,8 +75,8 @@ func (s *Statement) describeNames(a sqltext.Tokens) {
 	}
 }
 
-// describeRole writes the argument of SET ROLE, which contains no expression, in a form that is
-// independent of sql_mode.
+// describeRole stores the argument of SET ROLE in s.Name, in a form that is independent of
+// sql_mode. The argument cannot contain an expression.
 func (s *Statement) describeRole(t sqltext.Tokens) {
 	var b strings.Builder
 	for i, one := range t {

@@ -1,9 +1,9 @@
-// Package statement determines what a statement may do to its session beyond what the server's
-// session trackers report, and which session values it may read.
+// Package statement determines which session values a statement may read, and how it may change its
+// session in ways that the server's session trackers do not report.
 //
-// The analysis is conservative: it can report an effect that does not occur, but not miss one. Text
-// that it cannot divide into tokens with certainty has all effects. What a statement reaches through
-// routines, triggers and views is found by name; see package programs.
+// The analysis is conservative: it may report an effect that does not occur, but never misses an
+// effect. Text that cannot be tokenized with certainty is assumed to have all effects. The effects
+// of routines, triggers and views are found through their names; see package programs.
 package statement
 
 import (
@@ -15,26 +15,27 @@ import (
 // Effects is a set of things that a statement may do.
 type Effects uint32
 
-// The effects. Those that change state are set only where Statement has no exact description.
+// The effects. An effect that changes session state is set only if the other fields of Statement
+// cannot describe the change exactly.
 const (
 	SetsUserVariables Effects = 1 << iota
 	SetsSystemVariables
 	SetsRole
-	SetsInsertID // the value of LAST_INSERT_ID()
+	SetsInsertID // sets the value of LAST_INSERT_ID()
 	SetsSavepoint
 	TakesLocks
 	CreatesTemporaryTables
 	PreparesStatements
 
-	// These read a value that an earlier command has left.
+	// These effects read a value that an earlier command has set.
 	ReadsInsertID
 	ReadsFoundRows
 	ReadsRowCount
 	ReadsDiagnostics
-	ReadsPrepared // a statement created by PREPARE
+	ReadsPrepared // uses a statement that was created by PREPARE
 
 	ReadsData
-	RunsDynamicSQL // or any other text that is not known
+	RunsDynamicSQL // runs dynamic SQL, or any other text that is unknown
 
 	// SetsReadPolicy marks an assignment that names ReadPolicyVariable.
 	SetsReadPolicy
@@ -43,7 +44,7 @@ const (
 	// WaitsForGTIDs marks a call of WAIT_FOR_EXECUTED_GTID_SET.
 	WaitsForGTIDs
 
-	// All are the effects of an unknown text.
+	// All is the set of effects that an unknown text is assumed to have.
 	All = SetsReadPolicy - 1
 )
 
@@ -55,27 +56,27 @@ type Kind uint8
 
 // The classes of statements.
 const (
-	Other  Kind = iota // may commit implicitly
-	Select             // also DO, TABLE and VALUES
-	Insert             // also REPLACE and LOAD
-	Update             // also DELETE, and WITH, which can begin either
-	Show               // also EXPLAIN, USE and others that leave the transaction as it is
+	Other  Kind = iota // any other statement; it may commit implicitly
+	Select             // SELECT, DO, TABLE and VALUES
+	Insert             // INSERT, REPLACE and LOAD
+	Update             // UPDATE, DELETE, and WITH, which can begin an UPDATE or a DELETE
+	Show               // SHOW, EXPLAIN, USE and other statements that do not affect the transaction
 	Call
 	Set
 	SetRole
 	Commit
-	Rollback // not ROLLBACK TO
+	Rollback // ROLLBACK, but not ROLLBACK TO SAVEPOINT
 	XA
 	Kill
 	Prepare
 	Execute
 	Deallocate
-	ShowWarnings // without LIMIT
+	ShowWarnings // SHOW WARNINGS without LIMIT
 	GetDiagnostics
 	Diagnostics // any other statement that keeps the diagnostics area
 	CreateTemporary
 	DropTable
-	RenameTable // also ALTER TABLE
+	RenameTable // RENAME TABLE, or an ALTER TABLE that may rename a table
 	OpenHandler
 	CloseHandler
 	FlushWithLock
@@ -88,26 +89,29 @@ const (
 type Statement struct {
 	Kind    Kind
 	Effects Effects
-	// Assigned lists the user variables that it may set, in lowercase and in order.
+	// Assigned lists the user variables that the statement may set, in order, with lowercase names.
 	Assigned []Assignment
 	// Variables lists the system variables that a SET assigns in the session, in lowercase.
 	Variables []string
-	// Collation is the connection collation after a SET that changes it, because the trackers do not
-	// report that of SET NAMES: a name, DefaultCollation, ReportedCollation or UnknownCollation.
+	// Collation is the connection collation after a SET statement that changes it. It is needed
+	// because the session trackers do not report the collation of SET NAMES. The value is a
+	// collation name, DefaultCollation, ReportedCollation or UnknownCollation.
 	Collation string
-	// Tables are those of CreateTemporary and DropTable.
+	// Tables lists the tables that a CreateTemporary or DropTable statement names.
 	Tables []Table
-	// Lock and Unlock name a user-level lock that is requested at most once, or certainly released.
+	// Lock is the name of a user-level lock that the statement requests at most once. Unlock is the
+	// name of a user-level lock that the statement certainly releases.
 	Lock, Unlock string
 	UnlockAll    bool
 	// Name is the prepared statement's name in Prepare, Execute and Deallocate, the name of a new
 	// savepoint, or the argument of SetRole.
 	Name string
-	// Source is the text for Prepare, if it is a literal.
+	// Source is the SQL text that a PREPARE statement prepares, if that text is a literal.
 	Source Assignment
 	// Joins is set for an UPDATE or DELETE that may name several tables.
 	Joins bool
-	// Tokens are those of a CREATE, ALTER or XA statement; for a stored program, up to its first semicolon.
+	// Tokens holds the tokens of a CREATE, ALTER or XA statement. For the definition of a stored
+	// program, they end at the first semicolon.
 	Tokens sqltext.Tokens
 }
 
@@ -132,7 +136,8 @@ type Table struct{ Schema, Name string }
 // Analysis describes a text, which can contain several statements.
 type Analysis struct {
 	Statements []Statement
-	// Effects are those of all statements, without reads of values that the text itself has produced.
+	// Effects combines the effects of all statements. It omits the read of a value, such as
+	// ROW_COUNT(), that an earlier statement in the same text has set.
 	Effects Effects
 	// Names are the words and identifiers in the text.
 	Names []Name
@@ -141,7 +146,8 @@ type Analysis struct {
 // Unknown describes a text that cannot be analyzed. It must not be changed.
 var Unknown = &Analysis{Statements: []Statement{{Kind: Compound, Effects: All}}, Effects: All}
 
-// Kind returns the class of the only statement, or Compound.
+// Kind returns the kind of the statement if the text has exactly one statement, and Compound
+// otherwise.
 func (a *Analysis) Kind() Kind {
 	if len(a.Statements) != 1 {
 		return Compound
@@ -149,7 +155,7 @@ func (a *Analysis) Kind() Kind {
 	return a.Statements[0].Kind
 }
 
-// Has reports whether any statement is of one of the given classes.
+// Has reports whether any statement has one of the given kinds.
 func (a *Analysis) Has(kinds ...Kind) bool {
 	for i := range a.Statements {
 		if slices.Contains(kinds, a.Statements[i].Kind) {

@@ -6,7 +6,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// uncertain are the effects of any text whose tokens are uncertain, without ReadsData.
+// uncertain is the set of effects, other than ReadsData, of any text that cannot be tokenized with
+// certainty.
 const uncertain = All &^ (ReadsData | ReadsInsertID | ReadsFoundRows | ReadsRowCount | ReadsDiagnostics | ReadsPrepared)
 
 var examples = []struct {
@@ -69,7 +70,7 @@ func TestProgramEffects(t *testing.T) {
 	}
 }
 
-// A leading comment changes nothing.
+// A leading SQL comment must not change the result of the analysis.
 func FuzzAnalyze(f *testing.F) {
 	for _, e := range examples {
 		f.Add(e.text)
