@@ -1,4 +1,4 @@
-# 'make help' lists the common targets, and 'make help-all' all of them.
+# 'make help' lists the common targets, and 'make help-all' lists all targets.
 # CONTRIBUTING.md describes the test suites.
 
 SHELL         := /bin/bash
@@ -51,7 +51,7 @@ LONG := PHXSQL_TEST_LONG=1
 
 # Builds, checks and tests use the same flags, so that they share compiled packages.
 GO_ENV = CGO_ENABLED=0 GOFLAGS="$(GOFLAGS) -trimpath"
-# Debug tables are a third of the binary; panics and profiles do not need them.
+# Debug tables are stripped: they are a third of the binary, and panics and profiles do not need them.
 BUILD = $(GO_ENV) $(GO) build -ldflags "-s -w -X main.version=$(VERSION)"
 
 # Tools that take minutes to build are cached by version.
@@ -130,7 +130,7 @@ tidy: ## check each module's go.mod and go.sum
 vet: ## type-check and run go vet
 	$(GO_ENV) $(GO) vet ./...
 
-# Cached findings name the files of the checkout that produced them, so each has its own cache.
+# Each checkout has its own lint cache, because cached findings contain that checkout's file paths.
 lint: export GOLANGCI_LINT_CACHE ?= $(CURDIR)/bin/lint-cache
 lint: ## run golangci-lint; the first run builds it, which takes minutes
 	$(MAKE) -s $(LINTER)
@@ -154,7 +154,7 @@ test-mysql84: ## 'test-e2e' with MySQL 8.4 as the engine; needs micromamba
 test-mixed: ## clusters that mix this release with the previous one, which is built from the git history
 	previous=$$(test/previous $(PREVIOUS)); test/run e2e -run '$(MIXED_TESTS)' -previous "$$previous" $(TEST_FLAGS)
 
-# Deprecated name.
+# 'life' is a deprecated name for 'test-fresh'.
 life: test-fresh
 
 sim: ## simulate consensus with fresh seeds for SIM_TIME
@@ -277,7 +277,7 @@ bench-console: build web/node_modules ## the CPU time of an open web console, al
 bench-paxos: ## the consensus library against its peers; see BENCH_FLAGS=-help
 	cd test/paxosbench && $(GO) run . $(BENCH_FLAGS)
 
-# Cached tools.
+# Rules that install or build the cached tools.
 
 web/node_modules: web/package-lock.json
 	npm --prefix web ci --ignore-scripts --no-audit --no-fund

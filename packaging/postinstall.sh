@@ -1,5 +1,5 @@
 #!/bin/sh
-# An upgrade does not restart the node: 'phxsql rolling-restart' does, one after another.
+# A package upgrade does not restart the node. 'phxsql rolling-restart' restarts the nodes one at a time.
 set -e
 [ -d /run/systemd/system ] || exit 0
 systemctl daemon-reload

@@ -1,4 +1,4 @@
 #!/bin/sh
-# The data, the configuration and the user stay, also when a deb is purged.
+# The data, the configuration and the system user are kept, even when a deb package is purged.
 set -e
 [ ! -d /run/systemd/system ] || systemctl daemon-reload

@@ -1,5 +1,5 @@
 #!/bin/sh
-# The node's user must be there before the package's folders are given to it.
+# Creates the node's system user, which must exist before it can own the package's directories.
 set -e
 getent passwd phxsql >/dev/null ||
 	useradd --system --user-group --home-dir /var/lib/phxsql --no-create-home --shell /usr/sbin/nologin phxsql
