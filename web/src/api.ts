@@ -11,7 +11,7 @@ type Result<Operation> = Operation extends { responses: { 200: Json<infer T> } }
 type Body<Operation> = Operation extends { requestBody: Json<infer T> } ? T : never;
 type Query = Record<string, string | string[] | undefined>;
 
-/** A refusal by a node, or with status 0 a request that got no answer. */
+/** An error response from a node. Status 0 means that the request got no response. */
 export class ApiError extends Error {
   constructor(
     readonly status: number,
@@ -21,17 +21,17 @@ export class ApiError extends Error {
   }
 }
 
-/** Describes anything that a request has thrown. */
+/** Converts any error that a request has thrown to an ApiError. */
 export function asApiError(error: unknown): ApiError {
   return error instanceof ApiError
     ? error
     : new ApiError(0, { name: "no_response", reason: t("noResponse"), hint: t("noResponseHint") });
 }
 
-/** Plain HTTP means that 'phxsql console' serves the page: nodes use HTTPS only. */
+/** Whether the local gateway, 'phxsql console', serves the page. It uses plain HTTP; nodes use only HTTPS. */
 export const viaGateway = location.protocol === "http:";
 
-// A gateway's key ends with its process, so all tabs may share it. A token stays in one tab.
+// A gateway's key expires when the gateway exits, so all tabs may share it. An API token is kept in one tab only.
 const storage = viaGateway ? localStorage : sessionStorage;
 
 export const hasCredential = () => storage.getItem("credential") !== null;
@@ -52,7 +52,7 @@ async function send(path: string, init: RequestInit, secret = storage.getItem("c
   throw error;
 }
 
-/** Exchanges the code of a gateway's link for its key. */
+/** Exchanges the code in the link that 'phxsql console' printed for the gateway's key, and stores the key. */
 export async function redeem(code: string): Promise<void> {
   const { key }: { key: string } = await (await send("session", { method: "POST" }, code)).json();
   setCredential(key);

@@ -1,14 +1,14 @@
-// What the console derives from a status.
+// Values that the console derives from the cluster status.
 import type { Member, Schema, Status } from "./api";
 import { duration } from "./format";
 import { t } from "./i18n";
 
 export type Tone = "good" | "warn" | "bad" | "info" | "plain";
 
-/** What every page is given. */
+/** The props that every page receives. */
 export interface PageProps {
   status: Status;
-  /** Whether the caller has at least a role. */
+  /** Reports whether the signed-in user has the given role or a higher role. */
   may: (role: "operate" | "members") => boolean;
 }
 
@@ -19,7 +19,7 @@ export const epochOf = (status: Status) => masterOf(status)?.epoch ?? 0;
 
 const serves = (m: Member) => ["master", "follower", "witness"].includes(m.state);
 
-/** A member that reaches no leader does not know what it lacks. */
+/** Formats a member's replication lag. The lag is unknown if the member cannot reach a leader. */
 export const lagOf = (m: Member) => (m.lease.holder ? duration(m.lag_seconds) : t("unknown"));
 
 export function toneOf(m: Member): Tone {
@@ -27,7 +27,7 @@ export function toneOf(m: Member): Tone {
   return serves(m) && !m.problems?.length ? "good" : "warn";
 }
 
-/** The problems of the cluster and its members, and members that do not serve without naming one. */
+/** Lists the problems of the cluster and its members. A member that is not serving always gets an entry. */
 export function problemsOf(status: Status): (Schema["Problem"] & { member?: string })[] {
   const ofMembers = membersOf(status).flatMap((m) => {
     const own = m.problems?.length || serves(m) ? (m.problems ?? []) : [{ name: m.state, reason: t("notServing") }];
@@ -43,7 +43,7 @@ export function verdictOf(status: Status): { tone: Tone; text: string } {
   return problemsOf(status).length ? { tone: "warn", text: t("degraded") } : { tone: "good", text: t("healthy") };
 }
 
-/** How many more members can fail, whichever they are, while a quorum and a possible master remain. */
+/** Counts how many more members can fail, in the worst case, while a quorum and a master candidate remain. */
 export function toleranceOf(status: Status): { failures: number; up: number; voters: number } {
   const voters = membersOf(status).filter((m) => m.role !== "learner");
   const up = voters.filter(serves);

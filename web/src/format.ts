@@ -43,9 +43,9 @@ export const timeZone = () => offset.format().replace(/.* /, "");
 
 export const secondsBetween = (from: string, to: string) => Math.max(0, (Date.parse(to) - Date.parse(from)) / 1000);
 
-/** Now is a node's time, since the browser's clock may differ. */
+/** Formats how long ago a time was. Pass a node's time as "now", because the browser's clock may differ. */
 export const ago = (time: string, now: string) =>
   t("ago", duration(Math.max(1, Math.round(secondsBetween(time, now)))));
 
-/** Makes a word of a shell command of any text. */
+/** Quotes text, if necessary, so that a shell reads it as one word. */
 export const shellWord = (text: string) => (/^[\w./:@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);

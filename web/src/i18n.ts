@@ -7,7 +7,7 @@ export let language: Language = (localStorage.getItem("language") ?? navigator.l
   : "en";
 document.documentElement.lang = language;
 
-/** The caller renders the page again. */
+/** Switches the language and saves the choice. The caller must render the page again. */
 export function setLanguage(to: Language): void {
   language = to;
   document.documentElement.lang = to;
@@ -21,7 +21,7 @@ export function t(key: keyof typeof messages, ...args: (string | number)[]): str
   return pick(messages[key]).replace(/\{(\d)\}/g, (_, i) => String(args[Number(i)]));
 }
 
-/** Translates a value from the API. Later releases can add values, which are shown as they are. */
+/** Translates a value from the API. Unknown values, which later releases can add, are shown untranslated. */
 export function term(group: keyof typeof terms, value: string): string {
   const texts = Object.hasOwn(terms[group], value) ? terms[group][value] : undefined;
   return texts ? pick(texts) : value.replaceAll("_", " ");

@@ -21,13 +21,13 @@ import { Shell } from "./shell";
 
 type State = { caller?: Schema["CallerInfo"]; error?: ApiError };
 
-/** Uses the code in the link, if there is one, and asks who the stored credential belongs to. */
+/** Redeems the sign-in code in the URL, if any, and asks the API who the stored credential belongs to. */
 async function identify(): Promise<State> {
   const code = /^#code=(\w+)$/.exec(location.hash)?.[1];
   try {
     if (code) {
       history.replaceState(null, "", location.pathname);
-      // This browser may have used the link before.
+      // Ignore a failure if a credential is already stored: this browser may have used the link before.
       await redeem(code).catch((error) => hasCredential() || Promise.reject(error));
     }
     return hasCredential() ? { caller: await get("/v1/caller") } : {};
@@ -59,7 +59,7 @@ function App() {
     return <Shell caller={state.caller} onSignOut={leave} onPreferences={redraw} />;
   }
   const useToken = onFields((field) => {
-    // Anything else could not be sent in a header.
+    // Replace characters other than printable ASCII, which cannot be sent in an HTTP header.
     setCredential(field("token").replace(/[^ -~]/g, "?"));
     identify().then(setState);
   });

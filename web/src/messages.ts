@@ -426,5 +426,5 @@ const groups = {
   },
 } as const;
 
-/** The names of values that the API returns. */
+/** The display names of values that the API returns. */
 export const terms: Record<keyof typeof groups, Record<string, Texts>> = groups;

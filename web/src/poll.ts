@@ -5,18 +5,18 @@ export interface Polled<T> {
   data?: T;
   /** Why the last request failed. */
   error?: ApiError;
-  /** When the data arrived, if it is no longer current. */
+  /** The time at which the data arrived. It is set only if the data is stale. */
   staleSince?: number;
   refresh: () => void;
 }
 
-/** A request that takes longer than this marks the data as stale, and one that takes timeout is given up. */
+/** After "patience" milliseconds, a pending request marks the data as stale. After "timeout", it is aborted. */
 const patience = 4000;
 const timeout = 30_000;
 
 /**
- * Loads data again and again while the page is visible. Data that was loaded for another key is
- * dropped, unless keep is set.
+ * Reloads data periodically while the page is visible. When the key changes, the data for the old key is
+ * dropped, unless the parameter "keep" is set.
  */
 export function usePoll<T>(
   load: (signal: AbortSignal) => Promise<T>,

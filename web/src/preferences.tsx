@@ -4,7 +4,7 @@ const root = document.documentElement;
 root.dataset.theme =
   localStorage.getItem("theme") ?? (matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light");
 
-/** Switches the language and the theme, which start as the browser prefers. */
+/** Buttons that switch the language and the theme. Both default to the browser's preference. */
 export function Preferences({ onChange }: { onChange: () => void }) {
   const english = language === "en";
   const otherTheme = root.dataset.theme === "dark" ? "light" : "dark";

@@ -32,7 +32,7 @@ function useHash(): string {
   return hash;
 }
 
-/** The navigation and the status around the current page. */
+/** The frame around the current page, with the navigation and the cluster status. */
 export function Shell(props: { caller: Schema["CallerInfo"]; onSignOut: () => void; onPreferences: () => void }) {
   const hash = useHash();
   const { name, Page } = pages.find((page) => hash === `#${page.name}`) ?? pages[0];

@@ -1,14 +1,14 @@
-// Measures what an open console costs, and how fast its Queries page responds. See docs/operating/console.md.
+// Measures the CPU cost of an open console, and the response time of its Queries page. See docs/operating/console.md.
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { readPid, startBrowser, startCluster } from "./cluster.js";
 
 const rounds = Number(process.env.ROUNDS ?? 3);
-/** A multiple of the periods of the nodes' own work, in milliseconds. */
+/** The measurement window in milliseconds. It is a multiple of the intervals of the nodes' periodic tasks. */
 const period = 10_000;
 const [sessions, running, waiting] = [5000, 200, 50];
 const members = [1, 2, 3];
-/** What each page shows once it has loaded. */
+/** For each page, a text that appears once the page has loaded. */
 const pages = { overview: "Free disk space", queries: "waiting for a lock" };
 
 /** Returns the user and system time of processes in milliseconds. Linux counts it in hundredths of a second. */
@@ -67,7 +67,7 @@ async function measure(page, url, groups) {
   );
 }
 
-/** Connects to the master. Some sessions run a statement, some wait for the first one's lock, and the rest are idle. */
+/** Opens sessions on the master. Some run a statement, some wait for another session's lock, and the rest are idle. */
 async function addSessions(cluster) {
   await cluster.sql(`CREATE DATABASE b; CREATE TABLE b.t (id INT PRIMARY KEY); INSERT INTO b.t VALUES (1);
     BEGIN; DELETE FROM b.t`);
@@ -75,7 +75,7 @@ async function addSessions(cluster) {
   while (all.length < sessions) all.push(...(await Promise.all(Array.from({ length: 50 }, () => cluster.connect()))));
   for (const [i, session] of all.slice(0, running + waiting).entries()) {
     const text = i < running ? "DO SLEEP(3600)" : "SET innodb_lock_wait_timeout = 3600; DELETE FROM b.t";
-    session.query(text).catch(() => {}); // it ends with the cluster
+    session.query(text).catch(() => {}); // the query fails when the cluster stops
   }
 }
 

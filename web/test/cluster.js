@@ -45,7 +45,7 @@ export async function startCluster(...flags) {
       maxPreparedStatements: 1,
     };
     const session = await createConnection({ host: "127.0.0.1", port, user: "demo", password, ...options });
-    session.on("error", () => {}); // sessions are ended on purpose
+    session.on("error", () => {}); // the tests kill sessions on purpose
     started.push({ stop: () => session.destroy() });
     return session;
   }
@@ -71,7 +71,7 @@ export async function startCluster(...flags) {
   };
 }
 
-/** No host name resolves, so the browser can reach nothing but the loopback address. */
+/** Starts Chromium with name resolution disabled, so that it can reach only the loopback address. */
 export const startBrowser = () =>
   chromium.launch({
     executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",

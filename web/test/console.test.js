@@ -1,5 +1,5 @@
 // Drives the console in Chromium against a real cluster. The tests build on each other.
-// With SCREENSHOTS set to a directory, they save every page there.
+// If SCREENSHOTS names a directory, the tests save a screenshot of every page there.
 import assert from "node:assert/strict";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -40,7 +40,7 @@ describe("console", { timeout: 600_000 }, () => {
     assert.ok(await on.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} is too wide`);
   }
 
-  /** Also checks for violations of WCAG 2.1 AA. Contrast is slow to compute, so one page of each theme has it checked. */
+  /** Checks the page's width and WCAG 2.1 AA rules. The slow contrast check runs on only one page per theme. */
   async function inspect(name, { contrast = false } = {}) {
     await checkWidth(name);
     if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(axeSource);
@@ -124,7 +124,7 @@ describe("console", { timeout: 600_000 }, () => {
       new RegExp(`SLEEP[^]*${session} .*blocks 1[^]*row lock behind ${session}`),
     );
 
-    // A node serves the console itself, with the certificate of its client ports.
+    // Here a node serves the console directly, using the certificate of its client ports.
     const token = (await cluster.phxsql("token", "create", "--role", "look")).trim().split("\n")[0];
     writeFileSync(join(cluster.parent, "look.token"), token);
     const look = await open(`https://${cluster.adminAddress((await master()).id)}/`, { ignoreHTTPSErrors: true });
@@ -166,7 +166,7 @@ describe("console", { timeout: 600_000 }, () => {
     assert.doesNotMatch(await command.innerText(), /--key/); // these backups are not encrypted
     await page.getByLabel("Restore to").fill("2020-01-01T00:00");
     await page.getByText("This point cannot be restored").waitFor();
-    // The range may not contain a whole second yet.
+    // Retry, because the restorable range may not contain a whole second yet.
     while (!(await command.isVisible())) await page.getByRole("slider").press("End");
     const utc = /--at '([\d :-]+ UTC)'/.exec(await command.innerText())[1];
     assert.equal(Date.parse(utc), Date.parse(`${await page.getByLabel("Restore to").inputValue()}+05:30`));

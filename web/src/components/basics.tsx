@@ -66,13 +66,13 @@ export function Failure({ problem }: { problem: Schema["Problem"] }) {
   );
 }
 
-/** Lists what a result lacks, as a footnote unless the result is misleading without it. */
+/** Explains why a result is incomplete: in a footnote, or in a warning if the result would be misleading. */
 export function Incomplete({ reasons, serious }: { reasons?: string[]; serious?: boolean }) {
   if (!reasons?.length) return null;
   return <p class={serious ? "notice warn" : "footnote"}>{t("incomplete", reasons.join("; "))}</p>;
 }
 
-/** Shows polled data, and says so when it is missing or stale. */
+/** Shows polled data, with a notice if the data is missing or stale. */
 export function Live<T>({ of, children }: { of: Polled<T>; children: (data: T) => ComponentChildren }) {
   if (of.data === undefined) return of.error ? <Failure problem={of.error.problem} /> : <Empty text={t("loading")} />;
   return (
@@ -132,7 +132,7 @@ export function Progress({ label, ratio }: { label: string; ratio?: number }) {
   );
 }
 
-/** A command for the reader to copy. */
+/** Shows a shell command with a button that copies it. */
 export function Command({ text }: { text: string }) {
   const [copied, setCopied] = useState("");
   return (
@@ -155,7 +155,7 @@ export function Field({ label, children }: Parent & { label: string }) {
   );
 }
 
-/** Makes a submit handler that passes on the form's text fields. */
+/** Returns a submit handler that calls the given function with a lookup for the form's text fields. */
 export function onFields(handle: (field: (name: string) => string) => void) {
   return (event: SubmitEvent & { currentTarget: HTMLFormElement }) => {
     event.preventDefault();

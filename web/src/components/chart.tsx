@@ -7,17 +7,17 @@ export interface Line {
   label: string;
   /** An index into the palette. */
   color: number;
-  /** One value for each time; null is a gap. */
+  /** One value for each entry of the chart's times; null leaves a gap. */
   values: (number | null)[];
 }
 
 interface Props {
   label: string;
-  /** In milliseconds, at equal steps. The chart is drawn again when this is another array. */
+  /** Evenly spaced timestamps in milliseconds. The chart is redrawn when a different array is passed. */
   times: number[];
   lines: Line[];
   format: (value: number) => string;
-  /** The axis reaches at least this value. */
+  /** The y-axis extends to at least this value. */
   least: number;
   /** Draws stacked bars, and no legend. */
   stacked?: boolean;
@@ -34,7 +34,7 @@ const tickSteps = [1, 5, 10, 30, 60, 120, 300, 600, 1800, 3600, 7200, 21_600, 43
 
 const css = (name: string) => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
 
-/** Stacked bars are drawn from the highest sum down, so that each covers the part below it. */
+/** Returns the data for uPlot. Stacked bars are cumulative sums, tallest first, so shorter bars are drawn on top. */
 function columns({ times, lines, stacked }: Props): uPlot.AlignedData {
   if (!stacked) return [times, ...lines.map((line) => line.values)];
   const sums = lines.map((_, n) =>
@@ -132,7 +132,7 @@ export function Chart(props: Props) {
   }, [look]);
   useEffect(() => plot.current?.setData(columns(props)), [props.times, props.marks?.join()]);
 
-  // The newest step may not have been measured yet.
+  // Use the previous point if the newest point has not been measured yet.
   const newest = props.times.length - (props.lines.some((line) => line.values.at(-1) !== null) ? 1 : 2);
   const index = cursor ?? newest;
   const time = props.times[index];

@@ -9,11 +9,11 @@ interface Props {
   title: string;
   onClose: () => void;
   children: ComponentChildren;
-  /** Without an action the dialog only informs. Run returns the message of success. */
+  /** The action to confirm; its run function returns the success message. Omit it for an information dialog. */
   action?: { label: string; disabled?: boolean; run: () => Promise<string> };
 }
 
-/** A modal dialog that shows the effect of an action, asks, and then shows the result. */
+/** A modal dialog that describes an action, asks for confirmation, and then shows the result. */
 export function Dialog({ title, onClose, children, action }: Props) {
   const element = useRef<HTMLDialogElement>(null);
   const id = useId();
@@ -49,7 +49,7 @@ export function Dialog({ title, onClose, children, action }: Props) {
   );
 }
 
-/** A button that is disabled, with the reason, unless the caller has a role. */
+/** A button that requires a role. If the user lacks the role, the button is disabled and shows the reason. */
 export function Guarded(
   props: Pick<PageProps, "may"> & { needs: "operate" | "members"; label: string; onClick: () => void },
 ) {

@@ -13,7 +13,7 @@ export const between = (from: string | number, to: string | number): Range => ({
   to: new Date(to).toISOString(),
 });
 
-/** Longer ranges have longer steps, so they change less often. */
+/** Returns the polling interval for a time range. Longer ranges have coarser data, which changes less often. */
 export const intervalOf = (range: Range, shortest: number) =>
   "last" in range && range.last === "5m" ? shortest : 15_000;
 

@@ -1,22 +1,22 @@
-// Rows before and after their changes.
+// Components that show rows before and after a change.
 import type { Schema } from "../api";
 import { t } from "../i18n";
 import { Badge, Table } from "./basics";
 
 type Change = Schema["LogChange"];
-/** A change, with the description of its conflict in an undo. */
+/** A row change. In an undo, the field "changed" describes any conflict. */
 type Step = { change: Change; changed?: string };
 
-/** Longer values are cut. */
+/** The number of characters after which a value is truncated. */
 const maxValue = 160;
-/** So many characters are shown before the first difference of two long values. */
+/** The number of characters that are shown before the first difference between two long values. */
 const lead = 20;
 
 const find = (row: Change["before"], column: string) => row?.find((v) => v.column === column);
 const differs = (c: Change, column: string) =>
   c.kind === "update" && find(c.before, column)?.value !== find(c.after, column)?.value;
 
-/** Cuts a value so that its first difference from another one remains, and reveals invisible characters. */
+/** Truncates text, keeping its first difference from the other value visible. Escapes invisible characters. */
 function excerpt(text: string, other: string): string {
   let same = 0;
   while (same < text.length && text[same] === other[same]) same++;
@@ -33,7 +33,7 @@ function Value({ change, image, column }: { change: Change; image: "before" | "a
   return differs(change, column) ? <mark>{text}</mark> : <span>{text}</span>;
 }
 
-/** Shows changes of one kind to one table. The first column, usually the key, is followed by those that differ. */
+/** Shows changes of one kind to one table: the first column (usually the key), then the columns that differ. */
 function Group({ first, steps }: { first: Change; steps: Step[] }) {
   if (first.kind === "statement") return <pre>{first.text}</pre>;
   const rows = steps.flatMap((step, i) =>
@@ -64,7 +64,7 @@ function Group({ first, steps }: { first: Change; steps: Step[] }) {
   );
 }
 
-/** Consecutive changes that are alike share a table. */
+/** Shows row changes. Consecutive changes of the same kind to the same table are shown together. */
 export function RowChanges({ steps }: { steps: Step[] }) {
   const groups: { key: string; first: Change; steps: Step[] }[] = [];
   for (const step of steps) {

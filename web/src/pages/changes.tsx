@@ -10,7 +10,7 @@ import { t, term } from "../i18n";
 type Change = Schema["LogChange"];
 type Query = Record<string, string | string[]>;
 
-/** A search keeps the newest maxTransactions, with the first maxRows changes of each. */
+/** A search keeps the newest maxTransactions transactions, and the first maxRows changes of each. */
 const maxTransactions = 50;
 const maxRows = 5;
 

@@ -103,7 +103,7 @@ function rolledBackText(status: Status, c: Change): string {
   return total ? t("noneAcknowledged", total) : "0";
 }
 
-/** The steps of a promotion are short, so all but the wait for the applier are shown as one. */
+/** The phases shown. Promotion steps are short, so they are merged, except for the wait for the applier. */
 const phaseNames = ["stalled", "earlier", "detected", "elected", "applied", "promotion"];
 const phaseColors = [4, 6, 1, 3, 2, 0];
 

@@ -24,10 +24,10 @@ const charts = [
   { title: "diskFree", value: (m: Load) => m.disk_free_bytes || null, format: bytes, least: 1, wide: false },
 ] as const;
 
-/** Spreads the points over all steps of the range, so that missing ones are gaps. */
+/** Places the data points on an evenly spaced time axis, so that missing points appear as gaps. */
 function steps({ from, to, step_seconds, points }: Schema["History"]) {
   const step = step_seconds * 1000;
-  // A young cluster has little history, which should still fill the chart.
+  // Start later if the cluster is new, so that its short history still fills the chart.
   const start = Math.max(Date.parse(from), Math.min(Date.parse(points?.[0]?.time ?? to), Date.parse(to) - 30 * step));
   const first = Math.floor(start / step) * step;
   const times = Array.from({ length: Math.ceil((Date.parse(to) - first) / step) }, (_, i) => first + i * step);
@@ -35,7 +35,7 @@ function steps({ from, to, step_seconds, points }: Schema["History"]) {
   return { times, loads: times.map((time) => byTime.get(time)) };
 }
 
-/** The load of the members over time. Marks are the changes of master. */
+/** Charts the load of the members over time. The marks are the times at which the master changed. */
 export function LoadCharts({ status, marks }: { status: Status; marks?: number[] }) {
   const [range, setRange] = useState<Range>({ last: "5m" });
   const history = usePoll(

@@ -149,7 +149,7 @@ function Topology({ status }: { status: Status }) {
   );
 }
 
-/** What is known of an unreachable member is old, so its figures are not shown. */
+/** Shows one member. The figures of an unreachable member are out of date, so they are hidden. */
 function Node({ member: m }: { member: Member }) {
   const hasServer = m.alive && m.role !== "witness";
   return (
@@ -175,7 +175,7 @@ function Node({ member: m }: { member: Member }) {
   );
 }
 
-/** The commit identifies a development build, so its time is left out. */
+/** Formats a member's versions. A development build's timestamp is omitted, because its commit identifies it. */
 function versions(m: Member): string {
   const engine = m.role !== "witness" && m.engine.version && `MySQL ${m.engine.version}`;
   return [engine, m.version && `PhxSQL ${m.version.replace(/\+\d+\./, "+")}`].filter(Boolean).join(" · ");

@@ -22,9 +22,9 @@ const orders = {
 };
 type Order = keyof typeof orders;
 
-/** The statements that are listed at first. */
+/** The number of statements that are listed initially. */
 const firstRows = 8;
-/** So many statements have a color of their own in the chart. */
+/** The number of statements that get their own color in the chart. */
 const colored = colors - 1;
 
 /** Removes the spaces and quotes that MySQL's digest text adds to a statement. */

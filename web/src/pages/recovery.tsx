@@ -22,7 +22,7 @@ async function loadBackups(signal: AbortSignal) {
 
 export function Recovery({ status, may }: PageProps) {
   const backup = backupOf(status);
-  // Listing a target is expensive, so it is repeated when the status says that it has changed.
+  // Listing the backups is expensive, so the list is reloaded early only when this summary of the status changes.
   const version = `${backup?.target} ${backup?.copied} ${backup?.trial?.at} ${backup?.defects} ${!backup?.at}`;
   const list = usePoll(loadBackups, 60_000, version, true);
   const [task, setTask] = useState<keyof typeof tasks>();
@@ -108,13 +108,13 @@ function Backups({ status, list, encrypted }: { status: Status; list: Schema["Ba
 
 interface RangesProps {
   ranges: Schema["BackupRange"][];
-  /** Where the last range ends by now. */
+  /** The current end of the last range, which may be newer than the listed end. */
   newest?: string;
   trial?: Schema["BackupTrial"];
   command: string;
 }
 
-/** Draws the restorable ranges, and gives the command for a whole second in one of them. */
+/** Draws the restorable time ranges, and shows the restore command for the selected second. */
 function Ranges(props: RangesProps) {
   const ranges = props.ranges.map((r, i, all) => ({
     from: Math.ceil(Date.parse(r.from) / 1000),
@@ -122,7 +122,7 @@ function Ranges(props: RangesProps) {
   }));
   const [first, last] = [ranges[0]?.from ?? 0, ranges.at(-1)?.to ?? 0];
   const [chosen, setChosen] = useState<number>();
-  // The range grows while the user types, which must not replace the input.
+  // Keep the typed text separately, so that it is not overwritten when the range grows during typing.
   const [typed, setTyped] = useState<string>();
   const point = chosen ?? last;
   const at = (second: number) => `${(100 * (second - first)) / Math.max(1, last - first)}%`;

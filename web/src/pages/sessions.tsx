@@ -13,7 +13,7 @@ const idOf = (s: Session) => `${s.server}:${s.id}`;
 const statementOf = (s: Session) => s.statement || s.normalized;
 const isIdle = (s: Session) => s.command === "Sleep" && s.transaction_seconds === undefined && !s.blocks;
 
-/** Members read many sessions less often, so asking sooner would return the same list. */
+/** The polling interval grows with the number of sessions, because members then refresh the list less often. */
 const interval = (list?: Schema["ActiveSessions"]) => 3000 + 2 * (list?.total ?? 0);
 
 export function Sessions({ status, may }: PageProps) {
