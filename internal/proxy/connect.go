@@ -87,7 +87,8 @@ func (s *session) refuse(err error, waited bool, hold time.Duration) {
 	}
 }
 
-// await waits until the route changes or d elapses. It returns false if the session has ended.
+// await waits until the changed channel is closed or d elapses. It returns false if the done
+// channel is closed first, which means that the session has ended.
 func await(changed, done <-chan struct{}, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

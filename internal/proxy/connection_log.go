@@ -14,7 +14,7 @@ type ConnectionEvent struct {
 	Kind   ConnectionEventKind
 	At     time.Time
 	Client netip.AddrPort
-	Port   string // rw or ro
+	Port   string // the client port: "rw" or "ro"
 	TLS    bool
 	// User, Schema and Plugin come from the login packet; they are empty if none was received.
 	User, Schema, Plugin string
@@ -36,12 +36,13 @@ type ConnectionEventKind uint8
 
 // The kinds of connection events.
 const (
-	LoggedIn ConnectionEventKind = iota // includes COM_CHANGE_USER
+	LoggedIn ConnectionEventKind = iota // a successful login, including COM_CHANGE_USER
 	LoginRefused
 	SessionEnded
 )
 
-// loginState records which login events a session has had. The session's mu guards it.
+// loginState records whether a session has had a successful or a refused login. The session's mu
+// guards it.
 type loginState struct{ loggedIn, refused bool }
 
 // reportEvent counts a connection event and passes it to Options.OnConnection. The caller holds mu.

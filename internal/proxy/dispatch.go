@@ -26,7 +26,7 @@ type dispatcher struct {
 
 	// The session's mu guards the following fields.
 	busy         bool   // a goroutine has acquired the dispatcher
-	waiting      bool   // the client has sent a command that is neither forwarded nor answered
+	waiting      bool   // the client has sent a command that has not yet been forwarded or answered
 	intercepting bool   // an Interceptor is responding
 	streaming    bool   // the Interceptor's response is an unbounded stream
 	peerOpaque   bool   // a forwarding member of an earlier release has stopped parsing the session
@@ -88,7 +88,7 @@ func (d *dispatcher) submit(packet []byte) bool {
 		d.acquire()
 		draining := s.drainer.migrates()
 		s.mu.Unlock()
-		if len(packet) > chunkSize { // a packet this large already has its own buffer
+		if len(packet) > chunkSize { // a packet this large already has its own buffer, so it need not be copied
 			d.packet = packet
 		} else {
 			d.packet = append(d.packet[:0], packet...)

@@ -3,7 +3,7 @@
 // router or a cache. Only the server decides whether a login succeeds.
 //
 // A client sees either what a single server would have shown it, or an error or a closed connection
-// that correctly reflects what happened. These invariants ensure that:
+// that correctly reflects what happened. The following invariants guarantee this:
 //
 //   - On the master, bytes from the server reach a client only if the lease was valid after they were read.
 //   - A connection from another member is never forwarded again.

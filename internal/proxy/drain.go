@@ -63,7 +63,7 @@ func (p *Proxy) DrainAll(ctx context.Context, busy Busy) (left int) {
 		before += pt.countLocal()
 		ask := busy
 		if pt.rw {
-			ask = nil // the local server has no information about these sessions
+			ask = nil // the local server cannot report on sessions that are forwarded to another member
 		}
 		wait.Go(func() {
 			n, err := pt.sweepUntil(ctx, ask)
@@ -169,7 +169,7 @@ func (pt *port) sweepUntil(ctx context.Context, busy Busy) (left int, err error)
 
 func (pt *port) sweep(ctx context.Context, busy Busy, asked *time.Time) (left int, err error) {
 	grace := pt.proxy.opt.DrainGrace
-	var opaque []*session // idle opaque sessions; only the server knows whether they are busy
+	var opaque []*session // idle sessions with TLS passthrough; only the server knows whether they are busy
 	for _, s := range pt.all() {
 		s.mu.Lock()
 		if s.drainer.counts() {

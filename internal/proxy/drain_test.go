@@ -25,8 +25,8 @@ type load struct {
 	first    atomic.Pointer[error]
 }
 
-// startLoad starts the workers. Each pauses before every unit of work, so that idle periods remain
-// even if a busy machine slows the units down.
+// startLoad starts the workers. Each worker pauses before every unit of work, so that sessions have
+// idle periods even if a busy machine slows the work down.
 func startLoad(db *sql.DB, workers int, pause time.Duration) *load {
 	l := &load{stop: make(chan struct{})}
 	for w := range workers {
@@ -348,8 +348,8 @@ func TestDrainAllWaitsForCommandAfterLoginOrPrepare(t *testing.T) {
 	}
 }
 
-// The drain must end before the new route is signaled. Otherwise a session that still saw the drain
-// would keep waiting.
+// A new route must end the drain before waiting sessions are woken. Otherwise a session that still
+// saw the drain would keep waiting.
 func TestNewRouteEndsTheDrain(t *testing.T) {
 	pt := startNode(t, testOptions("none")).Proxy.rw
 	changed, ended := (<-chan struct{})(nil), false

@@ -15,10 +15,10 @@ import (
 // The session's mu guards the drainer.
 type drainer struct {
 	s          *session
-	activity   uint64 // session.activity at the last sweep
+	activity   uint64 // the value of session.activity at the last call of sweep
 	quietSince time.Time
 	retryAt    time.Time // when to retry migrating the idle session
-	closing    error     // why the session cannot migrate
+	closing    error     // if set, the reason why the session cannot migrate and must be closed
 	notified   bool      // the forwarding member knows of the drain
 	polling    bool      // the master is being drained, and the goroutine of watchUpstream is running
 

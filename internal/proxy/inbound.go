@@ -202,7 +202,8 @@ func (in *inbound) next(b []byte) (rest []byte, ok bool) {
 	return rest, true
 }
 
-// passOpaque forwards the bytes of an opaque session without parsing them.
+// passOpaque forwards the client's bytes to the server without parsing them, for example for TLS
+// passthrough.
 func (in *inbound) passOpaque(server net.Conn, b []byte) bool {
 	if err := in.s.dispatcher.reads.await(in.s, nil); err != nil {
 		in.s.finish(ending{kind: endCut})
@@ -269,7 +270,8 @@ func (in *inbound) quiet() bool {
 }
 
 // skipLongCommand discards the rest of a multi-packet command that was not forwarded, so that the
-// client can read an error. It returns the number of packets after the first.
+// client finishes sending and can read the error. It returns the number of packets that followed
+// the first packet.
 func (in *inbound) skipLongCommand() (skipped byte) {
 	if len(in.unsent) <= wire.MaxPayload || wire.PayloadLen(in.unsent) != wire.MaxPayload || in.s.hopped() {
 		return 0

@@ -18,8 +18,8 @@ type Interceptor interface {
 	// of its argument. InterceptPrefix bytes must be enough to decide. It is called for every
 	// command, and must be cheap.
 	Takes(command byte, argument []byte) bool
-	// Answer responds to a command. All earlier responses are complete, and later commands wait. An
-	// error ends the session.
+	// Answer responds to a command. When it is called, all earlier responses are complete, and
+	// later commands wait until it returns. An error ends the session.
 	Answer(ctx context.Context, x *Exchange) error
 }
 
@@ -132,7 +132,7 @@ func (x *Exchange) Stream() {
 	x.s.dispatcher.streaming = true
 	x.s.mu.Unlock()
 	go func() {
-		_, _ = x.s.client.Read(make([]byte, 1)) // only EOF is expected
+		_, _ = x.s.client.Read(make([]byte, 1)) // the client sends nothing during a stream, so this read returns when it disconnects
 		x.s.finish(ending{kind: endClosed})
 	}()
 }

@@ -209,7 +209,7 @@ func resolveKillTarget(caller Client, id uint32, known, local []Client) (current
 		candidates = known
 	}
 	if len(candidates) == 0 {
-		return id, true // the server reports that the ID is unknown
+		return id, true // no session has this ID; let the server report the error
 	}
 	if len(candidates) > 1 {
 		return id, false

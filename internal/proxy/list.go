@@ -8,9 +8,9 @@ import (
 // Client describes a client session on the local server, for session listings.
 type Client struct {
 	Connection uint32 // the server's connection ID
-	Port       string // rw or ro
+	Port       string // the client port: "rw" or "ro"
 	Addr       netip.AddrPort
-	Via        uint64 // the member that the client is connected to
+	Via        uint64 // ID of the member that the client is connected to
 	User       string
 	TLS        bool
 	Since      time.Time

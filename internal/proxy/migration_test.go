@@ -282,7 +282,7 @@ func TestUserLocksAreNotRestoredAfterFailover(t *testing.T) {
 		t.Error(err)
 	}
 
-	// The server ends sessions that outlast a drain.
+	// After a drain times out, the old server ends the sessions that remain.
 	if conn, err = openDB(t, n.all[2].rw, "sha2", nil).Conn(t.Context()); err != nil {
 		t.Fatal(err)
 	}

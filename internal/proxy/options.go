@@ -130,10 +130,11 @@ const (
 	// route is known.
 	minRetryDelay = 5 * time.Millisecond
 	maxRetryDelay = 100 * time.Millisecond
-	// masterLossTimeout is how long a lost master may still appear healthy.
+	// masterLossTimeout is the longest time for which a failed master may still appear healthy to
+	// this node.
 	masterLossTimeout = 3 * time.Second
-	// epochTimeout is how long this node may take to learn of an epoch whose master is already
-	// serving.
+	// epochTimeout is how long this node may take to learn of a new epoch after the new master has
+	// begun serving clients.
 	epochTimeout = 500 * time.Millisecond
 	// gateTimeout is how long a response is held back while the gate is closed. It is longer than
 	// the time that a master keeps mysqld running after its lease expires.
@@ -161,7 +162,7 @@ const (
 	// opaqueGraceFactor multiplies DrainGrace for opaque sessions (TLS passthrough), which must be
 	// idle for longer before a drain closes them.
 	opaqueGraceFactor = 3
-	// sweepInterval is the interval between two sweeps of a draining port's sessions.
+	// sweepInterval is how often a drain checks the sessions of a port.
 	sweepInterval = 5 * time.Millisecond
 	// busyInterval is the shortest time between two calls of Busy.
 	busyInterval = 120 * time.Millisecond

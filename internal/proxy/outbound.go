@@ -36,7 +36,8 @@ func (s *session) greet(b []byte) (again bool) {
 	if _, ok := wire.ParseGreeting(greeting[wire.HeaderSize:]); !ok || s.target.Kind == RouteOutside {
 		return s.relay()
 	}
-	// The server is not read until the login is sent, because its connection may change to TLS.
+	// Do not read from the server until the login is sent, because the server connection may switch
+	// to TLS.
 	for late := s.lateHop; ; late = nil {
 		select {
 		case <-s.inbound.loginSent:

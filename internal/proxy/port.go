@@ -86,7 +86,8 @@ func (pt *port) routeFor(forwarded bool) resolvedRoute {
 	return w
 }
 
-// gated reports whether responses on route r require an open gate.
+// gated reports whether responses on route r may be sent only while the gate is open, that is,
+// while this node holds the lease.
 func (pt *port) gated(r Route) bool { return pt.rw && r.Kind == RouteLocal }
 
 // chosen returns the newest log position that this node knows to be chosen. It returns 0 if needed

@@ -60,7 +60,7 @@ type session struct {
 	drainer      drainer
 }
 
-// endKind is why a session ended, for the counters.
+// endKind classifies why a session ended, for the statistics.
 type endKind uint8
 
 const (
@@ -194,7 +194,7 @@ func (s *session) cut(reason string) bool {
 	case s.server == nil && s.attempt != nil:
 		s.attempt()
 	case s.server == nil:
-	case s.ending != nil: // do not wait for a slow client
+	case s.ending != nil: // the session is already ending; do not wait for a slow client
 		s.interrupt()
 	default:
 		return !s.migration.evict(reason)

@@ -192,7 +192,8 @@ func TestForwardedConnectionIsNotForwardedAgain(t *testing.T) {
 	}
 }
 
-// A forwarded connection waits, because the new master may open its gate slightly later.
+// A forwarded connection waits for the new master, which may open its gate slightly after other
+// members route to it.
 func TestForwardedConnectionWaitsForNewMasterGate(t *testing.T) {
 	master := newFakeServer(t)
 	a, b := startNode(t, testOptions("/nowhere")), startNode(t, testOptions(master.socket))

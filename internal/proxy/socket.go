@@ -20,8 +20,8 @@ const chunkSize = 32 << 10
 
 var chunks = sync.Pool{New: func() any { return new([chunkSize]byte) }}
 
-// connReader reads a connection without holding a buffer while it is idle: it takes one from the
-// pool when the connection becomes readable. It is not safe for concurrent use.
+// connReader reads a connection without holding a buffer while the connection is idle. It takes a
+// buffer from the pool when data arrives. It is not safe for concurrent use.
 type connReader struct {
 	conn  net.Conn
 	raw   syscall.RawConn // nil for a connection that is not a socket
@@ -282,6 +282,6 @@ type halfCloser interface{ CloseWrite() error }
 // past is a deadline that has already expired.
 var past = time.Unix(1, 0)
 
-// keepAlive detects dead clients and members in about a minute. Latency matters, so small writes
-// are not delayed (TCP_NODELAY, Go's default).
+// keepAlive is the TCP keepalive configuration. It detects dead clients and members in about a
+// minute. Connections also keep Go's default TCP_NODELAY, so that small writes are not delayed.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 10 * time.Second, Count: 3}

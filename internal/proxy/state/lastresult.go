@@ -53,7 +53,8 @@ func (l *lastResult) setRowCount(n int64) {
 	l.overwritten(statement.ReadsRowCount)
 }
 
-// setDiagnostics records a statement that has replaced the diagnostics area.
+// setDiagnostics records that a statement has replaced the diagnostics area with count warnings, to
+// which the proxy adds the given notices.
 func (l *lastResult) setDiagnostics(count uint16, notices []string) {
 	l.overwritten(statement.ReadsDiagnostics)
 	l.conditions, l.captured, l.warnings, l.repeat = nil, false, count+uint16(len(notices)), len(notices) > 0

@@ -175,7 +175,7 @@ func (c *Command) recordStatements(code uint16) {
 	if code != 0 {
 		result = uncertain
 	}
-	for c.recorded < len(statements) { // the results cannot be matched to the statements
+	for c.recorded < len(statements) { // the results cannot be matched to individual statements, so record them all with one outcome
 		c.settings, c.late = nil, true
 		c.recordNext(result)
 	}
@@ -314,7 +314,7 @@ func (c *Command) recordPrepare(st *statement.Statement, result outcome, in *set
 		s.prepared.define(st.Name, p)
 	case result == uncertain:
 		s.prepared.define(st.Name, &prepared{doubtful: true})
-	case s.prepared.byName[st.Name] != nil: // a failed PREPARE can remove the old statement
+	case s.prepared.byName[st.Name] != nil: // a failed PREPARE may have removed the earlier statement with this name
 		s.prepared.byName[st.Name].doubtful = true
 	}
 }

@@ -55,7 +55,8 @@ func (c *Command) endsTransaction(r *protocol.Result) bool {
 	case s.tx.active() && !s.tx.mayHaveEnded && !s.tx.mayBeRolledBack:
 		return true
 	}
-	// Without autocommit, a change begins a transaction unless its table is not transactional.
+	// Without autocommit, changing rows begins a transaction, so a missing transaction means a
+	// rollback. The exception is a nontransactional table, as in the Performance Schema.
 	return r.Status&wire.StatusAutocommit == 0 && kind != statement.Select && r.AffectedRows > 0 &&
 		s.settings.schema != "performance_schema" && !slices.Contains(c.Analysis.Names, performanceSchema)
 }

@@ -39,7 +39,7 @@ func (s *settings) get(name string) (string, bool) {
 	return "", false
 }
 
-// with returns the settings with a variable changed.
+// with returns a copy of the settings in which the named variable has the given value.
 func (s *settings) with(name, value string) *settings {
 	c := *s
 	switch name {
@@ -73,7 +73,7 @@ func (s *settings) withNames(collation string) *settings {
 	return c
 }
 
-// without returns the settings with a variable at its default.
+// without returns a copy of the settings in which the named variable has its default value.
 func (s *settings) without(name string) *settings {
 	c := *s
 	c.variables = slices.DeleteFunc(slices.Clone(s.variables), func(v variable) bool { return v.name == name })

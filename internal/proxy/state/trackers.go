@@ -60,8 +60,9 @@ func isTrackerVariable(name string) bool {
 	return name == trackVariables || name == trackSchema || name == trackTransaction
 }
 
-// trackers is the state of the server's session trackers. The proxy shares them with the client: it
-// enables all reports, and passes on those that the client expects.
+// trackers is the state of the server's session trackers, which report changes of session state.
+// The proxy shares them with the client: it enables all trackers, and forwards only the reports
+// that the client expects.
 type trackers struct {
 	client  TrackerSettings
 	enabled bool
@@ -152,7 +153,8 @@ func (s *Session) absorb(r *protocol.Result, c *Command) {
 	if s.trackers.pending = r.EOF; !s.tracked || r.Changes == nil {
 		return
 	}
-	// A result set from inside a procedure reports the procedure's own settings.
+	// A result set from inside a procedure reports the procedure's temporary settings, not the
+	// session's.
 	transient := c != nil && r.ResultSet && r.Status&wire.StatusMoreResults != 0 && c.runsPrograms()
 	r.FilterChanges(func(change protocol.Change) bool {
 		switch change.Tracker {
@@ -328,7 +330,8 @@ func (s *Session) deferReports(r protocol.Result) {
 	t.deferred = r.Changes
 }
 
-// addDeferred adds the deferred reports to the first result that can carry them.
+// addDeferred adds the saved state change reports (see deferReports) to result r, if r can carry
+// them.
 func (t *trackers) addDeferred(r *protocol.Result, c *Command) {
 	if t.deferred == nil || r.EOF {
 		return

@@ -37,7 +37,7 @@ type value struct {
 	literal bool
 }
 
-// entrySize approximates the memory of a map entry.
+// entrySize is the approximate memory use of a map entry, in bytes.
 const entrySize = 100
 
 func (u *userVariables) put(name string, v value) {
