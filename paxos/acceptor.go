@@ -6,18 +6,18 @@ type acceptor struct {
 	env          *env
 	log          *log
 	promised     Ballot
-	ballot       Ballot   // ballot of the leader whose entries are accepted, which may be this member
-	held         Instance // everything through held is chosen or accepted at ballot
+	ballot       Ballot   // ballot of the leader whose entries are accepted; that leader may be this member
+	held         Instance // every entry through this instance is chosen, or accepted under the current ballot
 	leaderChosen Instance // everything through leaderChosen is chosen, as announced by leaders
-	durable      Instance // prefix of held that is on disk; valid only while durableAt == ballot
+	durable      Instance // last held instance that is on disk; valid only while durableAt == ballot
 	durableAt    Ballot
-	acked        Instance // highest instance whose acknowledgment under ballot is pending or durable
-	ack          Message  // acknowledgment that the next Take sends after a sync, when ackDue
+	acked        Instance // highest instance acknowledged under the current ballot; the acknowledgment may still await a sync
+	ack          Message  // if ackDue is set, the acknowledgment that the next Take returns for sending after a sync
 	ackDue       bool
 }
 
-// promise raises the durable promise. The promise never decreases. It has its own record, so that
-// no accepted or learned value can lower it.
+// promise raises the durably promised ballot to b. The promised ballot never decreases. It is
+// stored in a separate record, so that no accepted or learned value can lower it.
 func (a *acceptor) promise(b Ballot) {
 	if !a.promised.Less(b) {
 		return
@@ -27,8 +27,8 @@ func (a *acceptor) promise(b Ballot) {
 	a.env.record(Record{Kind: RecordPromise, Ballot: b})
 }
 
-// unchosenEntries returns the entries that a promise must report: all accepted entries from first
-// on that are not known to be chosen. Config.MaxInflight bounds their size.
+// unchosenEntries returns the entries that a promise must report: the accepted entries, starting at
+// instance first, that are not known to be chosen. Config.MaxInflight bounds their size.
 func (a *acceptor) unchosenEntries(first Instance) []Entry {
 	const noLimit = 1 << 62
 	last := a.log.win.last()
@@ -45,8 +45,8 @@ func (a *acceptor) unchosenEntries(first Instance) []Entry {
 	return out
 }
 
-// follow switches to a leader's ballot. Entries accepted under another ballot count only if they
-// are chosen.
+// follow switches to a leader's ballot. Entries accepted under another ballot remain valid only if
+// they are chosen.
 func (a *acceptor) follow(b Ballot) {
 	if a.ballot != b {
 		a.lead(b)
@@ -99,8 +99,8 @@ func (a *acceptor) acknowledge(m Message) { a.ack, a.ackDue = m, true }
 // dropAck discards an acknowledgment that was scheduled under another ballot.
 func (a *acceptor) dropAck() { a.ackDue = false }
 
-// sendAck sends the newest acknowledgment to the leader once its records are durable. It also sends
-// a copy to this member, which tells it how much is durable.
+// sendAck sends the newest acknowledgment to the leader once the acknowledged records are durable.
+// It also sends a copy to this member, which thereby learns how much of its own log is durable.
 func (a *acceptor) sendAck() {
 	if !a.ackDue {
 		return
@@ -143,9 +143,9 @@ func (a *acceptor) onDurable(m *Message) bool {
 // noteLeaderChosen records a leader's announcement that everything through i is chosen.
 func (a *acceptor) noteLeaderChosen(i Instance) { a.leaderChosen = max(a.leaderChosen, i) }
 
-// provenChosen returns the last instance that this member may treat as chosen based on leader
-// announcements. An announcement is made under a ballot, so it covers only entries that are held at
-// exactly that ballot and are durable here.
+// provenChosen returns the last instance that this member may treat as chosen, based on the
+// announcements of leaders. An announcement applies only to entries that this member has durably
+// accepted under the same ballot as the announcement.
 func (a *acceptor) provenChosen() Instance {
 	if a.durableAt != a.ballot {
 		return 0
@@ -153,11 +153,12 @@ func (a *acceptor) provenChosen() Instance {
 	return min(a.leaderChosen, a.durable)
 }
 
-// learned advances held to include all chosen entries.
+// learned advances a.held to include all chosen entries. It is called after entries become chosen.
 func (a *acceptor) learned() { a.held = max(a.held, a.log.chosen) }
 
-// preempted reports whether es has an entry beyond the chosen prefix with a ballot higher than this
-// member's. If so, this leader's proposals may be void.
+// preempted reports whether any of the entries lies beyond the chosen prefix and has a higher
+// ballot than this member's ballot. In that case, another leader may have superseded this leader's
+// proposals.
 func (a *acceptor) preempted(es []Entry) bool {
 	for i := range es {
 		if es[i].Instance > a.log.chosen && a.ballot.Less(es[i].Ballot) {

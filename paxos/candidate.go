@@ -6,7 +6,8 @@ import (
 )
 
 // candidate runs elections: it decides when this member campaigns, and tracks the requests and
-// responses. A leader that raises its ballot uses it to repeat phase 1, without a pre-vote.
+// responses. A leader that raises its ballot also uses this component to repeat phase 1, without a
+// pre-vote.
 type candidate struct {
 	env         *env
 	log         *log
@@ -39,11 +40,11 @@ type attempt struct {
 	first      Instance // phase 1 covers all instances from first on
 	votes      []NodeID
 	rejections []NodeID // members that rejected the request
-	found      []Entry  // highest-ballot entry per instance of the promises, ascending
+	found      []Entry  // for each instance, the entry with the highest ballot in any promise; ordered by instance
 	sentAt     Time
 	behind     Instance   // lowest Chosen among the RejectBehind responses; 0 if there were none
 	positions  []position // the chosen instance of each member that promised
-	raising    bool       // this member leads and only raises its ballot
+	raising    bool       // this member is already the leader, and is only raising its ballot
 }
 
 type position struct {
@@ -53,7 +54,8 @@ type position struct {
 
 func (d *candidate) set(able bool, delay time.Duration) { d.able, d.delay = able, delay }
 
-// abstain ends an attempt, and keeps this member from leading and voting until resume.
+// abstain ends the current election attempt. This member then neither leads nor votes until resume
+// is called.
 func (d *candidate) abstain() { d.abstains, d.try = true, attempt{} }
 
 func (d *candidate) resume() { d.abstains = false }
@@ -64,8 +66,8 @@ func (d *candidate) mayLead() bool {
 	return ok && me.Role == Voter && d.able && !d.abstains
 }
 
-// postpone sets the time of the next campaign: not before t, and after the
-// delays that let better candidates go first.
+// postpone schedules the next campaign for time t plus a delay. The delay has a random part, and a
+// part that lets better candidates campaign first.
 func (d *candidate) postpone(t Time) {
 	d.at = t.Add(d.delay + time.Duration(d.env.cfg.Rand(int64(d.env.cfg.Spread)+1)))
 }
@@ -73,10 +75,10 @@ func (d *candidate) postpone(t Time) {
 // campaignNow schedules the next campaign for the next tick.
 func (d *candidate) campaignNow() { d.at = d.env.now }
 
-// startTimeout gives the attempt time to collect responses, and schedules a retry after that. If
-// less than a majority responds in time, the members may be distant, so the next attempt waits
-// twice as long (see backOff). The timeout is capped, because a majority that takes longer than a
-// lease to respond could not sustain a leader either.
+// startTimeout gives the election attempt time to collect responses, and schedules a retry for when
+// that time is up. If less than a majority responds in time, the members may be distant, so the
+// next attempt waits twice as long (see backOff). The timeout is capped: members that need longer
+// than a lease to respond could not renew a leader's lease anyway.
 func (d *candidate) startTimeout() {
 	least := d.env.cfg.Spread + 2*d.env.cfg.Heartbeat
 	d.timeout = min(max(d.timeout, least), max(d.grants.grace(), least))
@@ -93,8 +95,8 @@ func (d *candidate) backOff() {
 // abandon ends an attempt, if there is one.
 func (d *candidate) abandon() { d.try = attempt{} }
 
-// preVote asks whether a Prepare would be granted, before anything is promised. It reports whether
-// this member alone is a majority.
+// preVote asks the other members whether they would grant a Prepare, before anything is promised.
+// It returns true if this member alone is a majority.
 func (d *candidate) preVote() bool {
 	d.backOff()
 	d.begin(preVoting)
@@ -140,9 +142,9 @@ func (d *candidate) request(k MessageKind, to NodeID) Message {
 	return Message{Kind: k, From: d.env.cfg.Self, To: to, Ballot: d.try.ballot, First: d.try.first, Chosen: d.log.chosen, Consent: d.consent}
 }
 
-// recordVote counts a vote and reports whether the stage is won. That takes a majority, which in
-// phase 1 must include this member's own promise. Because that promise is durable, a restarted
-// candidate cannot lead twice with the same ballot.
+// recordVote counts a vote and reports whether the current election stage is won. Winning requires
+// a majority. In phase 1, the majority must include this member's own promise: that promise is
+// durable, so a restarted candidate cannot lead twice with the same ballot.
 func (d *candidate) recordVote(from NodeID) bool {
 	if m, ok := d.log.members.Find(from); !ok || !m.Votes() || slices.Contains(d.try.votes, from) {
 		return false
@@ -158,7 +160,8 @@ func (d *candidate) recordVote(from NodeID) bool {
 	return slices.Contains(d.try.votes, d.env.cfg.Self)
 }
 
-// onPreVoteResp reports whether a majority would promise now.
+// onPreVoteResp handles a pre-vote response, and reports whether a majority is now willing to
+// promise.
 func (d *candidate) onPreVoteResp(m *Message) bool {
 	d.env.sawRound(m.Promised)
 	if d.try.stage != preVoting || m.Ballot != d.try.ballot {
@@ -171,7 +174,7 @@ func (d *candidate) onPreVoteResp(m *Message) bool {
 	return d.recordVote(m.From)
 }
 
-// onPromise reports whether phase 1 is won.
+// onPromise handles a response to a Prepare, and reports whether phase 1 is won.
 func (d *candidate) onPromise(m *Message) bool {
 	d.env.sawRound(m.Promised)
 	if d.try.stage != preparing || m.Ballot != d.try.ballot {
@@ -181,7 +184,8 @@ func (d *candidate) onPromise(m *Message) bool {
 		d.onRejection(m)
 		return false
 	}
-	// A promise for a different range may respond to a request sent before a restart.
+	// Ignore duplicates, and promises for a different range of instances. The latter may be
+	// responses to a request that was sent before a restart.
 	if m.First != d.try.first || slices.Contains(d.try.votes, m.From) {
 		return false
 	}
@@ -190,8 +194,8 @@ func (d *candidate) onPromise(m *Message) bool {
 	return d.recordVote(m.From)
 }
 
-// onRejection records a rejection and acts on its reason. A member with an empty log is sent the
-// chosen entries, so that it can vote next time.
+// onRejection records a rejection and acts on its reason. If the rejecting member has an empty log,
+// onRejection sends it the chosen entries, so that it can vote next time.
 func (d *candidate) onRejection(m *Message) {
 	if v, ok := d.log.members.Find(m.From); ok && v.Votes() && !slices.Contains(d.try.rejections, m.From) {
 		d.try.rejections = append(d.try.rejections, m.From)
@@ -207,8 +211,9 @@ func (d *candidate) onRejection(m *Message) {
 	}
 }
 
-// retryIfCaughtUp restarts an attempt that was rejected for missing entries that this member now
-// has. It may have found them on its own disk, in which case no MsgLearn will trigger the retry.
+// retryIfCaughtUp restarts an election attempt that was rejected because this member lacked
+// entries, once this member has those entries. The member may have found them on its own disk, in
+// which case no MsgLearn arrives to trigger the retry.
 func (d *candidate) retryIfCaughtUp() {
 	if d.try.behind != 0 && d.try.behind <= d.log.chosen && !d.try.raising {
 		d.abandon()
@@ -216,7 +221,8 @@ func (d *candidate) retryIfCaughtUp() {
 	}
 }
 
-// merge keeps, for each instance, the entry of the highest ballot.
+// merge adds the entries of a promise to those already found. For each instance, it keeps the entry
+// with the highest ballot.
 func (d *candidate) merge(es []Entry) {
 	for _, e := range es {
 		k, found := slices.BinarySearchFunc(d.try.found, e.Instance, func(a Entry, i Instance) int { return int(int64(a.Instance) - int64(i)) })
@@ -240,6 +246,6 @@ func (d *candidate) finish() attempt {
 	return try
 }
 
-// setConsent records the ballot that a leader renounced, so that its lease does not block this
-// member.
+// setConsent records the ballot that a leader renounced, so that the old leader's lease does not
+// block this member's campaign.
 func (d *candidate) setConsent(renounced Ballot) { d.consent = renounced }

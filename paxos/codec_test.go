@@ -53,7 +53,7 @@ func sampleLeases() []Message {
 	}
 }
 
-// TestWireFormatMatchesGolden compares with bytes that earlier releases wrote.
+// TestWireFormatMatchesGolden compares encoded messages with the bytes that earlier releases wrote.
 func TestWireFormatMatchesGolden(t *testing.T) {
 	for name, msgs := range map[string][]Message{"testdata/wire_v1.golden": sampleMessages(), "testdata/wire_v1_lease.golden": sampleLeases()} {
 		t.Run(name, func(t *testing.T) { compareWithGolden(t, name, msgs) })
@@ -105,15 +105,15 @@ func TestLeaseEncodingIsBackwardCompatible(t *testing.T) {
 		m.Lease = 0
 		without := m.AppendTo(nil)
 		with[2] &^= flagLease
-		copy(with[56:72], without[56:72]) // the consent, which these kinds do not have
+		copy(with[56:72], without[56:72]) // the bytes of the Consent field, which these message kinds do not use
 		if !bytes.Equal(with, without) {
 			t.Errorf("%v differs by more than the flag and the consent:\n%x\n%x", m.Kind, with, without)
 		}
 	}
 }
 
-// TestLeasesOutOfRangeAreMalformed checks that a member cannot rely on a duration that no member
-// grants.
+// TestLeasesOutOfRangeAreMalformed checks that decoding rejects an invalid lease duration, so that
+// a leader never relies on a duration that no member can grant.
 func TestLeasesOutOfRangeAreMalformed(t *testing.T) {
 	for _, n := range []uint64{0, uint64(MaxLease) + 1, 1 << 63, 1<<64 - 1} {
 		b := sampleLeases()[3].AppendTo(nil)
@@ -226,8 +226,8 @@ func drawMembers(t *rapid.T) Members {
 	return ms
 }
 
-// TestQuorumsIntersect checks that any two quorums share a voter, and that a quorum is no larger
-// than that requires.
+// TestQuorumsIntersect checks that any two quorums share a voter, and that a quorum has the
+// smallest size that guarantees this.
 func TestQuorumsIntersect(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		ms := drawMembers(t)

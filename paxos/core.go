@@ -30,10 +30,10 @@ import (
 // Config holds the settings of a Core. Rand must not be nil.
 type Config struct {
 	Self NodeID
-	// Lease is how long a follower rejects other candidates after a message from the leader. It
-	// applies until an EventLease changes it, and is at most MaxLease. Each grant states its
-	// duration, so members may use different values. Only members of a release that does not send
-	// the duration must all use the same one.
+	// Lease is how long a follower rejects other candidates after a message from the leader. It is
+	// at most MaxLease, and applies until an EventLease changes it. Each lease grant states its
+	// duration, so members may use different values. The exception is older releases, which do not
+	// send the duration: their members must all use the same value.
 	Lease time.Duration
 	// Heartbeat is the longest interval between two messages from a leader to a member.
 	Heartbeat time.Duration
@@ -62,20 +62,21 @@ func Defaults(self NodeID, rand func(n int64) int64) Config {
 	}
 }
 
-// PendingAck is a message that asserts durability: a promise or an acceptance. It is opaque so that
-// it cannot be sent by accident; AfterSync returns the message.
+// PendingAck is a message that asserts durability: a promise or an acceptance. The type is opaque
+// so that the message cannot be sent before the sync by accident; AfterSync returns the message.
 type PendingAck struct{ m Message }
 
-// AfterSync returns the message. The caller must ensure that all records of the Effects that
-// contained it, and of all earlier Effects, are on disk.
+// AfterSync returns the message. The caller must first sync all records of the Effects that
+// contained this PendingAck, and of all earlier Effects.
 func (a PendingAck) AfterSync() Message { return a.m }
 
 // Vow is the earlier name of PendingAck.
 type Vow = PendingAck
 
-// Fetch asks the shell to read the chosen entries First through Through from the log, at most Limit
-// bytes but at least one entry, and to send them to To as a MsgLearn from Self. The shell must then
-// report EventFetched, even if the read failed.
+// Fetch asks the caller of the Core to read chosen entries from the log and send them to the member
+// To, as a MsgLearn from this member. The entries range from First to Through. They are limited to
+// Limit bytes, but at least one entry is sent. The caller must then report EventFetched, even if
+// the read failed.
 type Fetch struct {
 	To      NodeID
 	First   Instance
@@ -83,15 +84,16 @@ type Fetch struct {
 	Limit   int64
 }
 
-// Effects is the work that a Core has produced since the last Take. The shell appends Records in
-// order, sends Free at any time, sends Vows (the pending acknowledgments) after syncing the
-// records, serves Fetches, and applies Chosen in order.
+// Effects is the work that a Core has produced since the last Take. The caller must append Records
+// to the log in order, serve Fetches, and apply the Chosen entries in order. It may send the
+// messages in Free at any time, but the pending acknowledgments in Vows only after syncing the
+// records.
 type Effects struct {
 	Records []Record
 	// Lazy reports that no message depends on Records, so they need no sync of their own.
 	Lazy    bool
 	Free    []Message
-	Vows    []PendingAck // those addressed to Self go back into Step
+	Vows    []PendingAck // messages to send after a sync; a message addressed to this member must be passed to Step
 	Fetches []Fetch
 	Chosen  []Entry
 	Reads   []ReadIndex // read index results, in any order
@@ -110,17 +112,18 @@ type EventKind uint8
 // The kinds of events, with the Event fields that each one uses.
 const (
 	EventTick      EventKind = 1 // time passed; see Deadline
-	EventMessage   EventKind = 2 // Message
-	EventPropose   EventKind = 3 // Data; only when Room is true
-	EventMembers   EventKind = 4 // Members, Was: propose Members if Was is still the current membership (nil: unconditionally)
-	EventCandidacy EventKind = 5 // Able, Delay: whether this member may lead, and how long it lets others campaign first
-	EventTransfer  EventKind = 6 // To: transfer leadership to To (0: to the best candidate)
-	EventFetched   EventKind = 7 // To: a Fetch has been served; Through is the last instance sent, 0 for none
-	EventReadIndex EventKind = 8 // Token: request a ReadIndex with this token; a response is not guaranteed
-	EventLease     EventKind = 9 // Lease: grant leases of this duration from now on; ignored unless it is in (0, MaxLease]
-	// EventAbstain makes a member that has lost promises or votes stop voting and leading. It only
-	// learns chosen entries. EventResume is safe once it has learned a membership that was proposed
-	// after EventAbstain: votes from before a membership do not count after it.
+	EventMessage   EventKind = 2 // Message was received
+	EventPropose   EventKind = 3 // proposes Data; allowed only when Room returns true
+	EventMembers   EventKind = 4 // proposes Members, provided that Was is nil or is still the current membership
+	EventCandidacy EventKind = 5 // sets whether this member may lead (Able), and how long it lets others campaign first (Delay)
+	EventTransfer  EventKind = 6 // transfers leadership to the member To, or to the best candidate if To is 0
+	EventFetched   EventKind = 7 // a Fetch for the member To has been served; Through is the last instance sent, or 0 if nothing was sent
+	EventReadIndex EventKind = 8 // requests a ReadIndex, identified by Token; a response is not guaranteed
+	EventLease     EventKind = 9 // sets the duration of future leases to Lease; ignored unless Lease is in (0, MaxLease]
+	// EventAbstain stops a member from voting and leading; the member only learns chosen entries.
+	// It is for members that have lost their stored promises or votes. EventResume is safe once the
+	// member has learned a membership that was proposed after EventAbstain, because a membership
+	// change invalidates all earlier votes.
 	EventAbstain EventKind = 10
 	EventResume  EventKind = 11
 )
@@ -211,7 +214,7 @@ func (c *Core) receive(m *Message) {
 	switch m.Kind {
 	case MsgPreVote, MsgPrepare, MsgAccept:
 		if m.Ballot.Node != m.From {
-			return // a ballot has one owner
+			return // only the member that owns a ballot may use it
 		}
 	}
 	if c.candidate.abstains && m.Kind != MsgLearn && m.Kind != MsgAsk && m.From != c.env.cfg.Self {
@@ -270,8 +273,9 @@ func (c *Core) Take() Effects {
 	return eff
 }
 
-// learnChosen marks everything through i as chosen; those entries must be stored. A membership
-// change aborts an election attempt, because its votes came from the previous membership.
+// learnChosen marks everything through instance i as chosen; those entries must already be stored.
+// If they include a membership change, the current election attempt is aborted, because the
+// attempt's votes came from the previous membership.
 func (c *Core) learnChosen(i Instance) {
 	for c.log.learn(i) {
 		if c.lead.active() {
@@ -290,7 +294,7 @@ func (c *Core) rejectReason(m *Message) Reject {
 	case c.env.now < c.grants.barred:
 		return RejectLease
 	case c.lead.active() && m.From != c.env.cfg.Self && c.env.now < c.lead.lease:
-		return RejectLease // the leader counts itself when it computes its lease
+		return RejectLease // the leader's lease relies on its own grant, so it must reject other candidates too
 	case c.grants.blocks(m):
 		return RejectLease
 	case m.Ballot.Less(promised), m.Ballot == promised && m.Kind == MsgPreVote:
@@ -381,8 +385,8 @@ func (c *Core) grant(m *Message) time.Duration {
 	return length
 }
 
-// onRenew renews the lease of the current leader. The first grant under a ballot must wait for a
-// sync, so it is sent with a MsgAccepted instead.
+// onRenew renews the lease of the current leader. It ignores the request if this would be the first
+// grant under the ballot: that grant must wait for a sync, so a MsgAccepted carries it instead.
 func (c *Core) onRenew(m *Message) {
 	a := &c.acceptor
 	if c.lead.active() || m.Ballot != a.ballot || a.durableAt != a.ballot || m.Ballot.Less(a.promised) {
@@ -461,7 +465,7 @@ func (c *Core) onLearn(m *Message) {
 	if c.log.chosen < m.Chosen && (c.leader == 0 || !c.grants.valid()) {
 		c.log.ask(m.From)
 	}
-	if c.candidate.try.behind != 0 { // it was rejected for lacking entries that it has now learned
+	if c.candidate.try.behind != 0 { // this member's campaign was rejected because it lacked entries; retry now that it has learned more
 		c.candidate.abandon()
 		c.candidate.campaignNow()
 	}
@@ -474,8 +478,9 @@ func (c *Core) prepare(raising bool) {
 	c.onPrepare(&own)
 }
 
-// win completes phase 1. If a leader that raises its ballot finds that another leader has since
-// proposed at its instances, it has already lost its term and steps down.
+// win completes phase 1. A leader that was raising its ballot may find that another leader has
+// meanwhile proposed values for the same instances. In that case its term is already over, and it
+// steps down.
 func (c *Core) win() {
 	if try := &c.candidate.try; try.raising && c.acceptor.preempted(try.found) {
 		c.stepDown()
@@ -503,10 +508,12 @@ func (c *Core) stepDown() {
 	c.candidate.postpone(c.env.now.Add(c.grants.grace()))
 }
 
-// transfer renounces leadership immediately, and then names a successor that may ignore the lease.
-// If to is 0, it picks the best eligible member. It renounces the ballot under which the leases
-// were granted, even during a ballot raise: the higher ballot may not be durable, so this member
-// could win it again after a restart.
+// transfer renounces leadership immediately, and then names a successor, which need not wait for
+// the lease to expire. If no successor is given (0), it picks the best eligible member.
+//
+// The renounced ballot is always the one under which the leases were granted, even while the leader
+// is raising its ballot. The higher ballot may not be durable yet, so this member could win it
+// again after a restart.
 func (c *Core) transfer(to NodeID) {
 	if to == 0 {
 		to = c.lead.successor()
@@ -522,7 +529,8 @@ func (c *Core) transfer(to NodeID) {
 	c.env.send(Message{Kind: MsgHandover, To: to, Ballot: b, Promised: c.acceptor.promised, Chosen: c.log.chosen})
 }
 
-// onHandover campaigns immediately, because the sender's lease does not block this member.
+// onHandover handles a leadership transfer to this member. It campaigns immediately, because the
+// old leader has renounced its lease.
 func (c *Core) onHandover(m *Message) {
 	if !c.candidate.mayLead() || c.lead.active() || m.Ballot.Node != m.From || m.Ballot.Less(c.grants.to) {
 		return

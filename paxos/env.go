@@ -35,7 +35,7 @@ func (e *env) sendAfterSync(m Message) {
 
 func (e *env) record(r Record) { e.eff.Records = append(e.eff.Records, r) }
 
-// choose reports an entry that is chosen; they are reported in order.
+// choose adds a chosen entry to the effects. Entries are added in log order.
 func (e *env) choose(x Entry) { e.eff.Chosen = append(e.eff.Chosen, x) }
 
 // changeMembers reports the membership that has taken effect.
@@ -55,8 +55,8 @@ func (e *env) take() Effects {
 	return now
 }
 
-// reset returns empty effects that reuse the memory of e, which must have been executed. Vows is
-// not reused, because the shell retains it.
+// reset returns empty effects that reuse the memory of e. The caller must already have executed e.
+// The Vows slice is not reused, because the caller of Take retains it.
 func (e *Effects) reset() Effects {
 	return Effects{Records: reuse(e.Records), Free: reuse(e.Free), Chosen: reuse(e.Chosen)}
 }

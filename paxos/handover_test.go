@@ -13,9 +13,9 @@ import (
 )
 
 // TestTransferDoesNotWaitForLease rotates leadership among three members whose messages are
-// delayed, but not lost or reordered. A lagging member that rejects a successor must still record
-// the renunciation in its request. Otherwise the old lease blocks the member's own campaign when
-// its turn comes.
+// delayed, but not lost or reordered. A lagging member may reject the successor's request, but must
+// still record that the old leader renounced its lease. Otherwise the old lease later blocks the
+// lagging member's own campaign.
 func TestTransferDoesNotWaitForLease(t *testing.T) {
 	base, count := testenv.Seed(t, 0), uint64(500)
 	if testing.Short() {

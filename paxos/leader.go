@@ -5,25 +5,25 @@ import (
 	"time"
 )
 
-// peer is a leader's view of one member. The leader also has one for itself.
+// peer is a leader's view of one member. The leader also keeps a peer for itself.
 type peer struct {
 	id         NodeID
 	votes      bool
 	role       Role
 	able       bool
 	probing    bool     // the member's position is unknown: send only heartbeats until it responds
-	fetching   bool     // the shell is reading the log for it
-	match      Instance // durable on the member under the leader's ballot
-	next       Instance // next to send
+	fetching   bool     // a Fetch is reading entries from disk for this member
+	match      Instance // last instance that is durable on the member under the leader's ballot
+	next       Instance // next instance to send
 	chosenSent Instance // highest Chosen that was sent to the member
 	shipped    Instance // last instance sent from disk; the next chunk waits until it is acknowledged
 	sentAt     Time     // send time of the newest MsgAccept that the member responded to
 	granted    Time     // send time of the newest message for which the member granted the lease
-	asked      Time     // time of the last lease request that was not queued behind entries
+	asked      Time     // when the leader last sent a separate lease renewal, which does not queue behind entries
 	until      Time     // expiry of the member's grant, on the leader's clock
 	window     int64    // limit on the bytes of entries in flight to the member
 	lastSend   Time
-	resetAt    Time // when next was last rewound; responses to older messages do not indicate loss
+	resetAt    Time // when the next field was last moved back; responses to earlier messages do not indicate a new loss
 }
 
 // leadership implements the pipelined phase 2. It tracks a leader's proposals, the progress of each
@@ -41,11 +41,11 @@ type leadership struct {
 type term struct {
 	won            Ballot // the ballot with which the term began
 	since          Time
-	start          Instance // first instance of the term; once it is chosen, all earlier ones are known. 0 until phase 1 completes under the final membership
+	start          Instance // first instance of the term, or 0 until phase 1 completes under the final membership; once it is chosen, all earlier instances are known
 	last           Instance // newest proposal
 	peers          []peer
 	raising        bool     // phase 1 is running for a higher ballot; no new proposals
-	barrier        Instance // a membership proposed and not yet chosen
+	barrier        Instance // instance of a membership entry that is proposed but not yet chosen, or 0
 	pendingMembers *Members // to be proposed once all earlier entries are chosen
 	baseMembers    *Members // the membership that pendingMembers was derived from, or nil
 	lease          Time     // end of the lease
@@ -88,8 +88,9 @@ func (l *leadership) setPeers() {
 	}
 }
 
-// adopt continues under the ballot won in phase 1. It proposes the values found in phase 1 again,
-// up to the first membership entry, after which another phase 1 is needed.
+// adopt makes the leader use the ballot that it won in phase 1, and proposes again the values that
+// phase 1 found. It stops after the first membership entry, because the instances after that entry
+// need another phase 1.
 func (l *leadership) adopt(try *attempt) {
 	l.acceptor.lead(try.ballot)
 	l.restart(try.positions)
@@ -133,8 +134,8 @@ func (l *leadership) raise() (begin bool) {
 	return begin
 }
 
-// successor returns the best next leader: the eligible voter with the highest match, or 0 if there
-// is none.
+// successor returns the best next leader: the eligible voter that has durably accepted the most
+// entries. It returns 0 if no voter is eligible.
 func (l *leadership) successor() NodeID {
 	var best *peer
 	for i := range l.peers {
@@ -174,8 +175,9 @@ func (l *leadership) append(k EntryKind, data []byte) {
 	}
 }
 
-// requestMembers schedules ms to be proposed once the pipeline is drained, provided that was is
-// still the current membership.
+// requestMembers schedules the membership ms to be proposed once all earlier proposals are chosen.
+// The argument was is the membership from which ms was derived; the request is dropped if that
+// membership is no longer current.
 func (l *leadership) requestMembers(ms, was *Members) {
 	if l.active() && ms.Check() == nil && l.stillValid(was) {
 		l.pendingMembers, l.baseMembers = ms, was
@@ -194,8 +196,9 @@ func (l *leadership) proposeMembers() {
 	}
 }
 
-// stillValid reports whether was, the base of a membership change, is nil or still current. A
-// change with a stale base would undo an intervening change.
+// stillValid reports whether the membership from which a change was derived is still current. It
+// also returns true for nil. A change derived from an outdated membership would undo an intervening
+// change.
 func (l *leadership) stillValid(was *Members) bool {
 	return was == nil || slices.Equal(was.List, l.log.members.List)
 }
@@ -219,8 +222,8 @@ func (l *leadership) replicate(force bool) {
 }
 
 // maxWindow limits the bytes in flight to one member. After messages are lost or reordered, the
-// window shrinks to one message and doubles with each acknowledgment. Everything after a gap must
-// be resent, and a large window would be wasted again at the next gap.
+// window shrinks to one message, and then doubles with each acknowledgment. It shrinks because
+// everything sent after a gap must be resent, which wastes most of a large window.
 const maxWindow = 16 << 20
 
 // sendEntries sends entries to a member as far as its window allows.
@@ -300,7 +303,7 @@ func (l *leadership) adjustNext(p *peer, m *Message) {
 	case m.Received+1 < m.First && m.Sent > p.resetAt && !p.fetching:
 		p.next, p.resetAt, p.shipped, p.window = min(p.next, m.Received+1), l.env.now, 0, 0
 	case m.Received+1 > p.next && m.Received <= l.last:
-		p.next = m.Received + 1 // learned from elsewhere
+		p.next = m.Received + 1 // the member has learned the entries from another source
 	}
 }
 
@@ -332,8 +335,8 @@ func (l *leadership) passBarrier() bool {
 	return true
 }
 
-// tick sends heartbeats to members that have not been sent a message for a heartbeat interval, or
-// have not been sent the latest Chosen.
+// tick sends a heartbeat to each member that has received no message for a heartbeat interval, or
+// that has not yet been told the latest chosen instance.
 func (l *leadership) tick() {
 	for i := range l.peers {
 		p := &l.peers[i]
@@ -382,8 +385,8 @@ func (c *Core) LastProposed() Instance { return c.lead.last }
 // Progress is a leader's view of one member.
 type Progress struct {
 	ID      NodeID
-	Match   Instance // durable on the member under the leader's ballot
-	Next    Instance // next to send
+	Match   Instance // last instance that is durable on the member under the leader's ballot
+	Next    Instance // next instance to send
 	Probing bool     // the member has not responded recently
 	Able    bool     // the member is able to lead
 	Silent  time.Duration

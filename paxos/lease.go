@@ -40,23 +40,25 @@ func (c Config) CheckLease(d time.Duration) error {
 type grants struct {
 	env    *env
 	barred Time   // no promises before this time: a lease granted before the restart may still be valid
-	to     Ballot // newest ballot of the member that the lease was granted to
+	to     Ballot // newest ballot of the member that holds the current lease
 	end    Time
-	// A lease that was still valid when another member was granted one; see grant.
+	// earlierTo and earlierEnd describe a lease that was still valid when this member granted a
+	// lease to another leader; see grant.
 	earlierTo  Ballot // zero if there are several holders
 	earlierEnd Time
 	renounced  Ballot // the holder renounced its leases up to and including this ballot
 
 	length time.Duration // duration of the next lease
-	// bound is the value of the newest RecordLease, or 0 before the first. No granted lease that
-	// may still be valid is longer.
+	// bound is the duration in the newest RecordLease, or 0 if there is no such record yet. It is
+	// an upper bound on the duration of every lease that may still be valid.
 	bound time.Duration
-	// durableBound is the lowest bound that a restart could find on disk, whichever of the unsynced
-	// records survive. A response that does not wait for a sync must not grant more.
+	// durableBound is the lowest bound that a restart could find on disk, regardless of which
+	// unsynced records survive. A response that is sent without waiting for a sync must not grant a
+	// longer lease.
 	durableBound time.Duration
 	records      uint64 // sequence number of the newest RecordLease since the start
-	// longUntil is when all leases have expired that were granted under a larger length, or under a
-	// larger bound before the restart.
+	// longUntil is the time by which all longer leases have expired: leases granted before the
+	// duration was reduced, and leases granted before the restart.
 	longUntil Time
 }
 
@@ -71,7 +73,7 @@ func newGrants(e *env, st State) grants {
 	return g
 }
 
-// maxGrace limits the waits that safety does not depend on.
+// maxGrace caps the grace period, which is used only for waits that do not affect safety.
 const maxGrace = 5 * time.Second
 
 // grace is how long a member waits for another to finish an action, for example to become leader
@@ -96,7 +98,8 @@ func (g *grants) setLength(d time.Duration) {
 	}
 }
 
-// persistBound records the longest lease duration before such a lease is granted.
+// persistBound writes a RecordLease if the lease duration exceeds the recorded bound. It must be
+// called before a lease of that duration is granted.
 func (g *grants) persistBound() {
 	if d := g.longest(); g.bound < d {
 		g.recordBound(d)
@@ -127,11 +130,13 @@ func (g *grants) onBoundDurable(m *Message) {
 	}
 }
 
-// grant grants the sender a new lease and returns its duration. Earlier grants stay valid,
-// including those to other members: the sender may be followed by a majority of the membership
-// before a change, and another leader by a majority of the membership after it. This member may be
-// all that the two have in common, so it keeps the sender from completing phase 1 under the new
-// membership until the other lease has expired.
+// grant grants the sender a new lease and returns its duration.
+//
+// Earlier grants stay valid, including grants to other members. During a membership change, a
+// majority of the old membership may follow the sender while a majority of the new membership
+// follows another leader. This member may be the only one in both majorities. It must therefore
+// keep the sender from completing phase 1 under the new membership until the other leader's lease
+// has expired.
 func (g *grants) grant(m *Message) time.Duration {
 	d := g.length
 	if m.Lease == 0 {
@@ -147,8 +152,9 @@ func (g *grants) grant(m *Message) time.Duration {
 	return d
 }
 
-// keepEarlier saves the current lease before another member is granted one. If several members hold
-// earlier leases, all candidates are blocked until the last one expires.
+// keepEarlier remembers the current lease before a new lease is granted to another member. If
+// several members hold earlier leases, all candidates are blocked until the last of those leases
+// expires.
 func (g *grants) keepEarlier() {
 	if g.env.now >= g.end || isRenounced(g.to, g.renounced) {
 		return
@@ -163,8 +169,8 @@ func (g *grants) keepEarlier() {
 // valid reports whether the newest lease has not expired.
 func (g *grants) valid() bool { return g.env.now < g.end }
 
-// blocks reports whether there is a valid lease that the candidate does not hold and that was not
-// renounced in its favor.
+// blocks reports whether a valid lease forbids a promise to the candidate that sent m. A lease does
+// not block the member that holds it, or a candidate in whose favor it was renounced.
 func (g *grants) blocks(m *Message) bool {
 	return g.env.now < g.end && leaseBlocks(g.to, m) || g.env.now < g.earlierEnd && leaseBlocks(g.earlierTo, m)
 }
@@ -173,7 +179,8 @@ func leaseBlocks(lease Ballot, m *Message) bool {
 	return lease.Node != m.From && !isRenounced(lease, m.Consent)
 }
 
-// isRenounced reports whether the renunciation consent covers the given lease.
+// isRenounced reports whether a lease has been renounced. The argument consent is the renounced
+// ballot, which covers the same leader's leases up to and including that ballot.
 func isRenounced(lease, consent Ballot) bool {
 	return consent.Node != 0 && consent.Node == lease.Node && !consent.Less(lease)
 }
@@ -185,8 +192,8 @@ func (g *grants) renounce(b Ballot) {
 	}
 }
 
-// reserve blocks, for the grace period, all candidates except the successor of this member, which
-// led under b.
+// reserve blocks all candidates for the grace period, except the successor to which this member has
+// transferred leadership. The argument b is the ballot under which this member led.
 func (g *grants) reserve(b Ballot) { g.to, g.end = b, g.env.now.Add(g.grace()) }
 
 // release ends the newest lease if the given member holds it.
@@ -259,7 +266,8 @@ func (l *leadership) countGrants() {
 	l.lease = ends[n-l.log.members.Quorum()]
 }
 
-// leaseEnd is 0 until phase 1 under the final members has ended.
+// leaseEnd returns when the leader's lease expires. It returns 0 until phase 1 has completed under
+// the final membership.
 func (l *leadership) leaseEnd() Time {
 	if l.start == 0 {
 		return 0

@@ -6,8 +6,8 @@ import (
 )
 
 // TestGrantLimitedToDurableLeaseBound raises, lowers and raises the lease duration, and syncs only
-// the first of the three records. A crash may leave the second on disk, so grants must not exceed
-// it.
+// the first of the three records. A crash could leave the second, shorter duration on disk, so
+// grants must not exceed that duration.
 func TestGrantLimitedToDurableLeaseBound(t *testing.T) {
 	const short, long = time.Second, 10 * time.Second
 	now := Time(time.Minute)

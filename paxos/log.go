@@ -6,10 +6,10 @@ type log struct {
 	env      *env
 	win      window
 	chosen   Instance // everything through chosen is chosen and stored here
-	recorded Instance // newest RecordChosen
-	members  Members  // in effect for the instances after chosen
-	lacking  Instance // oldest instance kept by a member that has trimmed entries that this one needs
-	asked    Time     // when the other members were last asked for those entries
+	recorded Instance // instance in the newest RecordChosen
+	members  Members  // the membership in effect after the chosen prefix
+	lacking  Instance // oldest instance that another member still has, if that member has trimmed entries needed here
+	asked    Time     // when this member last asked the other members for the trimmed entries
 }
 
 func newLog(e *env, st State) log {
@@ -28,7 +28,8 @@ func (l *log) store(e Entry) {
 }
 
 // adoptFirstMembers puts the membership in instance 1 into effect before it is known to be chosen.
-// Only the bootstrap proposes at that instance, and only one value.
+// This is safe because only the bootstrap proposes a value for instance 1, and it proposes only one
+// value.
 func (l *log) adoptFirstMembers() {
 	e := l.win.get(1)
 	if !l.members.Blank() || e.Kind != Membership {
@@ -44,8 +45,8 @@ func (l *log) setMembers(ms Members) {
 	l.env.changeMembers(&ms)
 }
 
-// learn advances chosen to i, but stops at the next membership entry, and reports whether it
-// reached one. Everything through i must be stored.
+// learn advances the chosen prefix to instance i, but stops at the next membership entry. It
+// reports whether it reached a membership entry. Everything through i must be stored.
 func (l *log) learn(i Instance) (newMembers bool) {
 	for l.chosen < i {
 		l.chosen++
@@ -88,7 +89,8 @@ func (l *log) evict(bytes int64) {
 	l.win.drop(cut)
 }
 
-// trim drops chosen entries beyond KeepBytes from memory, many at a time.
+// trim drops the oldest chosen entries from memory, down to KeepBytes. It does so in batches, only
+// when they take twice that much.
 func (l *log) trim() {
 	if l.kept() > 2*l.env.cfg.KeepBytes {
 		l.evict(l.env.cfg.KeepBytes)
@@ -115,7 +117,8 @@ func (l *log) fetch(to NodeID, first Instance) {
 // ask asks a member for the chosen entries after l.chosen.
 func (l *log) ask(to NodeID) { l.env.send(Message{Kind: MsgAsk, To: to, First: l.chosen + 1}) }
 
-// askAll asks all other members, except the given one, which may be 0.
+// askAll asks the other members for the chosen entries that this member lacks. It skips the member
+// given as the argument, unless that is 0.
 func (l *log) askAll(except NodeID) {
 	for _, m := range l.members.List {
 		if m.ID != l.env.cfg.Self && m.ID != except {
@@ -124,8 +127,9 @@ func (l *log) askAll(except NodeID) {
 	}
 }
 
-// onAsk responds with chosen entries. If the sender is further ahead, onAsk requests entries from
-// it instead, because a new voter may not yet know which members to ask.
+// onAsk responds to a MsgAsk with chosen entries. If the sender is ahead of this member, onAsk
+// requests entries from the sender instead, because a new voter may not yet know which members to
+// ask.
 func (l *log) onAsk(m *Message) {
 	if m.First > l.chosen+1 {
 		l.ask(m.From)
@@ -134,8 +138,8 @@ func (l *log) onAsk(m *Message) {
 	l.sendChosen(m.From, m.First)
 }
 
-// onTrimmed records that a member has trimmed entries that this one needs, and asks the other
-// members. If no member has them, the application must supply a snapshot.
+// onTrimmed records that another member has trimmed entries that this member needs, and asks the
+// remaining members for them. If no member has the entries, the application must supply a snapshot.
 func (l *log) onTrimmed(m *Message) {
 	l.lacking = m.First
 	if l.env.now < l.asked.Add(l.env.cfg.Heartbeat) {
@@ -177,9 +181,10 @@ func (c *Core) Accepted(i Instance) (Entry, bool) {
 // Members returns the current membership, which is blank until the first one is known.
 func (c *Core) Members() Members { return c.log.members }
 
-// Lacking returns the oldest instance that another member can still send, if that is beyond the
-// next instance this member needs, and 0 otherwise. If it stays nonzero, the member needs an
-// application snapshot through Lacking-1 or later.
+// Lacking reports that entries which this member needs have been trimmed by another member. It
+// returns the oldest instance that the other member can still send, or 0 if there is no such gap.
+// If the result stays nonzero, this member needs an application snapshot through Lacking-1 or
+// later.
 func (c *Core) Lacking() Instance {
 	if c.log.lacking <= c.log.chosen+1 {
 		return 0
@@ -190,7 +195,8 @@ func (c *Core) Lacking() Instance {
 // Kept is the number of bytes that chosen entries take in memory.
 func (c *Core) Kept() int64 { return c.log.kept() }
 
-// KeptFrom is the oldest instance that is still in memory, if any is.
+// KeptFrom returns the oldest instance in memory. The result is meaningful only if some entries are
+// in memory.
 func (c *Core) KeptFrom() Instance { return c.log.win.base + 1 }
 
 // Shed drops the oldest chosen entries from memory until the rest fit in the given number of bytes.

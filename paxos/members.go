@@ -30,7 +30,7 @@ type Member struct {
 	// Moves counts the changes of Addr. It distinguishes the member from a stale copy of its disk
 	// at an earlier address.
 	Moves uint64 `json:"moves,omitempty"`
-	// Recovery is the token with which the member last asked to vote again after it had lost
+	// Recovery is the token of the member's latest request to resume voting after it lost its
 	// state; see EventAbstain.
 	Recovery uint64 `json:"recovery,omitempty"`
 }

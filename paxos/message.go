@@ -19,8 +19,8 @@ const (
 	MsgPromise     MessageKind = 4 // phase 1b: Entries accepted from First on; Reject is set on rejection
 	MsgAccept      MessageKind = 5 // phase 2a: Entries, contiguous from First; also heartbeat and notice of Chosen
 	MsgAccepted    MessageKind = 6 // phase 2b: everything through Through is durable here under Ballot
-	MsgHandover    MessageKind = 7 // the leader of Ballot renounces it, and every lower one of its own, in favor of To
-	MsgLearn       MessageKind = 8 // Entries are chosen, contiguous from First; needs no ballot. If empty, the range is trimmed and First is the oldest kept
+	MsgHandover    MessageKind = 7 // leadership transfer: the leader renounces Ballot and all its earlier ballots in favor of To
+	MsgLearn       MessageKind = 8 // carries chosen Entries, contiguous from First, and needs no ballot; without Entries, the requested range was trimmed and First is the oldest instance kept
 	MsgAsk         MessageKind = 9 // asks any member for a MsgLearn from First on
 	// MsgRenew and its response renew the lease and carry no log state, so they may overtake
 	// entries queued on a busy connection.
@@ -29,9 +29,10 @@ const (
 	// MsgReadIndex and its response let any member serve linearizable reads from its own state; see
 	// ReadIndex.
 	MsgReadIndex MessageKind = 12 // asks the leader for its chosen instance; Sent is the requester's token
-	MsgReadAt    MessageKind = 13 // Chosen covers everything acknowledged before the request; Sent is echoed
-	// MsgHistory is used by shells to compare their logs. A Core ignores it.
-	MsgHistory MessageKind = 14 // the data of the only entry is the sender's report
+	MsgReadAt    MessageKind = 13 // response to MsgReadIndex: Chosen covers everything acknowledged before the request; Sent is echoed
+	// MsgHistory lets the callers of different Cores compare their logs. The Core itself ignores
+	// it.
+	MsgHistory MessageKind = 14 // has a single entry, whose data is the sender's report on its log
 )
 
 const (
@@ -70,7 +71,7 @@ const (
 	RejectBallot Reject = 2 // a higher ballot is promised: see Promised
 	RejectBehind Reject = 3 // the candidate lacks chosen instances: see Chosen
 	RejectGap    Reject = 4 // entries before First are missing: see Received
-	RejectBlank  Reject = 5 // the sender knows no membership and may vote on the first instance only
+	RejectBlank  Reject = 5 // the sender does not know any membership yet, so it may vote only on the first instance
 )
 
 var rejectNames = [...]string{"none", "lease", "ballot", "behind", "gap", "blank"}
@@ -89,20 +90,21 @@ type Message struct {
 	Kind     MessageKind
 	Reject   Reject
 	Able     bool // Accepted, PreVoteResp: the sender could lead (its application is healthy)
-	Guarded  bool // the sender's shell answers MsgHistory
+	Guarded  bool // the sender supports MsgHistory, and answers such messages
 	From, To NodeID
 	Ballot   Ballot   // the ballot that the message refers to
 	Promised Ballot   // rejections: the sender's promised ballot
 	Consent  Ballot   // PreVote, Prepare: the renounced ballot from MsgHandover, whose lease is ignored
-	First    Instance // Prepare, Promise, Learn, Ask: start of range; Accept: instance of Entries[0], or next to send; Accepted: leader's next to send
-	Through  Instance // Accepted: contiguously durable under Ballot
-	Received Instance // Accepted: contiguously received under Ballot, not necessarily durable
+	First    Instance // in Prepare, Promise, Learn and Ask, the start of the range; in Accept, the instance of Entries[0], or the next instance to send; in Accepted, the leader's next instance to send
+	Through  Instance // in Accepted, everything through this instance is durable under Ballot
+	Received Instance // in Accepted, everything through this instance was received under Ballot, but may not be durable
 	Chosen   Instance // everything through Chosen is chosen, as far as the sender knows
 	Sent     Time     // Accept: the leader's clock when sent; Accepted: that value echoed; ReadIndex, ReadAt: a token
-	// Lease, in Accepted and Renewed, is the duration of the lease that the sender grants, measured
-	// on its own clock from when it received the request. In Accept and Renew, a nonzero value
-	// signals that the sender honors that duration. Zero comes from an older release, which grants
-	// and assumes the Config.Lease shared by all members of its cluster.
+	// Lease is a lease duration. In Accepted and Renewed, it is the duration that the sender
+	// grants, measured on the sender's clock from when it received the request. In Accept and
+	// Renew, a nonzero value signals that the leader honors the durations stated in grants. An
+	// older release sends zero: it always uses Config.Lease, which must be the same on all members
+	// of its cluster.
 	Lease   time.Duration
 	Entries []Entry
 }
@@ -137,8 +139,8 @@ const (
 // ErrMalformed is wrapped by every error that reports an invalid message, membership or record.
 var ErrMalformed = errors.New("malformed")
 
-// ErrUnknownKind is wrapped, along with ErrMalformed, by the error for a message kind that this
-// version does not know because a newer version sent it. The receiver drops the message and
+// ErrUnknownKind means that a message has an unknown kind, because a newer version sent it. The
+// decoding error wraps both ErrUnknownKind and ErrMalformed. The receiver drops the message and
 // continues.
 var ErrUnknownKind = errors.New("unknown kind of message")
 

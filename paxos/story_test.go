@@ -126,7 +126,7 @@ func (s *story) command(d *datadriven.TestData, n *storyNode) error {
 		g := &n.core.grants
 		n.core.candidate.at, g.end, g.barred = s.now, min(g.end, s.now), min(g.barred, s.now)
 		s.step(n, Event{Kind: EventTick})
-		for try := 0; d.Cmd == "lead" && try < 5; try++ { // it may have to learn first
+		for try := 0; d.Cmd == "lead" && try < 5; try++ { // the candidate may have to learn missing entries before it can win
 			s.settle()
 			if n.core.lead.active() {
 				break
@@ -268,7 +268,8 @@ func (s *story) create(d *datadriven.TestData) error {
 	return nil
 }
 
-// replay is a naive model of the state that a log recovers from records.
+// replay is a naive model of recovery: it returns the State that results from replaying the
+// records.
 func replay(recs []Record) State {
 	var st State
 	ents := map[Instance]Entry{}
@@ -303,7 +304,7 @@ func (s *story) start(n *storyNode, st State, lease time.Duration) {
 	cfg.KeepBytes = s.keep
 	n.core, n.up = New(cfg, st, s.now), true
 	if n.core.candidate.at == 0 {
-		n.core.candidate.at = s.now.Add(time.Hour) // stories campaign by command
+		n.core.candidate.at = s.now.Add(time.Hour) // in stories, a member campaigns only when a command tells it to
 	}
 	n.core.candidate.able = true
 }

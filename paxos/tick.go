@@ -33,8 +33,9 @@ func (c *Core) tickFollower() {
 			c.prepare(false)
 		}
 	default:
-		// This member hears from no leader. The members that could lead may have been removed, by a
-		// membership entry that this member has not learned yet.
+		// This member hears from no leader. The members that could lead may have been removed by a
+		// membership entry that this member has not learned yet, so ask the others for chosen
+		// entries.
 		c.candidate.postpone(now.Add(c.grants.grace()))
 		c.log.askAll(0)
 	}
@@ -43,10 +44,10 @@ func (c *Core) tickFollower() {
 // idleHeartbeats is the interval between ticks, in heartbeats, when there is no work to do.
 const idleHeartbeats = 10
 
-// Deadline returns when the next tick is due, and may change with each event. It is at least a
-// tenth of a heartbeat after the last tick. It is at most one heartbeat later on a leader or if the
-// chosen instance has yet to be recorded, and at most idleHeartbeats later otherwise. An early tick
-// is harmless; a late one delays heartbeats or an election.
+// Deadline returns when the next tick is due. The result may change with each event. The interval
+// since the last tick is at least a tenth of a heartbeat. It is at most one heartbeat on a leader,
+// or while the chosen instance has yet to be recorded; otherwise it is at most idleHeartbeats
+// heartbeats. An early tick is harmless; a late tick delays heartbeats or an election.
 func (c *Core) Deadline() Time {
 	heartbeat := c.env.cfg.Heartbeat
 	at := c.tickedAt.Add(heartbeat)

@@ -50,7 +50,7 @@ type EntryKind uint8
 const (
 	Noop       EntryKind = 1 // fills an instance; no data
 	Normal     EntryKind = 2 // the application's value
-	Membership EntryKind = 3 // an encoded Members; ends the validity of every earlier phase 1
+	Membership EntryKind = 3 // the data is an encoded Members; phase 1 must be repeated for the instances after this entry
 )
 
 // String returns the name of the kind.
@@ -96,12 +96,12 @@ const (
 	// that saves work after a restart, and never needs a sync of its own.
 	RecordChosen RecordKind = 3
 	// RecordMembers stores a membership together with the instance at which it was chosen.
-	// Everything through that instance is chosen and was recorded earlier. It is a single record,
-	// so that a crash cannot separate the two.
+	// Everything through that instance is chosen and was recorded earlier. The membership and its
+	// instance share one record, so that a crash cannot separate them.
 	RecordMembers RecordKind = 4
-	// RecordLease stores, in its own slot, the duration of the longest lease that the member may
-	// have granted. It is durable before a lease of that duration is granted, and a shorter
-	// duration replaces it only after all longer leases have expired.
+	// RecordLease stores the duration of the longest lease that the member may have granted. It has
+	// its own durable slot. The record is durable before a lease of that duration is granted. A
+	// shorter duration replaces it only after all longer leases have expired.
 	RecordLease RecordKind = 5
 )
 

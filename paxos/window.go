@@ -63,9 +63,9 @@ func (w *window) bytes(from, through Instance) int64 {
 	return w.end(through) - w.end(from)
 }
 
-// from returns a copy of the entries from first on, at most limit bytes but at
-// least one, up to and including through. It is a copy because put may overwrite
-// an instance while a message is still queued.
+// from returns a copy of the entries in the range [first, through]. The result is limited to limit
+// bytes, but has at least one entry. It is a copy because put may overwrite an entry while a
+// message is still queued.
 func (w *window) from(first, through Instance, limit int64) []Entry {
 	if first <= w.base || first > through || through > w.last() {
 		return nil
@@ -91,6 +91,6 @@ func (w *window) drop(i Instance) {
 	}
 	n := int(i - w.base)
 	w.head = w.ends[n-1]
-	clear(w.ents[:n]) // lets the data be collected before the array is
+	clear(w.ents[:n]) // lets the garbage collector free the entries' data while the array is still in use
 	w.ents, w.ends, w.base = w.ents[n:], w.ends[n:], i
 }
