@@ -94,7 +94,7 @@ func parseAccessKeys(b []byte) AccessKeys {
 // serializes its calls.
 type keySource struct {
 	path      string
-	last      AccessKeys // used while the file is being replaced
+	last      AccessKeys // the keys last read; used while the file is being replaced
 	transport http.RoundTripper
 	role      roleSession
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestAccessKeys(t *testing.T) {
+func TestAccessKeysAreParsedFromCredentialsFile(t *testing.T) {
 	const both = "aws_access_key_id = A\r\naws_secret_access_key=S=/+\r\n"
 	for name, c := range map[string]struct {
 		text string

@@ -14,16 +14,17 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Limits of the range of an anchor.
+// These constants limit the range of log entries that an anchor covers.
 const (
 	anchorEntries = 64
 	anchorBytes   = 8 << 20
 	digestSize    = 16
 )
 
-// Anchor identifies the history that leads to an instance. It is a digest of the entries back to
-// the nearest one that contains a timestamp. No other history has that entry, so two logs with the
-// same anchor are equal through Last. The zero Anchor is unknown.
+// Anchor is a fingerprint of a log's history through the instance Last. It is a digest of the
+// entries from Last back to the nearest entry that contains a timestamp. That entry is unique to
+// one history, so two logs with the same anchor are equal through Last. The zero Anchor means that
+// the history is unknown.
 type Anchor struct {
 	First  paxos.Instance `json:"first"`
 	Last   paxos.Instance `json:"last"`
@@ -36,7 +37,7 @@ func AnchorAt(log journal.Log, last paxos.Instance) (Anchor, error) {
 	for i := last; i >= max(log.First(), 1) && len(sums) < anchorEntries && size < anchorBytes; i-- {
 		e, err := log.Read(i)
 		if err != nil && i < log.First() {
-			break // trimmed meanwhile
+			break // the entry has been trimmed in the meantime
 		}
 		if err != nil {
 			return Anchor{}, fmt.Errorf("read instance %d: %w", i, err)
@@ -87,7 +88,7 @@ func (a Anchor) digest(sum func(paxos.Instance) (entrySum, bool)) (string, bool)
 	return hex.EncodeToString(h.Sum(nil)[:digestSize]), true
 }
 
-// A link is the anchor of the instance before a log object, as a zstd skippable frame (RFC 8878,
+// A link ties a log object to the anchor of the preceding instance. It is a zstd skippable frame (RFC 8878,
 // section 3.1.2), which earlier releases ignore. All integers are little-endian.
 //
 //	+-----------+---------------+-----------+----------+-----------+-------------------+
@@ -121,15 +122,16 @@ func decodeLink(b [linkSize]byte) (Anchor, error) {
 var ErrMixed = hint.Add(errors.New("the archive mixes two histories of the cluster"),
 	"two clusters with the same ID have written to the target; restore an earlier point in time, or take a new full backup")
 
-// continuity verifies that the log objects which a restore reads form one history, and that its full
-// backup belongs to that history. Objects of earlier releases have no link.
+// continuity verifies that the log objects read by a restore form one history, and that the
+// restored full backup belongs to that history. Each object has a link, which is the anchor of the
+// preceding instance. Objects written by earlier releases have no link.
 type continuity struct {
 	backup Anchor                      // see Manifest.Anchor
 	end    paxos.Instance              // last instance of the objects verified so far
-	recent map[paxos.Instance]entrySum // hashes of the last anchorEntries instances through end
+	recent map[paxos.Instance]entrySum // hashes of the most recently verified entries, at most anchorEntries of them
 }
 
-// add verifies an object against those before it.
+// add verifies that a log object continues the history of the objects before it.
 func (c *continuity) add(o logObject) error {
 	first, last := o.entries[0].Instance, o.entries[len(o.entries)-1].Instance
 	if last <= c.end {

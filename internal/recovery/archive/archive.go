@@ -61,7 +61,8 @@ type Current struct {
 	// Through is the last instance that was chosen at the time At.
 	Through paxos.Instance `json:"through"`
 	At      time.Time      `json:"at"`
-	// End is the last instance written. It reveals the loss of the newest log objects.
+	// End is the last instance written to the archive. It lets readers detect that the newest log
+	// objects are missing.
 	End paxos.Instance `json:"end,omitempty"`
 	// Anchor identifies the history through End. Earlier releases omit it.
 	Anchor Anchor `json:"anchor,omitzero"`
@@ -110,8 +111,8 @@ func (a *Archive) PutLog(ctx context.Context, entries []paxos.Entry, newest time
 	return a.PutLogAfter(ctx, Anchor{}, entries, newest, to)
 }
 
-// PutLogAfter writes consecutive entries, with a link to the anchor of the instance before them.
-// Newest is described at Span.
+// PutLogAfter writes consecutive entries as one log object. The argument link is the anchor of the
+// preceding instance. For the argument newest, see Span.Newest.
 func (a *Archive) PutLogAfter(ctx context.Context, link Anchor, entries []paxos.Entry, newest time.Time, to Recipients) (Span, error) {
 	s := Span{First: entries[0].Instance, Last: entries[len(entries)-1].Instance, Newest: newest}
 	name := s.path()
@@ -121,7 +122,7 @@ func (a *Archive) PutLogAfter(ctx context.Context, link Anchor, entries []paxos.
 	}
 	s.Size = int64(len(b))
 	if err = a.store.Put(ctx, name, b); err != nil {
-		a.keyCache.remove(name) // the store may hold an earlier version, which has another key
+		a.keyCache.remove(name) // the store may still hold an earlier version of the object, encrypted with a different key
 	}
 	return s, err
 }

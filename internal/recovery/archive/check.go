@@ -32,7 +32,8 @@ func (a *Archive) Check(ctx context.Context, keys Keys, progress func(done, tota
 	if c.wrongKey != nil && !c.opened {
 		return nil, c.wrongKey
 	}
-	// Objects that were merged or expired during the check are not missing.
+	// List the archive again, so that objects merged or expired during the check are not reported
+	// as missing.
 	if v, err = a.Inventory(ctx); err != nil {
 		return nil, err
 	}
@@ -45,8 +46,8 @@ type checker struct {
 	progress    func(done, total int64)
 	done, total int64
 	failed      map[string]error // by path
-	// A damaged encryption header looks like a wrong key. It counts as damage if other objects can
-	// be decrypted.
+	// wrongKey is the error from an object that could not be decrypted. A damaged encryption header
+	// causes the same error, so the error counts as damage if other objects can be decrypted.
 	wrongKey error
 	opened   bool
 }

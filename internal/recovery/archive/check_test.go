@@ -40,7 +40,7 @@ func TestCheckReportsDamagedObjects(t *testing.T) {
 	}
 	for name, whole := range mem.objects {
 		if len(whole) == 0 {
-			continue // a marker
+			continue // an empty object is a marker, which has no content to damage
 		}
 		mem.objects[name] = whole[:len(whole)-2]
 		if damages, err := check(); err != nil || len(damages) != 1 || !errors.Is(damages[0], ErrDamaged) {

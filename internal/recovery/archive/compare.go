@@ -21,19 +21,21 @@ const (
 	Prefix
 	// Ahead means that the archive has instances that the member does not have yet.
 	Ahead
-	// Diverged means that they have different values for an instance.
+	// Diverged means that the archive and the member's log have different values for an instance.
 	Diverged
 )
 
 // Comparison is the result of Archive.Compare.
 type Comparison struct {
 	Relation Relation
-	// At is the archive's end if it is Ahead. If it has Diverged, the logs differ at or before At.
+	// At is the archive's last instance if Relation is Ahead. If Relation is Diverged, the logs
+	// differ at or before this instance.
 	At paxos.Instance
 }
 
-// Compare compares the archive's content with a member's log. It needs no key: it uses the anchor in
-// Current, and the commit times in the names of the log objects that the anchor does not cover.
+// Compare compares the archive's content with a member's log. It needs no decryption key, because
+// it uses the anchor stored in Current. For log objects that the anchor does not cover, it uses the
+// commit times in their names.
 func (a *Archive) Compare(ctx context.Context, log journal.Log) (Comparison, error) {
 	current, err := a.current(ctx)
 	if err != nil && !IsLost(err) {
@@ -97,8 +99,10 @@ func compareAnchor(log journal.Log, a Anchor) (Comparison, error) {
 	return Comparison{Prefix, a.Last}, nil
 }
 
-// compareTimes compares the spans after an instance with the log, newest first, until one is
-// conclusive. A span's time is that of its latest commit, unless it inherits a later one.
+// compareTimes compares the commit times in the spans' names with the commit times in the log. It
+// checks the spans that end after the given instance, newest first, until a comparison is
+// conclusive. A span's time is normally its latest commit time, but may be a later time carried
+// over from an earlier span.
 func compareTimes(log journal.Log, spans []Span, after paxos.Instance) (Comparison, error) {
 	first, chosen := log.First(), log.Chosen()
 	for n, s := range slices.Backward(spans) {
@@ -124,7 +128,8 @@ func compareTimes(log journal.Log, spans []Span, after paxos.Instance) (Comparis
 // maxCompared limits the spans that compareTimes reads.
 const maxCompared = 1024
 
-// ownsTime reports whether a span's time must be that of one of its own commits.
+// ownsTime reports whether a span's time is certain to come from a commit in that span, rather than
+// being carried over from an earlier span.
 func ownsTime(s Span, earlier []Span) bool {
 	return slices.ContainsFunc(earlier, func(p Span) bool { return p.Last+1 == s.First }) &&
 		!slices.ContainsFunc(earlier, func(p Span) bool { return !p.Newest.Before(s.Newest) })
@@ -145,8 +150,8 @@ func newestCommit(log journal.Log, first, last paxos.Instance) (newest time.Time
 	return newest, nil
 }
 
-// Continues reports whether a member's log may fill a gap: the objects before the gap do not belong
-// to another history.
+// Continues reports whether a member's log may be used to fill a gap in the archive. It returns
+// false if the objects before the gap belong to another history.
 func (v *Inventory) Continues(log journal.Log, gap *GapError) (bool, error) {
 	spans := slices.DeleteFunc(v.Spans(), func(s Span) bool { return s.Last >= gap.First || s.Last+1 < log.First() })
 	c, err := compareTimes(log, spans, 0)

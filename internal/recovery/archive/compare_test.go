@@ -23,8 +23,8 @@ func (l memberLog) Chosen() paxos.Instance                           { return pa
 func (l memberLog) WaitChosen(context.Context, paxos.Instance) error { return nil }
 func (l memberLog) Read(i paxos.Instance) (paxos.Entry, error)       { return l[i-1], nil }
 
-// grow appends entries to a copy of a script: some unique to this branch, and some no-ops that any
-// branch may have.
+// grow returns a copy of a generated log with more entries appended. Some of the new entries are
+// unique to this branch of the history, and some are no-ops, which any branch may have.
 func grow(t *rapid.T, s script, branch string) *script {
 	s.entries, s.committed = slices.Clone(s.entries), nil
 	for n := range rapid.IntRange(1, 8).Draw(t, "steps") {
@@ -53,7 +53,8 @@ func branches(t *rapid.T) (common int, a, b memberLog, skew time.Duration) {
 	return len(s.entries), a, grow(t, s, "b").entries, skew
 }
 
-// upload archives a log starting at next, with anchors or, like earlier releases, without them.
+// upload archives a log, starting at instance next. If anchors is false, it omits the anchors, as
+// earlier releases did.
 func upload(t *rapid.T, a *Archive, log memberLog, next paxos.Instance, anchors bool) {
 	var current Current
 	for ; next <= log.Chosen(); next = current.End + 1 {
@@ -87,7 +88,7 @@ func TestCompareDetectsAnotherHistory(t *testing.T) {
 		switch {
 		case len(archived) <= common:
 			check(second, Prefix)
-		case len(archived) <= len(second) && !anchors && skew < 0: // the first object's time may be inherited
+		case len(archived) <= len(second) && !anchors && skew < 0: // the first object's time may be carried over from the common history, which is inconclusive
 			check(second, Diverged, Unverified)
 		case len(archived) <= len(second):
 			check(second, Diverged)

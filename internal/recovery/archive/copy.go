@@ -20,8 +20,8 @@ import (
 // Copy describes a full backup of a server's data. All fields except Made are encoded in the object
 // name.
 type Copy struct {
-	// Through is an instance at or after every transaction in the data. Next is the first instance
-	// to replay on top of the data.
+	// Through is an instance at or after the last transaction in the backup. Next is the first
+	// instance to replay after the backup is restored.
 	Through, Next paxos.Instance
 	// Newest is an upper bound on the commit times of the transactions in the data. The backup can
 	// restore any point in time from then on.
@@ -53,7 +53,8 @@ func parseCopy(o Object) (Copy, bool) {
 type Manifest struct {
 	Format  int    `json:"format"` // 1
 	Cluster string `json:"cluster"`
-	// Base is the state from which a journal continues after the data; see package rebuild.
+	// Base is the journal's starting state for replaying the log after this backup; see package
+	// rebuild.
 	Base json.RawMessage `json:"base"`
 	// Executed is the server's executed GTID set when the backup was completed. It includes every
 	// transaction in the data, and possibly more.
@@ -76,9 +77,9 @@ func partName(copyName string, n int) string {
 	return fmt.Sprintf("%s/%s.%08d", dataFolder, copyName, n)
 }
 
-// PutCopy seals and uploads the stream that data writes, and then the manifest, which commits the
-// full backup. It generates a random c.ID and sets m.Parts. On failure, it tries to delete what it
-// has uploaded.
+// PutCopy writes a full backup. It seals and uploads the stream produced by the data function, and
+// then uploads the manifest, which commits the backup. It generates a random c.ID and sets m.Parts.
+// On failure, it tries to delete what it has uploaded.
 func (a *Archive) PutCopy(ctx context.Context, c Copy, m Manifest, to Recipients, data func(io.Writer) error) (_ Copy, err error) {
 	c.ID = rand.Text()[:8]
 	p := &partWriter{ctx: ctx, store: a.store, name: c.name(), lastUpload: time.Now()}
@@ -122,8 +123,8 @@ type partWriter struct {
 	store      Store
 	name       string
 	parts      int
-	stored     int64     // bytes
-	written    []string  // includes failed writes, which may have taken effect
+	stored     int64     // total size of the uploaded parts in bytes
+	written    []string  // names of the objects written, including failed writes, which may have taken effect
 	lastUpload time.Time // when the last part was uploaded
 	buf        bytes.Buffer
 }
@@ -233,7 +234,8 @@ func (d *dataReader) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// explain prefers the store's error, because the decoders report every failed read as damage.
+// explain returns the error to report for a failed read. It prefers the store's error, because the
+// decoders report every failed read as damage.
 func (d *dataReader) explain(err error) error { return d.backup.failed(cmp.Or(d.parts.err, err)) }
 
 // partReader reads the parts of a stream in order, and prefetches the next one.

@@ -20,7 +20,7 @@ type contiguousLog struct {
 	spans []Span
 	last  paxos.Instance
 	to    time.Time // every commit up to this time is included
-	gap   *GapError // nil if it reaches the end of the archive
+	gap   *GapError // the first gap; nil if the spans reach the end of the archive
 }
 
 func (v *Inventory) contiguousFrom(spans []Span, next paxos.Instance) contiguousLog {
@@ -95,8 +95,8 @@ func (v *Inventory) cover(c Copy, spans []Span) Coverage {
 	return cover
 }
 
-// check returns the reason why the backup cannot restore m, or nil. The point in time must not
-// precede the backup.
+// check returns the reason why the backup cannot restore the point in time m, or nil. The caller
+// must ensure that m is not earlier than the backup.
 func (c Coverage) check(m Moment) error {
 	switch {
 	case c.To.IsZero(), m.latest():
@@ -113,8 +113,9 @@ func endsBefore(end time.Time, m Moment) error {
 	return hint.Add(fmt.Errorf("the archive ends at %s, before %v", Moment{At: end}, m), "--latest restores everything that it contains")
 }
 
-// Candidates returns the full backups that can restore a point in time, newest first, or the reason
-// why there is none. Only a reader of the manifests and the log can locate Moment.Before.
+// Candidates returns the full backups that can restore a point in time, newest first, or an error
+// that explains why no backup can. It cannot locate a GTID (Moment.Before), because that requires
+// reading the manifests and the log.
 func (v *Inventory) Candidates(m Moment) ([]Coverage, error) {
 	if len(v.Copies) == 0 {
 		return nil, ErrNoBackup
@@ -141,7 +142,8 @@ func TooEarly(m Moment) error {
 	return hint.Add(fmt.Errorf("the archive has no usable full backup from before this point in time (%v)", m), listHint)
 }
 
-// Latest returns why the end of the archive cannot be restored, or nil.
+// Latest returns nil if the latest point in the archive can be restored, and otherwise an error
+// that explains why not.
 func (v *Inventory) Latest() error {
 	_, err := v.Candidates(Moment{})
 	return err
@@ -150,7 +152,8 @@ func (v *Inventory) Latest() error {
 // Range is an interval in which every point in time can be restored.
 type Range struct{ From, To time.Time }
 
-// Ranges returns all restorable points in time except those of LongTerm, oldest first.
+// Ranges returns the intervals that can be restored, oldest first. It omits long-term backups; see
+// LongTerm.
 func (v *Inventory) Ranges() []Range {
 	all := slices.DeleteFunc(v.Coverage(), func(c Coverage) bool { return c.To.IsZero() || v.longTerm[c.ID] })
 	slices.SortFunc(all, func(a, b Coverage) int { return a.Newest.Compare(b.Newest) })

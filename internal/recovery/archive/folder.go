@@ -67,7 +67,7 @@ func (f folder) Put(ctx context.Context, name string, data []byte) error {
 	tmp := filepath.Join(filepath.Dir(path), tempPrefix+rand.Text())
 	err := writeSynced(tmp, data)
 	if err == nil {
-		err = ctx.Err() // after cancellation, this write must not replace a later one
+		err = ctx.Err() // a canceled write must not complete, because it could overwrite a later write
 	}
 	if err == nil {
 		err = os.Rename(tmp, path)
@@ -173,7 +173,7 @@ func (f folder) List(ctx context.Context, folder, after string) iter.Seq2[Object
 			}
 			st, err := e.Info()
 			if errors.Is(err, fs.ErrNotExist) {
-				continue // deleted meanwhile
+				continue // the file was deleted during the listing
 			}
 			if err != nil {
 				yield(Object{}, fmt.Errorf("list %s: %w", dir, err))

@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Inventory describes the objects of an archive and the points in time that they can restore. It is
-// the only source of that answer: the status, listings, checks, expiry and restores all use it.
+// Inventory describes the objects of an archive and the points in time that they can restore. The
+// status, listings, checks, expiry and restores all use it to decide what is restorable.
 //
 // It is built from object names and sizes and needs no key. Damage inside an object is known only
 // after a reader has found it; see MarkDamaged.
@@ -25,12 +25,12 @@ type Inventory struct {
 
 	archive    *Archive
 	spans      []Span
-	parts      map[string][]Object // by the name of their full backup
+	parts      map[string][]Object // the data parts of each full backup, by backup name
 	receipts   []receipt
 	repairs    []Repair
-	longTerm   map[string]bool  // by the ID of the full backup; see longTermPath
+	longTerm   map[string]bool  // IDs of the full backups that are marked as long-term; see longTermPath
 	marks      []string         // paths of the objects that have a damage marker, even an obsolete one
-	damaged    map[string]error // by path
+	damaged    map[string]error // the known damage, by object path
 	currentErr error
 }
 
@@ -43,7 +43,9 @@ func (a *Archive) Inventory(ctx context.Context) (*Inventory, error) {
 	return v, err
 }
 
-// list reads in the reverse order of writing, so that an object's dependencies are seen with it.
+// list builds the inventory. It lists the objects in the reverse of the order in which they are
+// written, so that whenever it sees an object, it also sees the objects that this object depends
+// on.
 func (a *Archive) list(ctx context.Context) (*Inventory, error) {
 	v := &Inventory{archive: a, parts: map[string][]Object{}, damaged: map[string]error{}, longTerm: map[string]bool{}}
 	if v.Current, v.currentErr = a.current(ctx); v.currentErr != nil && !IsLost(v.currentErr) {
@@ -87,7 +89,8 @@ func (v *Inventory) addCopy(o Object) {
 			v.damaged[c.path()] = ErrDamaged
 		}
 		v.Copies = append(v.Copies, c)
-		// Backups of an idle cluster end at the same instance, and their names have no useful order.
+		// Sort by completion time if backups end at the same instance, as they do in an idle
+		// cluster. Their names do not sort chronologically.
 		for n := len(v.Copies) - 1; n > 0 && v.Copies[n-1].Through == c.Through && v.Copies[n-1].Made.After(c.Made); n-- {
 			v.Copies[n], v.Copies[n-1] = v.Copies[n-1], c
 		}
@@ -148,7 +151,8 @@ func (v *Inventory) end() paxos.Instance {
 	return end
 }
 
-// receiptOf returns false for backups by releases that wrote no receipts.
+// receiptOf returns the marker that records the completion of a full backup. It returns false if
+// the backup was made by an earlier release, which wrote no such markers.
 func (v *Inventory) receiptOf(c Copy) (receipt, bool) {
 	for _, r := range v.receipts {
 		if r.backup.ID == c.ID {
@@ -173,7 +177,7 @@ func (v *Inventory) copyDefect(c Copy) error {
 	switch {
 	case known && stored == r.stored:
 		return nil
-	case stored == int64(parts)*partSize: // the last part is shorter than the others
+	case stored == int64(parts)*partSize: // all parts are full, but a complete backup ends with a shorter part
 		return fmt.Errorf("part %d is missing: %w", parts+1, ErrNotFound)
 	case known || stored <= int64(parts-1)*partSize:
 		return fmt.Errorf("its parts have the wrong size: %w", ErrDamaged)
@@ -192,7 +196,8 @@ func (v *Inventory) gaps(spans []Span, next paxos.Instance) []*GapError {
 	return gaps
 }
 
-// Needed returns the instance from which the log must have no gap.
+// Needed returns the first log instance that the full backups need, not counting long-term backups.
+// The archived log must have no gap from there on.
 func (v *Inventory) Needed() paxos.Instance {
 	needed := v.end() + 1
 	for _, c := range v.Copies {
@@ -234,8 +239,9 @@ func (v *Inventory) Defects() []error {
 	return defects
 }
 
-// lostManifest reports whether a backup that has a receipt lacks its manifest. Earlier releases
-// leave the receipt behind when they expire the oldest backup.
+// lostManifest reports whether the manifest of a completed backup has been lost. A receipt
+// (completion marker) without a manifest does not always mean a loss: earlier releases leave the
+// receipt behind when they expire the oldest backup.
 func (v *Inventory) lostManifest(backup Copy) bool {
 	if slices.ContainsFunc(v.Copies, func(c Copy) bool { return c.ID == backup.ID }) {
 		return false

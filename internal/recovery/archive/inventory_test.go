@@ -123,14 +123,14 @@ func TestInventoryMatchesTheSurvivingObjects(t *testing.T) {
 		if err := v.Latest(); (err == nil) != h.restorable(damagedArchiveEnd) {
 			t.Fatalf("the latest point: %v", err)
 		}
-		expired := h.lost[h.copies[0].path()] && h.lost[partName(h.copies[0].name(), 1)] // looks the same
+		expired := h.lost[h.copies[0].path()] && h.lost[partName(h.copies[0].name(), 1)] // losing both the manifest and the data of the oldest backup looks like normal expiry
 		if defects := v.Defects(); !expired && (len(defects) > 0) != (len(h.lost) > 0) {
 			t.Fatalf("lost %v, reported %v", h.lost, defects)
 		}
 	})
 }
 
-// Expiry never relies on a damaged backup.
+// Sweep never deletes a usable backup in favor of a damaged backup.
 func TestSweepKeepsDamagedArchiveRestorable(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		h, horizon := drawDamagedArchive(t), paxos.Instance(rapid.IntRange(1, damagedArchiveEnd).Draw(t, "horizon"))
@@ -150,7 +150,7 @@ func TestSweepKeepsDamagedArchiveRestorable(t *testing.T) {
 	})
 }
 
-func TestRepairLimitsEarlierBackups(t *testing.T) {
+func TestEarlierBackupsCannotRestorePastRowRepair(t *testing.T) {
 	a := Of(newMemStore(), "C")
 	putLog(t, a, 1, 20)
 	putCopy(t, a, 1, 2)
@@ -194,7 +194,7 @@ func TestDamageMarkerClearedWhenObjectIsReplaced(t *testing.T) {
 	}
 }
 
-// failingParts cannot read the data of full backups.
+// failingParts is a Store that fails to read the data parts of full backups.
 type failingParts struct{ Store }
 
 func (f failingParts) Get(ctx context.Context, name string) ([]byte, error) {

@@ -24,7 +24,7 @@ const maxCachedKeys = 200_000
 // for concurrent use.
 type KeyCache struct {
 	mu   sync.Mutex
-	keys map[string][]byte // by the name of an object or of a backup's data; nil if not encrypted
+	keys map[string][]byte // the keys, by object name or by name of a backup's data; a nil key means not encrypted
 }
 
 // NewKeyCache returns an empty cache.
@@ -61,7 +61,8 @@ func (m *KeyCache) Clear() {
 	clear(m.keys)
 }
 
-// removeBefore drops all keys except those of a full backup and the log after it.
+// removeBefore drops all keys except the keys of the given full backup and of the log objects after
+// it.
 func (m *KeyCache) removeBefore(c Copy) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -91,7 +92,8 @@ func (m *KeyCache) HasLog(s Span) bool {
 	return known
 }
 
-// cachingRecipients wraps to so that sealing the named object also caches its key.
+// cachingRecipients wraps the recipients so that sealing the named object also caches the object's
+// key.
 func (a *Archive) cachingRecipients(name string, to Recipients) Recipients {
 	if len(to.list) == 0 {
 		a.keyCache.put(name, nil)

@@ -27,11 +27,11 @@ type Log struct {
 	keys    Keys
 	base    journal.Base
 	moment  Moment
-	to      time.Time      // see contiguousLog
+	to      time.Time      // every commit up to this time is included
 	end     paxos.Instance // last instance before the first gap
 	gap     *GapError      // the gap after end; nil if end is the end of the archive
 
-	reading    sync.Mutex // held while an object is read; guards the following
+	reading    sync.Mutex // held while an object is read; guards the fields below
 	spans      []Span     // without a gap, in order
 	unreadable []Span
 	history    continuity
@@ -40,7 +40,7 @@ type Log struct {
 	mu      sync.Mutex
 	ctx     context.Context // the context passed to Advance
 	chosen  paxos.Instance
-	last    *paxos.Entry // replaces the entry at chosen if the point in time falls within that entry
+	last    *paxos.Entry // the last entry, truncated at the point in time; set only if that point falls within the entry
 	newest  time.Time
 	changed notify.Broadcast
 }
@@ -50,7 +50,7 @@ type cachedSpan struct {
 	entries []paxos.Entry
 }
 
-// Log returns the log from a base up to a point in time.
+// Log returns a reader of the archived log, from the position in base up to a point in time.
 func (v *Inventory) Log(ctx context.Context, base journal.Base, m Moment, keys Keys) *Log {
 	r := v.contiguousFrom(v.Spans(), base.Next)
 	return &Log{
@@ -59,8 +59,8 @@ func (v *Inventory) Log(ctx context.Context, base journal.Base, m Moment, keys K
 	}
 }
 
-// Expect makes reads fail if the log is not the history of a full backup; see Manifest.Anchor. It
-// must be called before Advance.
+// Expect sets the anchor of the full backup that is being restored; see Manifest.Anchor. Reads then
+// fail if the log belongs to a different history. Expect must be called before Advance.
 func (l *Log) Expect(backup Anchor) { l.history.backup = backup }
 
 // First implements journal.Log.
@@ -125,8 +125,9 @@ func (l *Log) read(ctx context.Context, i paxos.Instance) (paxos.Entry, error) {
 	return entries[i-s.First], nil
 }
 
-// fetch reads an object that holds an instance. If that object was merged into a larger one or
-// cannot be opened, it tries the others that hold the instance. The log's end does not change.
+// fetch reads the log object that holds instance i. If that object was merged into a larger object
+// or cannot be opened, fetch tries other objects that hold the instance. The end of the log stays
+// the same.
 func (l *Log) fetch(ctx context.Context, i paxos.Instance) (Span, []paxos.Entry, error) {
 	for {
 		n, _ := slices.BinarySearchFunc(l.spans, i, func(s Span, i paxos.Instance) int { return cmp.Compare(s.Last, i) })
@@ -191,7 +192,8 @@ func (l *Log) publish(i paxos.Instance, last *paxos.Entry, newest time.Time) {
 	l.changed.Send()
 }
 
-// cut ends the log at instance i, whose first keep transactions precede the point in time.
+// cut ends the log within the entry at instance i. The argument keep is the number of that entry's
+// transactions that precede the point in time.
 func (l *Log) cut(i paxos.Instance, keep int, newest time.Time) (paxos.Instance, error) {
 	if keep == 0 {
 		return i - 1, nil

@@ -21,8 +21,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// script generates a log like one that masters write, and tracks the committed transactions: those
-// in values of the newest epoch. A large transaction commits at its last chunk.
+// script generates a log such as masters write. It also tracks which transactions are committed: a
+// transaction counts only if its value belongs to the newest epoch at that point. A large
+// transaction commits at its last chunk.
 type script struct {
 	entries   []paxos.Entry
 	committed []committedTxn
@@ -98,7 +99,8 @@ func drawScript(t *rapid.T) *script {
 	return s
 }
 
-// upTo is the naive model: it returns the committed transactions that precede the first one past m.
+// upTo is the naive model of a restore: it returns the committed transactions up to, but not
+// including, the first transaction past the point in time m.
 func (s *script) upTo(m Moment) (set *gtid.Set, found bool) {
 	set = &gtid.Set{}
 	for _, c := range s.committed {
@@ -134,7 +136,8 @@ func (s *script) write(t *rapid.T, a *Archive, to Recipients) {
 	}
 }
 
-// executed follows an archived log to its end, as the journal of a replica's source does.
+// executed reads an archived log to its end through a journal, as the replication source of a
+// follower does, and returns the resulting GTID set.
 func executed(ctx context.Context, a *Archive, base journal.Base, m Moment, keys Keys) (*gtid.Set, error) {
 	v, err := a.Inventory(ctx)
 	if err != nil {
@@ -181,8 +184,8 @@ func TestArchiveRestoresExactPointInTime(t *testing.T) {
 	})
 }
 
-// If any object is missing or damaged, restoring a later point in time fails and restoring an
-// earlier one succeeds.
+// If a log object is missing or damaged, restoring a point in time after that object fails, and
+// restoring a point before it succeeds.
 func TestRestoreRefusesGapsAndCorruption(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s, mem := drawScript(t), newMemStore()
@@ -306,7 +309,8 @@ func FuzzDecodeLog(f *testing.F) {
 	})
 }
 
-// The golden files freeze version 1: an archive outlives the program that wrote it.
+// The golden files pin version 1 of the object format, because later releases must be able to read
+// existing archives.
 func TestGoldenObjects(t *testing.T) {
 	entries := []paxos.Entry{
 		{Instance: 4711, Kind: paxos.Noop},

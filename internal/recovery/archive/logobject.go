@@ -47,7 +47,8 @@ func encodeLog(cluster string, entries []paxos.Entry) []byte {
 	return b
 }
 
-// logObject is the content of a log object. The link is zero if the object has none.
+// logObject is the content of a log object. Its link is the anchor of the preceding instance, or
+// zero if the object does not record that anchor.
 type logObject struct {
 	link    Anchor
 	entries []paxos.Entry

@@ -10,14 +10,15 @@ import (
 type Retention struct {
 	// Horizon is the oldest point in time that must be restorable.
 	Horizon time.Time
-	// The first full backup of a day, an ISO week or a month is kept beyond the horizon, for this
-	// many of the latest periods that have one.
+	// Daily, Weekly and Monthly are the numbers of days, ISO weeks and months whose first full
+	// backup is kept beyond the horizon. The latest periods are used, and periods without a backup
+	// do not count.
 	Daily, Weekly, Monthly int
-	// Zone defines the periods. Nil is UTC.
+	// Zone is the time zone in which days, weeks and months begin. Nil means UTC.
 	Zone *time.Location
 }
 
-// longTerm returns the IDs of the usable full backups that the periods select.
+// longTerm returns the IDs of the usable full backups that Daily, Weekly and Monthly retain.
 func (r Retention) longTerm(all []Coverage) map[string]bool {
 	zone := r.Zone
 	if zone == nil {
@@ -46,7 +47,7 @@ func (r Retention) longTerm(all []Coverage) map[string]bool {
 }
 
 // longTermPath returns the path of the marker for a long-term backup. The marker records that the
-// log after the backup has expired, so its absence is not a defect.
+// log after the backup has expired, so that the missing log is not reported as a defect.
 func longTermPath(id string) string { return copiesFolder + "/" + longTermPrefix + id }
 
 // LongTerm returns the usable full backups that are kept without the later log, oldest first. Each

@@ -12,8 +12,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A marker is an empty object whose name records a fact about other objects in its folder, so a
-// listing is enough to read it. Earlier releases ignore markers.
+// A marker is an empty object whose name records a fact about other objects in its folder. Markers
+// can therefore be read by listing the folder. Earlier releases ignore markers.
 const (
 	receiptPrefix  = ".complete-"
 	repairPrefix   = ".repair-"
@@ -47,7 +47,7 @@ func parseReceipt(name string) (receipt, bool) {
 // Repair records that a consistency check changed rows outside the log. Replaying the log on an
 // earlier full backup does not reproduce that change.
 type Repair struct {
-	Instance paxos.Instance // position of the notice that started the repair
+	Instance paxos.Instance // position of the log entry that started the repair
 	Exact    time.Time      // the last point in time before the rows diverged
 }
 
@@ -63,7 +63,8 @@ func parseRepair(name string) (Repair, bool) {
 	return Repair{instance, exact}, ok && err1 == nil && err2 == nil
 }
 
-// PutRepair records a repair. It must precede the log object that holds the repair's notice.
+// PutRepair records a repair. It must be called before the log entry that started the repair is
+// archived.
 func (a *Archive) PutRepair(ctx context.Context, r Repair) error {
 	return a.store.Put(ctx, r.path(), nil)
 }

@@ -98,8 +98,8 @@ func truncate(e paxos.Entry, keep int) (paxos.Entry, error) {
 	return e, nil
 }
 
-// CommitTimes returns the latest commit time in an entry, or zero. It includes void values, so the
-// result is an upper bound.
+// CommitTimes returns the latest commit time in an entry, or zero. It also counts transactions that
+// were never committed because their value is void, so the result is an upper bound.
 func CommitTimes(e paxos.Entry) (time.Time, error) {
 	var newest time.Time
 	if e.Kind != paxos.Normal {

@@ -20,7 +20,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// AccessKeys authenticate requests to an object store. Web applies only without static keys.
+// AccessKeys authenticate requests to an object store. The web identity in the field Web is used
+// only if there are no static keys.
 type AccessKeys struct {
 	ID, Secret, Session string
 	Web                 WebIdentity
@@ -47,7 +48,7 @@ func openS3(p config.Bucket, o Options, transport http.RoundTripper) (Store, err
 	lookup := map[string]minio.BucketLookupType{config.AddressingVirtual: minio.BucketLookupDNS, config.AddressingPath: minio.BucketLookupPath}
 	c, err := minio.New(p.Endpoint.Host, &minio.Options{
 		Creds: credentials.New(keys), Secure: p.Endpoint.Scheme == "https", Region: p.Region,
-		BucketLookup: lookup[p.Addressing], Transport: transport, MaxRetries: 1, // see attempt
+		BucketLookup: lookup[p.Addressing], Transport: transport, MaxRetries: 1, // bucket.attempt does the retrying
 	})
 	if err == nil {
 		err = s3utils.CheckValidBucketName(p.Name)
@@ -55,7 +56,7 @@ func openS3(p config.Bucket, o Options, transport http.RoundTripper) (Store, err
 	if err != nil {
 		return nil, fmt.Errorf("open object store: %w", err)
 	}
-	c.SetS3EnableDualstack(strings.Contains(p.Endpoint.Host, ".dualstack.")) // otherwise the client rewrites every Amazon endpoint to it
+	c.SetS3EnableDualstack(strings.Contains(p.Endpoint.Host, ".dualstack.")) // without this call, the client rewrites every Amazon endpoint to its dual-stack form
 	if o.OnRetry == nil {
 		o.OnRetry = func(error) {}
 	}
@@ -77,7 +78,7 @@ func (b *bucket) Put(ctx context.Context, name string, data []byte) error {
 	return b.do(ctx, "write", name, len(data), func(ctx context.Context) error {
 		_, err := b.client.PutObject(ctx, b.Name, b.Prefix+name, bytes.NewReader(data), int64(len(data)), minio.PutObjectOptions{
 			ContentType: "application/octet-stream", SendContentMd5: true, DisableMultipart: true,
-			DisableContentSha256: true, // over HTTP it selects aws-chunked encoding, which Alibaba OSS refuses; the MD5 is signed
+			DisableContentSha256: true, // over HTTP, SHA-256 would select aws-chunked encoding, which Alibaba OSS refuses; the signed MD5 protects the content instead
 		})
 		return err
 	})

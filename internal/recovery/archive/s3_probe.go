@@ -29,7 +29,7 @@ func CheckOverwrite(ctx context.Context, store Store, name string) error {
 	if _, err := b.Get(ctx, name); err != nil {
 		return cmp.Or(writeErr, err)
 	}
-	defer func() { _ = b.Delete(ctx, name) }() // expiry reports a bucket that forbids deletion
+	defer func() { _ = b.Delete(ctx, name) }() // if the bucket forbids deletion, the expiry of old backups reports that later
 	if err := b.Put(ctx, name, []byte("second")); b.transient(err) {
 		return err
 	} else if err != nil {

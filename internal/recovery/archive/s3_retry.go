@@ -64,7 +64,7 @@ func (b *bucket) transient(err error) bool {
 	}
 	switch r.Code {
 	case "ExpiredToken", "InvalidToken", "TokenRefreshRequired", "InvalidAccessKeyId", "SignatureDoesNotMatch":
-		return b.authorized.Load() && (b.options.CredentialsFile != "" || b.keys.temporary.Load()) // the keys are being rotated
+		return b.authorized.Load() && (b.options.CredentialsFile != "" || b.keys.temporary.Load()) // a rejection may only mean that the keys are being rotated, so retry
 	case "RequestTimeout", "BadDigest", "IncompleteBody", "OperationAborted":
 		return true
 	}

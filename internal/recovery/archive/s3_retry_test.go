@@ -110,7 +110,7 @@ func TestVirtualHostAddressing(t *testing.T) {
 	}
 }
 
-func TestBucketsThatForbidOverwriting(t *testing.T) {
+func TestCheckOverwriteDetectsImmutableBucket(t *testing.T) {
 	for _, status := range []int{http.StatusOK, http.StatusForbidden, http.StatusConflict, http.StatusPreconditionFailed} {
 		s, b := openInProcess(t, "")
 		if err := CheckOverwrite(t.Context(), b, "C"); err != nil || len(s.objects) > 0 {
@@ -123,7 +123,7 @@ func TestBucketsThatForbidOverwriting(t *testing.T) {
 			}
 			return locked
 		}
-		for range 2 { // the second probe finds the object of the first
+		for range 2 { // the second probe finds the object that the first probe left behind
 			if err := CheckOverwrite(t.Context(), b, "C"); !errors.Is(err, ErrImmutable) {
 				t.Errorf("status %d: %v", status, err)
 			}

@@ -25,7 +25,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// s3Server is a real server for TestRealObjectStore.
+// s3Server is the path of a real S3 server program, which TestRealObjectStore runs.
 var s3Server = flag.String("s3", "", "the `program` versitygw; 'make s3' builds it")
 
 // fakeS3 is an in-memory object store with small listing pages. It simulates failures that a
@@ -161,7 +161,7 @@ func TestRealObjectStore(t *testing.T) {
 	if err := CheckOverwrite(t.Context(), store, "CLUSTER"); err != nil {
 		t.Error(err)
 	}
-	// More than one page.
+	// Write enough objects for a listing to need more than one page.
 	many := Sub(store, "MANY")
 	for n := range s3Page + 5 {
 		if err := many.Put(t.Context(), fmt.Sprintf("log/%05d", n), nil); err != nil {

@@ -132,7 +132,7 @@ type unsealer struct {
 	z    *zstd.Decoder
 	sum  hash.Hash
 	buf  []byte
-	tail []byte // the part of buf not yet returned; at the end of the stream, the checksum
+	tail []byte // the part of buf not yet returned; at the end of the stream, it holds the checksum
 	err  error
 }
 
@@ -167,7 +167,7 @@ func unseal(r io.Reader, keys Keys) (*unsealer, error) {
 	}
 	frames := bufio.NewReader(r)
 	var link Anchor
-	if b, _ := frames.Peek(linkSize); len(b) == linkSize && bytes.HasPrefix(b, []byte(linkMagic)) { // the decoder reports a short read
+	if b, _ := frames.Peek(linkSize); len(b) == linkSize && bytes.HasPrefix(b, []byte(linkMagic)) { // the error is ignored here, because the zstd decoder reports a short read
 		var err error
 		if link, err = decodeLink([linkSize]byte(b)); err != nil {
 			return nil, fmt.Errorf("open sealed content: %w", damaged(err))

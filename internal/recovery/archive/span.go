@@ -74,7 +74,7 @@ func Chain(spans []Span, next paxos.Instance) ([]Span, *GapError) {
 	for {
 		var best Span
 		for len(spans) > 0 && spans[0].First <= next {
-			if spans[0].Last >= best.Last { // if two end at the same instance, prefer the shorter
+			if spans[0].Last >= best.Last { // if two spans end at the same instance, prefer the shorter span
 				best = spans[0]
 			}
 			spans = spans[1:]

@@ -128,7 +128,7 @@ func checkStore(t *testing.T, s Store) {
 	}
 }
 
-func TestFolderStore(t *testing.T) {
+func TestFolderSatisfiesStoreContract(t *testing.T) {
 	s, err := Open(t.TempDir(), Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -136,7 +136,7 @@ func TestFolderStore(t *testing.T) {
 	checkStore(t, Sub(s, "CLUSTER"))
 }
 
-func TestMemoryStore(t *testing.T) { checkStore(t, newMemStore()) }
+func TestMemStoreSatisfiesStoreContract(t *testing.T) { checkStore(t, newMemStore()) }
 
 // A directory that is not mounted is not created on the underlying disk.
 func TestMissingFolderIsNotCreated(t *testing.T) {

@@ -11,7 +11,8 @@ import (
 // written.
 const abandonedAfter = 12 * time.Hour
 
-// errUploadStalled fails a full backup whose parts could be mistaken for those of an abandoned one.
+// errUploadStalled aborts a full backup that has stalled for so long that Sweep could consider it
+// abandoned and delete its parts.
 var errUploadStalled = errors.New("the upload has stalled for too long")
 
 // Sweep deletes the objects that the retention does not need, and the parts of abandoned full backups.
@@ -44,9 +45,9 @@ func (a *Archive) deleteAll(ctx context.Context, paths []string) error {
 
 // expiry classifies the full backups of an archive by retention.
 type expiry struct {
-	old      []Copy // deleted
-	longTerm []Copy // kept with the log that makes each consistent
-	recent   []Copy // kept with all later log entries; starts at the newest usable backup before the horizon
+	old      []Copy // backups to delete
+	longTerm []Copy // backups kept with only the log entries needed to make them consistent
+	recent   []Copy // backups kept with all later log entries; the first is the newest usable backup before the horizon
 }
 
 func (v *Inventory) expiry(r Retention) (e expiry) {

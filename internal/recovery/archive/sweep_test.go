@@ -32,11 +32,11 @@ func TestSweepKeepsRetentionPeriodRestorable(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		mem := newMemStore()
 		a, ctx := Of(mem, "C"), t.Context()
-		at := func(i paxos.Instance) time.Time { return startTime.Add(time.Duration(i) * time.Minute) } // instance i commits then
+		at := func(i paxos.Instance) time.Time { return startTime.Add(time.Duration(i) * time.Minute) } // the commit time of instance i
 		const last = 60
 		for first := paxos.Instance(1); first <= last; {
 			end := min(last, first+paxos.Instance(rapid.IntRange(0, 9).Draw(t, "more")))
-			if rapid.IntRange(0, 9).Draw(t, "there") > 0 { // else a gap
+			if rapid.IntRange(0, 9).Draw(t, "there") > 0 { // one object in ten is omitted, which leaves a gap
 				var entries []paxos.Entry
 				for i := first; i <= end; i++ {
 					entries = append(entries, paxos.Entry{Instance: i, Kind: paxos.Membership})

@@ -19,7 +19,8 @@ import (
 type Timeline struct {
 	Cluster string
 	Number  int // from 1
-	// Began and Reason describe the divergence from the earlier timelines. The first has neither.
+	// Began and Reason record when and why this timeline diverged from the earlier timelines. Both
+	// are zero for the first timeline.
 	Began  time.Time
 	Reason string
 }
@@ -71,7 +72,7 @@ func Timelines(ctx context.Context, store Store, cluster string) ([]Timeline, er
 				return nil, err
 			}
 			var r timelineRecord
-			_ = json.Unmarshal(b, &r) // without a time, ChooseTimeline asks the operator
+			_ = json.Unmarshal(b, &r) // if the record is unreadable, the start time is unknown, and ChooseTimeline asks the operator
 			t.Began, t.Reason = r.Began, r.Reason
 		}
 		all = append(all, t)
@@ -98,8 +99,9 @@ func (t Timeline) Register(ctx context.Context, store Store) error {
 // ErrAmbiguous means that two timelines were written at the same time.
 var ErrAmbiguous = errors.New("the history is ambiguous")
 
-// ChooseTimeline returns the timeline in all that was current at a point in time. It returns
-// ErrAmbiguous if an earlier timeline was still being written after that one began.
+// ChooseTimeline selects, from the given timelines, the timeline that was current at a point in
+// time. It returns ErrAmbiguous if an earlier timeline was still being written after the selected
+// timeline began.
 func ChooseTimeline(ctx context.Context, store Store, all []Timeline, m Moment) (Timeline, error) {
 	n := len(all) - 1
 	for n > 0 && !m.At.IsZero() && m.At.Before(all[n].Began) {

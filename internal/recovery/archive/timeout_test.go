@@ -26,7 +26,7 @@ func (g hungStore) Put(ctx context.Context, name string, data []byte) error {
 	return g.memStore.Put(ctx, name, data)
 }
 
-func TestTimeoutStore(t *testing.T) {
+func TestTimeoutStoreSatisfiesStoreContract(t *testing.T) {
 	checkStore(t, newTimeoutStore(newMemStore(), baseTimeout(time.Minute)))
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 // WriteTree writes the contents of dir as a tar stream. The directory must not change meanwhile.
-// Each file's reader is wrapped with read.
+// Each file is read through the wrapper that the read function returns.
 func WriteTree(w io.Writer, dir string, read func(io.Reader) io.Reader) error {
 	t := tar.NewWriter(w)
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {

@@ -15,8 +15,8 @@ type Trial struct {
 	// Good is when the last successful trial restore ended, or zero if there was none.
 	Good time.Time `json:"good,omitzero"`
 	Copy string    `json:"copy"` // the ID of the full backup that was restored
-	// Wrong describes the failure, and is empty on success. Failures counts the trial restores
-	// since the last successful one.
+	// Wrong describes why the trial restore failed, and is empty on success. Failures counts the
+	// trial restores since the last success.
 	Wrong    string `json:"wrong,omitempty"`
 	Failures int    `json:"failures,omitempty"`
 }

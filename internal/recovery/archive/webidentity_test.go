@@ -15,7 +15,7 @@ import (
 // tokenService is a mock of STS, and of a store that accepts only the newest session.
 type tokenService struct {
 	mu       sync.Mutex
-	token    string // the valid one
+	token    string // the only token that the service accepts
 	sessions int
 	requests int
 }
@@ -52,7 +52,7 @@ func (s *tokenService) change(f func()) int {
 	return s.requests
 }
 
-func TestWebIdentity(t *testing.T) {
+func TestBucketAuthenticatesWithWebIdentity(t *testing.T) {
 	for _, source := range []string{"environment", "file"} {
 		t.Run(source, func(t *testing.T) {
 			sts := &tokenService{token: "first"}
