@@ -23,8 +23,8 @@ import (
 )
 
 const (
-	// pollInterval is how often the node checks whether it is the backup sender, and how far the
-	// master has chosen the log.
+	// pollInterval is how often the node checks whether it is the backup sender, and reads the
+	// master's last chosen instance.
 	pollInterval = time.Second
 	// batchDelay is how long log entries are batched into one object. A commit reaches the target
 	// after this delay plus the store's latency.
@@ -73,8 +73,8 @@ type Options struct {
 	UsedByOthers func(target string) bool
 	// Repaired returns the instance through which the local server has performed all row repairs.
 	Repaired func() paxos.Instance
-	// Settle waits until no concurrent ALTER TABLE is running, and prevents one until end is called,
-	// which may be done repeatedly. It may be nil.
+	// Settle waits until no concurrent ALTER TABLE is running, and prevents new ones from starting
+	// until end is called. The end function may be called more than once. Settle may be nil.
 	Settle func(ctx context.Context) (end func(), err error)
 	// Elected reports whether this node is the backup sender; see Elect.
 	Elected func() bool
@@ -92,12 +92,13 @@ type Options struct {
 type Backup struct {
 	o        Options
 	requests *pendingRequests
-	// keyCache decrypts the objects that this process has uploaded for keyCacheScope, which
-	// identifies a target, a public key and a cluster. Both fields are owned by Run.
+	// keyCache holds the keys of the objects that this process has uploaded. keyCacheScope
+	// identifies the target, public key and cluster for which the cache is valid. Both fields are
+	// owned by Run.
 	keyCache      *archive.KeyCache
 	keyCacheScope string
 	timeline      string       // the name of the archive that keyCache belongs to
-	usedTarget    atomic.Value // a string; see usedTargetName
+	usedTarget    atomic.Value // the target that is known to hold backups, as a string; see usedTargetName
 
 	mu      sync.Mutex
 	status  *api.Backup // nil if this node is not the sender
@@ -130,7 +131,7 @@ func (b *Backup) Run(ctx context.Context) {
 		b.trackTarget(previous, c.Target)
 		if previous = c.Target; c.Target != "" && cluster != "" && b.o.Elected() {
 			b.serve(ctx, c, cluster)
-		} else if b.requests.get().copy { // a request survives a change of the settings, but not of the sender
+		} else if b.requests.get().copy { // a pending request is kept when the settings change, but dropped when another node becomes the sender
 			b.o.Logger.Warn("requested full backup canceled: this member no longer sends backups")
 			b.requests.remove(requestSet{copy: true})
 		}
@@ -172,7 +173,8 @@ func (b *Backup) open(c config.Backup, cluster string) (*session, error) {
 		return nil, err
 	}
 	if scope := c.Target + " " + c.PublicKey + " " + cluster; b.keyCacheScope != scope {
-		// After a key change, the existing backups cannot be decrypted with the new key alone.
+		// Request a new full backup, because after a key change the existing backups cannot be
+		// decrypted with the new key alone.
 		if b.keyCacheScope != "" {
 			b.requests.add(requestSet{copy: true})
 		}
@@ -254,7 +256,8 @@ type problem struct {
 
 const stoppedHint = "retried automatically; the cluster keeps running, but new commits are not backed up"
 
-// problems is in order of precedence: only the first of each name is reported.
+// problems lists the reportable failures in order of precedence. If several failures have the same
+// problem name, only the first is reported.
 var problems = []problem{
 	{"target", api.ProblemBackupStopped, 0, stoppedHint},
 	{"log", api.ProblemBackupStopped, problemDelay, stoppedHint},

@@ -30,8 +30,8 @@ func problemTexts(b *Backup) (list []string, hints string) {
 	return list, hints
 }
 
-// An unavailable target is reported as a problem with a hint. When it returns, that problem clears
-// and the log is archived, even though the server is down.
+// An unavailable target is reported as a problem with a hint. When the target is available again,
+// the problem clears and the log is archived, even though mysqld is down.
 func TestArchivingResumesWhenTargetReturns(t *testing.T) {
 	target := filepath.Join(t.TempDir(), "mnt")
 	dir := t.TempDir()

@@ -32,8 +32,8 @@ func (b *Backup) cloneDir() string {
 	return filepath.Join(cmp.Or(b.o.StagingDir, b.serverDir()), cloneName)
 }
 
-// makeCopy clones the server's data and uploads the clone. The log that the backup needs is in the
-// archive before its manifest.
+// makeCopy takes a full backup: it clones the server's data and uploads the clone. The log entries
+// that the backup needs are archived before the backup's manifest is written.
 func (s *session) makeCopy(ctx context.Context, v *archive.Inventory) error {
 	o, began := &s.b.o, time.Now()
 	cloned, err := o.Settle(ctx)
@@ -88,7 +88,8 @@ func (s *session) cloneAndUpload(ctx context.Context, base journal.Base, dir str
 	if err != nil {
 		return err
 	}
-	// Through must cover every commit up to Newest, and Newest every commit in the data.
+	// c.Through must cover every commit up to the time c.Newest, and c.Newest must be no earlier
+	// than any commit in the cloned data.
 	c.Through, c.Newest = archived.Last, archived.Newest
 	if m.Anchor, err = archive.AnchorAt(o.Log, c.Through); err != nil {
 		return err

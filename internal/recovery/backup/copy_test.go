@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestStagingDirectory(t *testing.T) {
+func TestStagingDirectoryIsCheckedAndUsed(t *testing.T) {
 	mount := filepath.Join(t.TempDir(), "mnt")
 	b := New(Options{Server: downServer{filepath.Join(t.TempDir(), "mysqld")}, StagingDir: filepath.Join(mount, "node")})
 	if err := b.checkFreeSpace(0); err == nil || !strings.Contains(err.Error(), "backup.staging_dir") {

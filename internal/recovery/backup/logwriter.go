@@ -38,8 +38,8 @@ type unmergedSpan struct {
 	bytes int // size before sealing, or a lower estimate
 }
 
-// locate positions the writer at the end of the archived log, or at the start of this node's log if
-// that is later. The latter leaves a gap; see session.survey.
+// locate positions the writer at the end of the archived log. If this node's log starts later than
+// that, the writer starts there instead, which leaves a gap in the archive; see session.survey.
 func (w *logWriter) locate(ctx context.Context, now time.Time) error {
 	first := w.log.First()
 	spans, err := w.archive.Spans(ctx, max(first, 2)-1)
@@ -58,7 +58,7 @@ func (w *logWriter) locate(ctx context.Context, now time.Time) error {
 		w.unmerged = append(w.unmerged, unmergedSpan{s, int(s.Size)})
 	}
 	if len(spans) == 0 {
-		// Earlier commit times are unknown, so now is their upper bound.
+		// The earlier commit times are unknown, so use the current time as their upper bound.
 		w.newest = now
 	}
 	return nil
@@ -76,7 +76,7 @@ func (w *logWriter) write(ctx context.Context) (more bool, err error) {
 	return w.next <= end, w.merge(ctx)
 }
 
-// put writes one object that begins at next and ends no later than end.
+// put writes one log object that begins at w.next and ends at or before the instance end.
 func (w *logWriter) put(ctx context.Context, end paxos.Instance) error {
 	entries, size, err := w.gather(w.next, end, w.size)
 	if err != nil {
@@ -112,7 +112,8 @@ func (w *logWriter) putLinked(ctx context.Context, entries []paxos.Entry, newest
 	return w.archive.PutLogAfter(ctx, link, entries, newest, w.to)
 }
 
-// gather reads entries from the log until it has want bytes or reaches end.
+// gather reads consecutive log entries, until their size reaches the wanted number of bytes or it
+// has read the instance end.
 func (w *logWriter) gather(from, end paxos.Instance, want int) (entries []paxos.Entry, size int, err error) {
 	for i := from; i <= end && size < want; i++ {
 		e, err := w.log.Read(i)
@@ -157,7 +158,7 @@ func (w *logWriter) mergeRun(ctx context.Context, run []unmergedSpan) error {
 	}
 	for _, s := range run {
 		if s.First == whole.First && s.Last == whole.Last {
-			continue // the same object
+			continue // this small object has the same name as the merged object, so it must not be deleted
 		}
 		if err := w.archive.DeleteLog(ctx, s.Span); err != nil {
 			return err

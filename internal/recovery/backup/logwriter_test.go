@@ -216,7 +216,7 @@ func TestArchivingResumesAfterTrimmedEntries(t *testing.T) {
 	}
 }
 
-func TestElect(t *testing.T) {
+func TestElectPicksPreferredSender(t *testing.T) {
 	for _, c := range []struct {
 		what string
 		all  []Candidate

@@ -5,8 +5,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// maxMarks limits the length of marks. At the limit, a new mark replaces the last one, which loses
-// precision but not correctness.
+// maxMarks limits the number of samples in a marks queue. At the limit, a new sample replaces the
+// last sample, which loses precision but not correctness.
 const maxMarks = 1000
 
 // marks is a queue of samples of the master's chosen position over time. Under write load the
@@ -22,8 +22,8 @@ func (m *marks) add(c archive.Current) {
 	m.list = append(m.list, c)
 }
 
-// reached returns the last mark covered by an archive that is complete through an instance. It
-// removes that mark and all earlier ones.
+// reached returns the last sample that the archive covers, given the last archived instance. It
+// removes that sample and all earlier samples from the queue.
 func (m *marks) reached(through paxos.Instance) (last archive.Current, ok bool) {
 	for len(m.list) > 0 && m.list[0].Through <= through {
 		last, ok = m.list[0], true

@@ -9,8 +9,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// refillLog uploads the missing and damaged parts of the archived log again, from an instance on, as
-// far as this node still has them.
+// refillLog uploads the missing and damaged parts of the archived log again, starting at instance
+// next. It can upload only the entries that this node still has.
 func (s *session) refillLog(ctx context.Context, v *archive.Inventory, next paxos.Instance) error {
 	s.rewriting.Lock()
 	defer s.rewriting.Unlock()
@@ -24,7 +24,7 @@ func (s *session) refillLog(ctx context.Context, v *archive.Inventory, next paxo
 			return err
 		}
 		if !same {
-			continue // the gap separates two histories
+			continue // the objects before the gap belong to another history, so the gap must not be filled
 		}
 		w.next = max(gap.First, w.log.First())
 		w.newest = newestBefore(v.Spans(), w.next, s.archived.Load().Newest)
@@ -43,8 +43,9 @@ func newestBefore(spans []archive.Span, i paxos.Instance, fallback time.Time) ti
 	return fallback
 }
 
-// resealLog rewrites the log objects from next on that another process wrote, so that a trial
-// restore can decrypt them; see archive.KeyCache. It skips entries that this node has trimmed.
+// resealLog uploads again the log objects that another process wrote, starting at instance next. A
+// trial restore can decrypt only objects that this process wrote; see archive.KeyCache. Entries
+// that this node has trimmed are skipped.
 func (s *session) resealLog(ctx context.Context, next paxos.Instance) error {
 	s.rewriting.Lock()
 	defer s.rewriting.Unlock()

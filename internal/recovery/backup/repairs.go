@@ -16,10 +16,11 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A consistency check repairs rows outside the log, typically after an ALTER TABLE that each server
-// evaluated differently. A restore replays that statement and diverges in the same way. The log does
-// hold the notice that starts the repair, so whichever member archives the notice records an
-// archive.Repair. That limits what earlier full backups cover and starts a new one.
+// A consistency check repairs rows without writing the changes to the log, typically after an ALTER
+// TABLE that each server evaluated differently. A restore replays that statement and diverges in
+// the same way. The log does contain the entry that starts the repair, so the member that archives
+// this entry also records an archive.Repair. The record limits the points in time that earlier full
+// backups can restore, and triggers a new full backup.
 
 // maxRepairScan limits the search for the cause of a repair, in bytes of the log.
 const maxRepairScan = 1 << 30
@@ -37,8 +38,8 @@ type divergence struct {
 	exact time.Time
 }
 
-// recordRepair archives a marker if the entry starts a repair or reports a failed replay. Now is the
-// newest commit time so far.
+// recordRepair archives a repair marker if the entry starts a repair, reports a failed replay, or
+// voids imported transactions. The argument now is the newest commit time so far.
 func (w *logWriter) recordRepair(ctx context.Context, e paxos.Entry, now time.Time) error {
 	v := valueOf(e)
 	round, ok := auditRound(v)
@@ -58,15 +59,17 @@ func (w *logWriter) recordRepair(ctx context.Context, e paxos.Entry, now time.Ti
 	return w.archive.PutRepair(ctx, repair)
 }
 
-// lastExact returns the time just before the first ALTER of a table since the table was last
-// compared, or now if there is none. It reads the log backward from the notice of a repair.
+// lastExact returns the last time at which a table's rows were presumably identical on all servers.
+// It reads the log backward from the entry that starts a repair, looking for an ALTER of the table
+// since the table was last compared. It returns the time just before that ALTER, or the argument
+// now if it finds no ALTER.
 func lastExact(log journal.Log, notice paxos.Instance, table consistency.Table, now time.Time) time.Time {
 	exact, altered, repairing := now, false, map[auditPass]bool{}
-	reachedEnd := map[auditPass]bool{} // passes alternate, so only one that covered the whole table counts
+	reachedEnd := map[auditPass]bool{} // the passes that reached the end of the table; passes alternate, so a pass counts only if it covered the whole table
 	for i, size := notice, 0; i >= max(log.First(), 1) && size < maxRepairScan; i-- {
 		e, err := log.Read(i)
 		if err != nil {
-			break // trimmed
+			break // the entry has been trimmed
 		}
 		size += len(e.Data)
 		v := valueOf(e)
@@ -90,7 +93,7 @@ func lastExact(log journal.Log, notice paxos.Instance, table consistency.Table, 
 	return exact
 }
 
-// valueOf returns the zero value for an entry that holds none.
+// valueOf decodes the value in a log entry. It returns the zero Value if the entry holds no value.
 func valueOf(e paxos.Entry) entry.Value {
 	if v, err := entry.Decode(e.Data); e.Kind == paxos.Normal && err == nil {
 		return v
@@ -98,8 +101,8 @@ func valueOf(e paxos.Entry) entry.Value {
 	return entry.Value{}
 }
 
-// replayFailed reports whether a follower was rebuilt because it could not apply the log. A restore
-// from an earlier full backup may fail at the same transaction.
+// replayFailed reports whether v is an event saying that a follower was rebuilt because it could
+// not apply the log. A restore from an earlier full backup may fail at the same transaction.
 func replayFailed(v entry.Value) bool {
 	if v.Kind != entry.Event {
 		return false
@@ -108,8 +111,8 @@ func replayFailed(v entry.Value) bool {
 	return err == nil && e.Kind == events.Rebuilt && e.Cause == events.CauseDiverged
 }
 
-// voids reports whether transactions of an import were voided. A restore from an earlier full backup
-// can reach the first of them before it knows that.
+// voids reports whether v is a settings change that voids transactions of an import. A restore from
+// an earlier full backup may apply those transactions before it reads this change.
 func voids(v entry.Value) bool {
 	if v.Kind != entry.Settings {
 		return false
@@ -126,7 +129,8 @@ func auditRound(v entry.Value) (consistency.Round, bool) {
 	return round, err == nil
 }
 
-// firstAlter returns the commit time of the first transaction of a value that may alter a table.
+// firstAlter finds the first transaction in v that may alter the table, and returns its commit
+// time.
 func firstAlter(v entry.Value, table consistency.Table) (time.Time, bool) {
 	if v.Kind != entry.Transactions {
 		return time.Time{}, false

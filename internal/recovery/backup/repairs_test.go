@@ -17,8 +17,9 @@ import (
 
 var orders = consistency.Table{Schema: "shop", Name: "orders"}
 
-// scriptedLog is a log with one word per instance: "compareN" and "repairN" are rounds of pass N for the
-// table orders, and any other word alters the table of that name. Instance i commits at second i.
+// scriptedLog is a log described by one word per instance. The words "compareN" and "repairN" are
+// rounds of consistency check pass N on a table named "orders". Any other word is an ALTER of the
+// table with that name. Instance i commits at second i.
 type scriptedLog struct {
 	*fakeLog
 	words []string
@@ -61,7 +62,7 @@ func TestRepairIsTracedToItsAlter(t *testing.T) {
 	}
 }
 
-func TestOnlyARebuildAfterAnApplyErrorLimitsBackups(t *testing.T) {
+func TestOnlyRebuildAfterApplyErrorCountsAsFailedReplay(t *testing.T) {
 	for cause, want := range map[events.Cause]bool{"": false, events.CauseDiverged: true} {
 		e := events.Event{ID: events.ID(2, "boot", 1), At: time.Unix(1, 0), Node: 2, Kind: events.Rebuilt, Cause: cause}
 		if got := replayFailed(entry.Value{Kind: entry.Event, Events: e.Encode()}); got != want {

@@ -49,7 +49,7 @@ func (s *session) makeCopies(ctx context.Context) error {
 
 // copyIfDue makes a full backup if one is needed, and returns the newest one.
 func (s *session) copyIfDue(ctx context.Context, asked requestSet) (archive.Copy, error) {
-	v, err := s.sweep(ctx) // first, so that a full target gets free space
+	v, err := s.sweep(ctx) // delete expired objects first, so that a full target regains free space
 	if err != nil {
 		return archive.Copy{}, err
 	}
@@ -71,10 +71,10 @@ func (s *session) copyIfDue(ctx context.Context, asked requestSet) (archive.Copy
 	return newestCopy(v), nil
 }
 
-// sweep deletes expired objects and surveys the rest.
+// sweep deletes expired objects and returns an inventory of the remaining objects.
 func (s *session) sweep(ctx context.Context) (*archive.Inventory, error) {
 	c, now := s.config, time.Now()
-	if s.b.o.Config() != c { // the session is about to end, and the new settings may keep more
+	if s.b.o.Config() != c { // skip the deletion: the settings have changed, and the new settings may retain more backups
 		return s.survey(ctx)
 	}
 	r := archive.Retention{Horizon: now.Add(-c.Keep.D()), Daily: c.KeepDaily, Weekly: c.KeepWeekly, Monthly: c.KeepMonthly, Zone: c.Zone()}
@@ -84,8 +84,9 @@ func (s *session) sweep(ctx context.Context) (*archive.Inventory, error) {
 	return s.survey(ctx)
 }
 
-// untilDue returns the time until the next scheduled full backup. The store's clock may be behind,
-// which must not repeat a backup at backup.time.
+// untilDue returns the time until the next scheduled full backup. It considers the local time of
+// the last backup as well as the store's time. Otherwise a store whose clock is behind could cause
+// the backup scheduled by backup.time to run twice.
 func (s *session) untilDue(newest archive.Copy) time.Duration {
 	last := newest.Made
 	if s.copied.After(last) {
@@ -103,8 +104,9 @@ func (s *session) idleFor(newest archive.Copy) time.Duration {
 	return min(max(left, minIdle), maxIdle)
 }
 
-// replacementsPerHour keeps a store that loses every upload, or rows that need repair all the time,
-// from filling the target with full backups.
+// replacementsPerHour limits how often an unusable full backup is replaced. Without the limit, a
+// store that loses every upload, or rows that need constant repair, could fill the target with full
+// backups.
 const replacementsPerHour = 10
 
 // replacement tracks whether the newest full backup must be replaced because it cannot restore the

@@ -22,13 +22,14 @@ type session struct {
 	to     archive.Recipients
 	end    func(cause error)
 
-	// The goroutine that sends the log sets these before archived, for which the others wait.
+	// The goroutine that sends the log sets these three fields before it sets the archived field.
+	// Other goroutines wait until archived is set before they read them.
 	timeline archive.Timeline
 	archive  *archive.Archive
 	anchor   archive.Anchor // the anchor that was last stored
 
 	archived atomic.Pointer[archive.Span] // Last and Newest describe the end of the archived log
-	chosen   marks                        // owned by the goroutine that sends the log
+	chosen   marks                        // samples of the master's chosen position; owned by the goroutine that sends the log
 
 	trial        archive.Trial // the latest result; owned by the goroutine that takes full backups
 	copied       time.Time     // when this session completed its last full backup
@@ -37,9 +38,9 @@ type session struct {
 	restarts     int           // number of restarts of the requested trial restore
 
 	rewriting   sync.Mutex // held while log objects are rewritten, so that the cached key matches the stored object
-	surveying   sync.Mutex // orders the surveys and guards hadBackup
+	surveying   sync.Mutex // serializes the surveys of the target, and guards hadBackup
 	hadBackup   bool
-	restorable  atomic.Bool // according to the last survey
+	restorable  atomic.Bool // whether the archive was restorable at the last survey
 	replacement replacement
 }
 
@@ -70,7 +71,7 @@ func (s *session) followLog(ctx context.Context) error {
 		return err
 	}
 	s.b.o.Logger.Info("log archiving started", telemetry.KeyInstance, uint64(w.next))
-	stored, err := s.archive.Current(ctx) // it stays valid while no master is known
+	stored, err := s.archive.Current(ctx) // the stored record is kept as long as no master is known
 	if err != nil {
 		return err
 	}
@@ -109,8 +110,8 @@ func (s *session) awaitLog(ctx context.Context, next paxos.Instance) bool {
 	return retry.Sleep(ctx, batchDelay) == nil
 }
 
-// advance records the writer's position, first in the archive and then in the status. Stored is the
-// record last written to the archive.
+// advance records the writer's position, first in the archive and then in the status. The argument
+// stored is the record last written to the archive.
 func (s *session) advance(ctx context.Context, w *logWriter, stored *archive.Current) error {
 	if chosen, at, ok := s.b.o.Chosen(); ok {
 		s.chosen.add(archive.Current{Through: chosen, At: at})
@@ -140,7 +141,8 @@ func (s *session) advance(ctx context.Context, w *logWriter, stored *archive.Cur
 	return nil
 }
 
-// putCurrent stores the archive's end with its anchor, unless another history has written there.
+// putCurrent stores the archive's end position with its anchor. It fails if a cluster with a
+// different history has written to the archive.
 func (s *session) putCurrent(ctx context.Context, c archive.Current) (err error) {
 	if err := s.verifyTimeline(ctx); err != nil {
 		return err

@@ -10,14 +10,15 @@ import (
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 )
 
-// The target is listed every surveyInterval, plus the same time for each surveyPage objects. That
-// limits the rate of requests for a large archive.
+// The interval between listings of the target is surveyInterval, plus another surveyInterval for
+// every surveyPage objects. This limits the rate of requests for a large archive.
 const (
 	surveyInterval = 10 * time.Second
 	surveyPage     = 4000
 )
 
-// watchTarget surveys the target and refills gaps in the log, until that fails.
+// watchTarget periodically takes an inventory of the target and refills gaps in the archived log.
+// It returns when either step fails.
 func (s *session) watchTarget(ctx context.Context) error {
 	if _, err := s.awaitThrough(ctx, 1); err != nil {
 		return err

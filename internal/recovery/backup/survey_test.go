@@ -18,8 +18,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// runSender sends a log for a minute of simulated time, and then until stop is called. Its server is
-// down, so each attempt at a full backup is reported as errDown.
+// runSender starts a backup sender, lets it run for a minute of simulated time, and leaves it
+// running until stop is called. The sender's mysqld is down, so each attempt at a full backup fails
+// with errDown.
 func runSender(t *testing.T, dataDir, target string, log *fakeLog, usedByOthers bool) (b *Backup, stop func()) {
 	b = newSender(dataDir, target, log, usedByOthers)
 	return b, run(t, b)
@@ -44,8 +45,9 @@ func run(t *testing.T, b *Backup) (stop func()) {
 	return func() { cancel(); synctest.Wait() }
 }
 
-// The server is down, so the requested backup keeps failing for as long as it is attempted.
-func TestRequestOutlivesChangedSettings(t *testing.T) {
+// A requested full backup is still attempted after the settings change. Because mysqld is down,
+// each attempt fails, and the reported failure shows that the request is still pending.
+func TestBackupRequestSurvivesSettingsChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		b := newSender(dir, backedUp(t, dir), &fakeLog{first: 1, end: 7, size: 10}, false)
@@ -108,7 +110,7 @@ func TestEmptyMountPointIsNotWritten(t *testing.T) {
 
 func TestStatusReflectsArchiveState(t *testing.T) {
 	for name, c := range map[string]struct {
-		first   paxos.Instance // of the sender's log
+		first   paxos.Instance // first instance of the sender's log
 		deleted string
 		problem string
 	}{

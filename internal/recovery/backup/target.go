@@ -15,9 +15,9 @@ import (
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 )
 
-// usedTargetName is the file in the data directory that names the target which is known to hold
-// backups. Every member keeps one, so that none mistakes an empty mount point for a new target after
-// a restart or when it takes over the backups.
+// usedTargetName is the name of a file in the data directory. The file records which target is
+// known to hold backups. Every member keeps this file, so that it does not mistake an empty mount
+// point for a new target after a restart or after becoming the sender.
 const usedTargetName = "backup-target"
 
 func (b *Backup) usedTargetFile() string { return filepath.Join(b.dataDir(), usedTargetName) }
@@ -40,8 +40,9 @@ func (b *Backup) setUsedTarget(target string) {
 	}
 }
 
-// trackTarget updates the record when the configured target changes or another member uses it. The
-// target is empty while a node replays its settings, so only a change from a known one counts.
+// trackTarget updates the record of the used target when the configured target changes, or when
+// another member has written backups to it. A change from an empty target is ignored, because the
+// setting is empty while a node replays its settings.
 func (b *Backup) trackTarget(previous, target string) {
 	switch {
 	case target != "" && b.o.UsedByOthers(target):
@@ -51,7 +52,7 @@ func (b *Backup) trackTarget(previous, target string) {
 	}
 }
 
-// storeOptions returns the options for a request that a user waits for.
+// storeOptions returns the store options for interactive requests, where a user is waiting.
 func (b *Backup) storeOptions(target string) archive.Options {
 	return archive.Options{
 		CredentialsFile: b.o.CredentialsFile, RetryFor: archive.RetryInteractive,

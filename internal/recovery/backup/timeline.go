@@ -40,7 +40,7 @@ func (s *session) enterTimeline(ctx context.Context) error {
 		}
 	}
 	if s.b.timeline != t.Name() {
-		s.b.keyCache.Clear() // timelines have objects of the same name
+		s.b.keyCache.Clear() // the cache is indexed by object name, and different timelines use the same names
 		s.b.timeline = t.Name()
 	}
 	s.timeline, s.archive, s.hadBackup = t, archive.Of(s.store, t.Name()), t.Number > 1
@@ -51,8 +51,9 @@ func (s *session) enterTimeline(ctx context.Context) error {
 	return nil
 }
 
-// findTimeline prefers the newest timeline that the log continues. The newest one is also used if
-// the log has nothing to compare with it.
+// findTimeline returns the newest timeline that this member's log continues, or a new timeline if
+// the log continues none of them. If the log cannot be compared with the newest timeline,
+// findTimeline returns that timeline.
 func (s *session) findTimeline(ctx context.Context) (t archive.Timeline, isNew bool, err error) {
 	all, err := archive.Timelines(ctx, s.store, s.timeline.Cluster)
 	if err != nil || len(all) == 0 {
@@ -77,8 +78,9 @@ func (s *session) findTimeline(ctx context.Context) (t archive.Timeline, isNew b
 	}, true, nil
 }
 
-// compare compares an archive with the log. It waits while this member only lags behind the archive,
-// so Ahead means that the cluster itself lacks archived instances.
+// compare compares an archive with this member's log. If the member is merely lagging, compare
+// waits for it to catch up. A result of Ahead therefore means that the whole cluster lacks archived
+// instances.
 func (s *session) compare(ctx context.Context, a *archive.Archive) (archive.Comparison, error) {
 	for {
 		c, err := a.Compare(ctx, s.b.o.Log)
@@ -91,7 +93,8 @@ func (s *session) compare(ctx context.Context, a *archive.Archive) (archive.Comp
 	}
 }
 
-// awaitChosen waits until this member has an archived instance, or the master is known to lack it.
+// awaitChosen waits until this member's log contains the archived instance i. It returns true if it
+// finds instead that even the master lacks the instance.
 func (s *session) awaitChosen(ctx context.Context, i paxos.Instance) (lost bool, err error) {
 	var since time.Time // time of the master's first report that lacks the instance
 	for began := time.Now(); s.b.o.Log.Chosen() < i; {
@@ -111,8 +114,9 @@ func (s *session) awaitChosen(ctx context.Context, i paxos.Instance) (lost bool,
 	return false, nil
 }
 
-// verifyTimeline compares the archive with the log unless it still has the anchor that this member
-// wrote last. It ends the session if they differ.
+// verifyTimeline checks that no other cluster has written to the archive. If the archive's anchor
+// is not the anchor that this member wrote last, it compares the archive with the log, and ends the
+// session if they differ.
 func (s *session) verifyTimeline(ctx context.Context) error {
 	stored, err := s.archive.Anchor(ctx)
 	if err != nil || stored == s.anchor {
@@ -129,7 +133,8 @@ func (s *session) verifyTimeline(ctx context.Context) error {
 	return nil
 }
 
-// checkTimelines reports a problem unless a restore of the latest point would use this session's timeline.
+// checkTimelines reports a problem if a restore of the latest point in time would not use this
+// session's timeline.
 func (s *session) checkTimelines(ctx context.Context) error {
 	all, err := archive.Timelines(ctx, s.store, s.timeline.Cluster)
 	if err != nil || len(all) == 0 {

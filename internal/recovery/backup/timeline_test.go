@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func TestRevertedClusterBeginsTimeline(t *testing.T) {
+func TestRevertedClusterBeginsNewTimeline(t *testing.T) {
 	original := &fakeLog{first: 1, end: 7, size: 10}
 	for name, reverted := range map[string]*fakeLog{"shorter": {first: 1, end: 5, size: 10}, "different": {first: 1, end: 9, size: 11}} {
 		synctest.Test(t, func(t *testing.T) {
@@ -55,7 +55,7 @@ func TestRevertedClusterBeginsTimeline(t *testing.T) {
 	}
 }
 
-func TestCurrentIsUnchangedWithoutMaster(t *testing.T) {
+func TestArchivedPositionIsUnchangedWithoutMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		target := backedUp(t, dir)
@@ -70,8 +70,9 @@ func TestCurrentIsUnchangedWithoutMaster(t *testing.T) {
 	})
 }
 
-// A copy of a cluster finds the archive intact when it starts, and diverges later.
-func TestConcurrentWriterEndsTimeline(t *testing.T) {
+// The sender finds the archive intact when it starts. Later, a copy of the cluster writes a
+// different history there, and the sender must move to a new timeline.
+func TestSenderLeavesTimelineThatAnotherClusterWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		target := t.TempDir()
 		b, stop := runSender(t, t.TempDir(), target, &fakeLog{first: 1, end: 7, size: 10}, false)

@@ -25,9 +25,10 @@ import (
 )
 
 // Backups are verified by restoring them. A follower periodically restores the newest backup from
-// the target into a scratch directory, and compares all rows with the results of a consistency
-// check of the cluster at the same log positions. It can decrypt only objects that it has written
-// itself; see archive.KeyCache. If those are not enough, it takes a new full backup first.
+// the target into a scratch directory. It compares all rows with the results of a consistency check
+// of the cluster at the same log positions. The follower can decrypt only objects that it has
+// written itself; see archive.KeyCache. If the restore needs other objects, the follower takes a
+// new full backup first.
 
 const (
 	// trialName is the scratch directory of trial restores, in the staging or data directory.
@@ -53,8 +54,8 @@ type Trials struct {
 	// Record runs a consistency check and returns this member's results. After the timeout it
 	// returns the results so far.
 	Record func(ctx context.Context, timeout time.Duration) (*consistency.Recording, error)
-	// Follows reports whether this node is neither the master nor about to become it. Only then may
-	// it take on the load of a trial restore.
+	// Follows reports whether this node is a follower that is not about to become the master. Only
+	// such a node may run a trial restore, because of the load that it causes.
 	Follows func() bool
 	// Publish publishes an event, such as the result of a trial restore, to all members.
 	Publish func(events.Event)
@@ -82,7 +83,7 @@ func planTrial(last archive.Trial, newest archive.Copy, decryptable bool, every 
 	return try, try && !decryptable
 }
 
-// planTrial applies the function planTrial to this node's state and settings.
+// planTrial calls the package-level planTrial with this node's state and settings.
 func (s *session) planTrial(newest archive.Copy, asked bool) (try, newBackup bool) {
 	if s.b.o.Trials.Record == nil || !s.b.o.Trials.Follows() || newest.ID == "" {
 		return false, false
@@ -94,7 +95,7 @@ func (s *session) planTrial(newest archive.Copy, asked bool) (try, newBackup boo
 		return true, !decryptable
 	case every == 0 || s.replacement.pending() || time.Now().Before(s.nextTrialAt):
 		return false, false
-	case s.config.Time != "" && s.trial.Wrong == "": // only after a full backup, which keeps it near that time
+	case s.config.Time != "" && s.trial.Wrong == "": // with backup.time set, run a trial only after a full backup, so that it also runs near that time
 		return decryptable && s.trial.Copy != newest.ID && time.Since(s.trial.At) >= every/2, false
 	}
 	return planTrial(s.trial, newest, decryptable, every, time.Now())
@@ -107,8 +108,8 @@ type trialResult struct {
 	err   error // why the trial was not completed
 }
 
-// interrupted reports whether the trial ended for a reason that a new full backup or another member
-// resolves.
+// interrupted reports whether the trial restore was cut short, and can be retried after a new full
+// backup or on another member.
 func (r trialResult) interrupted() bool {
 	_, repaired := errors.AsType[*archive.InexactError](r.err)
 	return repaired || errors.Is(r.err, errCopyRequested) || errors.Is(r.err, archive.ErrKeyNotCached) ||
@@ -164,7 +165,7 @@ func (s *session) saveTrial(ctx context.Context, backup archive.Copy, wrong erro
 func (s *session) postponeTrial(r trialResult) {
 	s.b.o.Logger.Info("trial restore not finished", telemetry.KeyError, r.err)
 	if errors.Is(r.err, errCopyRequested) {
-		return // it follows the new full backup
+		return // no delay is needed: the trial restore runs again after the new full backup
 	}
 	if errors.Is(r.err, archive.ErrKeyNotCached) {
 		s.b.keyCache.Clear() // forces a new full backup
@@ -205,7 +206,8 @@ func redactedReason(err error) string {
 	return "it could not be restored"
 }
 
-// recordAndRestore records the cluster's checksums, restores a full backup, and compares the two.
+// recordAndRestore records the cluster's row checksums, restores a full backup, and compares the
+// restored rows with those checksums.
 func (s *session) recordAndRestore(ctx context.Context, backup archive.Copy) trialResult {
 	o := &s.b.o
 	ctx, end := context.WithTimeout(ctx, trialTimeout)

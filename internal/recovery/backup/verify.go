@@ -38,7 +38,7 @@ func (b *Backup) Verify() (time.Time, error) {
 }
 
 // takeRequests removes and returns the pending requests. If they include a trial restore, it also
-// returns its status record.
+// returns the status record of that request.
 func (b *Backup) takeRequests() (requestSet, *api.BackupVerification) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -49,8 +49,8 @@ func (b *Backup) takeRequests() (requestSet, *api.BackupVerification) {
 	return asked, b.status.Verification
 }
 
-// completeRequest publishes the result of a requested trial restore, or requeues an interrupted
-// one.
+// completeRequest publishes the result of a requested trial restore. If the trial was interrupted,
+// it queues the request again instead.
 func (s *session) completeRequest(request *api.BackupVerification, r trialResult) {
 	if request == nil {
 		return
@@ -62,7 +62,7 @@ func (s *session) completeRequest(request *api.BackupVerification, r trialResult
 	}
 	s.restarts = 0
 	s.b.updateStatus(func(st *api.Backup) {
-		if st.Verification == request { // a newer request needs a newer trial
+		if st.Verification == request { // if a newer request has arrived, this result does not answer it
 			st.Verification = &api.BackupVerification{Requested: request.Requested, Ended: time.Now(), Rows: r.rows,
 				Defect: rowdata.Message(errorText(r.wrong)), Error: rowdata.Message(errorText(r.err))}
 		}

@@ -15,7 +15,7 @@ const (
 	verifyPoll = 500 * time.Millisecond
 	// verifyGrace is how long a request may be absent from the status before it counts as lost.
 	verifyGrace = 10 * time.Second
-	// verifyAttempts limits the requests when the member that sends the backups keeps changing.
+	// verifyAttempts limits how often the request is repeated if the backup sender keeps changing.
 	verifyAttempts = 5
 )
 
@@ -65,7 +65,8 @@ func verifyOnce(ctx context.Context, c *api.Client, show func(restore.Progress))
 	return nil, errVerifyLost
 }
 
-// verificationOf returns the state of a request, or of a later one that has replaced it.
+// verificationOf returns the state of a trial restore request, or the state of a later request that
+// has replaced it.
 func verificationOf(st api.Status, request api.BackupResult) (*api.BackupVerification, error) {
 	for _, m := range st.Members {
 		if m.ID != request.Member || !m.Alive || m.Backup == nil {
