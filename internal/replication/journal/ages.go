@@ -9,15 +9,16 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Ages relates the retained log to commit times. It reads only the first transaction after a
-// checkpoint, and caches it. It is not safe for concurrent use.
+// Ages maps positions in the retained log to commit times. It reads only the first transaction
+// after each checkpoint, and caches that transaction's commit time. It is not safe for concurrent
+// use.
 type Ages struct {
 	j     *Journal
-	cache map[paxos.Instance]firstCommit // by section.first
+	cache map[paxos.Instance]firstCommit // the first commit of each section, by the section's first instance
 }
 
 type firstCommit struct {
-	at       time.Time // zero if there is no commit up to searched
+	at       time.Time // commit time; zero if no commit was found up to the instance in searched
 	searched paxos.Instance
 }
 
@@ -39,7 +40,8 @@ func (a *Ages) Bytes() uint64 {
 	return 0
 }
 
-// Before returns an instance up to which the log has no commit later than t, or 0.
+// Before returns an instance such that every commit up to that instance is no later than time t. It
+// returns 0 if there is no such instance.
 func (a *Ages) Before(t time.Time) (through paxos.Instance, err error) {
 	all := sections(a.j)
 	later := sort.Search(len(all), func(n int) bool {

@@ -13,8 +13,8 @@ import (
 
 func hour(n int64) time.Time { return time.Unix(1_800_000_000+3600*n, 0) }
 
-// hourly returns a log in which transaction n is at instance n+1, commits at hour n, and fills a
-// section.
+// hourly returns a log in which transaction n is at instance n+1 and commits at hour n. Each
+// transaction is large enough to be followed by a checkpoint.
 func hourly(t *testing.T, txns int64) (*memlog.Log, *Journal) {
 	l := memlog.New(t)
 	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
@@ -30,7 +30,7 @@ func hourly(t *testing.T, txns int64) (*memlog.Log, *Journal) {
 	return l, j
 }
 
-func TestCutRetainsPeriod(t *testing.T) {
+func TestCutKeepsCommitsWithinRetentionPeriod(t *testing.T) {
 	l, j := hourly(t, 5)
 	ages := NewAges(j)
 	for n, want := range map[int64]paxos.Instance{0: 0, 1: 0, 2: 3, 4: 5, 9: 6} {
@@ -47,7 +47,7 @@ func TestCutRetainsPeriod(t *testing.T) {
 	}
 }
 
-func TestLastCommit(t *testing.T) {
+func TestLastCommitFindsNewestMatchingTransaction(t *testing.T) {
 	_, j := hourly(t, 4)
 	for after, want := range map[paxos.Instance]int64{0: 2, 2: 2, 3: 0} {
 		g, at, err := LastCommit(t.Context(), j, after, func(g gtid.GTID) bool { return g.GNO <= 2 })

@@ -11,15 +11,15 @@ import (
 // Chunks rereads the chunks of a transaction one at a time, after its last chunk is chosen.
 type Chunks struct {
 	log  Log
-	fold fold // expects the next chunk
+	fold fold // the classification state, which identifies the next chunk of the transaction
 	at   paxos.Instance
 	last paxos.Instance
 	v    entry.Value
 	rest []byte // unread part of the current chunk, for Read
 }
 
-// newChunks returns the chunks of the transaction that the value at last completes. That value must
-// just have been applied to f.
+// newChunks returns a reader for the chunks of transaction t, whose final chunk is at instance
+// last. The final chunk must be the value most recently applied to f.
 func newChunks(log Log, f fold, t entry.Txn, last paxos.Instance) *Chunks {
 	f.open, f.txn, f.next = true, t, 0
 	return &Chunks{log: log, fold: f, at: f.first, last: last}
@@ -40,7 +40,7 @@ func (c *Chunks) Next() ([]byte, error) {
 			return nil, fmt.Errorf("read chunk at %d: %w", c.at, err)
 		}
 		if !c.fold.continues(&c.v) {
-			continue // a void value in between
+			continue // skip a void value between two chunks
 		}
 		c.at++
 		c.fold.next += uint64(len(c.v.Events))

@@ -76,9 +76,10 @@ func EpochEnd(ctx context.Context, j *Journal, i paxos.Instance) (paxos.Instance
 	}
 }
 
-// Commits returns the valid transactions between the instances after and before, exclusive, in log
-// order. The journal must already have processed before. The list may start earlier, at instance
-// from. It includes only transactions that originate on the server of the epoch's master.
+// Commits returns, in log order, the valid transactions that lie strictly between the two given
+// instances. The journal must already have processed the upper bound. The list starts at a
+// checkpoint, so it may also include earlier transactions; the result from is its first instance.
+// Only transactions that originate on the mysqld of the epoch's master are included.
 func Commits(ctx context.Context, j *Journal, after, before paxos.Instance) (from paxos.Instance, list []Commit, err error) {
 	first := j.log.First()
 	j.mu.Lock()
@@ -113,8 +114,8 @@ func Commits(ctx context.Context, j *Journal, after, before paxos.Instance) (fro
 	return from, list, nil
 }
 
-// maxBefore limits the events that are scanned for the connection ID. Events that set variables for
-// a statement can precede it.
+// maxBefore limits how many events are scanned to find the connection ID. Events that set variables
+// for a statement can precede the event that holds the ID.
 const maxBefore = 16
 
 // threadOf returns the ID of the connection that committed a transaction. It is in the first

@@ -15,7 +15,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// committed is a value with one transaction of a connection.
+// committed returns a log value with one transaction, committed by the given connection.
 func committed(epoch uint64, uuid byte, n int64, thread uint32) *entry.Value {
 	g := gtid.GTID{Source: gtid.Source{UUID: gtid.UUID{uuid}}, GNO: n}
 	events := binlog.AppendGTID(nil, binlog.Transaction{GTID: g}, 1, time.Unix(1, 0), 0)
@@ -28,8 +28,9 @@ func epochValue(n uint64) *entry.Value {
 	return &entry.Value{Kind: entry.Epoch, Epoch: n, Node: n, ServerUUID: gtid.UUID{byte(n)}}
 }
 
-// An epoch's values after the start of the next epoch are void, and transactions from another
-// server belong to no connection of the master.
+// Commits omits values that an old master added after the next epoch began, because they are void.
+// It also omits transactions that originate on another server, because no connection of the master
+// committed them.
 func TestCommitsOfAnEndedEpoch(t *testing.T) {
 	l := memlog.New(t)
 	j := New(l, Base{}, quiet())
@@ -45,7 +46,7 @@ func TestCommitsOfAnEndedEpoch(t *testing.T) {
 		t.Errorf("EpochEnd returned for a running epoch: %v", err)
 	}
 	l.Add(epochValue(2))
-	l.Add(committed(1, 1, 4, 7)) // too late
+	l.Add(committed(1, 1, 4, 7)) // void, because the next epoch has begun
 	l.Add(committed(2, 2, 1, 7))
 	l.Add(epochValue(3))
 	for at, want := range map[paxos.Instance]paxos.Instance{1: 6, 5: 6, 6: 9, 8: 9} {

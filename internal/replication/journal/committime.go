@@ -30,7 +30,7 @@ func CommitTime(events io.Reader) (time.Time, error) {
 type section struct {
 	first, last paxos.Instance
 	fold        fold
-	following   uint64 // bytes of values from first to the end of the log
+	following   uint64 // total size of the values from the start of this section to the end of the log
 }
 
 // sections returns the part of the processed log that has not been trimmed.
@@ -54,7 +54,7 @@ func sections(j *Journal) []section {
 // errFound ends the walk of a section.
 var errFound = errors.New("found")
 
-// commits passes the transactions of a section to f until it returns false.
+// commits calls f for each transaction in the section, until f returns false.
 func (s section) commits(log Log, f func(paxos.Instance, gtid.GTID, time.Time) bool) error {
 	w := walk{log: log, fold: s.fold}
 	for i := s.first; i <= s.last; i++ {
@@ -75,8 +75,9 @@ func (s section) commits(log Log, f func(paxos.Instance, gtid.GTID, time.Time) b
 	return nil
 }
 
-// LastCommit returns the newest accepted transaction after an instance, and its commit time. The GTID
-// is zero if the log has none.
+// LastCommit returns the GTID and commit time of the newest transaction for which accept returns
+// true. It searches only the log after the given instance. The GTID is zero if no transaction
+// matches.
 func LastCommit(ctx context.Context, j *Journal, after paxos.Instance, accept func(gtid.GTID) bool) (last gtid.GTID, committed time.Time, err error) {
 	for _, s := range slices.Backward(sections(j)) {
 		if s.last <= after || last.GNO != 0 {

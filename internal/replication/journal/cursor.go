@@ -65,16 +65,17 @@ func (c *Cursor) Read() (*entry.Value, error) {
 // Chunks returns all chunks of the transaction whose last chunk Read has just returned.
 func (c *Cursor) Chunks() *Chunks { return newChunks(c.log, c.fold, c.value.Txns[0], c.next-1) }
 
-// Pass reports whether the replica already has a transaction. It must be called for every
-// transaction that Read returns, in order.
+// Pass advances the cursor past a transaction, and reports whether the replica already has that
+// transaction. It must be called for every transaction that Read returns, in order.
 func (c *Cursor) Pass(g gtid.GTID) (has bool) { return c.gaps.has(g) }
 
 // InGap reports whether the replica has executed a transaction that the cursor has not yet passed.
 // Empty and errant transactions are ignored, because a replica can hold them out of order.
 func (c *Cursor) InGap() bool { return c.gaps.within() }
 
-// Undecided scans the log for the XA PREPARE transactions in the replica's gaps whose XA COMMIT or
-// XA ROLLBACK the replica also lacks. Only those may be sent again.
+// Undecided scans the log for XA transactions for which the replica lacks both the XA PREPARE and
+// the XA COMMIT or XA ROLLBACK, although it has later transactions. Only these XA PREPAREs may be
+// sent again.
 func (c *Cursor) Undecided() (*gtid.Set, error) {
 	return findUndecided(c.log, c.start, c.gaps.have, c.gaps.proof)
 }

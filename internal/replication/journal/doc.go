@@ -1,15 +1,15 @@
 // Package journal interprets the chosen Paxos log as a history of MySQL transactions.
 //
-// A Journal follows the log and maintains the state derived from it: the current epoch, the executed
-// GTID set, the replicated settings, undecided XA transactions, disabled scheduled events and the
-// cluster's binary log coordinates. A Base is a copy of that state, which replaces a trimmed
-// prefix of the log, and a Snapshot lets a restart skip most of the rest. Cursor reads the log for a
-// replica, and Reader by binary log position.
+// A Journal follows the log and maintains the state derived from it: the current epoch, the
+// executed GTID set, the replicated settings, undecided XA transactions, disabled scheduled events
+// and the cluster's binary log coordinates. A Base is a copy of that state, which replaces a
+// trimmed prefix of the log. A Snapshot lets a restart skip most of the remaining log. A Cursor
+// reads the log for a replica, and a Reader reads it by binary log position.
 //
-// A Transactions or Chunk value is valid only if its epoch and node are those of the latest Epoch
-// value before it; otherwise it is void. An Epoch value is void unless its number is higher than
-// that of the latest one. A new epoch discards an unfinished chunked transaction. These rules depend
-// only on the log, so all members derive the same state.
+// A Transactions or Chunk value is valid only if its epoch and node match the latest Epoch value
+// before it; otherwise it is void. An Epoch value is valid only if its number is higher than the
+// current epoch's number. A new epoch discards an unfinished chunked transaction. These rules
+// depend only on the log, so all members derive the same state.
 //
 // The package never writes to the log and does not connect to MySQL; see package relay.
 package journal

@@ -17,7 +17,8 @@ type StatementObserver interface {
 	Invalidate()
 }
 
-// StatementFeed passes statements to an observer, once Executed contains them.
+// StatementFeed passes each DDL statement to an observer, after the statement's GTID has been added
+// to the journal's executed set.
 type StatementFeed struct {
 	observer atomic.Pointer[StatementObserver]
 	large    bool // the unfinished chunked transaction may be a statement
@@ -30,7 +31,8 @@ func (f *StatementFeed) Subscribe(o StatementObserver) { f.observer.Store(&o) }
 type Statement struct {
 	queryevent.Query
 	GTID gtid.GTID
-	// Began is the statement's timestamp, in whole seconds. Committed is zero if the log lacks it.
+	// Began is the statement's start time, in whole seconds. Committed is its commit time, or zero
+	// if the log does not record that time.
 	Began, Committed time.Time
 }
 

@@ -21,9 +21,9 @@ import (
 // fileSize is the size at which a file is rotated.
 const fileSize = 128 << 20
 
-// FilesKey is the setting whose change starts a new file. Its value is the file's number, which is
-// far above that of any earlier file. It is for members that started from a base without file
-// coordinates; see Files.
+// FilesKey is a setting that forces a new binary log file when it changes. Its value is the new
+// file's number, which is far above all earlier file numbers. Members that started without file
+// coordinates obtain them this way; see Files.
 const FilesKey Key[uint64] = "binlog.file"
 
 // FileName returns the name under which clients see a file.
@@ -59,8 +59,8 @@ func FileHead(b []byte, serverVersion string, serverID uint32, previous *gtid.Se
 // Start is the position of the file's first transaction.
 func (f Files) Start() uint64 { return f.start }
 
-// Position returns the position of the next transaction, unless that starts a new file. For an
-// empty file it returns the start of the file.
+// Position returns the position at which the next transaction would be written in the current file.
+// For an empty file it returns the start of the file.
 func (f Files) Position() Position {
 	if f.End == f.start {
 		return Position{f.Number, uint64(binlog.MagicSize)}
@@ -68,8 +68,8 @@ func (f Files) Position() Position {
 	return Position{f.Number, f.End}
 }
 
-// with returns the coordinates after appending a transaction of the given size and epoch. executed
-// is the set of all valid transactions before it.
+// with returns the coordinates after appending a transaction of the given size and epoch. The
+// argument executed is the set of all valid transactions before that transaction.
 func (f Files) with(size, epoch uint64, executed *gtid.Set) Files {
 	if f.Number == 0 {
 		return f
@@ -107,7 +107,7 @@ func (f Files) Encode() []byte {
 	}
 	b, err := json.Marshal(filesState{f.Number, f.End, f.Epoch, f.Previous.String()})
 	if err != nil {
-		panic(fmt.Sprintf("journal: encode files: %v", err)) // only numbers and a string
+		panic(fmt.Sprintf("journal: encode files: %v", err)) // cannot happen: the state has only numbers and a string
 	}
 	return b
 }
@@ -150,7 +150,8 @@ func (b *binlogFiles) setFiles(f Files) {
 	b.files = f
 }
 
-// forgetFiles drops the files that start before at, the oldest retained state.
+// forgetFiles drops the files that start before the given coordinates, which are the oldest
+// retained coordinates.
 func (b *binlogFiles) forgetFiles(at Files) {
 	n := 0
 	for ; n < len(b.ended) && !at.before(b.ended[n].Number); n++ {
@@ -165,7 +166,7 @@ func (f Files) before(number uint64) bool {
 
 // Binlog describes the part of the cluster's binlog that this member can serve.
 type Binlog struct {
-	Files    []File // the last one is the newest; it may lack its beginning if it is the only one
+	Files    []File // oldest first; if there is only one file, its beginning may have been trimmed
 	Executed *gtid.Set
 	Purged   *gtid.Set // transactions that this member can no longer serve
 }

@@ -91,7 +91,7 @@ func failoverLog(t *testing.T) *memlog.Log {
 			l.Add(&entry.Value{Kind: entry.Epoch, Epoch: epoch, Node: 1})
 		}
 		if v.Kind == entry.Chunk && v.Offset == 0 || v.Kind == entry.Transactions {
-			late := v // from the previous master
+			late := v // a void value from the previous master
 			late.Epoch, late.Node = epoch-1, 1
 			l.Add(&late)
 		}
@@ -110,7 +110,7 @@ func TestBinlogIsTheSameOnAllMembers(t *testing.T) {
 	whole := failoverLog(t)
 	l := memlog.New(t)
 	j := New(l, Base{}, quiet())
-	for i := paxos.Instance(1); i <= whole.Chosen(); i++ { // a checkpoint wherever there can be one
+	for i := paxos.Instance(1); i <= whole.Chosen(); i++ { // add a checkpoint at every possible position
 		e, err := whole.Read(i)
 		if err != nil {
 			t.Fatal(err)
@@ -173,8 +173,8 @@ func TestReaderFailsWhenLogIsTrimmed(t *testing.T) {
 	}
 }
 
-// After FilesKey is set, members that started without file coordinates have the same ones as all
-// others.
+// After FilesKey is set, members that started without file coordinates have the same coordinates as
+// all other members.
 func TestFilesKeyStartsNewFile(t *testing.T) {
 	l := failoverLog(t)
 	old := New(l, Base{}, quiet())

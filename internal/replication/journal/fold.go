@@ -30,16 +30,17 @@ const (
 	numVerdicts    = iota
 )
 
-// fold is the state, accumulated from all earlier values, that is needed to classify the next one.
-// It is small and is copied freely.
+// fold is the state needed to classify the next log value as valid or void. It accumulates from all
+// earlier values. It is small and is copied freely.
 type fold struct {
 	epoch Epoch
 
-	// The unfinished chunked transaction; open is false when there is none.
+	// These fields describe the unfinished chunked transaction. They are valid only if open is
+	// true.
 	open  bool
 	txn   entry.Txn
-	first paxos.Instance // of its chunk at offset 0
-	next  uint64         // offset of the chunk that continues it
+	first paxos.Instance // instance of the transaction's first chunk
+	next  uint64         // offset at which the transaction's next chunk must start
 }
 
 // apply classifies the value at instance i and updates the state. Values must be applied in log

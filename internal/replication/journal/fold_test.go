@@ -142,7 +142,7 @@ func journalState(j *Journal) string {
 	return fmt.Sprintf("epoch %d of node %d at %d, executed %q, open chunk %v\n", e.Number, e.Node, e.Instance, text, j.fold.open)
 }
 
-func TestIndexFindsTheNewestStart(t *testing.T) {
+func TestIndexFindsNewestCheckpointForGTIDSet(t *testing.T) {
 	l := memlog.New(t)
 	j := New(l, Base{}, quiet())
 	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
@@ -163,7 +163,7 @@ func TestIndexFindsTheNewestStart(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		next := paxos.Instance(have + 2) // of the first transaction that is missing
+		next := paxos.Instance(have + 2) // instance of the first missing transaction
 		if c.next > next || next-c.next > 17 || !set.ContainsSet(c.executed) {
 			t.Errorf("with 1-%d begin at %d, the next one is at %d", have, c.next, next)
 		}

@@ -18,16 +18,17 @@ import (
 // with its GTID. Missing row transactions are sent unchanged, because a server never loses their
 // GTID without their rows. XA has its own rules; see undecided.
 
-// gaps tracks, during a dump, whether the replica has a transaction that is still ahead in the log.
+// gaps tracks, while the log is sent to a replica, whether the replica has already executed a
+// transaction that comes later in the log.
 type gaps struct {
 	have   *gtid.Set // the replica's executed set
-	proof  *gtid.Set // the subset that proves its position; see Journal.proof
-	passed *gtid.Set // the part of the proof that the dump has passed
-	left   uint64    // the number of transactions in proof that it has not passed
+	proof  *gtid.Set // the executed transactions that show how far the replica has applied the log; see Journal.proof
+	passed *gtid.Set // the transactions in proof that the dump has already passed
+	left   uint64    // the number of transactions in proof that the dump has yet to pass
 }
 
-// newGaps returns the tracker for a replica with the set have, for a dump that starts after the
-// transactions in before.
+// newGaps returns a gap tracker for a replica. The argument have is the replica's executed set, and
+// before holds the transactions that precede the start of the dump.
 func newGaps(have, proof, before *gtid.Set) gaps {
 	later := proof.Minus(before)
 	return gaps{have: have, proof: proof, passed: before.Clone(), left: later.Count()}

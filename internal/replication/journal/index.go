@@ -12,7 +12,7 @@ import (
 // Limits of the index.
 const (
 	// checkpointBytes and checkpointInstances are the distance between checkpoints while the index
-	// is small. A replica rereads at most that much.
+	// is small. A replica that resumes rereads at most that much of the log.
 	checkpointBytes     = 4 << 20
 	checkpointInstances = 4096
 	// maxIndexCost limits the memory of the index. The cost is the number of intervals in its GTID
@@ -23,7 +23,7 @@ const (
 	checkpointCost = 16
 )
 
-// checkpoint is the state before an instance. It is immutable.
+// checkpoint is the journal's state just before an instance. It is immutable.
 type checkpoint struct {
 	next     paxos.Instance // the first instance that is not in the state
 	fold     fold
@@ -54,7 +54,7 @@ type index struct {
 	cost   int
 	stride uint64 // multiplier for the distance between checkpoints
 
-	bytes     uint64 // since the newest checkpoint
+	bytes     uint64 // size of the values since the newest checkpoint
 	instances uint64
 	due       bool // forces a checkpoint, regardless of the distance
 }
@@ -107,12 +107,14 @@ func (x *index) within(set *gtid.Set) int {
 	return sort.Search(len(x.list), func(i int) bool { return !set.ContainsSet(x.list[i].executed) })
 }
 
-// find returns the newest untrimmed checkpoint whose transactions are all in set.
+// find returns the newest untrimmed checkpoint whose transactions are all in the replica's GTID
+// set.
 //
-// If there is none, the replica may have executed trimmed transactions and lost their GTIDs; see
-// gaps and undecided. That is the case if it has a later transaction. find then returns the oldest
-// readable checkpoint, and the lost GTIDs. proof is the subset of set that proves the replica's
-// position; see Journal.proof. Undecided XA transactions are never trimmed.
+// If there is no such checkpoint, the replica may have executed trimmed transactions and lost their
+// GTIDs; see the types gaps and undecided. This must be the case if the replica has a later
+// transaction. find then returns the oldest readable checkpoint, and the lost GTIDs. The argument
+// proof is the subset that shows the replica's position; see Journal.proof. Undecided XA
+// transactions are never trimmed.
 func (x *index) find(set, proof *gtid.Set, first paxos.Instance) (at checkpoint, forgotten *gtid.Set, err error) {
 	n := x.within(set)
 	if n > 0 && x.list[n-1].next >= first {
@@ -131,8 +133,8 @@ func (x *index) find(set, proof *gtid.Set, first paxos.Instance) (at checkpoint,
 	return checkpoint{}, nil, &TrimmedError{First: first, Missing: missing}
 }
 
-// tagged reports whether the set contains a tagged GTID. An empty transaction for such a GTID
-// cannot be built without the original.
+// tagged reports whether the set contains a tagged GTID. An empty transaction with a tagged GTID
+// can be built only from the original transaction's events.
 func tagged(set *gtid.Set) bool {
 	for s := range set.Sources() {
 		if s.Tag != "" {

@@ -43,18 +43,18 @@ type Journal struct {
 	// advancing is held by the goroutine that reads the log. mu guards the shared state, and is
 	// never held while the log is read.
 	advancing sync.Mutex
-	value     entry.Value // reused; guarded by advancing, like the next two fields
+	value     entry.Value // reused decoding buffer; this field and the next two are guarded by advancing
 	xa        queryevent.XAReader
 	largeXA   bool                     // the unfinished chunked transaction may be an XA transaction
-	large     []queryevent.EventChange // its changes to scheduled events
+	large     []queryevent.EventChange // the changes to scheduled events in the unfinished chunked transaction
 
 	mu       sync.Mutex
 	next     paxos.Instance // the first unprocessed instance
 	fold     fold
 	executed *gtid.Set
 	empty    *gtid.Set // the empty transactions processed by this journal; see proof
-	before   *gtid.Set // executed at the start of the newest epoch; immutable
-	epochs   epochs    // the newest ones; see commits.go
+	before   *gtid.Set // the executed GTID set at the start of the newest epoch; immutable
+	epochs   epochs    // first instances of the latest epochs; see commits.go
 	members  []byte    // the newest membership, encoded; immutable
 	bytes    uint64    // total size of the values processed
 	counts   Counts
@@ -64,15 +64,16 @@ type Journal struct {
 	listen   Listener         // may be nil
 	await    func(gtid.GTID)  // called for the next valid transaction; may be nil
 	observe  func(Statement)  // called for each valid statement; may be nil
-	changed  notify.Broadcast // sent when next advances
+	changed  notify.Broadcast // signaled whenever the journal advances
 
 	openXA
 	binlogFiles
 	currentSettings
 }
 
-// Base is the state before an instance, from which a journal starts when the log has been trimmed.
-// No chunked transaction is unfinished at a base. The zero Base is the start of the log.
+// Base is the journal's state just before an instance. A journal starts from a Base when the
+// earlier log has been trimmed. A Base never falls between the chunks of a transaction. The zero
+// Base is the start of the log.
 type Base struct {
 	Next     paxos.Instance  // the first instance to process
 	Executed *gtid.Set       // all valid transactions before it
@@ -90,8 +91,9 @@ func New(log Log, base Base, logger *slog.Logger) *Journal {
 	return j
 }
 
-// Listener receives the notices of the log, in order. It runs on the commit acknowledgment path, so
-// it must not block or call the journal. It owns text.
+// Listener receives the notices of the log, which are values without transactions, in order. It
+// runs on the commit acknowledgment path, so it must not block or call the journal. It may retain
+// the text.
 type Listener func(i paxos.Instance, kind entry.Kind, text []byte)
 
 // Listen sets the listener for all notices that are processed from now on.
@@ -102,15 +104,15 @@ func (j *Journal) Listen(f Listener) {
 }
 
 // AwaitTransaction arranges for f to be called once, when the next valid transaction is processed.
-// The rules for a Listener apply to f. A nil f cancels the previous call.
+// Like a Listener, f must not block or call the journal. Passing nil cancels the pending callback.
 func (j *Journal) AwaitTransaction(f func(gtid.GTID)) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.await = f
 }
 
-// OnStatement arranges for f to be called for each valid statement from now on, except those that
-// span several entries. The rules for a Listener apply to f.
+// OnStatement arranges for f to be called for each valid statement from now on, except statements
+// that span several entries. Like a Listener, f must not block or call the journal.
 func (j *Journal) OnStatement(f func(Statement)) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -141,8 +143,8 @@ func (j *Journal) addCheckpoint() {
 	})
 }
 
-// Rebase moves the journal to a base beyond its current position. install must make the log start
-// there; the log is not read while it runs.
+// Rebase moves the journal to a base beyond its current position. The install function must make
+// the log start at that base. The journal does not read the log while install runs.
 func (j *Journal) Rebase(b Base, install func() error) error {
 	j.advancing.Lock()
 	defer j.advancing.Unlock()
@@ -313,9 +315,9 @@ func (j *Journal) WaitThrough(ctx context.Context, i paxos.Instance) error {
 	}
 }
 
-// Confirm waits until the log is processed through i, and returns nil if the given epoch is still
-// the newest. All values of that epoch and its master through i are then valid. It returns
-// ErrSuperseded if a newer epoch has begun.
+// Confirm waits until the log is processed through instance i, and returns nil if the given epoch
+// is still the newest. In that case, every value that the epoch's master proposed up to i is valid.
+// It returns ErrSuperseded if a newer epoch has begun.
 func (j *Journal) Confirm(ctx context.Context, epoch uint64, i paxos.Instance) error {
 	if err := j.WaitThrough(ctx, i); err != nil {
 		return err
@@ -368,8 +370,9 @@ func (j *Journal) Err() error {
 	return j.failed
 }
 
-// start returns the checkpoint at which a replica with the given set starts reading, the GTIDs that
-// it has executed but lost, and the subset that proves its position.
+// start returns the checkpoint at which a replica with the given GTID set starts reading. It also
+// returns the GTIDs that the replica has executed but lost in a crash, and the subset of its GTIDs
+// that shows its position; see Journal.proof.
 func (j *Journal) start(set *gtid.Set) (at checkpoint, forgotten, proof *gtid.Set, err error) {
 	first := j.log.First()
 	j.mu.Lock()

@@ -29,7 +29,8 @@ func (k Key[T]) IsSet(s *Settings) bool {
 	return ok
 }
 
-// Stored returns the encoded value and the change that set it. It is zero if the setting is not set.
+// Stored returns the encoded value and the change that set it. The result is zero if the setting
+// has no value.
 func (k Key[T]) Stored(s *Settings) Setting { return s.Values[string(k)] }
 
 // ChangedAt returns the log position of the change that set the value, or 0 if it is not set.
@@ -52,7 +53,7 @@ func (k Key[T]) Get(s *Settings) T {
 	return value
 }
 
-// Decode decodes a stored value. It returns the zero value with an error.
+// Decode decodes a stored value. On error, it returns the zero value.
 func (k Key[T]) Decode(text string) (T, error) {
 	var value, zero T
 	if p, ok := any(&value).(*string); ok {
@@ -77,7 +78,8 @@ func (k Key[T]) Set(c *entry.Change, value T) error {
 	return nil
 }
 
-// Unset adds the removal of the setting to c, if it is set in now.
+// Unset adds the removal of the setting to the change c, if the setting has a value in the current
+// settings.
 func (k Key[T]) Unset(c *entry.Change, now *Settings) {
 	if k.IsSet(now) {
 		c.Unset = append(c.Unset, string(k))
@@ -91,13 +93,14 @@ func (k Key[T]) Change(by string, value T) (entry.Change, error) {
 	return c, err
 }
 
-// Store assigns a value through change, whatever the current value is.
+// Store sets the setting to a value by calling the change function, regardless of the current
+// value.
 func (k Key[T]) Store(ctx context.Context, change ChangeFunc, by string, value T) (*Settings, error) {
 	return change(ctx, func(*Settings) (entry.Change, error) { return k.Change(by, value) })
 }
 
-// Prefix is the common start of the names of a family of settings, such as one for each token. Their
-// values have the type T.
+// Prefix is the common name prefix of a family of settings, for example one setting per token. The
+// settings' values have the type T.
 type Prefix[T any] string
 
 // Key returns the setting with the given suffix.

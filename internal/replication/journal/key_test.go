@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/entry"
 )
 
-func TestKeysKeepTheStoredEncodings(t *testing.T) {
+func TestSettingValueEncodingsAreStable(t *testing.T) {
 	type record struct{ A, B int }
 	const (
 		text    Key[string]    = "text"

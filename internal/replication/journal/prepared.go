@@ -13,16 +13,19 @@ import (
 
 // A replica without its own binary log does not persist the GTID of an XA PREPARE. At restart it
 // rolls back the prepared rows, because no binary log records them as prepared. The decision (XA
-// COMMIT or XA ROLLBACK) is persisted with its GTID, like any commit. If the replica lacks an XA
-// PREPARE but has later transactions, there are two cases. If it has the decision, the transaction
-// is complete, and resending the rows would stop the replica or change them. Otherwise the prepared
-// rows are gone and must be resent. That is safe because the later transactions do not touch the
-// rows that it locks.
+// COMMIT or XA ROLLBACK) is persisted with its GTID, like any commit.
 //
-// On a master both survive with their GTIDs, so there is no such gap.
+// If the replica lacks an XA PREPARE but has later transactions, there are two cases. If it has the
+// decision, the transaction is complete, and resending the rows would stop replication or change
+// the data. Otherwise the prepared rows are gone and must be resent. Resending is safe, because the
+// later transactions do not touch the rows that the XA transaction locks.
+//
+// On a master, both the XA PREPARE and the decision survive a restart with their GTIDs, so this gap
+// does not occur.
 
-// undecided finds the XA PREPAREs before a replica's last transaction for which it has neither the
-// PREPARE nor the decision. Its memory grows with their number, not with the log.
+// undecided finds the XA transactions that a replica must be sent again. These precede the
+// replica's last transaction, but the replica has neither their XA PREPARE nor their commit or
+// rollback. Memory use grows with the number of such transactions, not with the log.
 type undecided struct {
 	gaps gaps
 	xa   queryevent.XAReader
@@ -58,8 +61,8 @@ func (u *undecided) pass(g gtid.GTID, events io.Reader) error {
 	}
 	switch kind {
 	case queryevent.XAPrepared, queryevent.XAOnePhase:
-		// An XID can be reused only after its decision. If it is still open here, the replica lacks
-		// that decision.
+		// An XID can be reused only after its earlier transaction was committed or rolled back. If
+		// the XID is still open here, the replica lacks that commit or rollback.
 		if old, ok := u.open[id]; ok {
 			u.set.Add(old)
 			delete(u.open, id)
@@ -118,10 +121,10 @@ func (j *Journal) examine(i paxos.Instance, v *entry.Value) []xaMark {
 
 // openXA holds the prepared, undecided XA transactions. It is guarded by the journal's mu.
 type openXA struct {
-	open map[string]paxos.Instance // first instance of each, by XID
+	open map[string]paxos.Instance // first instance of each undecided XA transaction, by XID
 }
 
-// decide applies the results of examine.
+// decide updates the set of undecided XA transactions with the results of Journal.examine.
 func (x *openXA) decide(marks []xaMark) {
 	for _, m := range marks {
 		if m.kind == queryevent.XAPrepared {
@@ -132,7 +135,8 @@ func (x *openXA) decide(marks []xaMark) {
 	}
 }
 
-// undecided returns the first instance of the oldest one, or 0 if there is none.
+// undecided returns the first instance of the oldest undecided XA transaction, or 0 if there is
+// none.
 func (x *openXA) undecided() paxos.Instance {
 	var first paxos.Instance
 	for _, at := range x.open {

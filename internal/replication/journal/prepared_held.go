@@ -10,8 +10,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 )
 
-// Prepared returns the XA transactions that must be prepared in a server that has executed a set: the
-// GTID of each XA PREPARE, by identifier. It returns ErrLogShort if the log does not contain the set yet.
+// Prepared returns the XA transactions that must be in the prepared state on a server with the
+// given executed GTID set. The result maps each XID to the GTID of its XA PREPARE. It returns
+// ErrLogShort if the log does not contain the set yet.
 func Prepared(ctx context.Context, j *Journal, have *gtid.Set) (map[string]gtid.GTID, error) {
 	if err := j.WaitThrough(ctx, j.log.Chosen()); err != nil {
 		return nil, err
@@ -46,8 +47,9 @@ func Prepared(ctx context.Context, j *Journal, have *gtid.Set) (map[string]gtid.
 	return open, nil
 }
 
-// beforeUndecided returns a checkpoint that precedes a server's last transaction and every XA
-// transaction that is undecided there, and the proof of the server's set.
+// beforeUndecided returns a checkpoint that precedes both a server's last transaction and every XA
+// transaction that is undecided at that point. It also returns the subset of the server's GTIDs
+// that shows its position; see Journal.proof.
 func beforeUndecided(j *Journal, have *gtid.Set) (checkpoint, *gtid.Set) {
 	first := j.log.First()
 	j.mu.Lock()

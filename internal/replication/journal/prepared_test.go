@@ -43,8 +43,8 @@ func xaEvents(gno int64, what, id string) []byte {
 
 type xaStep struct{ what, id string }
 
-// xaLog holds one transaction in each value, numbered from 1; every other one is in
-// two chunks.
+// xaLog returns a log with one transaction per step, numbered from 1. Every second transaction is
+// split into two chunks.
 func xaLog(t *testing.T, steps []xaStep) *memlog.Log {
 	l := memlog.New(t)
 	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
@@ -72,7 +72,7 @@ func TestUndecidedFindsMissingPrepareAndDecision(t *testing.T) {
 		{"prepare", "X'62',X'',1"},   // 2
 		{"rows", ""},                 // 3
 		{"commit", "X'61',X'',1"},    // 4
-		{"prepare", "X'61',X'',1"},   // 5: again
+		{"prepare", "X'61',X'',1"},   // 5: reuses the XID of transaction 1
 		{"one phase", "X'63',X'',1"}, // 6
 		{"prepare", "X'64',X'',1"},   // 7
 		{"rollback", "X'64',X'',1"},  // 8
@@ -88,9 +88,9 @@ func TestUndecidedFindsMissingPrepareAndDecision(t *testing.T) {
 	}
 	for _, c := range []struct{ have, want []int64 }{
 		{[]int64{3, 4, 6, 8, 9}, []int64{2, 5}},       // a replica killed after 9
-		{[]int64{3, 4, 6, 8, 9, 10}, []int64{5}},      // after 10
-		{[]int64{3, 4, 6, 8, 9, 10, 11}, nil},         // after 11; 12 comes later
-		{[]int64{3}, []int64{1, 2}},                   // after 3
+		{[]int64{3, 4, 6, 8, 9, 10}, []int64{5}},      // a replica killed after 10
+		{[]int64{3, 4, 6, 8, 9, 10, 11}, nil},         // a replica killed after 11; transaction 12 is not in a gap
+		{[]int64{3}, []int64{1, 2}},                   // a replica killed after 3
 		{[]int64{1, 2, 3, 4, 5, 6, 7, 8, 9, 12}, nil}, // a master: nothing prepared is missing
 		{nil, nil},
 	} {
@@ -110,7 +110,7 @@ func TestUndecidedFindsMissingPrepareAndDecision(t *testing.T) {
 			t.Errorf("with %v undecided %v (%v), want %v", c.have, got, err, set(c.want))
 		}
 	}
-	if at, want := j.undecided(), l.Chosen()-1; at != want { // in two chunks
+	if at, want := j.undecided(), l.Chosen()-1; at != want { // the last transaction has two chunks, so it starts one instance before the end
 		t.Errorf("the first undecided one begins at %d, want %d", at, want)
 	}
 	if got, want := j.Held(j.Executed()), l.Chosen()-2; got != want {

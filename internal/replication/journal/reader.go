@@ -85,8 +85,8 @@ func ReadFor(j *Journal, set *gtid.Set) (*Reader, error) {
 	})
 }
 
-// readFrom starts at the newest usable checkpoint. The usable checkpoints must be a prefix of the
-// list.
+// readFrom returns a reader that starts at the newest checkpoint for which usable returns true. If
+// usable returns true for a checkpoint, it must also return true for all earlier checkpoints.
 func (j *Journal) readFrom(usable func(*checkpoint) bool) (*Reader, error) {
 	first := j.log.First()
 	j.mu.Lock()
@@ -110,7 +110,7 @@ func (j *Journal) readFrom(usable func(*checkpoint) bool) (*Reader, error) {
 	case oldest != nil:
 		return nil, &TrimmedError{First: oldest.next, Missing: oldest.executed.Clone()}
 	}
-	return nil, ErrNoFiles // the coordinates became known after the newest checkpoint; the next one will have them
+	return nil, ErrNoFiles // the coordinates became known after the newest checkpoint; the next checkpoint will include them
 }
 
 // Files returns the reader's current binlog coordinates.
@@ -168,8 +168,9 @@ func (r *Reader) step(i paxos.Instance, v Visitor) error {
 	return nil
 }
 
-// transaction passes a valid transaction to the visitor, unless it is a duplicate. Either events or
-// chunks is set.
+// transaction passes a valid transaction to the visitor, unless it is a duplicate. The
+// transaction's content is either in the events argument or, if it is chunked, in the chunks
+// argument.
 func (r *Reader) transaction(t *entry.Txn, v Visitor, events []byte, chunks *Chunks) error {
 	if r.executed.Contains(t.GTID) {
 		return nil

@@ -5,10 +5,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Held returns the newest instance up to which a server that has durably executed the set needs
-// nothing from the log. It is exact for a server that has executed the whole processed log, and
-// otherwise too low by at most the distance between two checkpoints. Undecided XA transactions are
-// still needed, because a killed replica rolls them back.
+// Held returns the instance through which a server no longer needs the log, given the GTID set that
+// it has durably executed. The result is exact if the server has executed the whole processed log.
+// Otherwise it is too low by at most the distance between two checkpoints. The server still needs
+// undecided XA transactions, because a killed replica rolls them back.
 func (j *Journal) Held(set *gtid.Set) paxos.Instance {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -36,9 +36,9 @@ func (j *Journal) Undecided() paxos.Instance {
 	return j.undecided()
 }
 
-// Cut returns the newest base to which the log may be trimmed: it is not beyond through, and at
-// least keep bytes of values follow it. It returns false if there is none after the current start
-// of the log.
+// Cut returns the newest base to which the log may be trimmed. It trims nothing beyond the given
+// instance, and keeps at least the given number of bytes of values. It returns false if no such
+// base lies after the current start of the log.
 func (j *Journal) Cut(through paxos.Instance, keep uint64) (Base, bool) {
 	first := j.log.First()
 	j.mu.Lock()
@@ -55,9 +55,10 @@ func (j *Journal) Cut(through paxos.Instance, keep uint64) (Base, bool) {
 	return Base{}, false
 }
 
-// Locate returns the newest base, with its log still retained, from which a server with the given
-// set can resume even after being killed. If possible, the base precedes at least one transaction
-// of the set, which proves the server's position. See find.
+// Locate returns the newest base from which a server with the given GTID set can resume, even after
+// being killed. The log after that base is still retained. If possible, the base precedes at least
+// one transaction of the set, because that transaction proves the server's position. See
+// index.find.
 func (j *Journal) Locate(set *gtid.Set) (Base, error) {
 	first := j.log.First()
 	j.mu.Lock()
@@ -80,9 +81,10 @@ func (j *Journal) Locate(set *gtid.Set) (Base, error) {
 	return x.list[n-1].base(), nil
 }
 
-// Distance returns the bytes of values after the position at which a server with the given set
-// starts reading, which approximates its backlog, and the bytes before it, counted from the
-// journal's start. It returns a *TrimmedError if that position has been trimmed.
+// Distance measures the log on both sides of the position at which a server with the given GTID set
+// starts reading. The first result is the size of the values after that position, which
+// approximates the server's backlog. The second is the size of the values before it, counted from
+// the journal's start. Distance returns a *TrimmedError if the position has been trimmed.
 func (j *Journal) Distance(set *gtid.Set) (left, passed uint64, err error) {
 	first := j.log.First()
 	j.mu.Lock()
@@ -109,8 +111,8 @@ func (j *Journal) Forget(first paxos.Instance) {
 	j.forgetFiles(j.index.list[0].files)
 }
 
-// Before returns the newest checkpointed instance that is followed by at least size bytes of values
-// up to i, or 0 if there is none.
+// Before returns the newest checkpoint position that lies at least the given number of bytes before
+// instance i. It returns 0 if there is no such checkpoint.
 func Before(j *Journal, i paxos.Instance, size uint64) paxos.Instance {
 	j.mu.Lock()
 	defer j.mu.Unlock()

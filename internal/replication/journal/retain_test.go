@@ -10,7 +10,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// retained is a journal with checkpoints after each of some large transactions.
+// retained returns a log of large transactions, and a journal with a checkpoint after each
+// transaction.
 func retained(t *testing.T, txns int) (*memlog.Log, *Journal) {
 	l := memlog.New(t)
 	l.Append(paxos.Entry{Kind: paxos.Membership, Data: []byte(`{"cluster":"c"}`)})
@@ -108,7 +109,8 @@ func TestJournalStartsAtTrimmedBase(t *testing.T) {
 	}
 }
 
-// A reader's actual position lags a little behind what it was sent.
+// Before finds a checkpoint a given number of bytes before an instance. Callers need this because a
+// reader's actual position lags a little behind what it was sent.
 func TestBeforeFindsEarlierCheckpoint(t *testing.T) {
 	_, j := retained(t, 5) // instances 3 to 7
 	for _, c := range []struct {

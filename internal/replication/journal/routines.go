@@ -14,14 +14,14 @@ import (
 // A server executes DROP PROCEDURE, DROP FUNCTION and DROP LIBRARY in two steps. The first is a
 // storage engine transaction with the statement's GTID. After it commits, the second removes the
 // grants on the routine, in an unlogged transaction without a GTID. A server that crashes between
-// the two has executed the statement but keeps the grants, which would then apply to the next
+// the two steps has executed the statement but keeps the grants, which would then apply to the next
 // routine of that name.
 //
-// Grants on a nonexistent routine do not prove that this happened, because DROP DATABASE leaves
-// such grants on every member. The log does: nothing can be granted on a nonexistent routine, so a
-// grant is stale if the latest executed statement about the routine dropped it. DROP IF EXISTS of a
-// missing routine has no effect, even on grants. It has no engine transaction, and its event shows
-// that.
+// Grants on a nonexistent routine do not prove such a crash, because DROP DATABASE leaves such
+// grants on every member. The log is conclusive, however: nothing can be granted on a nonexistent
+// routine, so a grant is stale if the latest executed statement about the routine dropped it. DROP
+// IF EXISTS of a missing routine has no effect, even on grants. Its event can be recognized because
+// it has no storage engine transaction.
 
 const (
 	// maxRoutineScan is the number of log bytes, counted back from the server's position, that are
@@ -35,9 +35,9 @@ const (
 // ErrLogShort means that a server has transactions that are not known to be chosen.
 var ErrLogShort = errors.New("the server has transactions that are not yet in the log")
 
-// Dropped returns the routines whose latest executed statement on a server is an effective DROP. It
-// scans the last maxRoutineScan bytes of the log that the server has executed, which also bounds
-// the result.
+// Dropped returns the routines that a server has dropped and not created again. A DROP of a missing
+// routine does not count. It scans only the last maxRoutineScan bytes of the log that the server
+// has executed, which also bounds the size of the result.
 func (j *Journal) Dropped(ctx context.Context, have *gtid.Set) ([]queryevent.Routine, error) {
 	if err := j.WaitThrough(ctx, j.log.Chosen()); err != nil {
 		return nil, err
@@ -103,13 +103,13 @@ func (d *dropped) pass(g gtid.GTID, events io.Reader) error {
 	case queryevent.RoutineDropped:
 		d.found[r] = true
 	case queryevent.RoutineCreated:
-		for f := range d.found { // regardless of the server's case sensitivity
+		for f := range d.found { // compare names case-insensitively, regardless of the server's setting
 			if f.Type == r.Type && strings.EqualFold(f.Schema, r.Schema) && strings.EqualFold(f.Name, r.Name) {
 				delete(d.found, f)
 			}
 		}
 	case queryevent.RoutineUnreadable:
-		clear(d.found) // it may have created any of them
+		clear(d.found) // the statement may have created any of the dropped routines again
 	}
 	return nil
 }

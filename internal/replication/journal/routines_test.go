@@ -26,8 +26,9 @@ const (
 	statusXID       = 17
 )
 
-// statusOf encodes status variables: a catalog, the client's collation, some that are skipped, and,
-// if effective is set, the XID of an engine transaction.
+// statusOf encodes the status variables of a query event: a catalog, the client's collation, and
+// some variables that the parser skips. If effective is set, it adds the XID of a storage engine
+// transaction.
 func statusOf(collation uint16, effective bool) []byte {
 	b := []byte{0, 1, 2, 3, 4, statusCatalog, 3, 's', 't', 'd', statusCharset}
 	b = binary.LittleEndian.AppendUint16(b, collation)
@@ -53,11 +54,11 @@ func ddl(g gtid.GTID, schema, sql string, status []byte) []byte {
 // logged is a statement in a test's log.
 type logged struct {
 	sql    string
-	noop   bool // without effect
+	noop   bool // the statement had no effect
 	latin1 bool
 }
 
-// logOf is a log of the statements 1, 2, ... of one master, one in each value.
+// logOf returns a journal whose log has the given statements, one per value, numbered from 1.
 func logOf(t *testing.T, list []logged) *Journal {
 	t.Helper()
 	l := memlog.New(t)
@@ -74,9 +75,10 @@ func logOf(t *testing.T, list []logged) *Journal {
 	return New(l, Base{}, quiet())
 }
 
-// A server that crashes during DROP PROCEDURE or DROP LIBRARY keeps the grants, because their
-// removal is not logged. Accounts could then call a new routine of that name without authorization.
-func TestDropped(t *testing.T) {
+// Dropped must find the routines that a server has dropped. A server that crashes during DROP
+// PROCEDURE or DROP LIBRARY keeps the grants, because their removal is not logged. Accounts could
+// then call a new routine of that name without authorization.
+func TestDroppedFindsDroppedRoutines(t *testing.T) {
 	has := func(sql ...string) (list []logged) {
 		for _, s := range sql {
 			list = append(list, logged{sql: s})
@@ -87,7 +89,7 @@ func TestDropped(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		list []logged
-		have string // of aa...:
+		have string // the transaction numbers in the server's executed GTID set
 		want []queryevent.Routine
 	}{
 		{"dropped", has("CREATE PROCEDURE p()", "GRANT EXECUTE ON PROCEDURE p TO u", "DROP PROCEDURE p", "CREATE TABLE t (a INT)"), "1-4", p},
@@ -124,8 +126,8 @@ func TestDroppedFailsIfLogIsBehindServer(t *testing.T) {
 	}
 }
 
-// A statement in chunks is read, too.
-func TestDroppedInChunks(t *testing.T) {
+// Dropped also finds a DROP statement that is split into chunks.
+func TestDroppedReadsChunkedStatements(t *testing.T) {
 	l := memlog.New(t)
 	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
 	add := func(g gtid.GTID, sql string) {
@@ -168,7 +170,7 @@ func TestDroppedScanStart(t *testing.T) {
 
 func instanceOf(i int) paxos.Instance { return paxos.Instance(1 + 10*i) }
 
-// firstOf is the set of the first i transactions.
+// firstOf returns the GTID set of the first i transactions, as text.
 func firstOf(i int) string {
 	if i == 0 {
 		return ""

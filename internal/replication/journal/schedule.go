@@ -52,7 +52,7 @@ func (d *DisabledEvents) Encode() []byte {
 	})
 	b, err := json.Marshal(list)
 	if err != nil {
-		panic(fmt.Sprintf("journal: encode disabled events: %v", err)) // only strings
+		panic(fmt.Sprintf("journal: encode disabled events: %v", err)) // cannot happen: the state has only strings
 	}
 	return b
 }
@@ -73,7 +73,7 @@ func DecodeDisabledEvents(b []byte) (*DisabledEvents, error) {
 	return d, nil
 }
 
-// with returns the events after a change.
+// with returns the set of disabled events that results from a change.
 func (d *DisabledEvents) with(c queryevent.EventChange) *DisabledEvents {
 	old := map[queryevent.EventName]bool{}
 	if d != nil {

@@ -15,8 +15,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// maxHistory limits the history of settings changes. Older changes are dropped from it, but their
-// values remain.
+// maxHistory limits the history of settings changes. Older changes are dropped from the history,
+// but the values that they set stay in effect.
 const maxHistory = 100
 
 // MarkKey is the setting that holds the replication position in an external server; see package
@@ -88,7 +88,7 @@ func (s *Settings) Encode() []byte {
 	}
 	b, err := json.Marshal(s)
 	if err != nil {
-		panic(fmt.Sprintf("journal: encode settings: %v", err)) // only strings, numbers, and times that were decoded from JSON
+		panic(fmt.Sprintf("journal: encode settings: %v", err)) // cannot happen: the settings have only strings, numbers, and times that were decoded from JSON
 	}
 	return b
 }
@@ -120,7 +120,7 @@ func (j *Journal) changeSettings(i paxos.Instance, c entry.Change) {
 	j.setSettings(now)
 	if f := j.files.withSettings(c, j.fold.epoch.Number, j.executed); f.Number != j.files.Number {
 		j.setFiles(f)
-		j.index.due = true // readers start at checkpoints, and earlier ones may lack file coordinates
+		j.index.due = true // force a checkpoint: readers start at checkpoints, and earlier checkpoints may lack file coordinates
 	}
 	j.logger.Info("settings_changed", "instance", i, "by", c.By)
 }
@@ -128,8 +128,8 @@ func (j *Journal) changeSettings(i paxos.Instance, c entry.Change) {
 // currentSettings holds the settings in effect. It is guarded by the journal's mu.
 type currentSettings struct {
 	settings        *Settings                // immutable, never nil
-	settingsChanged notify.Broadcast         // sent when settings changes
-	voided          atomic.Pointer[gtid.Set] // parsed from settings; needs no lock
+	settingsChanged notify.Broadcast         // signaled when the settings change
+	voided          atomic.Pointer[gtid.Set] // the voided transactions, parsed from the settings; needs no lock
 }
 
 // setSettings replaces the settings and notifies waiters.

@@ -60,7 +60,7 @@ func TestSettingsSurviveLogTrimming(t *testing.T) {
 	}
 }
 
-func TestHistoryLimitKeepsValues(t *testing.T) {
+func TestSettingsKeepValuesWhenHistoryIsTruncated(t *testing.T) {
 	s := &Settings{}
 	s = s.with(1, entry.Change{Set: map[string]string{"first": "1"}})
 	for i := 2; i <= maxHistory+7; i++ {

@@ -11,10 +11,12 @@ import (
 )
 
 const (
-	// snapshotBytes is the amount of log between two snapshots. A snapshot is offered only when the
-	// next one is taken, so that observers see at least this much log again after a restart.
+	// snapshotBytes is the amount of log between two snapshots. A snapshot is offered for storage
+	// only after the next snapshot is taken. A restart therefore replays at least this much log to
+	// the journal's observers.
 	snapshotBytes = 256 << 20
-	// A snapshot has the newest checkpoints, and about as many of the older ones at equal distances.
+	// snapshotCheckpoints is the number of newest checkpoints that a snapshot keeps. It also keeps
+	// about as many older checkpoints, evenly spaced.
 	snapshotCheckpoints = 128
 )
 
@@ -22,17 +24,17 @@ const (
 // the index of the earlier log, which therefore need not be read again. It is never changed.
 type Snapshot struct {
 	Checkpoints []Checkpoint // ascending; the last one is the position of the snapshot
-	Before      *gtid.Set    // executed when the newest epoch began
+	Before      *gtid.Set    // the executed GTID set when the newest epoch began
 	Empty       *gtid.Set    // the transactions without changes
 	Epochs      []paxos.Instance
 	Prepared    map[string]paxos.Instance // undecided XA transactions
-	Files       []File                    // of the binary log, except the newest
+	Files       []File                    // the binary log files, except the newest
 }
 
 // Checkpoint is an element of the index in a Snapshot.
 type Checkpoint struct {
 	Base
-	Bytes     uint64         // of the values before it, from an arbitrary origin
+	Bytes     uint64         // total size of the values before the checkpoint, counted from an arbitrary origin
 	Undecided paxos.Instance // see Journal.Undecided
 }
 
@@ -43,7 +45,7 @@ func (s *Snapshot) Next() paxos.Instance { return s.Checkpoints[len(s.Checkpoint
 func newSnapshot(j *Journal) *Snapshot {
 	s := &Snapshot{Before: j.before, Empty: j.empty.Clone(), Epochs: slices.Clone(j.epochs), Prepared: maps.Clone(j.open), Files: slices.Clone(j.ended)}
 	list := j.index.list
-	if list[len(list)-1].next != j.next { // the index has thinned it out
+	if list[len(list)-1].next != j.next { // the checkpoint just added was dropped again when the index was thinned
 		return nil
 	}
 	distance := (j.bytes - list[0].bytes) / snapshotCheckpoints
@@ -61,11 +63,12 @@ func newSnapshot(j *Journal) *Snapshot {
 type Snapshots struct {
 	older atomic.Pointer[Snapshot]
 	newer *Snapshot // guarded by the journal's mu, like the fields below
-	at    uint64    // Journal.bytes at the newer one
+	at    uint64    // the value of Journal.bytes when the newer snapshot was taken
 	every uint64
 }
 
-// ToStore returns the snapshot that is worth storing for FromSnapshot, or nil.
+// ToStore returns the snapshot to persist for a later FromSnapshot, or nil. This is the older of
+// the two snapshots; see snapshotBytes.
 func (x *Snapshots) ToStore() *Snapshot { return x.older.Load() }
 
 func (x *Snapshots) due(bytes uint64) bool { return bytes-x.at >= x.every }
@@ -77,8 +80,8 @@ func (x *Snapshots) add(s *Snapshot) {
 	}
 }
 
-// FromSnapshot is New for a journal that continues at a snapshot of the same log. It ignores a
-// snapshot that is nil, does not cover the base, or is ahead of the chosen log.
+// FromSnapshot is like New, but resumes from a snapshot of the same log. It ignores a snapshot that
+// is nil, does not cover the base, or is ahead of the chosen log.
 func FromSnapshot(log Log, base Base, s *Snapshot, logger *slog.Logger) *Journal {
 	atBase := New(log, base, logger)
 	if s == nil {

@@ -10,7 +10,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// describe prints the state of a journal that does not depend on where its checkpoints are.
+// describe formats the parts of a journal's state that do not depend on the positions of its
+// checkpoints.
 func describe(j *Journal) string {
 	return fmt.Sprint(j.next, j.fold.epoch, j.executed, j.empty, string(j.members), j.open, string(j.settings.Encode()), string(j.disabled.Encode()),
 		j.Binlog(), string(j.files.Encode()), j.AppliedBefore(j.fold.epoch.Number, j.executed))
@@ -33,7 +34,8 @@ func followDensely(t *testing.T, l *memlog.Log) (j *Journal, all []*Snapshot) {
 	return j, all
 }
 
-// From any base and snapshot, a journal reaches the state of one that reads the log from that base.
+// For any base and snapshot, a journal that resumes from the snapshot reaches the same state as a
+// journal that reads the whole log from the base.
 func TestResumeEqualsReplay(t *testing.T) {
 	rng := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
 	var steps []xaStep
@@ -44,7 +46,7 @@ func TestResumeEqualsReplay(t *testing.T) {
 		whole, snapshots := followDensely(t, l)
 		for range 100 {
 			s, at := snapshots[rng.IntN(len(snapshots))], whole.index.list[rng.IntN(len(whole.index.list))]
-			if at.undecided != 0 { // the log is not trimmed there
+			if at.undecided != 0 { // the log is never trimmed while an XA transaction is undecided
 				continue
 			}
 			replayed, resumed := New(l, at.base(), quiet()), FromSnapshot(l, at.base(), s, quiet())

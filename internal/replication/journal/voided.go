@@ -12,9 +12,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// VoidKey is the setting that holds the GTID set of voided transactions: imported ones that no server
-// could apply, and those that followed them in the log. Every reader of the log gets empty
-// transactions in their place. The setting always comes after them in the log, and only grows.
+// VoidKey is the setting that holds the GTID set of voided transactions. These are imported
+// transactions that no server could apply, and the transactions that followed them in the log.
+// Every reader of the log gets empty transactions in their place. The setting is always changed
+// later in the log than the transactions that it voids, and the set only grows.
 const VoidKey Key[string] = "follow.void"
 
 // ErrVoided ends a Reader that has delivered transactions which were voided afterward.
@@ -23,7 +24,7 @@ var ErrVoided = errors.New("transactions that this reader has received were void
 func voidedOf(s *Settings) *gtid.Set {
 	set, err := gtid.ParseSet(VoidKey.Get(s))
 	if err != nil {
-		return &gtid.Set{} // the server then stops at the first of them
+		return &gtid.Set{} // nothing is voided, so the server stops at the first transaction that it cannot apply
 	}
 	return set
 }
@@ -40,7 +41,8 @@ func Voided(j *Journal) *gtid.Set {
 // Voided reports whether a transaction is voided.
 func (c *Cursor) Voided(g gtid.GTID) bool { return Voided(c.journal).Contains(g) }
 
-// emptyReplacement returns an empty transaction in place of the one that begins with events.
+// emptyReplacement returns an empty transaction that replaces another transaction, given that
+// transaction's first events.
 func emptyReplacement(events []byte) ([]byte, error) {
 	event, _, err := binlog.CutGTID(events)
 	if err != nil {
@@ -57,7 +59,7 @@ func emptyReplacement(events []byte) ([]byte, error) {
 type Missing struct {
 	GTID     gtid.GTID
 	Instance paxos.Instance
-	Events   []byte // of a chunked transaction, only the first chunk
+	Events   []byte // the transaction's events; for a chunked transaction, only the first chunk
 }
 
 // FirstMissing returns the first transaction in the log that is not in a server's executed set.
@@ -73,8 +75,8 @@ func FirstMissing(j *Journal, executed *gtid.Set) (m Missing, found bool, err er
 	return m, found, err
 }
 
-// FromMissing returns the transactions in the log that are not in a server's executed set. The first
-// of them must be the given one.
+// FromMissing returns the transactions in the log that are not in a server's executed set. It
+// returns an error if the earliest of these transactions is not the given GTID.
 func FromMissing(j *Journal, executed *gtid.Set, first gtid.GTID) (*gtid.Set, error) {
 	set := &gtid.Set{}
 	err := eachMissing(j, executed, func(_ *Cursor, _ *entry.Value, g gtid.GTID, _ []byte) (bool, error) {

@@ -25,8 +25,8 @@ func (e *emptiness) Events(b []byte) error {
 	return nil
 }
 
-// A reader gets an empty transaction in place of a voided one, or an error if it has already
-// received the original.
+// A reader gets an empty transaction in place of a voided transaction, or an error if it has
+// already received the original.
 func TestVoidedTransactionsAreEmptiedOrReported(t *testing.T) {
 	l := memlog.New(t)
 	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})

@@ -12,7 +12,7 @@ import (
 // walk reads the log and classifies its values.
 type walk struct {
 	log   Log
-	fold  fold // before the next value
+	fold  fold // the classification state before the next value
 	value entry.Value
 }
 
