@@ -12,18 +12,20 @@ import (
 )
 
 // Alters applies ALTER TABLE statements to the replica while the master executes them; see package
-// alter. A Source calls it in log order, and rewinds whenever the replica reconnects. The parameter
-// given holds the transactions that the replica has executed or has been sent. Arguments are valid
-// only during a call, and only Applied may block.
+// alter. A Source calls these methods in log order, and goes back to an earlier log position
+// whenever the replica reconnects. The parameter named "given" holds the transactions that the
+// replica has executed or has been sent. Arguments are valid only during a call, and only Applied
+// may block.
 type Alters interface {
 	// Notice delivers a notice of kind entry.Alter.
 	Notice(at paxos.Instance, text []byte, given *gtid.Set)
 	// NewEpoch reports that no statement of an earlier master can follow.
 	NewEpoch(at paxos.Instance)
-	// Statement reports a transaction that is a statement, before it is sent. The Source waits until
-	// the returned channel, unless it is nil, is closed.
+	// Statement is called before a transaction that consists of a statement is sent. If it returns
+	// a non-nil channel, the Source waits until the channel is closed.
 	Statement(g gtid.GTID, events []byte, given *gtid.Set) <-chan struct{}
-	// Applied reports whether the replica has the effects of that statement, and lacks only its GTID.
+	// Applied reports whether the replica has already executed the statement with GTID g, and lacks
+	// only the GTID.
 	Applied(ctx context.Context, g gtid.GTID) (bool, error)
 }
 
@@ -65,15 +67,16 @@ func (d *dump) idleUntil(done <-chan struct{}) error {
 	return err
 }
 
-// ServeTransaction acts as a MySQL source whose binary log holds one transaction, like Source.Serve.
-// Of the options, it uses the account, the server's identity and the logger.
+// ServeTransaction is like Source.Serve, but acts as a MySQL source whose binary log holds a single
+// transaction. It uses only the account, the server identity and the logger from the options.
 func ServeTransaction(ctx context.Context, ln net.Listener, events []byte, o SourceOptions) error {
 	s := NewSource(nil, nil, o)
 	s.only = events
 	return s.Serve(ctx, ln)
 }
 
-// sendOnly is the dump of ServeTransaction. A replica that reconnects skips the transaction by its GTID.
+// sendOnly sends the single transaction of ServeTransaction. A replica that reconnects and receives
+// the transaction again skips it, because it has the GTID.
 func (d *dump) sendOnly() error {
 	if err := d.begin(); err != nil {
 		return err

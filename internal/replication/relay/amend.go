@@ -16,22 +16,23 @@ var ErrRefused = errors.New("a transaction cannot be replicated, and is rolled b
 // Amender adds to a master's transactions the information that followers need but MySQL does not
 // log.
 type Amender interface {
-	// Amend receives the events that follow a transaction's GTID event while its commit waits.
-	// Unless whole is set, they are only the first part. Amend must not modify them. An error
-	// rejects the transaction.
+	// Amend receives the events that follow a transaction's GTID event, while the commit waits. If
+	// whole is false, the events are only the first part of the transaction. Amend must not modify
+	// them. An error rejects the transaction.
 	Amend(ctx context.Context, events []byte, whole bool) (Amendment, error)
 }
 
 // Amendment is a change to a transaction. The zero value changes nothing.
 type Amendment struct {
-	// Events replace those that Amend received.
+	// Events replace the events that Amend received.
 	Events []byte
 	// Growth is the number of bytes by which the whole transaction grows.
 	Growth int
-	// Rest, if set, rewrites each further part. Its result is valid until the next call.
+	// Rest, if set, rewrites each later part of a chunked transaction. Its result is valid until
+	// the next call.
 	Rest func(part []byte) ([]byte, error)
-	// Observe, if set, receives each further part as it was logged. An error rejects the
-	// transaction.
+	// Observe, if set, receives each later part of a chunked transaction, as it was logged. An
+	// error rejects the transaction.
 	Observe func(part []byte, last bool) error
 }
 

@@ -22,8 +22,8 @@ import (
 // considered unreachable.
 const loginTimeout = 10 * time.Second
 
-// heartbeatPeriod is the interval between the heartbeats of an idle server, in nanoseconds. Nothing
-// depends on them, because a Unix socket does not fail silently.
+// heartbeatPeriod is the interval between the heartbeats of an idle server, in nanoseconds. The
+// tail does not need heartbeats to detect failures, because a Unix socket does not fail silently.
 const heartbeatPeriod = 10_000_000_000
 
 // attach runs one connection until it ends. It reports whether the dump was started.
@@ -84,9 +84,9 @@ func (t *Tail) follow(ctx context.Context, c *client.Conn) (attached bool, err e
 	return true, group.Wait()
 }
 
-// checkSameProcess verifies that the process listening on the socket is the one that this Tail
+// checkSameProcess verifies that the socket still belongs to the mysqld process that this Tail
 // first connected to. A new process has a different binary log: it may reuse a GTID for another
-// transaction, and saved positions are invalid for it.
+// transaction, and the saved positions do not apply to it.
 func (t *Tail) checkSameProcess(conn *net.UnixConn) error {
 	raw, err := conn.SyscallConn()
 	if err != nil {
@@ -110,8 +110,8 @@ func (t *Tail) checkSameProcess(conn *net.UnixConn) error {
 }
 
 // settings lists the variable values that a master requires, each with a hint for the operator.
-// Semi-sync may stay disabled while the server is read-only: if it is enabled after the tail has
-// attached, the server receives the tail's acknowledgements immediately.
+// Semi-sync may stay disabled while the server is read-only. Enabling it after the tail has
+// attached makes the server receive the tail's acknowledgements immediately.
 var settings = []struct{ variable, or, want, hint string }{
 	{"gtid_mode", "", "ON", "every transaction needs a GTID"},
 	{"binlog_checksum", "", "CRC32", "events are stored and served with their checksums"},
@@ -121,10 +121,10 @@ var settings = []struct{ variable, or, want, hint string }{
 	{"rpl_semi_sync_source_timeout", "", "18446744073709551615", "commits would stop waiting after that many milliseconds"},
 }
 
-// inspect rejects a server whose settings could lose commits, or whose transactions are not all in
-// the log. It returns the server's gtid_executed. A dump request with that set makes the server
-// send all pending commits. The set contains only transactions that were acknowledged earlier, and
-// are therefore chosen.
+// inspect checks the server and returns its gtid_executed. It rejects a server whose settings could
+// lose commits, or that has transactions which are not in the log. The returned set contains only
+// transactions that were acknowledged earlier, and are therefore chosen. A dump request with this
+// set makes the server send all pending commits.
 func (t *Tail) inspect(ctx context.Context, c *client.Conn) (*gtid.Set, error) {
 	sql := "SELECT @@GLOBAL.gtid_executed"
 	for _, s := range settings {

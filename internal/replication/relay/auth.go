@@ -59,5 +59,5 @@ func greeting(version string, nonce []byte, id uint32) *wire.Greeting {
 		Capabilities: loginCaps | wire.CapConnectAttrs | wire.CapLenencAuth}
 }
 
-// maxQuoted limits, in bytes, the text from a replica that a message repeats.
+// maxQuoted limits how many bytes of a replica's text are quoted in a message.
 const maxQuoted = 120

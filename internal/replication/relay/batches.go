@@ -15,7 +15,8 @@ import (
 const (
 	// gatherTime is how long a busy source lets transactions accumulate.
 	gatherTime = 50 * time.Millisecond
-	// A source is busy once it has exceeded one transaction per idleSpacing by idleBurst transactions.
+	// A source counts as busy once it has sent idleBurst more transactions than a rate of one per
+	// idleSpacing allows.
 	idleSpacing = 5 * time.Millisecond
 	idleBurst   = 64
 	// renewAfter is the number of batches after which replication is restarted; see Batches.
@@ -25,7 +26,8 @@ const (
 // Batches adds the GTIDs of applied batches to a replica's gtid_executed; see sqladmin.Batches.
 type Batches interface {
 	Ledger() *batch.Ledger
-	// Attach begins a stream, and adds the other transactions of the replica's batches to its set.
+	// Attach begins a stream of batches. It adds to the replica's announced GTID set the other
+	// transactions of the batches that the replica has applied.
 	Attach(ctx context.Context, announced *gtid.Set) (batch.Stream, error)
 	// Renew waits until the replica has executed the set, and then restarts replication to discard
 	// the state that the replica accumulates for each batch.
@@ -39,7 +41,8 @@ type batcher struct {
 	stream batch.Stream
 	window batch.Window
 	sent   int // batches since the last renewal
-	// due is when the transactions so far would have arrived at the rate of an idle source.
+	// due measures the load. It is the time at which the transactions sent so far would have
+	// arrived at a rate of one per idleSpacing.
 	due time.Time
 }
 
@@ -130,7 +133,7 @@ func (d *dump) renewWhenDue() error {
 	switch {
 	case failed == nil:
 		return errRenewed
-	case err == nil: // for example, while a client holds the backup lock
+	case err == nil: // the restart failed, for example because a client holds the backup lock
 		d.s.logger.Warn("replication_not_renewed", telemetry.KeyError, failed)
 	}
 	return err

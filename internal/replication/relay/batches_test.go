@@ -30,7 +30,8 @@ import (
 
 var batchFaults = flag.Int("batch-faults", 6, "number of faults in TestBatchedApply")
 
-// batchRig is a follower, configured as on a node, of a rig's master.
+// batchRig adds a follower to a rig's master. The follower is configured as it would be on a real
+// node.
 type batchRig struct {
 	*rig
 	follower *mysqld.Server
@@ -43,7 +44,7 @@ type batchRig struct {
 	marked  []gtid.GTID // the transactions that insert into b.marks, in the order of the log
 	scanned paxos.Instance
 	rounds  int
-	gaps    int // faults injected while gtid_executed had gaps
+	gaps    int // number of faults injected while gtid_executed had gaps
 }
 
 func must(t *testing.T, err error) {
@@ -79,7 +80,8 @@ func TestBatchedApply(t *testing.T) {
 }
 
 func newBatchRig(t *testing.T) *batchRig {
-	// Only the timeout ends a deadlock between a row lock and FLUSH TABLES.
+	// Set a short lock wait timeout, because nothing else ends a deadlock between a row lock and
+	// FLUSH TABLES.
 	master := newRig(t, "--innodb-flush-log-at-trx-commit=2", "--sync-binlog=0", "--innodb-lock-wait-timeout=5")
 	b := &batchRig{rig: master, dir: mysqltest.Dir(t), rng: rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))}
 	b.follower = managed.Start(t, mysqld.Config{Dir: b.dir, ServerID: 102,
@@ -131,7 +133,8 @@ func (b *batchRig) write(transactions int) {
 	b.drain()
 }
 
-// interrupt gives the follower a backlog, and injects a fault while it applies that.
+// interrupt gives the follower a backlog, and injects a fault while the follower applies the
+// backlog.
 func (b *batchRig) interrupt(fault func()) {
 	const backlog = 400
 	release := b.restartReplication
@@ -186,7 +189,7 @@ func (b *batchRig) stop() {
 
 func (b *batchRig) reconnect() { must(b.t, b.follower.Replica.Login(b.ctx, b.from)) }
 
-// readUnderLock does what mysqldump does.
+// readUnderLock reads from the follower under FLUSH TABLES WITH READ LOCK, as mysqldump does.
 func (b *batchRig) readUnderLock() {
 	defer b.lock("FLUSH TABLES WITH READ LOCK")()
 	must(b.t, b.follower.Batches.Settle(b.ctx))
@@ -266,8 +269,9 @@ func (b *batchRig) compare() {
 	}
 }
 
-// checkFullText changes rows again in the next transactions. Within one transaction, InnoDB fails to index
-// a new text if the row's primary key is lowered afterward.
+// checkFullText changes the same rows of a FULLTEXT table in consecutive transactions, which a
+// batch could merge. Within one transaction, InnoDB fails to index a new text if the row's primary
+// key is lowered afterward.
 func (b *batchRig) checkFullText() {
 	must(b.t, b.follower.Replica.Stop(b.ctx, true))
 	b.master.exec("CREATE TABLE b.moved (id INT PRIMARY KEY, v INT, s TEXT, FULLTEXT (s))")
@@ -306,8 +310,8 @@ func (b *batchRig) checkBounds() {
 	}
 }
 
-// checkRenewalUnderLocks restarts replication while a client holds the locks of backup tools. That may fail,
-// but must leave it running.
+// checkRenewalUnderLocks restarts replication while a client holds the locks that backup tools
+// take. The restart may fail, but must leave replication running.
 func (b *batchRig) checkRenewalUnderLocks() {
 	for _, statement := range []string{"LOCK INSTANCE FOR BACKUP", "FLUSH TABLES WITH READ LOCK"} {
 		release := b.lock(statement)
@@ -330,7 +334,8 @@ func (b *batchRig) checkSetting() {
 	}
 }
 
-// checkFailure gives the follower a row that the master inserts later. Replication must stop exactly there.
+// checkFailure inserts a row on the follower that the master inserts later. Replication must stop
+// exactly at the conflicting transaction.
 func (b *batchRig) checkFailure() {
 	must(b.t, b.follower.Replica.Stop(b.ctx, true))
 	var culprit gtid.GTID

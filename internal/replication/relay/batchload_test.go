@@ -10,7 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// batchTables have every property for which a replica might treat a merged statement differently.
+// batchTables cover every table property that could make a replica treat merged statements
+// differently from separate statements.
 var batchTables = []struct{ name, definition string }{
 	{"marks", "(id BIGINT PRIMARY KEY AUTO_INCREMENT)"},
 	{"plain", "(id INT PRIMARY KEY, k INT, v VARCHAR(200), KEY (k))"},
@@ -99,9 +100,9 @@ func (w *batchWriter) step(ctx context.Context) error {
 	case n == 22:
 		x := fmt.Sprintf(" 'x%d'", w.id)
 		statements = []string{"XA START" + x, "INSERT INTO history (old) VALUES (0)", "XA END" + x, "XA PREPARE" + x, "XA COMMIT" + x}
-	case n < 60 && w.id == 1: // InnoDB refuses a distance of 65,535 from the last committed value
+	case n < 60 && w.id == 1: // InnoDB rejects an FTS_DOC_ID that is 65,535 or more above the last committed ID
 		statements = []string{"BEGIN", "INSERT INTO numbered SELECT COALESCE(MAX(FTS_DOC_ID), 0) + 40000, 'text' FROM numbered", mark, "COMMIT"}
-	case n >= 900: // each time zone has its own rows: MySQL crashes if it misses a row in the index
+	case n >= 900: // use separate rows for each time zone, because MySQL crashes if it cannot find a row in the index
 		statements = []string{"BEGIN", fmt.Sprintf("REPLACE INTO zoned VALUES (%d + TIMESTAMPDIFF(MINUTE, UTC_TIMESTAMP(), NOW()), FROM_UNIXTIME(%d))",
 			w.rng.IntN(100), 1577836800+w.rng.IntN(86400)), mark, "COMMIT"}
 	default:

@@ -26,7 +26,8 @@ func (s *stream) beginTxn(h binlog.Header) error {
 	case s.t.proposed.Contains(tx.GTID):
 		s.mode = skipping
 	case s.t.before.Contains(tx.GTID):
-		// The log has a different transaction with this GTID. Acknowledging this one would lose it.
+		// The log has a different transaction with this GTID. Acknowledging the new transaction as
+		// a duplicate would lose it.
 		return fmt.Errorf("read dump: %w: %v is already in the log", ErrDiverged, tx.GTID)
 	case tx.Length > uint64(s.t.o.ChunkSize):
 		if err := s.proposeGroup(); err != nil {
@@ -42,8 +43,8 @@ func (s *stream) beginTxn(h binlog.Header) error {
 	}
 	sent := s.t.begin()
 	if s.mode != skipping {
-		// A new transaction ends after all earlier ones, including those that the server did not
-		// send on this connection.
+		// Advance the position if necessary. A new transaction comes after all earlier
+		// transactions, even if the server did not send those on this connection.
 		if sent.File == s.file && s.pos < sent.Pos {
 			s.pos = sent.Pos
 			s.moveTo(h.LogPos)
@@ -106,8 +107,8 @@ func (s *stream) readTxnEvent(h binlog.Header) error {
 	return s.advance(int(h.Size))
 }
 
-// readChunks reads n bytes of the event into as many chunks as it takes. A full
-// chunk is proposed only when more follows, so that the last one is never empty.
+// readChunks reads n bytes of the event into as many chunks as needed. A full chunk is proposed
+// only when more data follows, so that the last chunk is never empty.
 func (s *stream) readChunks(n int) error {
 	for n > 0 {
 		free := s.t.o.ChunkSize - s.bl.Len()

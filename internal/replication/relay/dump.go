@@ -31,7 +31,7 @@ type dump struct {
 	s        *Source
 	ctx      context.Context
 	cursor   *journal.Cursor
-	lost     *gtid.Set // missing XA PREPAREs that are not yet committed or rolled back; nil until computed
+	lost     *gtid.Set // XA PREPAREs that the replica lacks, for transactions not yet committed or rolled back; nil until computed
 	xa       queryevent.XAReader
 	out      eventWriter
 	v2       bool // the replica understands version 2 heartbeats
@@ -39,13 +39,13 @@ type dump struct {
 	lastSent time.Time // time of the last transaction or heartbeat
 	file     int
 	clock    binlog.Clock
-	packed   []byte    // result of pack
+	packed   []byte    // buffer for the result of pack
 	given    *gtid.Set // transactions that the replica has executed or has been sent
 
 	serial  rowevent.SerialDetector
-	keyless *rowevent.KeylessRewriter // writes to omitter, and that to out
+	keyless *rowevent.KeylessRewriter // writes to omitter, which in turn writes to out
 	omitter *rowevent.ColumnOmitter
-	defined *gtid.Set // immutable copy of given as of the last statement or XA transaction
+	defined *gtid.Set // immutable copy of the given field, taken at the last statement or XA transaction
 	defines bool      // the current transaction is a statement or XA transaction
 	spatial spatialGuard
 	batcher batcher
@@ -159,7 +159,8 @@ func (d *dump) begin() error {
 		return err
 	}
 	o := &d.s.o
-	// Created is zero: otherwise the replica drops its temporary tables.
+	// The creation time is zero, because a nonzero time makes the replica drop its temporary
+	// tables.
 	b := binlog.AppendFormatDescription(nil, o.ServerVersion, o.ServerID, time.Now(), time.Time{}, 0, 0)
 	if err := d.out.write(b); err != nil {
 		return err
@@ -313,7 +314,7 @@ func (d *dump) sendChunks(t entry.Txn) error {
 	if err := d.setVariables(events); err != nil {
 		return err
 	}
-	if _, err := d.appliedEarly(&t, events); err != nil { // too large to have been announced
+	if _, err := d.appliedEarly(&t, events); err != nil { // the result is ignored: a chunked statement is too large to have been announced and applied early
 		return err
 	}
 	if t.Size <= maxRewriteSize {

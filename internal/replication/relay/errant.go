@@ -19,8 +19,8 @@ import (
 // The originating server has executed that GTID out of log order. An empty transaction therefore
 // does not prove that a server has executed the transactions before it; see journal.Cursor.
 
-// ErrantFunc receives the transactions that a server has executed but the log lacks, and returns
-// the subset that is known to change no data.
+// ErrantFunc receives the errant transactions of a server, which it has executed but which are not
+// in the log. It returns the subset that is known to change no data.
 type ErrantFunc func(ctx context.Context, extra *gtid.Set) *gtid.Set
 
 // harmless returns the transactions in extra that change no data. A nil f returns none.

@@ -10,10 +10,10 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/entry"
 )
 
-// shouldSendEmpty handles a transaction in a gap of the replica's GTID set. It reports true if the
-// replica has executed the transaction and lost only its GTID, or if an operator has accepted the
-// loss of the transaction. The reader r supplies all events, and first holds at least the first
-// two.
+// shouldSendEmpty decides whether to send an empty transaction in place of a transaction in a gap
+// of the replica's GTID set. It returns true if the replica has executed the transaction and lost
+// only its GTID, or if an operator has accepted the loss of the transaction. The reader r supplies
+// all of the transaction's events, and the slice first holds at least the first two events.
 func (d *dump) shouldSendEmpty(t *entry.Txn, r io.Reader, first []byte) (bool, error) {
 	if queryevent.IsStatement(first) {
 		d.s.logger.Info("statement_not_repeated", "gtid", t.GTID.String(), "reason", "the replica has later transactions")
@@ -45,7 +45,8 @@ func (d *dump) shouldSendEmpty(t *entry.Txn, r io.Reader, first []byte) (bool, e
 	return !d.lost.Contains(t.GTID), nil
 }
 
-// sendEmpty sends an empty transaction instead of the one that begins with events.
+// sendEmpty sends an empty transaction in place of another transaction, given that transaction's
+// first events.
 func (d *dump) sendEmpty(events []byte) error {
 	empty, err := queryevent.EmptyReplacement(events, time.Now())
 	if err != nil {
@@ -55,8 +56,8 @@ func (d *dump) sendEmpty(events []byte) error {
 }
 
 // fillTrimmedGaps sends empty transactions for GTIDs that the replica has executed but lost, and
-// that have been trimmed from the log. They have no logical clock, so each waits for all earlier
-// transactions.
+// that have been trimmed from the log. The empty transactions have no logical timestamps, so the
+// replica applies each only after all earlier transactions.
 func (d *dump) fillTrimmedGaps(forgotten *gtid.Set) error {
 	if forgotten.Empty() {
 		return nil

@@ -21,7 +21,7 @@ func statement(gno int64, sql string) []byte {
 	return append(binlog.AppendGTID(nil, tx, 1, time.Unix(1, 0), 0), query...)
 }
 
-// In a crash, a server has lost the GTID of a no-op DROP TABLE IF EXISTS, but kept that of the
+// In a crash, a server has lost the GTID of a no-op DROP TABLE IF EXISTS, but kept the GTID of the
 // following CREATE TABLE. It must not execute the DROP now. Transactions after its last GTID are
 // sent unchanged.
 func TestStatementsInGTIDGapAreNotReexecuted(t *testing.T) {
@@ -104,7 +104,8 @@ func TestSkippedRowsAreRefused(t *testing.T) {
 	}
 }
 
-// getsEmptyTransaction checks that a replica gets its first missing transaction without rows.
+// getsEmptyTransaction checks that a replica is sent an empty transaction in place of its first
+// missing transaction.
 func getsEmptyTransaction(t *testing.T, s *Source, have *gtid.Set) {
 	t.Helper()
 	w := dialReplica(t, s)

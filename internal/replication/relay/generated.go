@@ -9,8 +9,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// variableColumns returns the columns that a replica must not compare; see rowevent.ColumnOmitter. It waits
-// for the transactions sent so far only if one of them may have changed the table's definition.
+// variableColumns returns the generated columns that depend on the time zone, which a replica must
+// not compare; see rowevent.ColumnOmitter. If a transaction already sent may have changed the
+// table's definition, it first waits for the replica to apply that transaction.
 func (d *dump) variableColumns(t *rowevent.Table) (columns []string, err error) {
 	if d.s.o.VariableColumns == nil {
 		return nil, nil
@@ -25,8 +26,8 @@ func (d *dump) variableColumns(t *rowevent.Table) (columns []string, err error) 
 	return columns, failed
 }
 
-// Settled reports whether the whole log has been sent, and a replica with the given set has executed all
-// statements and XA transactions in it.
+// Settled reports whether the whole log has been sent, and the replica has executed all of the
+// log's statements and XA transactions. The argument is the replica's executed GTID set.
 func (s *Source) Settled(executed *gtid.Set) bool {
 	sent := paxos.Instance(s.through.Load()) >= s.log.Chosen()
 	defined := s.defined.Load()

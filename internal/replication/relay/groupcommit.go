@@ -13,33 +13,35 @@ const (
 	groupRecheck = time.Millisecond
 	// groupSample is the period over which the writing sessions are counted.
 	groupSample = 100 * time.Millisecond
-	// writersPerWaiter limits the share of writers that wait for a group to 1/writersPerWaiter.
+	// writersPerWaiter limits group commit delays: at most one in this many writing sessions waits
+	// for a group to fill.
 	writersPerWaiter = 3
-	// After maxMisses consecutive waits that time out without a new commit, the number of groups that
-	// skip the wait doubles with each further one, up to maxSkipped.
+	// After maxMisses consecutive waits time out without a new commit, some groups skip the wait.
+	// Their number doubles with each further timeout, up to maxSkipped.
 	maxMisses, maxSkipped = 3, 1024
 )
 
-// groupCommit decides how long commits wait for others, to share one round of consensus. A round costs
-// more CPU time than a small transaction, so waiting raises the throughput if CPU time limits it.
-// Otherwise it only adds latency. Commits therefore wait only while threads are queued for the CPUs,
-// and stop as soon as that ends. An average of the load would not do: mysqld releases sessions in
-// groups of its own, so nearly all sessions can be blocked behind a few waiting commits.
+// groupCommit decides how long commits wait for other commits, so that they share one round of
+// consensus. A round costs more CPU time than a small transaction, so waiting raises the throughput
+// if the CPUs are the bottleneck. Otherwise it only adds latency. Commits therefore wait only while
+// threads are queued for the CPUs, and stop waiting as soon as the queue is empty. A load average
+// would react too slowly: mysqld releases sessions in its own groups, so nearly all sessions can be
+// blocked behind a few waiting commits.
 //
-// Other processes may be what keeps the CPUs busy. Commits therefore also require that most writers
-// are still working, and that waiting has recently brought further commits, which it does not if they
-// all need the same lock.
+// The CPUs may also be busy because of other processes. Commits therefore wait only if two more
+// conditions hold: most writing sessions are still working, and recent waits have collected further
+// commits. Waits collect no commits if all sessions need the same lock.
 type groupCommit struct {
 	saturated func() bool // nil disables waiting
 	spacing   time.Duration
 
 	sampled  time.Time
-	writers  [4]uint64 // bitmap of the connection IDs, modulo 256, seen since sampled
-	target   int       // the size at which a group does not wait
+	writers  [4]uint64 // bitmap of the connection IDs, modulo 256, seen in the current sampling period
+	target   int       // a group with at least this many transactions does not wait
 	proposed time.Time // when the previous group was proposed
-	waiting  int       // the size of the group when it began to wait; 0 if it has not
+	waiting  int       // the size of the group when it began to wait; 0 if it is not waiting
 	misses   int
-	skip     int // groups that do not wait
+	skip     int // number of upcoming groups that skip the wait
 }
 
 func newGroupCommit(saturated func() bool) groupCommit {

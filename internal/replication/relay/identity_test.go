@@ -6,7 +6,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 )
 
-// similarRows changes one of several rows that are equal in a checksum, a collation or a comparison.
+// similarRows changes one of several distinct rows that look equal to a checksum, a collation or a
+// comparison.
 func (k *keylessRig) similarRows(t *testing.T) {
 	defer k.run(t, "SET binlog_row_image = FULL")
 	for _, image := range []string{"FULL", "MINIMAL"} {
@@ -24,7 +25,8 @@ func (k *keylessRig) similarRows(t *testing.T) {
 	}
 }
 
-// collidingResults gives a row the checksum of the next row that the statement updates.
+// collidingResults runs an UPDATE in which a row's new values have the same checksum as the next
+// row to be updated.
 func (k *keylessRig) collidingResults(t *testing.T) {
 	k.run(t, "CREATE TABLE words (a TEXT, j JSON)",
 		`INSERT INTO words VALUES ('plumless', NULL), ('plumless', NULL), (NULL, '"x"'), (NULL, '"buckeroo"')`,
@@ -32,7 +34,8 @@ func (k *keylessRig) collidingResults(t *testing.T) {
 	k.compare(t, "words", "t.words")
 }
 
-// chainedJSONTypes gives a row the values of the next one that the statement updates, except for a JSON type.
+// chainedJSONTypes runs an UPDATE in which a row's new values equal the next row to be updated,
+// except for the type of a JSON value.
 func (k *keylessRig) chainedJSONTypes(t *testing.T) {
 	const rows = "INSERT INTO chained VALUES (0, JSON_ARRAY(1.5)), (1, JSON_ARRAY(1.5e0))"
 	k.run(t, "CREATE TABLE chained (v INT, j JSON)", "CREATE TABLE chained_log (v INT)", rows, "UPDATE chained SET v = 3 * v + 1")
@@ -42,7 +45,8 @@ func (k *keylessRig) chainedJSONTypes(t *testing.T) {
 	k.compare(t, "chained", "t.chained")
 }
 
-// shiftedParentKeys violates a unique key on the follower unless it updates the rows in the master's order.
+// shiftedParentKeys runs an UPDATE that violates a unique key unless the follower updates the rows
+// in the same order as the master.
 func (k *keylessRig) shiftedParentKeys(t *testing.T) {
 	k.run(t, "CREATE TABLE shifted (id INT UNIQUE)", "CREATE TABLE follows (p INT, FOREIGN KEY (p) REFERENCES shifted (id) ON UPDATE CASCADE)",
 		"INSERT INTO shifted SELECT i FROM n WHERE i <= 20", "INSERT INTO follows TABLE shifted", "UPDATE shifted SET id = id + 1 ORDER BY id DESC")
@@ -78,8 +82,8 @@ func (k *keylessRig) triggersWithCascades(t *testing.T) {
 	}
 }
 
-// joinsWithCascades changes child rows both directly and through their parent, in one statement. The proxy
-// refuses that if cascades are not logged.
+// joinsWithCascades changes child rows both directly and through their parent, in one statement. On
+// MySQL versions that do not log cascades, the proxy refuses such statements.
 func (k *keylessRig) joinsWithCascades(t *testing.T) {
 	if !mysqltest.Engine(t).Version.AtLeast(9, 6) {
 		t.Skip("this version does not log cascades")

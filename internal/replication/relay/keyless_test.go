@@ -22,7 +22,8 @@ type keylessRig struct {
 	from, to *sql.Conn
 }
 
-// newKeylessRig starts both servers with the given options. Table n has the numbers up to keylessRows.
+// newKeylessRig starts both servers with the given options. It creates a table named n, which holds
+// the numbers up to keylessRows.
 func newKeylessRig(t *testing.T, args ...string) *keylessRig {
 	k := &keylessRig{rig: newRig(t, args...), follower: newServer(t, 102, append(args, "--binlog-row-metadata=FULL")...)}
 	addr, _ := k.serve(nil)
@@ -40,14 +41,15 @@ func newKeylessRig(t *testing.T, args ...string) *keylessRig {
 	return k
 }
 
-// With InnoDB's own foreign keys, as before MySQL 9.6, the follower has to cascade by itself.
+// With InnoDB's native foreign keys, as before MySQL 9.6, cascades are not logged, so the follower
+// must perform them itself.
 func TestTablesWithoutAKeyAndUnloggedCascades(t *testing.T) {
 	k := newKeylessRig(t, "--loose-innodb-native-foreign-keys=ON")
 	k.foreignKeys(t)
 	k.shiftedParentKeys(t)
 }
 
-func TestTablesWithoutAKey(t *testing.T) {
+func TestTablesWithoutAKeyReplicateCorrectly(t *testing.T) {
 	k := newKeylessRig(t)
 	t.Run("RowsRead", k.rowsRead)
 	t.Run("ForeignKeys", k.foreignKeys)
@@ -79,7 +81,8 @@ func (k *keylessRig) run(t *testing.T, statements ...string) {
 	})
 }
 
-// compare requires equal rows, and indexes that match them on the follower.
+// compare checks that a table has the same rows on both servers, and that the follower's indexes
+// match its rows.
 func (k *keylessRig) compare(t *testing.T, name, quoted string) {
 	t.Helper()
 	var unused, result string
@@ -88,7 +91,7 @@ func (k *keylessRig) compare(t *testing.T, name, quoted string) {
 	}
 	got := tablegen.Images(t, k.to, "t", name)
 	tablegen.RequireEqual(t, tablegen.Images(t, k.from, "t", name), got)
-	k.run(t) // the oracle's own transaction
+	k.run(t) // wait for the follower to apply the transaction that reading the row images created
 }
 
 func (k *keylessRig) followerRowsRead(t *testing.T) int {
@@ -100,10 +103,12 @@ func (k *keylessRig) followerRowsRead(t *testing.T) int {
 	return n
 }
 
-// keylessRows rows fill about 100 events of an UPDATE.
+// keylessRows is the number of rows in a test table. Updating all of them produces about 100 row
+// events.
 const keylessRows = 2000
 
-// rowsRead counts the work of the follower. A scan for each event would read each row 50 times.
+// rowsRead checks how many rows the follower reads. A table scan for each event would read each row
+// 50 times.
 func (k *keylessRig) rowsRead(t *testing.T) {
 	k.run(t, "CREATE TABLE history (id INT)")
 	for _, c := range []struct{ name, keys, options, prepare, reset string }{
@@ -200,7 +205,8 @@ func (k *keylessRig) partialJSON(t *testing.T) {
 	k.compare(t, "documents", "t.documents")
 }
 
-// InnoDB refuses to insert a row again with its former FTS_DOC_ID.
+// documentID tests a table with an explicit FTS_DOC_ID column. InnoDB refuses to insert a row again
+// with its former FTS_DOC_ID.
 func (k *keylessRig) documentID(t *testing.T) {
 	k.run(t, "CREATE TABLE texts (FTS_DOC_ID BIGINT UNSIGNED NOT NULL, a INT, b TEXT, FULLTEXT (b))",
 		"INSERT INTO texts SELECT i, 0, REPEAT('word ', 20) FROM n WHERE i <= 300 ORDER BY i", "UPDATE texts SET a = a + 1")
@@ -210,8 +216,8 @@ func (k *keylessRig) documentID(t *testing.T) {
 	}
 }
 
-// generatedStatements draws values from a small range, so that rows are duplicates, take each
-// other's values, and change several times in one statement.
+// generatedStatements runs random statements. Their values come from a small range, so that rows
+// are duplicates, take each other's values, and change several times in one statement.
 func (k *keylessRig) generatedStatements(t *testing.T) {
 	rounds := 12
 	if testenv.Long() {
@@ -258,25 +264,29 @@ func asOneStatement(statements ...string) []string {
 	}
 }
 
-// generatedTable covers the data types: a row must have the same image wherever a statement logs it.
+// generatedTable runs changes on a generated table, to cover all data types. A row must have the
+// same image wherever a statement logs it.
 func (k *keylessRig) generatedTable(t *testing.T, g *tablegen.Table) {
 	if k.follower.status("Last_SQL_Error") != "" {
 		t.Skip("the follower has stopped")
 	}
 	g.Create(t, k.from, "t")
 	defer g.Drop(t, k.from, "t")
-	// This source has no SpatialIndexes, so its replica could not search a spatial index.
+	// Drop the keys, including the spatial index: this source has no SpatialIndexes option, so its
+	// replica could not search that index.
 	for _, key := range []string{"PRIMARY KEY", "KEY place"} {
-		_, _ = k.from.ExecContext(t.Context(), "ALTER TABLE "+g.Quoted("t")+" DROP "+key) // it may be absent, or needed
+		_, _ = k.from.ExecContext(t.Context(), "ALTER TABLE "+g.Quoted("t")+" DROP "+key) // ignore errors: the key may be absent, or may be required
 	}
 	inserts, changes := g.Inserts("t"), g.Changes("t")
 	k.run(t, inserts...)
-	// A MySQL replica confuses rows that differ only in the type or scale of a value within JSON.
+	// Omit the changes whose rows differ only in the type or scale of a JSON value, because a MySQL
+	// replica confuses such rows.
 	changes = slices.DeleteFunc(changes, regexp.MustCompile(`1\.5e0|19\.90|CAST\(1 AS UNSIGNED\)|DATE'2026-01-02'`).MatchString)
 	for i := range changes {
 		changes[i] = strings.Replace(changes[i], " LIMIT 1", " LIMIT "+strconv.Itoa(2+i%5), 1)
 	}
-	// The server rejects some names and characters in the body of a function.
+	// Omit the statements with names or characters that the server rejects in the body of a
+	// function.
 	accepted := slices.DeleteFunc(slices.Concat(changes, inserts, []string{"DO 0"}), func(q string) bool {
 		return strings.Contains(q, "``") || strings.ContainsFunc(q, func(r rune) bool { return r > 0xffff })
 	})

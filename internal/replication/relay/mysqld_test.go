@@ -27,7 +27,7 @@ import (
 // rig consists of a master, its tail and the log of a single-node cluster.
 type rig struct {
 	t       *testing.T
-	ctx     context.Context // of the whole test
+	ctx     context.Context // lasts for the whole test
 	log     *memlog.Log
 	journal *journal.Journal
 	master  *server
@@ -40,7 +40,7 @@ type rig struct {
 const testEpoch, testNode = 7, 3
 
 // The servers are started once. The subtests run in order and share one log.
-func TestWithServers(t *testing.T) {
+func TestRelayWithRealServers(t *testing.T) {
 	r := newRig(t)
 	refused := make(chan error, 1)
 	addr, source := r.serve(func(err error) {
@@ -345,9 +345,9 @@ func tailReconnects(t *testing.T, r *rig) {
 	t.Logf("tail %+v", r.tail.Stats())
 }
 
-// repeatedPromotion checks that the first commit after each promotion and each detach of the tail
-// are fast, although the server's acknowledgement receiver thread wakes only once a second when
-// idle.
+// repeatedPromotion checks that two operations are fast: the first commit after a promotion, and
+// detaching the tail. Both could be delayed by the server's acknowledgement receiver thread, which
+// wakes only once a second when idle.
 func repeatedPromotion(t *testing.T, r *rig) {
 	r.drain()
 	r.stop()
@@ -418,11 +418,12 @@ func deposedTail(t *testing.T, r *rig) {
 	}
 }
 
-// largeTransactions checks that a 200 MB transaction, which includes an event above the packet size
-// limit, is replicated in chunks, although the tail's connection breaks while chunks are pending.
+// largeTransactions checks that a 200 MB transaction is replicated in chunks. The transaction
+// includes an event above the packet size limit, and the tail's connection breaks while chunks are
+// pending.
 func largeTransactions(t *testing.T, r *rig, follower *server) {
 	m := r.master
-	writer := m.conns(1) // killDump needs the server's main session while this one waits in COMMIT
+	writer := m.conns(1) // a separate connection, because killDump needs the main session while the writer waits in COMMIT
 	for _, statement := range []string{
 		"SET SESSION cte_max_recursion_depth = 1000",
 		"BEGIN",
@@ -467,7 +468,7 @@ func followerResumes(t *testing.T, r *rig, follower *server, source *Source) {
 	r.drain()
 	follower.waitFor(r.journal.Executed())
 	sameTables(t, r.master, follower, "t.a")
-	// Idle: heartbeats must not end the connection.
+	// While the source is idle, its heartbeats must not make the replica disconnect.
 	dumps := source.Stats().Dumps
 	follower.exec("SET GLOBAL replica_net_timeout = 1")
 	follower.exec("STOP REPLICA")

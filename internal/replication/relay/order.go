@@ -17,8 +17,9 @@ import (
 // now would overwrite newer rows, so the replica must be rebuilt.
 var ErrSkipped = errors.New("the server has skipped a transaction that changed rows, and has applied later ones")
 
-// CheckOrder returns ErrSkipped unless the row changes in a replica's GTID set are a prefix of those in
-// the log. It reads the log from the last checkpoint that the replica has passed.
+// CheckOrder verifies that a replica has applied the log's row changes without skipping any, and
+// returns ErrSkipped otherwise. It reads the log from the last checkpoint that the replica has
+// passed.
 func (s *Source) CheckOrder(ctx context.Context, executed *gtid.Set) error {
 	if s.o.omitsSkipped() {
 		return nil
@@ -53,7 +54,8 @@ func (s *Source) CheckOrder(ctx context.Context, executed *gtid.Set) error {
 
 func (o *SourceOptions) omitsSkipped() bool { return o.OmitSkipped != nil && o.OmitSkipped() }
 
-// eachMissing calls f for each transaction of the value just read that the replica lacks.
+// eachMissing calls f for each transaction in v that the replica lacks. The cursor must have just
+// returned v.
 func eachMissing(cursor *journal.Cursor, v *entry.Value, f func(t *entry.Txn, first []byte, all io.Reader) error) error {
 	if v.Kind == entry.Chunk {
 		if cursor.Pass(v.Txns[0].GTID) {

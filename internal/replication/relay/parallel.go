@@ -2,20 +2,22 @@ package relay
 
 import "github.com/phxsql/phxsql/internal/mysql/binlog"
 
-// maxPacked is the size limit for packing a transaction, in bytes. In a larger one, the per-event
-// overhead is less than the cost of applying the contents.
+// maxPacked is the maximum size, in bytes, of a transaction that is packed to reduce the replica's
+// per-event overhead. In a larger transaction, that overhead is less than the cost of applying the
+// contents.
 const maxPacked = 32 << 10
 
 // writeTxn writes the first events of a transaction, starting with its GTID event.
 //
-// While all workers of a replica are busy, its coordinator spins on sched_yield until one is free
-// (Mts_submode_logical_clock::get_least_occupied_worker), which takes half of the CPU time of a
-// loaded replica. If a transaction depends on an uncommitted one, the coordinator sleeps instead.
-// Each transaction is therefore made to depend on the one that is SourceOptions.Workers positions
-// earlier, so a worker is free whenever the coordinator wakes up.
+// While all workers of a replica are busy, its coordinator spins on sched_yield until a worker is
+// free (Mts_submode_logical_clock::get_least_occupied_worker). This takes half of the CPU time of a
+// loaded replica. If a transaction depends on an uncommitted transaction, the coordinator sleeps
+// instead. writeTxn therefore makes each transaction depend on the transaction that is
+// SourceOptions.Workers positions earlier, so that a worker is free whenever the coordinator wakes
+// up.
 //
-// A transaction that scans a table without a key runs alone. Its locks would deadlock with those of
-// other workers, and MySQL ignores that error within a scan: the transaction is then rolled back,
+// A transaction that scans a table without a key runs alone. Otherwise it could deadlock with other
+// workers. MySQL ignores a deadlock error within a scan, so the transaction would be rolled back
 // but not retried.
 //
 // A small transaction is packed, which saves a tenth of the replica's CPU time.

@@ -13,9 +13,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// A replica spins if all its workers are busy, so each transaction must depend on the one that is a
-// worker count earlier. The rest of the transaction must not change, nor may the log's buffer,
-// which other readers share.
+// A replica spins if all its N workers are busy, so each transaction must depend on the transaction
+// N positions earlier. The rest of the transaction must not change. The log's buffer must not
+// change either, because other readers share it.
 func TestTransactionsWaitForAFreeWorker(t *testing.T) {
 	for _, c := range []struct {
 		name                 string

@@ -2,8 +2,9 @@ package relay
 
 import "github.com/phxsql/phxsql/internal/mysql/binlog"
 
-// maxRewriteSize is the size limit, in bytes, for buffering a chunked transaction in memory to
-// rewrite its cascades. A larger one only passes through rowevent.DeleteMarker.
+// maxRewriteSize is the maximum size, in bytes, of a chunked transaction that is buffered in memory
+// to rewrite its foreign key cascades. A larger transaction is only streamed through
+// rowevent.DeleteMarker.
 const maxRewriteSize = 16 << 20
 
 // rewriteCascades rewrites the foreign key cascades of a complete transaction so that a replica can
@@ -11,7 +12,7 @@ const maxRewriteSize = 16 << 20
 func (d *dump) rewriteCascades(events []byte) []byte {
 	gtidEvent, rest, err := binlog.CutGTID(events)
 	if err != nil || d.s.o.RewriteCascades == nil {
-		return events // write reports malformed events
+		return events // leave malformed events unchanged; writing them reports the error
 	}
 	others, ok := d.s.o.RewriteCascades(rest)
 	if !ok {
@@ -19,8 +20,8 @@ func (d *dump) rewriteCascades(events []byte) []byte {
 	}
 	b, ok := binlog.AppendWithLength(nil, gtidEvent, len(others))
 	if !ok {
-		// A tagged GTID event keeps its original length field. Replicas detect the end of the
-		// transaction from its events.
+		// A tagged GTID event keeps its original transaction length, which is now wrong. This is
+		// harmless, because replicas detect the end of a transaction from its events.
 		b = append(b, gtidEvent...)
 	}
 	return append(b, others...)

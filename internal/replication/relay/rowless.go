@@ -11,17 +11,18 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 )
 
-// rowlessXA tracks the prepared XA transactions that a master logs although they change nothing,
-// for example after a failed INSERT and a SAVEPOINT. A replica stops at such an XA PREPARE with
-// error 3898, so it and its XA COMMIT or XA ROLLBACK are replaced with empty transactions. Only the
-// goroutine of Tail.Run uses it.
+// rowlessXA tracks prepared XA transactions that change no rows. A master logs these, for example,
+// after a failed INSERT and a SAVEPOINT. A replica stops at such an XA PREPARE with error 3898. The
+// XA PREPARE and its XA COMMIT or XA ROLLBACK are therefore replaced with empty transactions. Only
+// the goroutine of Tail.Run uses this type.
 type rowlessXA struct {
 	reader    queryevent.XAReader
 	undecided map[string]bool    // by XID
-	omitted   map[gtid.GTID]bool // cached results for transactions not yet proposed, which are resent after a reconnect
+	omitted   map[gtid.GTID]bool // whether to replace each transaction not yet proposed; cached because the server resends it after a reconnect
 }
 
-// omitXAWithoutRows replaces the transaction just read with an empty one if rowlessXA requires it.
+// omitXAWithoutRows replaces the transaction just read with an empty transaction, if it belongs to
+// an XA transaction that changes no rows; see rowlessXA.
 func (s *stream) omitXAWithoutRows() error {
 	if s.mode != grouping || !queryevent.MayBeXA(s.bl.Open()) {
 		return nil

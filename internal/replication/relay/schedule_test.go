@@ -9,8 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 )
 
-// disabledEvents compares the journal's list of disabled scheduled events with that of a real
-// server.
+// disabledEvents checks that the journal and a real server agree on which scheduled events are
+// disabled.
 func disabledEvents(t *testing.T, r *rig) {
 	for _, q := range []string{
 		"CREATE DATABASE ev", "CREATE EVENT ev.off ON SCHEDULE EVERY 1 DAY DISABLE DO SELECT 1", "CREATE EVENT ev.`on` ON SCHEDULE EVERY 1 DAY DO SELECT 1",

@@ -191,8 +191,8 @@ func sameTables(t testing.TB, a, b *server, tables ...string) {
 	}
 }
 
-// replicateStatement makes a server the replica of a Source at addr, with the settings
-// that a node gives its server.
+// replicateStatement returns the statement that makes a server a replica of the Source at addr,
+// with the settings that a real node uses.
 func replicateStatement(addr *net.TCPAddr, user, password string, heartbeat time.Duration) string {
 	return fmt.Sprintf("CHANGE REPLICATION SOURCE TO SOURCE_HOST = '%s', SOURCE_PORT = %d, SOURCE_USER = %s, "+
 		"SOURCE_PASSWORD = %s, SOURCE_AUTO_POSITION = 1, REQUIRE_ROW_FORMAT = 1, GTID_ONLY = 1, SOURCE_SSL = 0, SOURCE_CONNECT_RETRY = 1, SOURCE_RETRY_COUNT = 0, "+

@@ -25,8 +25,9 @@ import (
 // connections may still be closing. Connections above the limit are closed immediately.
 const maxReplicas = 16
 
-// divergenceCheckTimeout is how long a replica waits for the log to catch up if it has transactions
-// that are not known to be chosen. After the timeout its connection is closed, and it reconnects.
+// divergenceCheckTimeout is how long the source waits for the log to catch up with a replica that
+// has transactions not known to be chosen. After the timeout, the source closes the connection, and
+// the replica reconnects.
 const divergenceCheckTimeout = 30 * time.Second
 
 // DivergenceError reports that a replica has transactions that are not in the log. The replica must
@@ -43,17 +44,18 @@ func (e *DivergenceError) Error() string {
 type SourceOptions struct {
 	User, Password string // the one account that may replicate; see also SetPassword
 
-	// ServerID and ServerUUID identify the cluster's log. They are the same on every node, and
-	// differ from those of any mysqld.
+	// ServerID and ServerUUID identify the cluster's log as a replication source. They are the same
+	// on every node, and differ from the ID and UUID of every mysqld.
 	ServerID   uint32
 	ServerUUID gtid.UUID
 	// ServerVersion is the version that the source reports, such as the local server's @@version.
 	ServerVersion string
 
-	// Workers, if not nil, returns how many transactions the replica may apply at a time. That must
-	// not exceed its worker threads; see writeTxn.
+	// Workers, if not nil, returns how many transactions the replica may apply at a time. The
+	// number must not exceed the replica's worker threads; see writeTxn.
 	Workers func() (n int, diskBound bool)
-	// Batches, if set, lets the source send consecutive transactions as one while BatchedApply reports true.
+	// Batches, if set, lets the source merge consecutive transactions into one. The source does so
+	// only while BatchedApply returns true.
 	Batches      Batches
 	BatchedApply func() bool
 
@@ -68,22 +70,24 @@ type SourceOptions struct {
 	// OnRefuse, if set, is called when a replica is rejected permanently, with a *DivergenceError,
 	// a *TrimmedError or ErrSkipped. It must not block.
 	OnRefuse func(error)
-	// OmitSkipped, if set, reports that an operator has accepted the loss of the row changes that the
-	// replica has skipped. It then gets empty transactions for them instead of ErrSkipped.
+	// OmitSkipped, if set, reports whether an operator has accepted the loss of the row changes
+	// that the replica has skipped. In that case, the replica gets empty transactions in their
+	// place, and is not rejected with ErrSkipped.
 	OmitSkipped func() bool
 
-	// HoldForAudit, if set, is called with the text of each audit notice, when the replica has been
-	// sent exactly the transactions before the notice. Sending pauses until it returns, which it
-	// must do within seconds.
+	// HoldForAudit, if set, is called with the text of each audit notice, which marks a round of a
+	// consistency check. At that point, the replica has been sent exactly the transactions before
+	// the notice. Sending pauses until HoldForAudit returns, so it must return within seconds.
 	HoldForAudit func(ctx context.Context, text []byte)
 	// Alters, if set, may apply ALTER TABLE statements before they are sent.
 	Alters Alters
-	// SpatialIndexes, if set, lets the replica apply changes of tables with a SPATIAL index and no key.
+	// SpatialIndexes, if set, lets the replica apply row changes to tables that have a SPATIAL
+	// index but no key.
 	SpatialIndexes SpatialIndexes
 	// Variables, if set, lets the replica execute DDL with the variables of the master's session.
 	Variables Variables
-	// VariableColumns, if set, waits until the replica has executed the GTID set, and returns the generated
-	// columns of a table that depend on the time zone, in lowercase.
+	// VariableColumns, if set, returns the lowercase names of a table's generated columns that
+	// depend on the time zone. It first waits until the replica has executed the GTID set.
 	VariableColumns func(ctx context.Context, executed string, name table.Name) ([]string, error)
 
 	Logger *slog.Logger
@@ -96,7 +100,7 @@ type SourceStats struct {
 	Transactions uint64
 	Batched      uint64 // transactions that were sent as part of a batch
 	Batches      uint64
-	Bytes        uint64 // of events
+	Bytes        uint64 // total size of the events sent
 	Through      paxos.Instance
 }
 
@@ -107,14 +111,14 @@ type Source struct {
 	o          SourceOptions
 	logger     *slog.Logger
 	only       []byte // the transaction that is served instead of the log; see ServeTransaction
-	renewAfter int    // the constant, except in tests
+	renewAfter int    // equals the constant renewAfter, except in tests
 
 	mu        sync.Mutex
 	passwords []string // accepted passwords, newest first; at most two
 
-	endGuard atomic.Pointer[context.CancelFunc] // of the newest dump; see guardSpatialIndexes
+	endGuard atomic.Pointer[context.CancelFunc] // cancels the newest dump's changes to SPATIAL indexes; see guardSpatialIndexes
 
-	defined atomic.Pointer[gtid.Set] // of the newest dump
+	defined atomic.Pointer[gtid.Set] // the newest dump's copy of dump.defined
 
 	ids      atomic.Uint32
 	replicas atomic.Int64

@@ -54,7 +54,7 @@ func TestEventWriterFramesArbitrarilySplitInput(t *testing.T) {
 		w := eventWriter{packets: wire.PacketWriter{W: bufio.NewWriter(&out)}}
 		for b := f.events; len(b) > 0; {
 			n := min(chunk, len(b))
-			if chunk == 1000 { // the first events a byte at a time
+			if chunk == 1000 { // in this case, write the first events one byte at a time
 				if len(f.events)-len(b) < 300 {
 					n = 1
 				}
@@ -316,7 +316,7 @@ func TestSourceAcceptsBothPasswordsDuringRotation(t *testing.T) {
 	}
 	check("at first", map[string]bool{"secret": true, "two": false})
 	s.SetPassword("two")
-	s.SetPassword("two") // repeated: the old one stays
+	s.SetPassword("two") // setting the same password again keeps the old password valid
 	check("meanwhile", map[string]bool{"secret": true, "two": true, "": false})
 	s.ForgetOld()
 	s.ForgetOld()
@@ -326,7 +326,7 @@ func TestSourceAcceptsBothPasswordsDuringRotation(t *testing.T) {
 	check("again", map[string]bool{"two": false, "three": true, "four": true})
 }
 
-func TestHeartbeatPeriod(t *testing.T) {
+func TestHeartbeatPeriodIsParsedFromSetStatement(t *testing.T) {
 	for sql, want := range map[string]time.Duration{
 		"SET @master_heartbeat_period = 30000001024, @source_heartbeat_period = 30000001024": 30000001024,
 		"SET @source_heartbeat_period=5": 5,

@@ -11,8 +11,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// SpatialIndexes keeps a replica from searching SPATIAL indexes, in which it never finds a row; see
-// sqladmin.SpatialIndexes. Both changes first wait until the replica has executed the GTID set.
+// SpatialIndexes keeps a replica from searching SPATIAL indexes, because such a search never finds
+// the row; see sqladmin.SpatialIndexes. Hide and Show first wait until the replica has executed the
+// given GTID set.
 type SpatialIndexes interface {
 	// Hide makes the indexes of these tables invisible, if the replica would search them.
 	Hide(ctx context.Context, executed string, tables []table.Name) error
@@ -22,8 +23,9 @@ type SpatialIndexes interface {
 	Hidden() bool
 }
 
-// spatialGuard is the state with which a dump decides when to hide and show indexes. They stay
-// hidden across consecutive row changes, so a backlog incurs the cost only once.
+// spatialGuard is the state with which a dump decides when to hide and show SPATIAL indexes. The
+// indexes stay hidden across consecutive row changes, so they are hidden only once for a whole
+// backlog.
 type spatialGuard struct {
 	ctx    context.Context // ends with the dump, or when a newer one begins
 	finder *rowevent.GeometryFinder
@@ -44,14 +46,14 @@ func (d *dump) guardSpatialIndexes() (end func()) {
 	}
 }
 
-// prepareIndexes hides or shows indexes as needed before a transaction is sent. The transaction
-// begins with first, and each call of open returns a reader of all its events.
+// prepareIndexes hides or shows indexes as needed before a transaction is sent. The slice first
+// holds the transaction's first events. Each call of open returns a new reader of all its events.
 func (d *dump) prepareIndexes(first []byte, open func() io.Reader) error {
 	indexes, g := d.s.o.SpatialIndexes, &d.spatial
 	if indexes == nil {
 		return nil
 	}
-	if queryevent.IsStatement(first) { // it may change or copy a definition
+	if queryevent.IsStatement(first) { // a statement may change or copy a table definition, so the indexes must be visible
 		clear(g.ready)
 		return d.showIndexes()
 	}
@@ -67,8 +69,8 @@ func (d *dump) prepareIndexes(first []byte, open func() io.Reader) error {
 	if len(tables) == 0 && !indexes.Hidden() {
 		return nil
 	}
-	// A prepared XA transaction keeps its metadata locks, even across a promotion, which would
-	// prevent making the indexes visible again.
+	// Check for XA before hiding indexes. A prepared XA transaction keeps its metadata locks, even
+	// across a promotion, which would prevent making the indexes visible again.
 	if _, kind, err := d.xa.Read(open()); err != nil {
 		return err
 	} else if kind == queryevent.XAPrepared {
@@ -87,7 +89,7 @@ func (d *dump) hideIndexes(tables []table.Name) error {
 	if err != nil {
 		return err
 	}
-	if failed != nil { // if the transaction needs it, the replica stops with an error
+	if failed != nil { // send the transaction anyway; if it needs the indexes hidden, the replica stops with an error
 		d.s.logger.Warn("spatial_indexes_not_hidden", telemetry.KeyError, failed)
 		return nil
 	}
@@ -112,8 +114,8 @@ func (d *dump) showIndexes() error {
 	return failed
 }
 
-// whileIdle runs change and sends heartbeats meanwhile. It returns the error of change as failed. A
-// non-nil err ends the dump.
+// whileIdle calls the change function, and sends heartbeats while it runs. The first result is the
+// function's error. The second result is an error that ends the dump.
 func (d *dump) whileIdle(change func(ctx context.Context, executed string) error) (failed, err error) {
 	ctx, cancel := context.WithCancel(d.spatial.ctx)
 	defer cancel()

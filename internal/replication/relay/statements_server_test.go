@@ -33,8 +33,9 @@ func rareCharacterSets(_ *testing.T, r *rig, follower *server) {
 	r.master.mustSession("DROP DATABASE rare")
 }
 
-// The server generates the logged text of CREATE TABLE ... SELECT and of a routine's header, but
-// logs it with the session's settings.
+// createTableAsSelect tests statements whose logged text the server generates itself: CREATE TABLE
+// ... SELECT, and the header of a routine. The server still logs that text with the session's
+// settings.
 func createTableAsSelect(_ *testing.T, r *rig, follower *server) {
 	r.master.mustSession("CREATE DATABASE made", "USE made", "SET NAMES latin1, sql_mode = 'NO_BACKSLASH_ESCAPES,ANSI_QUOTES'",
 		`CREATE TABLE a (e ENUM('\', 'b') DEFAULT '\') SELECT 1 AS n`,
@@ -64,7 +65,7 @@ func xaWithoutRows(t *testing.T, r *rig, follower *server) {
 			}
 		}
 	}
-	conn.Close() // the pool has only this one
+	conn.Close() // release the pool's only connection
 	r.requireSameResult(follower, "SELECT GROUP_CONCAT(id ORDER BY id) FROM rowless.t")
 	r.master.mustSession("DROP DATABASE rowless")
 }

@@ -31,9 +31,9 @@ type mode uint8
 
 const (
 	between  mode = iota // no transaction is being read
-	grouping             // into a Transactions value
-	chunking             // into Chunk values
-	skipping             // discarded, because the transaction was already proposed
+	grouping             // events are collected into a Transactions value
+	chunking             // events are split into Chunk values
+	skipping             // events are discarded, because the transaction was already proposed
 )
 
 // stream reads the events of one dump. Event bytes are copied from the socket's buffer directly
@@ -42,7 +42,7 @@ type stream struct {
 	ctx  context.Context
 	t    *Tail
 	br   *bufio.Reader
-	conn net.Conn // of br
+	conn net.Conn // the connection from which br reads
 
 	group groupCommit
 
@@ -51,16 +51,16 @@ type stream struct {
 	control []byte
 
 	file string
-	pos  uint64 // end of the newest event in file
+	pos  uint64 // end position of the newest event in the current binary log file
 
 	mode mode
 	txn  entry.Txn
 	left uint64 // bytes of the transaction that are not read yet
 
 	bl        entry.Builder
-	end       semisync.Position // end of the newest whole transaction in bl
-	amendment Amendment         // of the current transaction
-	offset    uint64            // of the chunk in bl
+	end       semisync.Position // end position of the newest whole transaction in the builder
+	amendment Amendment         // the changes to make to the current transaction
+	offset    uint64            // offset, within its transaction, of the chunk in the builder
 }
 
 func newStream(ctx context.Context, t *Tail, conn net.Conn, br *bufio.Reader) *stream {
@@ -92,7 +92,8 @@ func (s *stream) idle() bool {
 	return s.mode == between && s.bl.Started() && s.br.Buffered() < packetHead+binlog.HeaderSize
 }
 
-// awaitMore reports whether another event has arrived in the time that the group may wait.
+// awaitMore waits for another event for as long as group commit allows, and reports whether an
+// event arrived.
 func (s *stream) awaitMore() bool {
 	for now := time.Now(); s.group.waits(now, len(s.bl.Txns())); now = time.Now() {
 		if s.conn.SetReadDeadline(now.Add(groupRecheck)) != nil {
@@ -100,7 +101,7 @@ func (s *stream) awaitMore() bool {
 		}
 		_, err := s.br.Peek(packetHead + binlog.HeaderSize)
 		if s.conn.SetReadDeadline(time.Time{}) != nil || !errors.Is(err, os.ErrDeadlineExceeded) {
-			return err == nil // the next read returns an error again
+			return err == nil // an error can be ignored here, because the next read returns it again
 		}
 	}
 	return false
@@ -158,7 +159,7 @@ func (s *stream) header() (binlog.Header, error) {
 	if err != nil {
 		return binlog.Header{}, fmt.Errorf("read dump: %w", err)
 	}
-	_, _ = s.br.Discard(packetHead) // peeked: cannot fail
+	_, _ = s.br.Discard(packetHead) // cannot fail, because the bytes were already peeked
 	s.frame, s.more = n-(packetHead-wire.HeaderSize), n == wire.MaxPayload
 	if !s.more && int(h.Size) != s.frame || s.more && int(h.Size) < s.frame {
 		return binlog.Header{}, fmt.Errorf("read dump: event of %d bytes in a packet of %d: %w", h.Size, n, errProtocol)

@@ -93,8 +93,8 @@ func (f *fakeServer) send(event []byte, need bool) {
 	f.events = append(f.events, event...)
 }
 
-// collector records the values that a tail proposes. If choose is set, they are chosen immediately;
-// otherwise never.
+// collector records the values that a tail proposes. If choose is set, it reports each value as
+// chosen immediately; otherwise no value is ever chosen.
 type collector struct {
 	values []entry.Value
 	choose bool
@@ -148,7 +148,7 @@ func TestStreamKeepsEveryByte(t *testing.T) {
 	f.txn(true, 23, 23, 65536-93)             // just about one chunk
 	f.txn(true, 17<<20, 31)                   // a split packet
 	f.txn(true, wire.MaxPayload-3, 31)        // a packet of exactly one full frame
-	f.txn(true, 2*wire.MaxPayload-3, 31, 200) // and of two
+	f.txn(true, 2*wire.MaxPayload-3, 31, 200) // a packet of exactly two full frames
 	f.txn(true, 100, 31)
 	for _, reader := range []struct {
 		name string
@@ -195,8 +195,8 @@ func (r *slowReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// Transactions that arrive together form one value, which does not wait for a partially received
-// transaction.
+// Transactions that arrive together are proposed as one value. That value is proposed without
+// waiting for a partially received transaction.
 func TestStreamGroupsBufferedTransactions(t *testing.T) {
 	f := newFakeServer()
 	for range 10 {
@@ -233,7 +233,7 @@ func TestStreamSkipsAlreadyProposedTransactions(t *testing.T) {
 	f := newFakeServer()
 	f.txn(true, 100, 31)
 	first := f.pos
-	f.txn(true, 300000, 31) // known
+	f.txn(true, 300000, 31) // this transaction was already proposed
 	f.txn(true, 100, 31)
 	known := &gtid.Set{}
 	known.Add(memlog.GTID(2))
@@ -254,8 +254,9 @@ func TestStreamSkipsAlreadyProposedTransactions(t *testing.T) {
 	}
 }
 
-// A server that lacks a transaction of the log reuses its GTID. Treating the new transaction as a
-// duplicate would acknowledge it although it is not in the log.
+// If a server lacks a transaction that is in the log, it reuses that GTID for a new transaction.
+// The tail must reject the new transaction: treating it as a duplicate would acknowledge it
+// although it is not in the log.
 func TestStreamRejectsReusedGTID(t *testing.T) {
 	f := newFakeServer()
 	f.txn(true, 100, 31)
@@ -272,7 +273,8 @@ func TestStreamRejectsReusedGTID(t *testing.T) {
 	}
 }
 
-// Positions have 32 bits in an event but files may be larger.
+// An event header stores only 32 bits of the position, but the tail must track positions in larger
+// files.
 func TestPositionsBeyond32Bits(t *testing.T) {
 	s := newStream(t.Context(), NewTail(nil, nil, TailOptions{Logger: quiet()}), nil, nil)
 	for _, c := range []struct {
@@ -398,7 +400,7 @@ func BenchmarkTailFraming(b *testing.B) {
 	head := len(f.out)
 	const txns = 200
 	for range txns {
-		f.txn(true, 80, 60, 300, 31) // about an oltp_insert
+		f.txn(true, 80, 60, 300, 31) // about the size of a sysbench oltp_insert transaction
 	}
 	p := &discardProposer{}
 	tail := NewTail(p, nil, TailOptions{Epoch: 1, Node: 1, Logger: quiet()})

@@ -34,9 +34,9 @@ var (
 	ErrDiverged = errors.New("server holds transactions that the log does not")
 )
 
-// Proposer queues values for the log. Propose may block to apply backpressure, and retains data. It
-// calls done once per accepted value, in proposal order, from any goroutine. A nil error means that
-// the value was chosen at i.
+// Proposer queues values for the log. Propose may block to apply backpressure, and retains the data
+// slice. It calls the done callback once per accepted value, in proposal order, from any goroutine.
+// A nil error in the callback means that the value was chosen at instance i.
 type Proposer interface {
 	Propose(data []byte, done func(i paxos.Instance, err error)) error
 }
@@ -61,8 +61,8 @@ type TailOptions struct {
 
 	Epoch, Node uint64 // recorded in each proposed value
 
-	// GroupSize is the approximate maximum size of a Transactions value in bytes, and ChunkSize
-	// that of a Chunk. Larger transactions are split. Both default to 1 MiB.
+	// GroupSize is the approximate maximum size of a Transactions value in bytes, and ChunkSize is
+	// the same limit for a Chunk value. Larger transactions are split. Both default to 1 MiB.
 	GroupSize, ChunkSize int
 	// ConnectTimeout is the timeout for an unreachable server. The default is 5 s.
 	ConnectTimeout time.Duration
@@ -90,7 +90,7 @@ type TailStats struct {
 	Values       uint64
 	Transactions uint64
 	Skipped      uint64 // duplicate transactions that the server resent
-	Bytes        uint64 // of events, as received
+	Bytes        uint64 // total size of the events, as received
 }
 
 // Tail is the one semi-synchronous replica of the local master, for one epoch
@@ -102,14 +102,14 @@ type Tail struct {
 	logger *slog.Logger
 	cancel context.CancelCauseFunc
 
-	// The server sends only transactions that it wrote in this epoch. It therefore never sends one
-	// in before, and resends one in proposed only after a reconnect. Only Run's goroutine uses
-	// these fields.
-	before   *gtid.Set // in the log when the Tail began
-	proposed *gtid.Set // proposed by this Tail
+	// The server sends only transactions that it wrote in this epoch. It therefore never sends a
+	// transaction from the first set below, and resends a transaction from the second set only
+	// after a reconnect. Only Run's goroutine uses these fields.
+	before   *gtid.Set // transactions that were in the log when the Tail started
+	proposed *gtid.Set // transactions that this Tail has proposed
 	rowless  rowlessXA
 
-	pid       int32 // of the server process
+	pid       int32 // process ID of the server
 	doneFn    func(paxos.Instance, error)
 	ackable   notify.Wakeup // signaled when an acknowledgement may be due
 	emptyAcks notify.Wakeup // signaled to request an empty acknowledgement
@@ -180,9 +180,9 @@ func isPermanent(err error) bool {
 	return slices.ContainsFunc(permanent, func(target error) bool { return errors.Is(err, target) })
 }
 
-// propose submits a value to the log. The position end, which follows the value's last complete
-// transaction, may be acknowledged once the value is chosen. It is zero for all chunks but the
-// last.
+// propose submits a value to the log. The argument end is the binary log position after the value's
+// last complete transaction; it may be acknowledged once the value is chosen. That position is zero
+// for every chunk except a transaction's last chunk.
 func (t *Tail) propose(data []byte, txns []entry.Txn, end semisync.Position, size int) error {
 	t.mu.Lock()
 	t.stats.Values++
@@ -205,7 +205,7 @@ func (t *Tail) propose(data []byte, txns []entry.Txn, end semisync.Position, siz
 	return nil
 }
 
-// done is called by the proposer, in order.
+// done receives the outcome of each proposed value. The proposer calls it in proposal order.
 func (t *Tail) done(i paxos.Instance, err error) {
 	if err != nil {
 		t.cancel(fmt.Errorf("%w: %w", ErrNotChosen, err))
@@ -315,8 +315,8 @@ func (t *Tail) acknowledge(ctx context.Context, send func(semisync.Position) err
 		if !ok {
 			continue
 		}
-		// Being chosen is not sufficient: a value chosen after a newer epoch began is void, and is
-		// never applied.
+		// Confirm that the value is valid before acknowledging it. A value chosen after a newer
+		// epoch began is void, and is never applied.
 		if newest > 0 {
 			if err := t.ledger.Confirm(ctx, t.o.Epoch, newest); err != nil {
 				return err

@@ -19,7 +19,7 @@ const emptyAckInterval = 2 * time.Millisecond
 
 // Tails runs at most one Tail at a time.
 type Tails struct {
-	ctx     context.Context // of the whole node
+	ctx     context.Context // lasts as long as the node runs
 	newTail func(epoch uint64) *Tail
 	release func(context.Context)
 
@@ -31,8 +31,9 @@ type Tails struct {
 	newest  atomic.Pointer[Tail]
 }
 
-// NewTails returns a Tails that runs the tails created by newTail until ctx is done. The function
-// release must stop commits from waiting for a tail, provided that the server is read-only.
+// NewTails returns a Tails that creates each tail with newTail, and runs tails until ctx is done.
+// The release function must disable semi-sync if the server is read-only, so that commits do not
+// wait for a tail.
 func NewTails(ctx context.Context, newTail func(epoch uint64) *Tail, release func(context.Context)) *Tails {
 	return &Tails{ctx: ctx, newTail: newTail, release: release}
 }
@@ -53,8 +54,8 @@ func (t *Tails) Abandon() {
 	}
 }
 
-// Attach starts a tail for an epoch, and returns when the server treats it as its semi-sync
-// replica. If the tail later stops without being detached, ended is called.
+// Attach starts a tail for an epoch, and returns when the server treats the tail as its semi-sync
+// replica. If the tail later stops without being detached, the ended callback is called.
 func (t *Tails) Attach(ctx context.Context, epoch uint64, ended func(error)) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -98,9 +99,10 @@ func (t *Tails) Attach(ctx context.Context, epoch uint64, ended func(error)) err
 // Detach stops the tail, if there is one, and waits for it to exit. The server must have no commits
 // with an unknown outcome.
 //
-// Detach first calls release to disable semi-sync. The server then stops its acknowledgement
-// receiver thread, which wakes only once a second unless data arrives, and reads of global
-// variables block meanwhile. The tail therefore sends empty acknowledgements until release returns.
+// Detach first calls release to disable semi-sync. The server then waits for its acknowledgement
+// receiver thread to stop, and blocks reads of global variables meanwhile. That thread wakes only
+// once a second unless data arrives. To wake it sooner, the tail sends empty acknowledgements until
+// release returns.
 func (t *Tails) Detach(ctx context.Context) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -16,8 +16,8 @@ type Variables interface {
 	Overridden() bool
 }
 
-// setVariables sets the applier's variables for the transaction that begins with events. Before a
-// notice, events is nil.
+// setVariables sets the applier's session variables for a transaction, given its first events. The
+// events are nil if the next item to deliver is a notice rather than a transaction.
 func (d *dump) setVariables(events []byte) error {
 	variables := d.s.o.Variables
 	if variables == nil {

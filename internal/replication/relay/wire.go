@@ -88,7 +88,7 @@ func (w *framer) fail(code uint16, state, message string) error {
 func (w *framer) writeResult(column, value string) error {
 	const typeVarString, length = 0xfd, 1024
 	def := wire.AppendString(nil, "def")
-	for _, s := range []string{"", "", "", column, ""} { // schema, table, its name, column, its name
+	for _, s := range []string{"", "", "", column, ""} { // schema, table, original table, column, original column
 		def = wire.AppendString(def, s)
 	}
 	def = append(def, 12, wire.CharsetUTF8MB4, 0, byte(length&0xff), length>>8, 0, 0, typeVarString, 0, 0, 0, 0, 0)

@@ -104,8 +104,8 @@ func xaServers(t *testing.T) (r *rig, f *server, addr net.Addr) {
 	return r, f, addr
 }
 
-// A killed replica loses the GTIDs of all XA PREPAREs, and the rows of those not yet committed or
-// rolled back. The master loses nothing.
+// A killed replica loses the GTIDs of all XA PREPAREs. It also loses the rows of XA transactions
+// that are not yet committed or rolled back. A killed master loses nothing.
 func TestXATransactionsSurviveKills(t *testing.T) {
 	r, f, addr := xaServers(t)
 	m := r.master
@@ -154,8 +154,8 @@ func TestXATransactionsSurviveKills(t *testing.T) {
 	f.crashAndRejoin(addr)
 	r.sameXA(f)
 
-	// Transactions whose GTIDs the replica loses may have been trimmed, but the entries that it
-	// needs after a kill are retained.
+	// Trim the log. This may remove transactions whose GTIDs the replica loses in a kill, but must
+	// retain the entries that the replica then needs.
 	m.prepare("'held'", "'held'")
 	m.prepare("'x'", "REPEAT('x', 3 << 20)")
 	m.mustSession("XA COMMIT 'x'", "INSERT INTO t.a (v) VALUES (REPEAT('x', 3 << 20))", "INSERT INTO t.a (v) VALUES ('end')")
