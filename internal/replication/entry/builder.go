@@ -7,8 +7,8 @@ import (
 )
 
 // Builder builds one Transactions or Chunk value in a single buffer. The caller writes events
-// directly into it, the transaction table is appended at the end, and the caller then owns the
-// buffer. Call Start before using a zero Builder.
+// directly into the buffer. Finishing the value appends the transaction table and hands the buffer
+// to the caller. Call Start before using a zero Builder.
 type Builder struct {
 	buf  []byte
 	txns []Txn // reused across values
@@ -40,10 +40,12 @@ func (bl *Builder) Extend(n int) []byte {
 // Append copies b to the end of the events.
 func (bl *Builder) Append(b []byte) { bl.buf = append(bl.buf, b...) }
 
-// Open returns the events since the last EndTxn; valid until the next change.
+// Open returns the events added since the last EndTxn. The slice is valid until the Builder is next
+// modified.
 func (bl *Builder) Open() []byte { return bl.buf[bl.open:] }
 
-// Replace replaces the events of Open. The parts must not overlap them.
+// Replace replaces the events that Open returns with the concatenated parts. The parts must not
+// share memory with those events.
 func (bl *Builder) Replace(parts ...[]byte) {
 	bl.buf = bl.buf[:bl.open]
 	for _, part := range parts {

@@ -13,8 +13,8 @@ const MaxChange = 64 << 10
 // only if the latest effective change before it is at instance After. This compare-and-swap
 // prevents two independently validated changes from being combined.
 //
-// It is encoded as JSON. Older releases ignore unknown fields, so a field that readers must not
-// miss cannot be added to this format.
+// It is encoded as JSON. Older releases ignore unknown fields, so any new field must be safe to
+// ignore.
 type Change struct {
 	Format int `json:"format"` // 1
 	// After is the instance of the latest effective change, or 0 if there is none.

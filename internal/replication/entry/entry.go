@@ -29,13 +29,13 @@ const (
 	Chunk        Kind = 3 // a part of one transaction that is too large for one value
 	Settings     Kind = 4 // a change of the cluster-wide settings; see Change
 
-	// FirstNotice is the lowest kind of a notice. A notice contains no transaction, belongs to no
-	// epoch, and does not affect which values are valid. A reader therefore skips notices of
-	// unknown kinds.
+	// FirstNotice is the lowest Kind that is a notice. A notice is a value that contains no
+	// transaction, belongs to no epoch, and does not affect which values are valid. A reader can
+	// therefore skip notices of unknown kinds.
 	FirstNotice Kind = 128
 	Event       Kind = 128 // a cluster event and its cause; see package events
 	Audit       Kind = 129 // the position of a consistency check round; see package consistency
-	Alter       Kind = 130 // an ALTER TABLE that runs on the master, see package alter
+	Alter       Kind = 130 // announces an ALTER TABLE that is running on the master; see package alter
 )
 
 // Notice reports whether values of the kind are notices.
@@ -68,17 +68,21 @@ type Txn struct {
 	Size uint64
 }
 
-// Value is one application value of the log.
+// Value is one application value of the log. The meaning of its fields depends on Kind.
 //
-// A Transactions value holds the concatenated events of all Txns. A Chunk holds the bytes starting
-// at Offset of the single transaction in Txns, whose Size is that of the whole transaction. A chunk
-// may end anywhere, even within an event, and Last is set only on the chunk that completes the
-// transaction. An Epoch value holds the new master's server UUID and no events. In a notice, Events
-// is the text and Node is the sender. In a Settings value, which belongs to no epoch, Events is an
-// encoded Change and Node is the leader that proposed it.
+// A Transactions value holds the concatenated events of all Txns.
+//
+// A Chunk value holds a part of the single transaction in Txns, starting at Offset. That
+// transaction's Size is its total size. A chunk may end anywhere, even within an event. Last is set
+// only on the chunk that completes the transaction.
+//
+// An Epoch value holds the new master's server UUID and no events.
+//
+// In a notice, Events is the text and Node is the sender. In a Settings value, which belongs to no
+// epoch, Events is an encoded Change and Node is the leader that proposed it.
 type Value struct {
 	Kind       Kind
-	Epoch      uint64 // the value's epoch; in an Epoch value, the one that it starts
+	Epoch      uint64 // the value's epoch; in an Epoch value, the number of the new epoch
 	Node       uint64 // the master of that epoch
 	ServerUUID gtid.UUID
 	Txns       []Txn

@@ -35,7 +35,7 @@ func samples() map[string]*Value {
 	}
 }
 
-func TestRoundTrip(t *testing.T) {
+func TestValueEncodingRoundTrips(t *testing.T) {
 	var reused Value
 	for name, v := range samples() {
 		b := v.Encode()
@@ -58,7 +58,7 @@ func TestRoundTrip(t *testing.T) {
 }
 
 // The version 1 encoding must not change, because it is in the logs of running clusters.
-func TestGolden(t *testing.T) {
+func TestEncodingMatchesGoldenFile(t *testing.T) {
 	const file = "testdata/golden.txt"
 	var got strings.Builder
 	for _, name := range []string{"epoch", "transactions", "chunk", "chunk last", "event", "audit", "settings"} {
@@ -177,7 +177,7 @@ func TestNoticesOfLaterVersionsAreRead(t *testing.T) {
 	}
 }
 
-func TestChange(t *testing.T) {
+func TestSettingsChangeEncoding(t *testing.T) {
 	want, err := DecodeChange(samples()["settings"].Events)
 	if err != nil || want.After != 7 || want.Set["log.keep"] != "1GiB" || want.By != "ann" {
 		t.Fatalf("read %+v, %v", want, err)
