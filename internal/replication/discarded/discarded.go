@@ -4,7 +4,7 @@
 //
 // Before the server starts, its latest binary log is hard-linked into the directory, with an Origin
 // that identifies the server run. Once the node has caught up with the replicated log, Judge
-// compares the two, drops the chosen transactions and keeps the rest in a subdirectory:
+// compares the file with that log, drops the chosen transactions and keeps the rest in a subdirectory:
 //
 //	discarded/1-binlog.000007           hard link, not yet checked
 //	discarded/1-binlog.000007.life      its Origin, as JSON
@@ -69,7 +69,7 @@ func Scan(r io.Reader, f func(Txn) error) (head int64, err error) {
 type scanner struct {
 	r   *bufio.Reader
 	at  int64
-	any bool // a transaction was found
+	any bool // set once a transaction has been found
 }
 
 // next consumes one event, or the whole transaction that it starts.
@@ -107,12 +107,12 @@ func (s *scanner) next() (t Txn, found bool, err error) {
 type Comparison struct {
 	Head   int64     // size of the file header
 	From   int64     // start of the first unchosen transaction; 0 if there is none
-	To     int64     // end of the last one
+	To     int64     // end of the last unchosen transaction
 	Set    *gtid.Set // the unchosen transactions
-	Count  uint64    // their number
+	Count  uint64    // number of unchosen transactions
 	Chosen uint64    // number of chosen transactions
-	// InEngine is the number of unchosen transactions that the server has executed, and BeforeAck
-	// the number before the acknowledged position.
+	// InEngine is the number of unchosen transactions that the server has executed. BeforeAck is
+	// the number of unchosen transactions that precede the acknowledged position.
 	InEngine, BeforeAck uint64
 }
 
@@ -123,11 +123,13 @@ type Known struct {
 	Acked  int64     // file offset up to which everything was acknowledged; 0 if unknown
 }
 
-// Judge compares a binary log with the known state. The unchosen transactions are usually at the
-// end of the file, but a chosen transaction can follow an unchosen one. That happens if an
-// intermediate leader chose another value at the instance of the first, and a later leader
-// recovered the second. Neither was acknowledged to a client, and neither could see the other's
-// changes, because both were waiting in COMMIT.
+// Judge compares a binary log with the known state, to find the transactions that were not chosen.
+//
+// The unchosen transactions are usually at the end of the file, but a chosen transaction can follow
+// an unchosen transaction. This happens if an intermediate leader chose another value at the first
+// transaction's instance, and a later leader recovered the second transaction. Both were still
+// waiting in COMMIT, so neither was acknowledged to a client, and neither could see the other's
+// changes.
 func Judge(r io.Reader, k Known) (Comparison, error) {
 	j := Comparison{Set: &gtid.Set{}}
 	head, err := Scan(r, func(t Txn) error {

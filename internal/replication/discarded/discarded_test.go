@@ -75,7 +75,8 @@ func TestScanReadsRealBinlog(t *testing.T) {
 	}
 }
 
-// A read error must not pass for the end of the file, or the transactions after it would be deleted unseen.
+// Scan must not mistake a read error for the end of the file. Otherwise the transactions after the
+// error would be deleted without being checked.
 func TestScanReportsReadErrors(t *testing.T) {
 	b := file(3, 30)
 	for n := binlog.MagicSize; n <= len(b); n += 13 {
@@ -88,7 +89,7 @@ func TestScanReportsReadErrors(t *testing.T) {
 
 // The discarded transactions need not be at the end of a binary log. Transactions can be chosen
 // after a gap left by a short-lived leader.
-func TestJudge(t *testing.T) {
+func TestJudgeFindsUnchosenTransactionsAnywhereInFile(t *testing.T) {
 	b := file(10, 30)
 	var ends []int64
 	if _, err := Scan(bytes.NewReader(b), func(x Txn) error { ends = append(ends, x.End); return nil }); err != nil || len(ends) != 10 {
@@ -133,7 +134,7 @@ func TestFolderKeepsUnchosenTransactions(t *testing.T) {
 	if err != nil || !took {
 		t.Fatal(took, err)
 	}
-	if err := os.Remove(name); err != nil { // as the restart procedure does
+	if err := os.Remove(name); err != nil { // the node also removes the binary log before it restarts mysqld
 		t.Fatal(err)
 	}
 	pending, err := f.Pending()

@@ -17,11 +17,11 @@ import (
 
 // Limits of the directory.
 const (
-	MaxOne     = 64 << 20  // bytes of transactions per binary log; the rest is not kept
-	MaxAll     = 256 << 20 // total bytes of checked files; the oldest are removed
-	MaxFolders = 20        // checked binary logs; the oldest are removed
-	maxPending = 8         // unchecked binary logs; the oldest are removed
-	maxGTIDs   = 64 << 10  // bytes of a GTID set in the evidence file
+	MaxOne     = 64 << 20  // maximum bytes of transactions kept from one binary log
+	MaxAll     = 256 << 20 // maximum total bytes of checked files; the oldest are removed first
+	MaxFolders = 20        // maximum number of checked binary logs; the oldest are removed first
+	maxPending = 8         // maximum number of unchecked binary logs; the oldest are removed first
+	maxGTIDs   = 64 << 10  // maximum bytes of a GTID set in the evidence file
 )
 
 // File names in the directory.
@@ -33,7 +33,7 @@ const (
 
 // Origin identifies the server run that wrote a binary log.
 type Origin struct {
-	File  string    `json:"file"` // its name in the data directory
+	File  string    `json:"file"` // name of the binary log in the data directory
 	Taken time.Time `json:"taken"`
 	Epoch uint64    `json:"epoch"` // the latest epoch in which this node was the master; 0 if unknown
 	// Acked is the file offset up to which everything was acknowledged, or 0 if it is unknown.
@@ -145,8 +145,9 @@ func (f Folder) names(want func(string) bool) ([]string, error) {
 	return names, nil
 }
 
-// Judge checks a pending binary log. It preserves the unchosen transactions in a subdirectory,
-// whose path it returns, and removes the rest. The path is empty if all were chosen.
+// Judge checks a pending binary log. It preserves the unchosen transactions in a subdirectory, and
+// removes the rest. It returns the subdirectory's path, which is empty if all transactions were
+// chosen.
 func (f Folder) Judge(p Pending, known Known, through uint64, now time.Time) (k Kept, path string, err error) {
 	r, err := os.Open(p.path)
 	if err != nil {
