@@ -14,12 +14,13 @@ import (
 
 // Match is a value that a column must have, in the format of rowevent.Value.Text.
 type Match struct {
-	Column string // empty for the primary key, which must have one column
+	Column string // empty means the primary key, which must then be a single column
 	Text   string
 }
 
-// matchKey reports whether the row has all the values before or after the change. If it does not,
-// a nonempty doubt explains why it may still be a row that the user is looking for.
+// matchKey reports whether the row matches all values of the key, either before or after the
+// change. If the row does not match but may still be what the user is looking for, the second
+// result explains why.
 func matchKey(c *rowevent.Change, key []Match) (match bool, doubt string) {
 	for _, row := range []rowevent.Row{c.Before, c.After} {
 		if row == nil {
@@ -53,8 +54,8 @@ func matchRow(c *rowevent.Change, row rowevent.Row, key []Match) (match bool, do
 	return doubt == "", doubt
 }
 
-// similar reports whether a displayed value may be the one that the user means. A binary string is
-// also similar to its text and to a UUID with the same digits.
+// similar reports whether a displayed value may be the value that the user means. A binary string
+// also counts as similar to its text form, and to a UUID with the same hexadecimal digits.
 func similar(shown, wanted string) bool {
 	if digits, ok := strings.CutPrefix(shown, "0x"); ok {
 		for _, form := range []string{hex.EncodeToString([]byte(wanted)), strings.ReplaceAll(strings.TrimPrefix(wanted, "0x"), "-", "")} {
@@ -84,7 +85,8 @@ func normalize(text string) string {
 	return strings.TrimLeft(text, "0")
 }
 
-// value returns the value to compare with, or the reason why there is none.
+// value returns the row's value in the column that m names, or the reason why that value is
+// unavailable.
 func (m Match) value(c *rowevent.Change, row rowevent.Row) (v rowevent.Value, why string) {
 	name := m.Column
 	if name == "" && len(c.Key) == 1 {

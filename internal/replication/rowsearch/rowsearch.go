@@ -18,7 +18,7 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// maxNotes limits the notes that are remembered to suppress repetitions.
+// maxNotes limits how many notes a search remembers in order to avoid repeating them.
 const maxNotes = 10_000
 
 // Query selects changes. The zero Query selects all.
@@ -49,8 +49,8 @@ type Found struct {
 // errAllFound ends the search when all selected transactions have been found.
 var errAllFound = errors.New("all transactions were found")
 
-// Search calls f for each result, in log order. It returns the transactions of the query that the
-// log does not have.
+// Search calls f for each result, in log order. It returns the GTIDs that the query requests but
+// that are not in the log.
 func Search(ctx context.Context, j *journal.Journal, q Query, f func(Found) error) (missing *gtid.Set, err error) {
 	r, err := journal.ReadFor(j, q.GTIDs)
 	if err != nil {
@@ -67,7 +67,7 @@ func Search(ctx context.Context, j *journal.Journal, q Query, f func(Found) erro
 	return s.missing, nil
 }
 
-// isTrimmed reports whether transactions precede the beginning of the log.
+// isTrimmed reports whether any transactions have been trimmed from the log.
 func isTrimmed(j *journal.Journal) bool {
 	var trimmed *journal.TrimmedError
 	_, err := j.ReadAfter(&gtid.Set{})
@@ -82,9 +82,9 @@ type search struct {
 	missing   *gtid.Set
 	trimmed   bool            // the log is trimmed, and its first transaction has not been seen
 	current   Found           // GTID and commit time of the current transaction
-	xid       string          // of the current transaction
-	undecided map[string]bool // XA transactions with reported rows, until their outcome is reported
-	failed    error           // returned by f
+	xid       string          // XID of the current transaction
+	undecided map[string]bool // XA transactions whose rows were reported, but whose commit or rollback has not been reported yet
+	failed    error           // the error that the caller's callback returned
 	noted     map[string]bool
 }
 
@@ -95,8 +95,8 @@ func newSearch(q Query, f func(Found) error, trimmed bool) *search {
 	return s
 }
 
-// withUnquoted adds the plain form of each quoted name. The original stays, because a name can
-// contain backticks.
+// withUnquoted adds the unquoted form of each quoted table name. It also keeps the original,
+// because the backticks may be part of the name.
 func withUnquoted(tables []string) []string {
 	all := slices.Clone(tables)
 	for _, text := range tables {
@@ -170,7 +170,8 @@ func (s *search) report(f Found) error {
 	return s.failed
 }
 
-// noteOnce reports why rows of a table may be missing, at the first transaction that is affected.
+// noteOnce reports a note on why rows of a table may be missing from the results. Each note is
+// reported only for the first affected transaction.
 func (s *search) noteOnce(table, why string) error {
 	text := "rows of " + table + " may be missing from this point: " + why
 	if s.noted[text] {
@@ -195,8 +196,8 @@ func (s *search) Statement(schema, text string) error {
 	return s.report(Found{Schema: schema, Statement: strings.ToValidUTF8(text, string(utf8.RuneError))})
 }
 
-// selects reports whether a statement mentions one of the query's tables and, in a search by key,
-// may have changed or removed rows.
+// selects reports whether a statement belongs in the results. The statement must mention one of the
+// query's tables. In a search by key, it must also be able to change or remove rows.
 func (s *search) selects(schema, text string) bool {
 	tables := s.q.Tables
 	if len(tables) == 0 {

@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 )
 
-func TestEffectOfStatements(t *testing.T) {
+func TestEffectOnDetectsStatementsThatAffectTable(t *testing.T) {
 	mentioned, replaced := Effect{Mentioned: true}, Effect{Mentioned: true, Replaced: true}
 	for text, want := range map[string]Effect{
 		"TRUNCATE t":                          replaced,
@@ -74,7 +74,7 @@ func TestTrimmedRangeIsReported(t *testing.T) {
 	}
 }
 
-func TestQuotedTableName(t *testing.T) {
+func TestQueryAcceptsQuotedTableName(t *testing.T) {
 	s := newSearch(Query{Tables: []string{"`my-shop`.`order`"}}, nil, false)
 	defer s.decoder.Close()
 	if !s.selects("my-shop", "TRUNCATE `order`") || s.selects("my-shop", "TRUNCATE other") {

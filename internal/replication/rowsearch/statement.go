@@ -18,7 +18,8 @@ type Effect struct {
 	Replaced bool
 	// Written reports DML that was logged in statement format.
 	Written bool
-	// Removed lists the columns that were dropped or renamed, and Modified those that were redefined.
+	// Removed lists the columns that were dropped or renamed. Modified lists the columns that were
+	// redefined.
 	Removed, Modified []string
 }
 
@@ -74,7 +75,7 @@ func (s Statement) EffectOn(schema, table string) Effect {
 	return e
 }
 
-// mentions reports whether any name in a statement matches, in whatever role.
+// mentions reports whether any name in the statement matches, regardless of where the name appears.
 func (s Statement) mentions(r reading, matches func(ddl.Name) bool) bool {
 	for i := r.ddl.Keyword + 1; i < len(r.tokens); {
 		in, name, next := r.tokens.QualifiedName(i)
