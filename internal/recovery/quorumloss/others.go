@@ -23,7 +23,7 @@ type Other struct {
 	ID   paxos.NodeID `json:"id"`
 	Addr string       `json:"addr"`
 	// Up reports that the member's address accepts connections. The listener may be another
-	// program, but the member cannot be assumed lost.
+	// program, but the member must then be treated as possibly running.
 	Up bool `json:"up"`
 	// Blind reports that the probe failed because of this machine or its network, so the member's
 	// state is unknown.

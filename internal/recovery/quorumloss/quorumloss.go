@@ -34,12 +34,13 @@ type Report struct {
 	Members paxos.Members `json:"members"`
 	// Changes are membership changes that were in flight. The other members may have chosen them.
 	Changes []paxos.Members `json:"changes,omitempty"`
-	// Last is the end of the member's log, and Ballot is the ballot under which that entry was
-	// accepted. Of two members, the one with the higher ballot is more up to date; with equal
-	// ballots, the one with the longer log.
+	// Last is the last instance in the member's log, and Ballot is the ballot under which that
+	// entry was accepted. When two members are compared, the member with the higher Ballot is more
+	// up to date. If the ballots are equal, the member with the longer log is more up to date.
 	Last   paxos.Instance `json:"last"`
 	Ballot paxos.Ballot   `json:"ballot"`
-	// GTID and At identify the last transaction in the log. At is by the master's clock.
+	// GTID and At are the GTID and time of the last transaction in the log. The time is from the
+	// master's clock.
 	GTID string    `json:"gtid,omitempty"`
 	At   time.Time `json:"at,omitzero"`
 	// Damaged is the number of unreadable log records.
@@ -104,7 +105,7 @@ func (s *Survivor) inspect() error {
 	for i := s.Last; i > 0 && s.GTID == ""; i-- {
 		e, ok := s.read(i)
 		if !ok {
-			break // trimmed or damaged: older entries would not identify the last transaction
+			break // the entry is trimmed or damaged; an older entry would not show the last transaction
 		}
 		if i == s.Last {
 			s.Ballot = e.Ballot
@@ -141,14 +142,15 @@ func lastTransaction(e paxos.Entry) (string, time.Time) {
 	return t.GTID.String(), at
 }
 
-// Complete reports whether the log must contain every acknowledged transaction: it is undamaged,
-// and the other members cannot form a majority, so every quorum included this member.
+// Complete reports whether the log is certain to contain every acknowledged transaction. This holds
+// if the log is undamaged and the other members cannot form a majority, because every quorum then
+// included this member.
 func (r *Report) Complete() bool {
 	return r.Damaged == 0 && !r.majority(func(id paxos.NodeID) bool { return id != r.Self })
 }
 
-// majority reports whether the members selected by remaining form a quorum in any membership that
-// may be in effect.
+// majority reports whether the members for which the function returns true form a quorum, in the
+// current membership or in any in-flight membership.
 func (r *Report) majority(remaining func(paxos.NodeID) bool) bool {
 	for _, ms := range append(r.Changes, r.Members) {
 		votes := 0
@@ -177,8 +179,8 @@ func (r *Report) others() []paxos.Member {
 	return list
 }
 
-// Refuse returns the reason why the member must not continue alone, or nil if none is visible from
-// this machine.
+// Refuse returns an error that explains why the member must not continue as a single-member
+// cluster. It returns nil if no such reason is visible from this machine.
 func (r *Report) Refuse() error {
 	m, ok := r.Members.Find(r.Self)
 	switch {

@@ -20,7 +20,8 @@ func voters(ids ...paxos.NodeID) paxos.Members {
 	return ms
 }
 
-// The members declared lost must leave no majority in any membership that may be in effect.
+// Recovery is rejected if the members not declared lost still form a majority, in the current
+// membership or in any in-flight membership.
 func TestRecoveryRejectedWhileMajorityRemains(t *testing.T) {
 	five := Report{Self: 2, Members: voters(1, 2, 3, 4, 5)}
 	grown := Report{Self: 1, Members: voters(1, 2), Changes: []paxos.Members{voters(1, 2, 3)}}
@@ -45,7 +46,7 @@ func TestRecoveryRejectedWhileMajorityRemains(t *testing.T) {
 	}
 }
 
-func TestCompleteOnlyIfEveryQuorumIncludesMember(t *testing.T) {
+func TestLogIsCompleteOnlyIfEveryQuorumIncludesMember(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		r    Report
@@ -63,8 +64,8 @@ func TestCompleteOnlyIfEveryQuorumIncludesMember(t *testing.T) {
 	}
 }
 
-// Any listener may be a member, even one that hangs. A failed connection counts as down only if the
-// cause is not local.
+// A member counts as up if anything listens at its address, even a process that hangs. A failed
+// connection means that the member is down only if the cause is not on this machine.
 func TestProbeDetectsMembersThatMayBeUp(t *testing.T) {
 	ln, err := net.Listen("tcp", net.JoinHostPort(netlab.Loopback(), "0"))
 	if err != nil {
