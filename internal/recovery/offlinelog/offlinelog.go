@@ -20,8 +20,8 @@ import (
 type reader struct {
 	dir    string
 	states map[uint8][]byte
-	// latest maps each instance to the sequence number of its last record, which supersedes earlier
-	// ones.
+	// latest maps each instance to the sequence number of its last record, which supersedes the
+	// instance's earlier records.
 	latest map[uint64]int
 	trim   uint64 // instances below it are no longer kept
 }
@@ -32,7 +32,8 @@ func (o *reader) State(_ wal.Group, key uint8) ([]byte, bool) {
 	return b, ok
 }
 
-// Bounds reports an empty log: the chosen position does not depend on the entries.
+// Bounds always reports an empty log, because replica.Recover does not need the entries to
+// determine the chosen position.
 func (o *reader) Bounds(wal.Group) (first, last uint64) { return 0, 0 }
 
 // Trimmed returns the latest trim position.
@@ -74,7 +75,8 @@ func open(dataDir string) (*reader, paxos.State, error) {
 	return o, st, err
 }
 
-// scan is the first pass.
+// scan is the first pass over the log files. It collects the stored states, the trim position and
+// the last record of each instance.
 func (o *reader) scan() error {
 	n := 0
 	for raw, err := range wal.Records(vfs.OS{}, o.dir) {
@@ -98,8 +100,8 @@ func (o *reader) scan() error {
 	return nil
 }
 
-// print is the second pass. It also decodes the entries outside the range, because they determine
-// the current epoch.
+// print is the second pass over the log files. It calls f for the entries in the requested range.
+// It also decodes the entries outside the range, because they determine the current epoch.
 func (o *reader) print(chosen, from, to paxos.Instance, f func(api.LogEntry) error) error {
 	var d api.Describer
 	n := 0
@@ -136,7 +138,8 @@ func describeRaw(d *api.Describer, r wal.Record, chosen paxos.Instance) api.LogE
 	if e.Instance <= chosen {
 		return d.Describe(e)
 	}
-	// An entry that may not be chosen must not change the current epoch.
+	// Use a throwaway Describer, because an entry that may not be chosen must not change the
+	// current epoch.
 	var scratch api.Describer
 	le := scratch.Describe(e)
 	if le.Detail != "" {
