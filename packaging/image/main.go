@@ -1,5 +1,6 @@
-// Command image writes a container image with PhxSQL, CA certificates and the MySQL that
-// 'phxsql engine fetch' downloaded. It needs no base image: that MySQL has its own libraries.
+// Command image writes a container image with PhxSQL, CA certificates and the MySQL distribution
+// that 'phxsql engine fetch' downloaded. It needs no base image, because that distribution includes
+// its own libraries.
 package main
 
 import (
@@ -23,8 +24,8 @@ import (
 // uid is the user that runs the node, and owns its volumes.
 const uid = 999
 
-// publicCAs matches the certificates of Debian's ca-certificates package. The machine's own bundle
-// may contain private CAs.
+// publicCAs matches the certificate files of Debian's ca-certificates package. The build machine's
+// combined bundle is not used, because it may contain private CAs.
 const publicCAs = "/usr/share/ca-certificates/mozilla/*.crt"
 
 func main() {
@@ -102,7 +103,7 @@ func caBundle() (string, error) {
 func rootFS(img v1.Image) v1.RootFS {
 	c, err := img.ConfigFile()
 	if err != nil {
-		panic(err) // the image was just built in memory
+		panic(err) // cannot happen: the image was just built in memory
 	}
 	return c.RootFS
 }
