@@ -33,8 +33,8 @@ var errRestart = errors.New("restart the undo")
 
 var hashSeed = maphash.MakeSeed()
 
-// exclusions holds the reasons why rows are left unchanged, by a hash of table and key. If one
-// change of a row conflicts, all its changes are skipped.
+// exclusions holds the reasons why rows are left unchanged, indexed by a hash of the table and the
+// row's key. If one change of a row conflicts, all changes of that row are skipped.
 type exclusions map[uint64]string
 
 func rowHash(name table.Name, key string) uint64 {
@@ -66,7 +66,7 @@ type attempt struct {
 	violations int
 }
 
-// revertAll starts the transaction and leaves it open.
+// revertAll starts a transaction, reverts all changes in it, and leaves it open.
 func (a *attempt) revertAll(ctx context.Context) error {
 	if err := table.Exec(ctx, a.conn, "ROLLBACK", "SET autocommit = 0", "START TRANSACTION"); err != nil {
 		return err
@@ -74,7 +74,7 @@ func (a *attempt) revertAll(ctx context.Context) error {
 	if err := a.lockTables(ctx); err != nil {
 		return err
 	}
-	if err := a.log.read(ctx, a.log); err != nil { // finds DDL that preceded the locks
+	if err := a.log.read(ctx, a.log); err != nil { // read the newest log entries, to find DDL that ran before the tables were locked
 		return err
 	}
 	for _, k := range a.foreignKeys {
@@ -106,7 +106,8 @@ func (a *attempt) recordAction(t *target, action *action) error {
 	return nil
 }
 
-// violation returns the server's message if it has rejected a row because of a constraint.
+// violation returns the server's error message if err means that a row violates a constraint, and
+// "" otherwise.
 func violation(err error) string {
 	if e, ok := errors.AsType[*mysql.MySQLError](err); ok && wire.HasCode(e, errDuplicate, errNoPartition, errCheck) {
 		return e.Message

@@ -34,7 +34,7 @@ type ChangesOptions struct {
 // concurrent use.
 type Changes struct{ o ChangesOptions }
 
-// NewChanges returns the service and registers its peer calls.
+// NewChanges returns a Changes, and registers its handlers for calls from other nodes.
 func NewChanges(o ChangesOptions) *Changes {
 	r := &Changes{o}
 	peers.Handle(o.Peers, callUndo, r.onUndo)

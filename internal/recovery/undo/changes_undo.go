@@ -58,7 +58,8 @@ func (r *Changes) onUndo(ctx context.Context, _ paxos.NodeID, req api.UndoReques
 	return res, nil
 }
 
-// runAsMaster cancels the undo if the node is demoted: its row locks would block replication.
+// runAsMaster runs an undo on this node, which must be the master. It cancels the undo if the node
+// is demoted, because the undo's row locks would block replication.
 func (r *Changes) runAsMaster(ctx context.Context, req api.UndoRequest) (api.UndoResult, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -106,7 +107,8 @@ func describeUndo(err error) error {
 	return err
 }
 
-// printable replaces control characters, which names and values can contain.
+// printable replaces the control characters in text. Names and row values can contain such
+// characters.
 func printable(text string) string {
 	return strings.Map(func(r rune) rune {
 		if !unicode.IsPrint(r) {
@@ -116,7 +118,7 @@ func printable(text string) string {
 	}, text)
 }
 
-// confirm verifies that what the server has committed is in the replicated log.
+// confirm verifies that every transaction that the server has committed is in the replicated log.
 func (r *Changes) confirm(ctx context.Context) error {
 	text, err := r.o.Server.GTIDExecuted(ctx)
 	if err != nil {

@@ -11,18 +11,19 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/rowsearch"
 )
 
-// collector spools the row changes of the selected transactions by table, and records the DDL that
-// follows them.
+// collector writes the row changes of the selected transactions to the spool file, grouped by
+// table. It also records the DDL that follows those transactions.
 type collector struct {
 	logCursor
 	selected *gtid.Set
 	spool    *spool
 	targets  []*target
 	byName   map[table.Name]*target
-	// described is set once the definitions have been read; further DDL invalidates them.
+	// described is set once the table definitions have been read from the server. Any further DDL
+	// invalidates those definitions.
 	described    bool
 	record       []byte
-	last         gtid.GTID // of the newest record
+	last         gtid.GTID // GTID of the transaction of the newest record
 	transactions uint64
 }
 
@@ -56,8 +57,8 @@ func (c *collector) Statement(schema, text string) error {
 	return nil
 }
 
-// Row implements rowevent.Handler. A record is the number of its transaction, the index of its
-// layout and the two images.
+// Row implements rowevent.Handler. It spools one record per row change. The record holds the number
+// of the transaction, the index of the table layout, and the before and after images.
 func (c *collector) Row(change *rowevent.RawChange) error {
 	name := table.Name{Schema: change.Table.Schema, Name: change.Table.Name}
 	switch {

@@ -5,21 +5,24 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// maxDeletionBytes limits the memory of deletions. A cascade that exceeds it is reported as a conflict.
+// maxDeletionBytes limits the memory that a deletions value uses. A cascade that exceeds the limit
+// is reported as a conflict.
 const maxDeletionBytes = 16 << 20
 
 // deletions holds the keys of the rows that a transaction deletes after the current change.
 //
-// When a cascade reaches the row that is being deleted, MySQL logs the cascaded update or deletion,
-// and then the original deletion with an outdated image. The images do not form a chain, but this
-// is not a conflict: the transaction held the lock on the row throughout.
+// When a foreign key cascade reaches the row that is being deleted, MySQL logs the cascaded update
+// or deletion first. It then logs the original deletion with an outdated row image. The images of
+// the two changes do not match, but this is not a conflict, because the transaction held the lock
+// on the row throughout.
 type deletions struct {
 	transaction uint64
 	keys        map[string]bool
 	size        int
 }
 
-// mark sets s.superseded. It must be called for the steps of a table in reverse log order.
+// mark sets s.superseded if the same transaction later deletes the step's row. It must be called
+// for the steps of a table in reverse log order.
 func (d *deletions) mark(s *step, key []int) {
 	if d.transaction != s.transaction || d.size > maxDeletionBytes {
 		*d = deletions{transaction: s.transaction, keys: map[string]bool{}}
@@ -31,7 +34,7 @@ func (d *deletions) mark(s *step, key []int) {
 		d.size += entryBytes + len(to)
 	case to:
 		s.superseded = d.keys[from]
-	default: // before this change, the key belonged to another row or to none
+	default: // before this change, the key was unused or belonged to another row
 		delete(d.keys, from)
 	}
 }

@@ -16,8 +16,8 @@ import (
 
 const relatedHint = "undo related transactions in one command, or change those rows first"
 
-// foreignKey is a constraint with at least one side in a target. It is checked after all rows have
-// been written, so that their order does not matter.
+// foreignKey is a constraint whose parent or child table has changes to revert. It is checked after
+// all rows have been written, so that the order of the writes does not matter.
 type foreignKey struct {
 	child, parent      reference
 	onDelete, onUpdate string
@@ -28,15 +28,17 @@ type reference struct {
 	constraint *foreignKey
 	table      table.Name
 	names      []string
-	columns    []int // only if the table is a target
+	columns    []int // positions of the key's columns; set only if the table has changes to revert
 
-	// tuples are the values to check: those written to the child, or removed from the parent.
+	// tuples are the key values to check: values written to the child table, or removed from the
+	// parent table.
 	tuples stack
 	// displaced is set if the old key of a parent row could not be restored.
 	displaced bool
 }
 
-// readForeignKeys returns the constraints that involve the targets, and attaches them.
+// readForeignKeys returns the foreign keys that involve the target tables, and links each key to
+// those tables.
 func readForeignKeys(ctx context.Context, s table.Session, targets map[table.Name]*target) (keys []*foreignKey, err error) {
 	all, err := catalog.ForeignKeys(ctx, s)
 	for _, c := range all {
@@ -75,8 +77,8 @@ func (k *foreignKey) reset(s *spool) {
 
 func (r *reference) isParent() bool { return r == &r.constraint.parent }
 
-// tuple returns the row's values in the format that the function matching expects, or "" if one of
-// them is NULL or unknown.
+// tuple returns the row's values for the foreign key columns, as a comma-separated list of SQL
+// literals; see the function matching. It returns "" if any value is NULL or unknown.
 func (r *reference) tuple(of row) string {
 	if of == nil {
 		return ""
@@ -88,7 +90,7 @@ func (r *reference) tuple(of row) string {
 	return strings.Join(values, ",")
 }
 
-// record notes the values that an action requires to be checked.
+// record saves the foreign key values that must be checked because of an action.
 func (r *reference) record(a *action) error {
 	if a.skipped {
 		r.displaced = r.displaced || a.restored != nil && r.tuple(a.restored) != r.tuple(a.expected)
@@ -104,7 +106,8 @@ func (r *reference) record(a *action) error {
 	return r.tuples.push([]byte(tuple))
 }
 
-// checkCascades refuses a change of a parent row that may have cascaded without being logged.
+// checkCascades refuses to revert a change of a parent row if that change may have caused cascades
+// that were not logged.
 func (t *target) checkCascades(s *step) error {
 	for _, r := range t.references {
 		if !r.isParent() || s.to == nil || !slices.ContainsFunc(r.columns, func(i int) bool { return s.changed[i] }) {
@@ -152,7 +155,8 @@ func (k *foreignKey) checkAll(ctx context.Context, s table.Session, tuples *stac
 	return k.check(ctx, s, slices.Sorted(maps.Keys(batch)))
 }
 
-// check accepts tuples if all have a parent or none has a child, and otherwise bisects them.
+// check verifies a group of foreign key values. The group passes if every value has a parent row,
+// or if no value has a child row. Otherwise check splits the group in half and checks each half.
 func (k *foreignKey) check(ctx context.Context, s table.Session, tuples []string) error {
 	if parents, err := k.parent.count(ctx, s, tuples, len(tuples)); err != nil || parents == len(tuples) {
 		return err

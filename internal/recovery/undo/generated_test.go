@@ -45,7 +45,7 @@ func testGenerated(f *fixture, g *tablegen.Table) {
 	f.checkIndexes(g.Quoted("test"))
 
 	if has("derived") {
-		return // an UPDATE can change only this generated column, which is not a conflict
+		return // skip the conflict test: an UPDATE might change only this generated column, which is not a conflict
 	}
 	f.exec(changes[len(want)%len(changes)])
 	differs := !slices.Equal(want, f.images(g.Name))

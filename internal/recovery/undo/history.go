@@ -10,14 +10,15 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/rowsearch"
 )
 
-// A marker is one of these prefixes and a GTID set. It is not valid SQL, so no client's statement
-// can be mistaken for it. Markers are stored in the log: the format must not change.
+// A marker is the text by which an undo transaction names the transactions that it reverts. It
+// consists of one of these prefixes and a GTID set. It is not valid SQL, so no client's statement
+// can be mistaken for it. Markers are stored in the log, so the format must not change.
 const (
 	completeMarker = "PHXSQL UNDO OF "
 	partialMarker  = "PHXSQL PARTIAL UNDO OF "
 )
 
-// earlierUndo is a transaction with a marker.
+// earlierUndo is an undo transaction found in the log, recognized by its marker.
 type earlierUndo struct {
 	gtid     gtid.GTID
 	reverted *gtid.Set
@@ -28,13 +29,13 @@ type earlierUndo struct {
 type history struct {
 	logCursor
 	selected   *gtid.Set
-	rolledBack gtid.Set             // both parts of selected XA transactions that were rolled back
+	rolledBack gtid.Set             // GTIDs of the XA PREPARE and XA ROLLBACK of selected transactions that were rolled back
 	prepared   map[string]gtid.GTID // selected XA transactions without an outcome, by XID
 	undos      []earlierUndo
 }
 
-// inEffect returns the selected transactions that still have to be reverted, and those that an
-// earlier undo has reverted.
+// inEffect splits the selected transactions into two sets: the transactions that still have to be
+// reverted, and the transactions that an earlier undo has reverted.
 func inEffect(ctx context.Context, r logReader, selected *gtid.Set) (pending, reverted *gtid.Set, err error) {
 	h := &history{logCursor: logCursor{reader: r}, selected: selected, prepared: map[string]gtid.GTID{}}
 	if err := h.read(ctx, h); err != nil {
@@ -53,8 +54,8 @@ func inEffect(ctx context.Context, r logReader, selected *gtid.Set) (pending, re
 	return pending.Minus(&h.rolledBack), selected.Minus(pending), nil
 }
 
-// reverted returns the transactions that earlier undos have reverted. An undo does not count if it
-// was reverted itself, or is about to be.
+// reverted returns the transactions that earlier undos have reverted. It ignores an undo that has
+// itself been reverted, or that the current request is about to revert.
 func (h *history) reverted() (*gtid.Set, error) {
 	var complete, partial gtid.Set
 	for _, u := range slices.Backward(h.undos) {
@@ -71,8 +72,8 @@ func (h *history) reverted() (*gtid.Set, error) {
 	return &complete, nil
 }
 
-// Statement implements rowevent.Handler. The rows of an XA transaction are logged under the GTID of
-// XA PREPARE, and its outcome under another one.
+// Statement implements rowevent.Handler. It tracks the outcome of XA transactions: their rows are
+// logged under the GTID of XA PREPARE, but their commit or rollback has a separate GTID.
 func (h *history) Statement(_, text string) error {
 	verb, xid, isXA := rowsearch.ParseXA(text)
 	first, open := h.prepared[xid]
@@ -106,7 +107,8 @@ func (h *history) Annotation(text string) error {
 	return nil
 }
 
-// WantsRows implements rowevent.Handler. Statements can follow the rows of a selected transaction.
+// WantsRows implements rowevent.Handler. It requests the rows of selected transactions only in
+// order to see the statements that can follow those rows.
 func (h *history) WantsRows() bool { return h.selected.Contains(h.current) }
 
 // Row implements rowevent.Handler.

@@ -17,21 +17,23 @@ const (
 )
 
 // keyed reverts the changes of a table with a unique key. For each batch, it locks and reads the
-// affected rows, checks the steps against a copy of them, and writes with one statement.
+// affected rows, checks each step against an in-memory copy of those rows, and writes the result
+// with one statement.
 type keyed struct {
 	*attempt
 	*target
 }
 
-// action is a step, together with the decision about it given the current rows.
+// action is a step (the inverse of one row change), together with the decision whether to apply it
+// to the current rows.
 type action struct {
 	*step
-	expected, restored row    // step.from and step.to
+	expected, restored row    // step.from and step.to, in comparable form
 	fromKey, toKey     string // empty if the image is nil
 
 	conflict      string
 	skipped       bool
-	before, after row // the stored row
+	before, after row // the stored row before and after the action
 }
 
 func (k keyed) revert(ctx context.Context) error {
@@ -87,7 +89,7 @@ func (k keyed) revertBatch(ctx context.Context, batch []*step) error {
 	return nil
 }
 
-// plan decides on each step of a batch and returns the resulting edits.
+// plan decides whether to apply or skip each step of a batch, and returns the resulting edits.
 func (k keyed) plan(ctx context.Context, batch []*step) ([]action, []edit, error) {
 	all := k.definition.HasStoredGenerated()
 	columns := k.stored(func(i int) bool {
@@ -137,7 +139,8 @@ func (k keyed) lockRows(ctx context.Context, actions []action, columns []int) (m
 	return rows, nil
 }
 
-// decide skips an action, or appends its edit and applies it to rows.
+// decide either marks an action as skipped, or appends its edit to edits and applies that edit to
+// the in-memory rows.
 func (k keyed) decide(a *action, rows map[string]row, edits *[]edit) error {
 	found, key := a.from, a.fromKey
 	if rows[key] == nil {
@@ -167,7 +170,8 @@ func (k keyed) decide(a *action, rows map[string]row, edits *[]edit) error {
 	return nil
 }
 
-// conflict describes how the current row differs from the change's after image; "" if it does not.
+// conflict describes how the current row differs from the after image of the logged change. It
+// returns "" if they are equal.
 func (k keyed) conflict(a *action, rows map[string]row) string {
 	switch {
 	case a.superseded && a.before != nil:
@@ -195,13 +199,14 @@ func (k keyed) conflict(a *action, rows map[string]row) string {
 	return "the row has changed since in " + strings.Join(names, ", ")
 }
 
-// skipReason returns the reason to skip an action whose row is stored under key, or "".
+// skipReason returns the reason to skip an action, or "" if the action can be applied. The argument
+// key is the key under which the action's row is stored.
 func (k keyed) skipReason(a *action, key string) string {
 	if reason := k.excluded.reason(k.name, a.fromKey, a.toKey); reason != "" {
 		return reason
 	}
 	if a.conflict != "" && (!k.overwrite || a.from != nil && a.before != nil && key != a.fromKey) {
-		return a.conflict // in the second case, the row under the old key may be an unrelated one
+		return a.conflict // even with overwrite, a row found under the old key is skipped, because it may be an unrelated row
 	}
 	for i, searched := range k.searched {
 		if searched && k.columns[i].Generated && a.before != nil && a.to != nil && k.keepsLaterChanges(a) {
@@ -216,8 +221,9 @@ func (k keyed) skip(a *action, reason string) {
 	k.excluded.add(reason, k.name, a.fromKey, a.toKey)
 }
 
-// keepsTimestamp reports whether column i is an ON UPDATE timestamp that changed as a side effect,
-// and has advanced again since. It is neither a conflict nor reverted.
+// keepsTimestamp reports whether column i is an ON UPDATE timestamp that the undo leaves alone.
+// This applies if the timestamp changed as a side effect of the logged change, and has advanced
+// again since. Such a column does not count as a conflict, and is not reverted.
 func (k keyed) keepsTimestamp(a *action, i int) bool {
 	if !k.columns[i].OnUpdate || a.from == nil || a.to == nil || a.before[i] == a.expected[i] {
 		return false
@@ -235,7 +241,8 @@ func (k keyed) reverts(a *action, i int) bool {
 	return a.changed[i] && (a.conflict != "" || !k.keepsTimestamp(a, i))
 }
 
-// keepsLaterChanges reports whether an update results in a row other than the logged one.
+// keepsLaterChanges reports whether the reverted row differs from the logged before image, because
+// it keeps later changes to some columns.
 func (k keyed) keepsLaterChanges(a *action) bool {
 	for i := range k.columns {
 		if !k.columns[i].Generated && !k.reverts(a, i) && a.before[i] != a.restored[i] {
@@ -245,7 +252,8 @@ func (k keyed) keepsLaterChanges(a *action) bool {
 	return false
 }
 
-// update returns the edit that reverts columns of the row with the key of found, and sets a.after.
+// update returns the edit that reverts the changed columns of a row, and sets a.after. The image
+// found supplies the row's current key.
 func (k keyed) update(a *action, found rowevent.Image) edit {
 	e := edit{before: k.keyImage(found), after: k.keyImage(a.to)}
 	if !k.keepsLaterChanges(a) {

@@ -18,23 +18,24 @@ const (
 	keylessBytes = 32 << 20
 	// pairOverhead estimates the memory of a pair besides its images.
 	pairOverhead = 120
-	// unpackBytes limits the images that are unpacked at a time.
+	// unpackBytes limits the total size of the row images that are decoded at a time.
 	unpackBytes = 128 << 10
 )
 
-// keyless reverts the changes of a table without a usable key, in which all columns together
-// identify a row. It computes the net effect of a batch, deletes the surplus rows with one event,
-// and inserts the missing ones. Updates would not work: the server applies the rows of an event in
-// table order, which can violate a nullable unique key.
+// keyless reverts the changes of a table without a usable key, where a row is identified by all its
+// columns. It computes the net effect of a batch, deletes the surplus rows with one event, and
+// inserts the missing rows. It does not use updates, because the server applies the rows of an
+// event in table order, which can violate a nullable unique key.
 type keyless struct {
 	*attempt
 	*target
 }
 
-// pair is a step in compact form: two results of appendImage, or "" for nil.
+// pair is a step in compact form. It holds the step's two row images as encoded by appendImage; ""
+// stands for a nil image.
 type pair struct {
 	from, to string
-	missing  bool // no stored row equals from
+	missing  bool // the table has no row that equals the from image
 }
 
 func pack(image rowevent.Image) string {
@@ -64,7 +65,8 @@ func (k keyless) revert(ctx context.Context) error {
 	return k.revertBatch(ctx, batch)
 }
 
-// pair decodes a record, and refuses a step that a delete and an insert cannot express.
+// pair decodes a spooled record into a pair. It refuses a step that cannot be expressed as a delete
+// and an insert.
 func (k keyless) pair(record []byte) (pair, error) {
 	s, err := k.step(record)
 	if err != nil {
@@ -136,14 +138,15 @@ func (k keyless) writeNet(ctx context.Context, batch []pair) error {
 			missing = append(missing, p.to)
 		}
 	}
-	// Followers search with the default variables, so a row that needs others must not be deleted.
+	// Delete with the default session variables, because followers use the defaults to search for
+	// rows. A row that can be found only with other settings must not be deleted.
 	if err := k.apply(ctx, k.target, surplus, table.Variables{}); err != nil {
 		return err
 	}
 	return k.insert(ctx, missing)
 }
 
-// insert unpacks and writes a few images at a time.
+// insert decodes the row images and inserts them, a few at a time.
 func (k keyless) insert(ctx context.Context, images []string) error {
 	var edits []edit
 	size := 0
@@ -160,8 +163,8 @@ func (k keyless) insert(ctx context.Context, images []string) error {
 	return k.write(ctx, k.target, edits)
 }
 
-// markMissing scans the table to find the steps whose row does not exist. A hash collision does no
-// harm: the server compares all bytes when it deletes a row.
+// markMissing scans the table to find the steps whose row does not exist. It compares hashes of the
+// rows. A hash collision does no harm, because the server compares all bytes when it deletes a row.
 func (k keyless) markMissing(ctx context.Context, batch []pair) error {
 	columns := k.stored(k.isLogged)
 	hash := func(r row) uint64 { return maphash.String(hashSeed, strings.Join(r, ",")) }

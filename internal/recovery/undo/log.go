@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// logReader reads to the current end of the log. Each call continues where the last one ended.
+// logReader reads to the current end of the log. Each call continues where the previous call ended.
 type logReader interface {
 	Read(ctx context.Context, v journal.Visitor) error
 }

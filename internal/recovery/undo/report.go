@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/rowsearch"
 )
 
-// Limits of each list in a result. Further steps are only counted.
+// These constants limit each list in a result. Steps beyond the limits are counted but not listed.
 const (
 	maxListed      = 500
 	maxListedBytes = 256 << 10
@@ -21,7 +21,7 @@ const (
 	maxNamed = 10
 )
 
-// report counts actions and lists the first ones.
+// report counts all actions of an undo, and lists the first few for the result.
 type report struct {
 	rows, conflicts         int
 	done, skipped           []api.UndoStep

@@ -17,13 +17,15 @@ const (
 	deleteAll  = "DELETE FROM t"
 )
 
-// scenario executes setup (by default withKey), mistake and later, and then undoes mistake.
+// scenario is a test case for an undo. The test executes the SQL in the fields setup (by default
+// withKey), mistake and later, in that order. It then undoes the transactions of the mistake field.
 type scenario struct {
 	name, setup, mistake, later string
 	overwrite, partial          bool
 	// cascades marks a scenario that is refused unless the server logs cascades.
 	cascades bool
-	// Either query (by default allRows) returns want, or the undo fails with a text that contains failure.
+	// After the undo, query (by default allRows) must return the text in want. If failure is set,
+	// the undo must instead fail with an error that contains that text.
 	query, want, failure string
 }
 
@@ -131,8 +133,8 @@ const withParent = "CREATE TABLE p (id INT PRIMARY KEY); INSERT p VALUES (10), (
 
 const withLoops = withKey + "; UPDATE t SET b = 1; ALTER TABLE t ADD FOREIGN KEY (b) REFERENCES t (id) ON DELETE SET NULL"
 
-// testCycle deletes rows that refer to each other. MySQL logs one of them twice, which stops a stock
-// replica.
+// testCycle deletes rows that refer to each other. MySQL logs one of the rows twice, which stops an
+// unmodified MySQL replica.
 func testCycle(f *fixture) {
 	if f.value("SELECT 0 /*!90600 + 1 */") == "0" {
 		f.Skip("the server does not log cascades")
@@ -169,7 +171,7 @@ var foreignKeyScenarios = []scenario{
 	},
 }
 
-// retyped restores a value after its column has been redefined.
+// retyped returns a scenario that restores a value after its column's type has been changed.
 func retyped(from, value, to, want, failure string) scenario {
 	return scenario{
 		name: from + " to " + to, setup: "CREATE TABLE t (id INT PRIMARY KEY, c " + from + "); INSERT t VALUES (1, " + value + ")",
@@ -213,7 +215,8 @@ var schemaScenarios = []scenario{
 	{name: "table truncated overwrite", mistake: deleteAll, later: "TRUNCATE t", overwrite: true, want: original},
 }
 
-// testRepeated uses a table without a key, whose rows do not show that an undo has happened.
+// testRepeated repeats an undo. It uses a table without a key, whose rows do not show that the
+// first undo has happened.
 func testRepeated(f *fixture) {
 	f.exec(withoutKey)
 	first, second := f.exec(deleteAll+" LIMIT 1"), f.exec(deleteAll)

@@ -13,7 +13,7 @@ import (
 const (
 	// chunkSize is how much a stack buffers before it writes to the spool.
 	chunkSize = 32 << 10
-	// spoolStep is the growth after which free space is checked again.
+	// spoolStep is how much the spool file may grow before free disk space is checked again.
 	spoolStep = 64 << 20
 )
 
@@ -97,8 +97,9 @@ func eachInChunk(chunk []byte, f func([]byte) error) error {
 	return nil
 }
 
-// appendImage encodes the number of cells and, for each, its length and state as one number
-// followed by its bytes. A nil image has no cells.
+// appendImage appends an encoded row image to b. The encoding starts with the number of cells. Each
+// cell follows as one number that combines its length and state, and then its bytes. A nil image
+// has no cells.
 func appendImage(b []byte, image rowevent.Image) []byte {
 	b = wire.AppendLenenc(b, uint64(len(image)))
 	for _, cell := range image {

@@ -15,10 +15,11 @@ import (
 type layout struct {
 	logged            *rowevent.Table
 	unloggedCascades  bool
-	removed, modified []string // columns that later DDL names
+	removed, modified []string // columns that later DDL has dropped or renamed, and columns that it has redefined
 
-	// For each logged column, position is its current position or -1, and lost is the reason why it
-	// cannot be restored. A column with neither is computed by the server.
+	// position and lost have one element per logged column. The position is the column's index in
+	// the current definition, or -1. A non-nil lost error explains why the column cannot be
+	// restored. A column with position -1 and no error is computed by the server.
 	position []int
 	lost     []error
 }
@@ -48,14 +49,14 @@ func (t *target) schemaChanged(column string, how error) error {
 
 // step is the inverse of a logged row change, encoded for the current definition.
 type step struct {
-	// from is the after image of the logged change, and to is its before image. A step inserts if
-	// from is nil, and deletes if to is nil.
+	// The from image is the after image of the logged change, and the to image is its before image.
+	// The step inserts a row if the from image is nil, and deletes a row if the to image is nil.
 	from, to rowevent.Image
 	// changed marks the columns that the change wrote.
 	changed []bool
 	// lost explains why an unchanged column is missing from the images.
 	lost error
-	// transaction is equal in the steps of one transaction.
+	// transaction is a number that all steps of one transaction share.
 	transaction uint64
 	// superseded is set if the same transaction deleted the row afterward; see deletions.
 	superseded bool
@@ -88,7 +89,7 @@ func (t *target) step(record []byte) (*step, error) {
 
 func isEmptyDiff(c rowevent.Cell) bool { return c.State == rowevent.Diff && len(c.Bytes) == 0 }
 
-// blank returns an image without values, or nil if like is nil.
+// blank returns a row image without values. It returns nil if its argument is nil.
 func (t *target) blank(like rowevent.Image) rowevent.Image {
 	if like == nil {
 		return nil
@@ -96,7 +97,8 @@ func (t *target) blank(like rowevent.Image) rowevent.Image {
 	return make(rowevent.Image, len(t.columns))
 }
 
-// convert copies the logged column old to its current position.
+// convert copies one column from a logged image to the column's position in the current image. The
+// argument old is the column's index in the logged image.
 func (t *target) convert(l *layout, old int, logged, current rowevent.Image) error {
 	if logged == nil {
 		return nil
@@ -110,7 +112,8 @@ func (t *target) convert(l *layout, old int, logged, current rowevent.Image) err
 	return nil
 }
 
-// checkInsert refuses to insert a row unless all columns that were added since have a constant default.
+// checkInsert verifies that a deleted row can be inserted again. Every column added since the
+// deletion must have a constant default.
 func (t *target) checkInsert(s *step) error {
 	if s.lost != nil {
 		return s.lost

@@ -18,21 +18,21 @@ import (
 type target struct {
 	name table.Name
 
-	// From the log.
+	// These fields come from the log.
 	changes    stack
 	layouts    []*layout
 	altered    bool   // later DDL mentions the table
-	replacedBy string // the first later statement that dropped, truncated or renamed it
+	replacedBy string // the first later statement that dropped, truncated or renamed the table
 
-	// From the server. Column indexes refer to the current definition.
+	// These fields come from the server. Column indexes refer to the current definition.
 	definition table.Definition
 	planner    *table.Planner
 	columns    []table.Storage
 	encoding   *rowevent.Table
 	charsets   rowevent.Charsets
-	key        []int  // a unique NOT NULL key; nil if there is none
-	primary    bool   // key is the primary key
-	searched   []bool // the columns of key and of foreign keys
+	key        []int  // columns of a unique NOT NULL key; nil if there is no such key
+	primary    bool   // the key above is the primary key
+	searched   []bool // marks the columns that belong to the key above or to a foreign key
 	references []*reference
 }
 
@@ -61,8 +61,8 @@ func (t *target) describe(ctx context.Context, s table.Session) (err error) {
 	return t.chooseKey(ctx, s)
 }
 
-// members returns the members of an ENUM or SET column. It takes them from the log, unless they may
-// have changed.
+// members returns the permitted values of an ENUM or SET column. It takes them from the log, or
+// from the server if later DDL may have changed them.
 func (t *target) members(ctx context.Context, s table.Session, c table.Column) ([]string, error) {
 	if c.DataType != "enum" && c.DataType != "set" {
 		return nil, nil
@@ -80,7 +80,7 @@ func (t *target) index(name string) int {
 	return slices.IndexFunc(t.columns, func(c table.Storage) bool { return strings.EqualFold(c.Name, name) })
 }
 
-// isLogged reports whether all changes have a value for column i.
+// isLogged reports whether every logged change of the table has a value for column i.
 func (t *target) isLogged(i int) bool {
 	return !slices.ContainsFunc(t.layouts, func(l *layout) bool { return !slices.Contains(l.position, i) })
 }
@@ -106,8 +106,8 @@ func (t *target) chooseKey(ctx context.Context, s table.Session) error {
 	return err
 }
 
-// row holds a comparable form of each column's value, or "" if the value is not known. For the
-// searched columns, that form is an SQL literal.
+// row holds each column's value in a form that can be compared, or "" if the value is not known.
+// For key and foreign key columns, that form is an SQL literal.
 type row []string
 
 func (r row) pick(columns []int) []string {
@@ -118,8 +118,8 @@ func (r row) pick(columns []int) []string {
 	return values
 }
 
-// comparable converts a value of a table.Row to the form that type row holds. Long values are
-// replaced by their digest.
+// comparable converts a value of a table.Row to the comparable form used by the row type. Long
+// values are replaced by their digest.
 func (t *target) comparable(i int, value []byte) string {
 	c := &t.columns[i]
 	switch {
@@ -174,8 +174,9 @@ func (t *target) read(ctx context.Context, s table.Session, columns []int, filte
 	})
 }
 
-// equals returns the condition that a column has a value. The maximum of FLOAT(M,D) can be stored
-// as a power of ten, which an index lookup rejects as out of range, so a range is used for those.
+// equals returns an SQL condition that tests a column for a value. For a literal with a positive
+// exponent, it uses a range instead of an equality: the maximum of FLOAT(M,D) can be stored as a
+// power of ten, which an index lookup rejects as out of range.
 func equals(column, literal string) string {
 	if !strings.Contains(literal, "e+") {
 		return column + "=" + literal
@@ -188,8 +189,8 @@ func equals(column, literal string) string {
 	return fmt.Sprintf("%[1]s BETWEEN %[2]e AND %[3]e AND CAST(%[1]s AS DOUBLE)=%[4]s", column, v-margin, v+margin, literal)
 }
 
-// matching returns the condition that the columns equal one of the tuples. A tuple is a
-// comma-separated list of literals, which contain no commas.
+// matching returns an SQL condition that is true if the columns equal one of the tuples. A tuple is
+// a comma-separated list of literals. The literals themselves contain no commas.
 func matching(columns, tuples []string) string {
 	var b strings.Builder
 	for n, tuple := range tuples {

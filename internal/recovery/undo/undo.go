@@ -30,7 +30,8 @@ const (
 	maxAttempts = 8
 )
 
-// refusal reports transactions that cannot be reverted. Nothing has been changed.
+// refusal is the error for transactions that cannot be reverted. It means that nothing has been
+// changed.
 type refusal struct{ error }
 
 // Unwrap returns the error, which has a hint.
@@ -45,8 +46,9 @@ var errOutcome = errors.New("the outcome is unknown")
 
 // environment holds the node's resources that an undo uses.
 type environment struct {
-	// conn runs the transaction, and scratch creates temporary tables outside of it. Both must be
-	// discarded afterward, which also rolls back a failed undo.
+	// conn runs the undo transaction, and scratch creates temporary tables outside of that
+	// transaction. Both connections must be discarded afterward, which also rolls back a failed
+	// undo.
 	conn, scratch *sql.Conn
 	logged        table.Variables // the most recent session variables that were not the defaults
 	// openLog returns a reader that starts at or before the first transaction of a set.
@@ -64,13 +66,13 @@ type undo struct {
 	log                *collector
 	foreignKeys        []*foreignKey
 
-	// Conflicts that earlier attempts have found.
+	// These fields hold the conflicts that earlier attempts have found.
 	excluded   exclusions
 	incomplete map[table.Name]bool // tables without a key in which a row is missing
 }
 
-// run reverts transactions. If rows conflict and the request is not partial, it commits nothing and
-// lists them in the result.
+// run reverts transactions. If any rows conflict and the request does not allow a partial undo, run
+// commits nothing and lists the conflicts in the result.
 func run(ctx context.Context, env environment, req api.UndoRequest) (res api.UndoResult, err error) {
 	u := &undo{environment: env, overwrite: req.Overwrite, partial: req.Partial, excluded: exclusions{}, incomplete: map[table.Name]bool{}}
 	if err := u.prepareSession(ctx); err != nil {
@@ -95,7 +97,8 @@ func run(ctx context.Context, env environment, req api.UndoRequest) (res api.Und
 	if res.Committed = req.Commit && (res.Changed == 0 || req.Partial); !res.Committed {
 		return res, table.Exec(ctx, u.conn, "ROLLBACK")
 	}
-	// Followers compute generated columns in the time zone that the session has at the commit.
+	// Commit with the session variables that were used for the rows, because followers compute
+	// generated columns in the time zone that the session has at the commit.
 	if err := u.logged.With(ctx, u.conn, func() error { return table.Exec(ctx, u.conn, "COMMIT") }); err != nil {
 		return res, fmt.Errorf("%w: %w", errOutcome, err)
 	}
@@ -103,7 +106,8 @@ func run(ctx context.Context, env environment, req api.UndoRequest) (res api.Und
 }
 
 // prepareSession configures both sessions and takes the lock that serializes undos. The lock is
-// held in the server, because a canceled undo can still be committing after its request has ended.
+// held in mysqld rather than in this process, because a canceled undo can still be committing after
+// its request has ended.
 func (u *undo) prepareSession(ctx context.Context) error {
 	var locked bool
 	var packet int
@@ -149,7 +153,8 @@ func (u *undo) readLog(ctx context.Context, gtids string, spool *spool) (*gtid.S
 	return reverted, u.log.require(pending) // the log may have been trimmed since the first pass
 }
 
-// lockTables waits for running DDL. Within a transaction, it also blocks further DDL.
+// lockTables waits for running DDL on the target tables to finish. If called within a transaction,
+// it also blocks further DDL on them.
 func (u *undo) lockTables(ctx context.Context) error {
 	for _, t := range u.log.targets {
 		err := table.Exec(ctx, u.conn, "SELECT 1 FROM "+t.name.Quoted()+" LIMIT 0 FOR UPDATE")
@@ -198,8 +203,8 @@ func readCharsets(ctx context.Context, s table.Session) (rowevent.Charsets, erro
 }
 
 // revert reverts all changes and leaves the transaction open. When a partial undo finds a new
-// conflict, it may already have reverted another change of that row, so it starts over until it
-// finds no more.
+// conflict, it may already have reverted another change of that row. It therefore starts over,
+// until an attempt finds no new conflicts.
 func (u *undo) revert(ctx context.Context) (api.UndoResult, error) {
 	prefix := completeMarker
 	for n := 0; n < maxAttempts+len(u.incomplete); n++ {

@@ -21,8 +21,8 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// TestUndo runs on a stock server, whose binary log stands in for the replicated log. A replica
-// verifies the events that the undo logs.
+// TestUndo runs on a plain MySQL server, whose binary log stands in for the replicated log. A
+// replica verifies the events that the undo logs.
 func TestUndo(t *testing.T) {
 	start := func(id string) *mysqltest.Server {
 		return mysqltest.Start(t, mysqltest.Options{TCP: true, Params: "multiStatements=true&interpolateParams=true", Args: []string{
@@ -41,7 +41,7 @@ func TestUndo(t *testing.T) {
 	t.Run("linear", func(t *testing.T) { testLinear(s.fixture(t)) })
 	t.Run("histories", func(t *testing.T) { testHistories(t, s) })
 	t.Run("generated", func(t *testing.T) {
-		s.replica.Kill() // MySQL does not replicate generated columns that depend on the session
+		s.replica.Kill() // stop the replica, because MySQL does not correctly replicate generated columns that depend on the session
 		t.Run("cycle", func(t *testing.T) { testCycle(s.fixture(t)) })
 		t.Run("JSON length", func(t *testing.T) { testGenerated(s.fixture(t), tablegen.Generate(1543)) })
 		tablegen.Run(t, 70, func(t *testing.T, g *tablegen.Table) { testGenerated(s.fixture(t), g) })
@@ -125,8 +125,8 @@ func (f *fixture) expect(query, want string) {
 	}
 }
 
-// undo runs an undo. It also returns the GTID of the new transaction, and checks that there is at
-// most one.
+// undo runs an undo, and also returns the GTID of the transaction that it commits. It checks that
+// the undo commits at most one transaction.
 func (f *fixture) undo(req api.UndoRequest) (res api.UndoResult, committed string, err error) {
 	f.Helper()
 	before, conn, scratch := f.since(""), connect(f.T, f.source), connect(f.T, f.source)

@@ -17,7 +17,8 @@ import (
 // edit is a row change to write.
 type edit struct {
 	before, after rowevent.Image // see rowevent.Encoder.Add
-	// result is the logged row that the edit restores, or nil if it leaves another row or none.
+	// result is the logged row image that the edit restores. It is nil if the edit deletes the row,
+	// or produces a row that differs from the logged image.
 	result rowevent.Image
 }
 
@@ -63,8 +64,8 @@ func (a *attempt) variables(ctx context.Context, t *target, edits []edit) ([]tab
 	return all, nil
 }
 
-// results returns the complete rows that edits restore in a table with stored generated columns,
-// and the positions of those edits.
+// results returns the complete rows that the edits restore, and the indexes of those edits. It
+// returns nothing unless the table has stored generated columns.
 func (t *target) results(edits []edit) (rows []table.Row, positions []int) {
 	if !t.definition.HasStoredGenerated() {
 		return nil, nil
@@ -83,8 +84,9 @@ func (t *target) results(edits []edit) (rows []table.Row, positions []int) {
 	return rows, positions
 }
 
-// encoder starts a statement. Each one carries the marker, because the server does not log a
-// statement that changes nothing.
+// encoder returns an encoder for the row events of one BINLOG statement. Every statement carries
+// the undo's marker, because any single statement might change nothing, and then would not be
+// logged.
 func (a *attempt) encoder(t *target) *rowevent.Encoder {
 	return rowevent.NewEncoder(t.encoding, a.marker, a.serverID, time.Now())
 }
@@ -112,7 +114,8 @@ func (a *attempt) apply(ctx context.Context, t *target, e *rowevent.Encoder, v t
 	return nil
 }
 
-// binlogStatement encodes in chunks to avoid a second copy of a large statement.
+// binlogStatement returns a BINLOG statement for the events. It encodes them in chunks, to avoid a
+// second copy of a large statement.
 func binlogStatement(events []byte) string {
 	var b strings.Builder
 	b.Grow(len("BINLOG ''") + base64.StdEncoding.EncodedLen(len(events)))
