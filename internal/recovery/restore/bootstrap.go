@@ -24,19 +24,19 @@ type bootstrapOptions struct {
 	Group paxos.Group  // the Paxos group of the node's only log
 	Self  paxos.NodeID // the node's ID
 	Name  string
-	Peer  string // its address for other members
+	Peer  string // the node's address for other members
 	// Base describes the transactions in the restored data, and the settings that carry over. Its
 	// epoch and members belong to the old cluster, and are discarded.
 	Base journal.Base
-	// Prepared become the first transactions of the log.
+	// Prepared holds the prepared XA transactions, which become the first transactions of the log.
 	Prepared prepared
 	Logger   *slog.Logger
 }
 
-// bootstrap creates a one-member cluster around existing data: its log begins after the
-// transactions that the data contains. The node must not be running. The cluster gets a new
-// identity, because the same instances have other values in the old cluster's log. After an
-// interruption, the log must be removed first.
+// bootstrap creates a single-member cluster from existing data. The cluster's log begins after the
+// transactions that the data contains. The cluster gets a new ID, because the old cluster's log has
+// different values at the same instances. The node must not be running. If bootstrap is
+// interrupted, the log must be removed before another attempt.
 func bootstrap(o bootstrapOptions) (cluster string, err error) {
 	l, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: filepath.Join(o.Dir, "log"), Logger: o.Logger})
 	if err != nil {
@@ -55,13 +55,14 @@ func bootstrap(o bootstrapOptions) (cluster string, err error) {
 		return "", fmt.Errorf("create cluster: %w", err)
 	}
 	b := o.Base
-	b.Next = max(b.Next, 2) // at least one instance must precede it, to stand for the restored data
+	b.Next = max(b.Next, 2) // at least one instance must precede the start of the log, to stand for the restored data
 	b.Epoch, b.Members = journal.Epoch{}, ms.Encode()
 	store := rebuild.BaseStore{Dir: o.Dir, Log: l, Group: group}
 	if err := store.Write(b); err != nil {
 		return "", err
 	}
-	// The node also does this at startup. It turns the directory into that of a cluster member.
+	// Recover turns the directory into a cluster member's data directory. The node also calls it at
+	// startup.
 	if _, err := store.Recover(); err != nil {
 		return "", err
 	}

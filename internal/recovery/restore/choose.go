@@ -16,8 +16,8 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// chooseCluster returns the timeline to restore from. Name is a cluster or a timeline's ID, and may
-// be empty if there is only one cluster.
+// chooseCluster returns the timeline to restore from. The name is a cluster ID or a timeline ID,
+// and may be empty if the store has only one cluster.
 func chooseCluster(ctx context.Context, store archive.Store, name string, m archive.Moment) (archive.Timeline, error) {
 	all, err := archive.Timelines(ctx, store, "")
 	var names []string
@@ -101,7 +101,7 @@ func (r *restorer) open(ctx context.Context) (err error) {
 }
 
 // choose calls fetch for the newest full backup that can restore the requested point in time. If
-// that backup is unreadable, it falls back to older ones.
+// that backup is unreadable, it falls back to older backups.
 func (r *restorer) choose(ctx context.Context, fetch func(baseBackup) error) (baseBackup, error) {
 	candidates, err := r.inventory.Candidates(r.o.Moment)
 	if err != nil && r.timeline.Number > 1 {

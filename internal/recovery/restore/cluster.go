@@ -47,9 +47,10 @@ func (r *restorer) createCluster(ctx context.Context, p *replay, res *Result) er
 	return datadir.EndRestore(c.Node.DataDir)
 }
 
-// persistGTIDs ensures that the server still has all decided GTIDs after a restart. A replica keeps
-// some GTIDs only in memory, such as that of an XA PREPARE, and the new cluster has no log to
-// supply them again. The function restarts the server to find them.
+// persistGTIDs ensures that the server keeps the GTIDs of all completed transactions across a
+// restart. A replica keeps some GTIDs only in memory, such as the GTID of an XA PREPARE, and the
+// new cluster has no log that could supply them again. The function restarts the server to find out
+// which GTIDs are lost, and then adds them.
 func persistGTIDs(ctx context.Context, s *mysqld.Server, decided, undecided *gtid.Set) error {
 	if _, err := s.Flush(ctx); err != nil {
 		return err
@@ -80,7 +81,8 @@ func persistGTIDs(ctx context.Context, s *mysqld.Server, decided, undecided *gti
 	return err
 }
 
-// gtidsPerStatement keeps a statement below any usual max_allowed_packet.
+// gtidsPerStatement limits the GTIDs in one statement, so that the statement stays below any usual
+// max_allowed_packet.
 const gtidsPerStatement = 50_000
 
 func addGTIDs(ctx context.Context, s *mysqld.Server, set *gtid.Set) error {

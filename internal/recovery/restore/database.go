@@ -18,8 +18,9 @@ import (
 )
 
 // DatabaseLoader restores a database into a running cluster, as an ordinary client. The database
-// must be absent or empty. All tables appear at once, verified and with their AUTO_INCREMENT
-// counters, foreign keys and triggers. Routines, views and events follow.
+// must be absent or empty. All tables become visible at once, after they have been verified, with
+// their AUTO_INCREMENT counters, foreign keys and triggers. Routines, views and events are created
+// afterward.
 type DatabaseLoader struct {
 	*staging
 	into    string
@@ -30,7 +31,8 @@ type DatabaseLoader struct {
 type DatabaseResult struct {
 	Rows                              int64
 	Tables, Triggers, Routines, Views int
-	// Events are restored disabled, unless their schedule has ended and the server discards them.
+	// Events lists the scheduled events, which are restored in a disabled state. The server
+	// discards an event whose schedule has ended.
 	Events []table.Name
 }
 
@@ -45,7 +47,7 @@ func NewDatabaseLoader(cluster *mysql.Config, into string) (*DatabaseLoader, err
 
 // Check fails early if the database is not empty or the account cannot create tables in it.
 func (l *DatabaseLoader) Check(ctx context.Context) error {
-	defer l.session.Close() // it would be idle for a long time
+	defer l.session.Close() // close the session, which would otherwise stay idle for a long time
 	if err := l.session.Open(ctx, 0); err != nil {
 		return err
 	}
@@ -81,7 +83,8 @@ func (l *DatabaseLoader) requireEmpty(ctx context.Context) error {
 	return err
 }
 
-// abandon removes the staged tables, and the database if this loader created it and it is empty.
+// abandon removes the staged tables. It also drops the database, if this loader created it and it
+// is empty.
 func (l *DatabaseLoader) abandon(ctx context.Context) error {
 	if err := l.remove(ctx); err != nil || !l.created {
 		return err
@@ -97,9 +100,9 @@ func (l *DatabaseLoader) abandon(ctx context.Context) error {
 	return nil
 }
 
-// Copy copies a database from a restored server. If it fails before the tables appear, it removes
-// what it has created. Afterward clients may have written to them, so they stay, and the error
-// lists the missing objects.
+// Copy copies a database from a restored server. If it fails before the tables become visible, it
+// removes what it has created. If it fails later, it keeps the tables, because clients may have
+// written to them; the error then lists the missing objects.
 func (l *DatabaseLoader) Copy(ctx context.Context, server *mysqld.Server, from string, onProgress func(Progress)) (DatabaseResult, error) {
 	source, err := openSource(ctx, server)
 	if err != nil {
@@ -156,8 +159,8 @@ func (l *DatabaseLoader) createAll(ctx context.Context, objects []object, collat
 	return errors.Join(rejected...)
 }
 
-// create creates an object with its original session settings. A stored program also records the
-// collation of its database, which is changed for that time if necessary.
+// create creates an object with its original session settings. A stored program also records its
+// database's collation, so create temporarily changes that collation if necessary.
 func (l *DatabaseLoader) create(ctx context.Context, o object, collation string) (err error) {
 	what := "create " + o.String()
 	if o.unusable != nil {
@@ -172,16 +175,16 @@ func (l *DatabaseLoader) create(ctx context.Context, o object, collation string)
 	}
 	err = l.once(ctx, what, func() error {
 		if err := l.exec(ctx, statements...); err != nil || o.Kind == catalog.Event {
-			return err // the server discards an event whose schedule has ended
+			return err // an event is not verified below, because the server discards it if its schedule has ended
 		}
-		_, err := table.ShowCreate(ctx, l.session.Conn, string(o.Kind)+" "+o.Qualified().Quoted()) // confirms the name
+		_, err := table.ShowCreate(ctx, l.session.Conn, string(o.Kind)+" "+o.Qualified().Quoted()) // verify that the object exists under the expected name
 		return err
 	}, func() (bool, error) {
 		found, err := catalog.List(ctx, l.session.Conn, catalog.Scope{Schema: l.into}, o.Kind)
 		return slices.ContainsFunc(found, func(e catalog.Entry) bool { return e.Name == o.Name }), err
 	})
 	if err != nil {
-		l.session.Close() // it may still have the object's settings
+		l.session.Close() // close the session, which may still have the object's session settings
 	}
 	return err
 }

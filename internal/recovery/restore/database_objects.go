@@ -16,7 +16,7 @@ import (
 // object is a view or a stored program, ready to be created in the cluster.
 type object struct {
 	catalog.Object
-	unusable error // why the text would create a different object
+	unusable error // if set, explains why the object's definition would not recreate the same object
 }
 
 // database holds the definitions of a restored database.
@@ -53,7 +53,7 @@ func (l *DatabaseLoader) read(ctx context.Context, source *tableSource, schema s
 	if d.collation == "" {
 		return nil, hint.Add(fmt.Errorf("there was no database %s at this point in time", schema), "choose a time before it was dropped, with --at or --before")
 	}
-	// SHOW CREATE omits the name of the current database where it can.
+	// Select the database, because SHOW CREATE then omits its name wherever possible.
 	if err := table.Exec(ctx, source.conn, "USE "+sqltext.Name(schema)); err != nil {
 		return nil, fmt.Errorf("read database %s: %w", schema, err)
 	}
@@ -61,7 +61,7 @@ func (l *DatabaseLoader) read(ctx context.Context, source *tableSource, schema s
 	if err != nil {
 		return nil, fmt.Errorf("read database %s: %w", schema, err)
 	}
-	for _, e := range entries { // the tables come first
+	for _, e := range entries { // the entries list the tables before the other objects
 		if e.Schema = schema; e.Kind == catalog.Table {
 			err = l.readTable(ctx, source, d, e.Qualified())
 		} else {
@@ -74,7 +74,8 @@ func (l *DatabaseLoader) read(ctx context.Context, source *tableSource, schema s
 	return d, nil
 }
 
-// readTable adds a table to d. Its foreign keys keep referring to the final names.
+// readTable adds a table to d. The table's foreign keys refer to the final table names, not to the
+// temporary names used for staging.
 func (l *DatabaseLoader) readTable(ctx context.Context, source *tableSource, d *database, name table.Name) error {
 	t, err := source.describe(ctx, name)
 	if err != nil {
@@ -131,8 +132,8 @@ func (o *object) moveToStagedTable(name string, tables []*tableCopy) bool {
 	return true
 }
 
-// qualifiesWith reports whether a name may be qualified with the schema, also in a string that
-// could be executed as a prepared statement.
+// qualifiesWith reports whether a statement may contain a name that is qualified with the given
+// schema. It also searches strings that could be executed as prepared statements.
 func qualifiesWith(tokens sqltext.Tokens, schema string) bool {
 	dynamic := slices.ContainsFunc(tokens, func(t sqltext.Token) bool { return t.Is("prepare") })
 	for i, t := range tokens {

@@ -39,7 +39,8 @@ var shopObjects = []string{
 	"SET NAMES utf8mb4", tablegen.Settings,
 }
 
-// dictionary describes a database as information_schema does, without its name.
+// dictionary returns a description of a database from information_schema, without the database's
+// name.
 func dictionary(t *testing.T, conn *sql.Conn, schema string) string {
 	t.Helper()
 	run(t, conn, "SET group_concat_max_len = 10000000")
@@ -107,7 +108,7 @@ func TestRestoreDatabase(t *testing.T) {
 	}
 }
 
-func TestRestoreDatabaseFailures(t *testing.T) {
+func TestRestoreDatabaseReportsWhyItFails(t *testing.T) {
 	s, conn := serverWithSession(t)
 	for _, c := range []struct{ setup, message, remaining string }{
 		{"DROP DATABASE a", "there was no database a", ""},

@@ -12,22 +12,24 @@ import (
 )
 
 const (
-	// chunkSize limits the events in one value of the new cluster's log.
+	// chunkSize limits the size of the events in one value of the new cluster's log.
 	chunkSize = 1 << 20
-	// seedEpoch is the epoch of the values that a restore writes to that log.
+	// seedEpoch is the epoch of the values that a restore writes to the new cluster's log.
 	seedEpoch = 1
 )
 
-// prepared are the XA transactions that are prepared and undecided at the restored point in time.
-// A replica rolls them back when it restarts and receives them from the log again, so the new
-// cluster's log must begin with them. The zero value has none.
+// prepared describes the XA transactions that are prepared, but not committed or rolled back, at
+// the restored point in time. A replica rolls them back when it restarts, and then receives them
+// from the log again. The new cluster's log must therefore begin with them. The zero value has no
+// transactions.
 type prepared struct {
 	log   journal.Log
-	start journal.Base         // precedes the first of them
+	start journal.Base         // a log position before the first of the transactions
 	sizes map[gtid.GTID]uint64 // the size of each transaction's events, in bytes
 }
 
-// findPrepared scans a log that the journal has followed from base to its end.
+// findPrepared scans the log for undecided XA transactions. The journal must have processed the log
+// from base to its end.
 func findPrepared(log journal.Log, j *journal.Journal, base journal.Base) (prepared, error) {
 	first := j.Undecided()
 	if first == 0 {
@@ -74,7 +76,8 @@ func (p prepared) gtids() *gtid.Set {
 	return set
 }
 
-// write encodes the transactions as log values of a node, in their original order.
+// write encodes the transactions as log values proposed by the given node, and passes them to put
+// in their original order.
 func (p prepared) write(node paxos.NodeID, put func(value []byte) error) error {
 	if len(p.sizes) == 0 {
 		return nil
@@ -84,7 +87,7 @@ func (p prepared) write(node paxos.NodeID, put func(value []byte) error) error {
 		return err
 	}
 	return p.scan(func(g gtid.GTID, events io.Reader) error {
-		size := p.sizes[g] // 0 for all other transactions
+		size := p.sizes[g] // 0 if the transaction is not one of the prepared XA transactions
 		for offset := uint64(0); offset < size; offset += chunkSize {
 			v := entry.Value{
 				Kind: entry.Transactions, Epoch: seedEpoch, Node: uint64(node),

@@ -35,7 +35,7 @@ func (r *restorer) execute(ctx context.Context, from baseBackup, finish finisher
 		return res, cmp.Or(context.Cause(ctx), err)
 	}
 	_, _, res.Newest = p.log.Progress()
-	if from.Limit != nil && res.Newest.After(from.To) { // the time of Moment.Before is known only now
+	if from.Limit != nil && res.Newest.After(from.To) { // if the target is a GTID, its commit time is known only now, so check the backup's limit here
 		return res, from.Limit
 	}
 	err = finish(ctx, p, &res)
@@ -43,7 +43,7 @@ func (r *restorer) execute(ctx context.Context, from baseBackup, finish finisher
 }
 
 // replay applies the log up to the requested point in time and returns the server's GTID set.
-// Background work reports errors to fail, which must cancel ctx.
+// Background goroutines report errors by calling the fail function, which must cancel ctx.
 func (r *restorer) replay(ctx context.Context, p *replay, fail func(error)) (*gtid.Set, error) {
 	source, err := r.serve(ctx, p, fail)
 	if err != nil {
@@ -94,8 +94,8 @@ func (r *restorer) serve(ctx context.Context, p *replay, fail func(error)) (sqla
 		Batches: p.server.Batches, BatchedApply: func() bool { return r.batched },
 		Logger:   r.o.Logger,
 		CaughtUp: func() (paxos.Instance, bool) { return p.from.Through, true },
-		// Any GTIDs that the backed-up server had beyond the log belong to its own statements,
-		// which changed no data.
+		// If the backed-up server had GTIDs that are not in the log, they come from its local
+		// statements, which changed no data. Accept them all.
 		Errant:   func(_ context.Context, extra *gtid.Set) *gtid.Set { return extra },
 		OnRefuse: fail,
 	}
@@ -114,8 +114,8 @@ func (r *restorer) serve(ctx context.Context, p *replay, fail func(error)) (sqla
 // sourceUUID is the identity under which the archive's log is served.
 var sourceUUID = gtid.UUID{0x70, 0x68, 0x78, 0x73, 0x71, 0x6c, 0x80, 0, 0x80, 0, 0, 0, 0, 0, 0, 1}
 
-// awaitApplied waits until the server has applied all transactions before the target point and none
-// is in flight. It returns the server's GTID set.
+// awaitApplied waits until the server has applied all transactions before the target point, and has
+// no transaction in progress. It returns the server's GTID set.
 func (r *restorer) awaitApplied(ctx context.Context, p *replay, end <-chan paxos.Instance) (*gtid.Set, error) {
 	t := time.NewTicker(200 * time.Millisecond)
 	defer t.Stop()

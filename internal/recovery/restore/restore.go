@@ -27,16 +27,17 @@ import (
 // Options specify what to restore, and into which node.
 type Options struct {
 	Store   archive.Store
-	Cluster string // a cluster or a timeline's ID; may be empty if the store has one cluster
+	Cluster string // a cluster ID or a timeline ID; may be empty if the store has one cluster
 	Moment  archive.Moment
 	Keys    archive.Keys
-	// AllowInexact accepts a point in time that lacks repaired rows; see archive.Repair.
+	// AllowInexact permits a restore whose data lacks rows that a consistency check has repaired;
+	// see archive.Repair.
 	AllowInexact bool
 	// Backup, if set, is the ID of the only full backup to use.
 	Backup string
-	// AtBackup replaces Moment with the point in time of that backup.
+	// AtBackup restores the point in time of the backup named by Backup, instead of Moment.
 	AtBackup bool
-	Config   config.Config // of the node; its data directory is empty or absent
+	Config   config.Config // configuration of the new node; its data directory must be empty or absent
 	Group    paxos.Group
 	Install  install.Install
 	// Upgrade allows the new cluster to use a later MySQL series than the backup.
@@ -45,28 +46,29 @@ type Options struct {
 	OnProgress func(Progress)
 	// Adjust, if set, modifies the configuration of the server that applies the log.
 	Adjust func(*mysqld.Config)
-	// AtAudit, if set, is called with the text of each audit notice in the log. At that point, the
-	// server has been sent all earlier transactions and no later ones. An error aborts the restore.
+	// AtAudit, if set, is called with the text of each audit notice in the log, which marks a round
+	// of a consistency check. At that point, the server has been sent exactly the transactions
+	// before the notice. An error aborts the restore.
 	AtAudit func(ctx context.Context, s *mysqld.Server, text []byte) error
 	Logger  *slog.Logger
 }
 
 // Progress is the progress of a restore.
 type Progress struct {
-	Phase       string // copy, log, table
-	Done, Total int64  // bytes of the full backup, log instances, or rows (Total is then an estimate)
+	Phase       string // "copy", "log" or "table"
+	Done, Total int64  // in bytes of the full backup, log instances or rows, depending on Phase; for rows, Total is an estimate
 	At          time.Time
 }
 
 // Result describes a completed restore.
 type Result struct {
-	From    string    // the old cluster
-	Cluster string    // the new one
-	Newest  time.Time // commit time of the last restored transaction; zero if it is in the full backup
+	From    string    // ID of the old cluster
+	Cluster string    // ID of the new cluster
+	Newest  time.Time // commit time of the last restored transaction; zero if that transaction is in the full backup
 	// Executed is the GTID set of the restored data.
 	Executed *gtid.Set
 	// Events is the number of scheduled events, which are paused. Prepared is the number of XA
-	// transactions that await a decision. Aside sets neither.
+	// transactions that await a commit or rollback. The function Aside leaves both fields zero.
 	Events, Prepared int
 }
 
@@ -86,14 +88,15 @@ func Run(ctx context.Context, o Options) (Result, error) {
 	return r.run(ctx, r.createCluster)
 }
 
-// Aside restores into a temporary server, which accepts no clients, and passes it to use. The caller
-// removes the directory afterward.
+// Aside restores into a temporary server that accepts no clients, and calls the given function with
+// that server. The caller removes the directory afterward.
 func Aside(ctx context.Context, o Options, use func(context.Context, *mysqld.Server) error) (Result, error) {
 	r := &restorer{o: o, temporary: true}
 	return r.run(ctx, func(ctx context.Context, p *replay, _ *Result) error { return use(ctx, p.server) })
 }
 
-// finisher uses a server that has replayed the log up to the requested point in time.
+// finisher is the last step of a restore. It is called once the server has replayed the log up to
+// the requested point in time.
 type finisher func(context.Context, *replay, *Result) error
 
 func (r *restorer) run(ctx context.Context, finish finisher) (Result, error) {
@@ -112,11 +115,12 @@ func (r *restorer) run(ctx context.Context, finish finisher) (Result, error) {
 	return r.execute(ctx, from, finish)
 }
 
-// sourceTimeout is replica_net_timeout during a restore, in seconds. The source sends nothing while
-// it waits for the store, or while a trial restore compares rows.
+// sourceTimeout is replica_net_timeout during a restore, in seconds. It is long because the
+// replication source sends nothing while it waits for the store, or while a trial restore compares
+// rows.
 const sourceTimeout = "86400"
 
-// prepare sets up the data directory. It refuses one that contains anything but an interrupted
+// prepare sets up the data directory. The directory must be empty, or contain only an interrupted
 // restore.
 func (r *restorer) prepare(ctx context.Context, from baseBackup) error {
 	if err := r.checkEngine(from.manifest.Engine); err != nil {
@@ -161,8 +165,9 @@ func (r *restorer) prepare(ctx context.Context, from baseBackup) error {
 	return server.Close()
 }
 
-// checkEngine refuses a MySQL release that cannot open a backup of the given release. It also
-// refuses to upgrade a new cluster to a later series unless that was requested.
+// checkEngine returns an error if the installed MySQL cannot open a backup made by the given
+// release. It also refuses to upgrade a new cluster to a later MySQL series, unless the upgrade was
+// requested.
 func (r *restorer) checkEngine(release string) error {
 	has, series := r.o.Install.Version, install.Series(release)
 	differs := fmt.Errorf("the backup was taken with MySQL %s, but the restore would use %s", release, has)
@@ -210,7 +215,7 @@ func (r *restorer) unpack(ctx context.Context, from baseBackup) error {
 		r.o.OnProgress(Progress{Phase: "copy", Done: min(done, from.Bytes), Total: from.Bytes})
 	}}
 	if err := archive.ReadTree(ctx, progress, dir); err != nil {
-		if errors.Is(err, tar.ErrHeader) { // the checksum at the end shows whether the backup is damaged
+		if errors.Is(err, tar.ErrHeader) { // read to the end of the stream, where the checksum shows whether the backup is damaged
 			_, damage := io.Copy(io.Discard, progress)
 			err = cmp.Or(damage, err)
 		}

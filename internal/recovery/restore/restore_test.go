@@ -77,7 +77,7 @@ func TestChoosesNewestBackupBeforeTarget(t *testing.T) {
 	}
 	for _, c := range []struct {
 		moment archive.Moment
-		want   paxos.Instance // 0: refused
+		want   paxos.Instance // 0 means that the restore is refused
 	}{
 		{archive.Moment{}, 0}, // instances 26 to 30 are missing
 		{archive.Moment{At: noon.Add(21 * time.Minute)}, 20},
@@ -102,7 +102,7 @@ func openRestorer(t *testing.T, store archive.Store, m archive.Moment) *restorer
 	return r
 }
 
-// Only a defect of the backup itself causes a fallback to an older one.
+// A restore falls back to an older backup only if the newer backup itself is defective.
 func TestFallbackToAnOlderBackup(t *testing.T) {
 	r := openRestorer(t, sampleArchive(t), archive.Moment{At: noon.Add(21 * time.Minute)})
 	for failure, fallsBack := range map[error]bool{archive.ErrDamaged: true, archive.ErrNotFound: true, archive.ErrWrongKey: true, os.ErrPermission: false} {
@@ -116,7 +116,7 @@ func TestFallbackToAnOlderBackup(t *testing.T) {
 	}
 }
 
-func TestChooseCluster(t *testing.T) {
+func TestChooseClusterRejectsUnknownOrAmbiguousName(t *testing.T) {
 	store, ctx := sampleArchive(t), t.Context()
 	if _, err := chooseCluster(ctx, store, "OTHER", archive.Moment{}); err == nil {
 		t.Error("a nonexistent cluster was found")
@@ -166,7 +166,7 @@ func TestPrepareRequiresEmptyDirectory(t *testing.T) {
 }
 
 // An unsuitable MySQL series is refused before the download begins.
-func TestSeriesOfTheBackupIsChecked(t *testing.T) {
+func TestIncompatibleMySQLSeriesIsRefused(t *testing.T) {
 	for _, c := range []struct {
 		backup                  string
 		upgrade, temporary, fit bool
@@ -187,7 +187,7 @@ func TestSeriesOfTheBackupIsChecked(t *testing.T) {
 	}
 }
 
-func TestDataOptions(t *testing.T) {
+func TestRestoreAdoptsInitializationOptionsOfBackup(t *testing.T) {
 	cfg := config.Default()
 	cfg.Node.ID, cfg.Node.DataDir = 1, t.TempDir()
 	r := &restorer{temporary: true, o: Options{Config: cfg, Logger: slog.New(slog.DiscardHandler), Install: install.Install{Server: "mysqld"}}}

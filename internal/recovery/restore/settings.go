@@ -13,8 +13,8 @@ import (
 )
 
 // Inherited returns the settings that carry over to the new cluster. It omits the old cluster's
-// tokens and accounts, and its backup settings: that target may have been lost with the old
-// cluster, or may still be in use by it.
+// tokens and accounts. It also omits the backup settings, because the backup target may have been
+// lost with the old cluster, or may still be in use by it.
 func Inherited(s *journal.Settings) *journal.Settings {
 	n := &journal.Settings{At: s.At, Values: map[string]journal.Setting{}}
 	for key, v := range s.Values {
@@ -30,8 +30,9 @@ func pauseEvents(s *journal.Settings) {
 	s.Values[config.RunEventsKey] = journal.Setting{Value: "false", Instance: s.At, Time: time.Now().UTC(), By: "restore"}
 }
 
-// adoptDataOptions adds the options that the backup's data directory was initialized with, given a
-// value of settings.CommonKey. The server does not start with other values.
+// adoptDataOptions adds the mysqld options with which the backup's data directory was initialized,
+// because the server does not start with other values. The argument recorded is the value of the
+// setting settings.CommonKey.
 func adoptDataOptions(options map[string]string, recorded string) error {
 	if recorded == "" {
 		return nil
@@ -48,9 +49,10 @@ func adoptDataOptions(options map[string]string, recorded string) error {
 	return nil
 }
 
-// firstCommon returns an early value of settings.CommonKey at or after base, or "" if the readable
-// log has none. A backup of a new cluster can precede that setting. Errors in the log are left to
-// the replay, which may end before them.
+// firstCommon returns the value of the setting settings.CommonKey at base. If the backup is older
+// than that setting, as it can be in a new cluster, firstCommon searches the following log for the
+// value. It returns "" if it finds no value. It does not report errors in the log, because the
+// replay may end before it reaches them.
 func (r *restorer) firstCommon(ctx context.Context, base journal.Base) string {
 	if value := commonValue(base.Settings); value != "" {
 		return value

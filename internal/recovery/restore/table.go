@@ -33,7 +33,7 @@ func NewTableLoader(cluster *mysql.Config, into table.Name) (*TableLoader, error
 
 // Check fails early if the name is taken or the account lacks privileges.
 func (l *TableLoader) Check(ctx context.Context) error {
-	defer l.session.Close() // it would be idle for a long time
+	defer l.session.Close() // close the session, which would otherwise stay idle for a long time
 	if err := l.session.Open(ctx, 0); err != nil {
 		return err
 	}

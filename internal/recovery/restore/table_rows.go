@@ -13,7 +13,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// A transaction ends at either limit.
+// The rows are inserted in batches, one transaction each. A batch ends when it reaches either of
+// these limits.
 const (
 	batchRows  = 1000
 	batchBytes = 1 << 20
@@ -24,7 +25,7 @@ type tableCopy struct {
 	source        table.Definition
 	status        catalog.TableStatus
 	staged, final table.Name
-	create        string // creates the staged table in the current schema
+	create        string // the statement that creates the staged table in the current schema
 	copied        int64  // rows committed in the cluster
 }
 
@@ -82,7 +83,7 @@ func (s *staging) fill(ctx context.Context, source *tableSource, t *tableCopy, r
 			err = s.insert(ctx, t, groups[i])
 		}
 		if err != nil {
-			stop() // otherwise the driver would read all remaining rows
+			stop() // cancel the query, or the driver would read all remaining rows
 		}
 		batch, size = nil, 0
 		report()
@@ -106,7 +107,8 @@ var errRowCount = errors.New("another session has changed the staged table")
 func (s *staging) insert(ctx context.Context, t *tableCopy, g table.Group) error {
 	target, want := t.source.As(t.staged), t.copied+int64(len(g.Rows))
 	err := s.once(ctx, "write rows", func() error {
-		// Unlike FLUSH TABLES, this closes the table without a global privilege.
+		// Use ALTER TABLE to make the server close the table. Unlike FLUSH TABLES, it needs no
+		// global privilege.
 		if err := g.Reopen(ctx, s.session.Conn, target, "ALTER TABLE "+t.staged.Quoted()+" COMMENT = "+sqltext.Text(t.status.Comment)); err != nil {
 			return err
 		}

@@ -20,7 +20,8 @@ type tableSource struct {
 	close func()
 }
 
-// sourceSession has long timeouts, because reading pauses during a failover of the cluster.
+// sourceSession holds the session settings for reading from the restored server. Its timeouts are
+// long, because reading pauses during a failover of the cluster.
 const sourceSession = table.Settings + `, sql_log_bin = 0, net_write_timeout = 86400, wait_timeout = 31536000, information_schema_stats_expiry = 0,
 	sql_generate_invisible_primary_key = OFF, sql_require_primary_key = OFF, show_gipk_in_create_table_and_information_schema = ON`
 
@@ -59,8 +60,9 @@ func (s *tableSource) describe(ctx context.Context, name table.Name) (*tableCopy
 	return &tableCopy{source: d, status: status}, err
 }
 
-// standaloneDefinition returns a statement that creates the staged table so that it can exist
-// beside the original. CREATE TABLE ... LIKE omits foreign keys and renames check constraints.
+// standaloneDefinition returns a statement that creates the staged table without name conflicts
+// with the original table. It relies on CREATE TABLE ... LIKE, which omits foreign keys and renames
+// check constraints.
 func (s *tableSource) standaloneDefinition(ctx context.Context, t *tableCopy) (string, error) {
 	clone := table.Name{Schema: "phxsql_restoring", Name: t.staged.Name}
 	statements := []string{

@@ -22,7 +22,7 @@ import (
 
 // staging builds tables in a running cluster under temporary names, and then renames them all at
 // once. It continues across failovers. A marker table shows that the temporary names belong to a
-// restore, so that the next one can remove what an interrupted one has left.
+// restore, so that a later restore can remove the tables that an interrupted restore left behind.
 type staging struct {
 	marker  table.Name
 	db      *sql.DB
@@ -30,17 +30,19 @@ type staging struct {
 }
 
 const (
-	// markerComment identifies a marker table. Older releases put it on the staged table itself.
+	// markerComment is the table comment that identifies a marker table. Older releases put this
+	// comment on the staged table itself.
 	markerComment  = "phxsql restore: not complete"
 	cleanUpTimeout = 2 * time.Minute
-	// clusterSession disables foreign key checks, because tables are loaded in no particular order.
+	// clusterSession holds the session settings for writing to the cluster. It disables foreign key
+	// checks, because tables are loaded in no particular order.
 	clusterSession = table.Settings + ", autocommit = 1, completion_type = 'NO_CHAIN', foreign_key_checks = OFF, max_execution_time = 0"
 )
 
 // newStaging returns the staging area for a table, or for a database if into.Name is empty.
 func newStaging(cluster *mysql.Config, into table.Name) (*staging, error) {
 	c := cluster.Clone()
-	c.Logger = &mysql.NopLogger{} // errors are returned as well
+	c.Logger = &mysql.NopLogger{} // no logging is needed, because the driver also returns its errors
 	c.MaxAllowedPacket = 0        // use the server's limit
 	c.InterpolateParams, c.ParseTime = false, false
 	connector, err := mysql.NewConnector(c)
@@ -77,8 +79,9 @@ func (s *staging) exec(ctx context.Context, statements ...string) error {
 	return table.Exec(ctx, s.session.Conn, statements...)
 }
 
-// once retries f across failovers. Before each retry, done reports whether f has taken effect and
-// only its response was lost.
+// once makes f take effect exactly once, retrying it across failovers. Before each retry, it calls
+// the done function, which reports whether f has already taken effect and only its response was
+// lost.
 func (s *staging) once(ctx context.Context, what string, f func() error, done func() (bool, error)) error {
 	tried := false
 	return s.session.Retry(ctx, what, func(*sql.Conn) error {
@@ -141,14 +144,15 @@ func (s *staging) remove(ctx context.Context) error {
 func (s *staging) cleanUp(ctx context.Context, remove func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanUpTimeout)
 	defer cancel()
-	s.session.Close() // it may be in the middle of a statement
+	s.session.Close() // the old connection may be in the middle of a statement
 	if err := s.session.Retry(ctx, "clean up", func(*sql.Conn) error { return remove(ctx) }); err != nil {
 		return hint.Add(fmt.Errorf("the tables %v* may remain in the cluster: %w", s.marker, err), "drop them, or repeat the restore, which removes them")
 	}
 	return nil
 }
 
-// publish gives the tables their names in one atomic statement, which fails if a name is taken.
+// publish renames the staged tables to their final names in one atomic statement, which fails if a
+// name is taken.
 func (s *staging) publish(ctx context.Context, tables []*tableCopy) error {
 	if len(tables) == 0 {
 		return nil
@@ -157,8 +161,9 @@ func (s *staging) publish(ctx context.Context, tables []*tableCopy) error {
 	for _, t := range tables {
 		renames = append(renames, t.staged.Quoted()+" TO "+t.final.Quoted())
 	}
-	// Until its next restart, MySQL 8.4 does not enforce a foreign key whose parent has been renamed
-	// into place after its child. Renaming the child again loads the key.
+	// Rename each child table again, to make the server load its foreign keys. If a parent table is
+	// renamed into place after its child, MySQL 8.4 otherwise does not enforce the key until the
+	// next restart.
 	for _, t := range tables {
 		if strings.Contains(t.create, " FOREIGN KEY ") {
 			renames = append(renames, t.final.Quoted()+" TO "+t.staged.Quoted(), t.staged.Quoted()+" TO "+t.final.Quoted())

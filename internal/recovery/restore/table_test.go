@@ -47,8 +47,8 @@ func sum(t *testing.T, conn *sql.Conn, name table.Name) consistency.Sum {
 	return got
 }
 
-// failingConn is a connection that fails at a given write: either before the server receives it, or
-// afterward, so that the response is lost.
+// failingConn is a connection that fails at a given write. It fails either before the server
+// receives the data, or afterward, so that only the response is lost.
 type failingConn struct {
 	net.Conn
 	left int
@@ -69,8 +69,8 @@ func (m *failingConn) Write(b []byte) (int, error) {
 	return 0, net.ErrClosed
 }
 
-// dialer returns a client configuration whose first connections fail. Each random stream makes them
-// fail at different writes.
+// dialer returns a client configuration whose first few connections fail. The argument stream seeds
+// the random choice of the writes at which they fail.
 func dialer(t *testing.T, s *mysqld.Server, failures int, stream uint64) *mysql.Config {
 	c := mysql.NewConfig()
 	c.User, c.Passwd = s.Agent()
@@ -151,8 +151,9 @@ func TestRestoreTablePreservesValues(t *testing.T) {
 	testTableFailures(t, s, conn)
 }
 
-// testTableFailures verifies that an invalid restore is refused and leaves nothing behind, and that
-// the remains of an interrupted restore are removed, but no other table.
+// testTableFailures verifies that an invalid restore is refused and leaves nothing behind. It also
+// verifies that the tables left by an interrupted restore are removed, and that no other table is
+// removed.
 func testTableFailures(t *testing.T, s *mysqld.Server, conn *sql.Conn) {
 	t.Helper()
 	into := table.Name{Schema: "old shop", Name: "new"}
@@ -238,7 +239,7 @@ func restoreTable(t *testing.T, s *mysqld.Server, from, into table.Name) error {
 	return err
 }
 
-// A restored table has the row images and the AUTO_INCREMENT counter of the original.
+// A restored table has the same row images and AUTO_INCREMENT counter as the original table.
 func TestRestoreOfGeneratedTables(t *testing.T) {
 	s, conn := serverWithSession(t)
 	run(t, conn, "CREATE DATABASE source", "CREATE DATABASE target")

@@ -22,8 +22,9 @@ const (
 	trialConnections = 50
 )
 
-// TrialConfig derives the configuration of a trial's node from that of the member that runs it. The
-// node lives in dir, listens only on loopback, has its own secret and makes no backups.
+// TrialConfig returns the configuration for the node of a trial restore, based on the configuration
+// of the member that runs the trial. The node keeps its data in dir, listens only on loopback, has
+// its own secret and makes no backups.
 func TrialConfig(member config.Config, dir string) config.Config {
 	const anyPort = "127.0.0.1:0"
 	c := member
@@ -51,9 +52,9 @@ func (e *DifferError) Error() string {
 	return "the restored rows differ from the cluster's: " + e.Where
 }
 
-// Try restores a cluster as Run does, compares its rows during the replay, and commits a write on
-// it. It returns the number of rows compared and removes the node's directory. Options.Config must
-// come from TrialConfig.
+// Try runs a trial restore. It restores a cluster as Run does, compares the rows with the expected
+// checksums during the replay, and commits a write on the restored cluster. It returns the number
+// of rows compared, and removes the node's directory. Options.Config must come from TrialConfig.
 func Try(ctx context.Context, o Options, t Trial) (rows uint64, err error) {
 	var mu sync.Mutex // the server may reconnect while a comparison for its previous connection is running
 	o.Adjust = lowestPriority
