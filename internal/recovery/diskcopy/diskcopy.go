@@ -1,6 +1,7 @@
-// Package diskcopy assigns an identity to a data directory that was copied to another host, where
-// its node refuses to start. Fork makes it a separate cluster, and Move makes it the original
-// member at a new address. Both require a stopped node and are idempotent.
+// Package diskcopy assigns an identity to a data directory that was copied to another host. Until
+// then, the node refuses to start from the copy. Fork turns the copy into a separate cluster, and
+// Move turns it into the original member at a new address. Both require a stopped node and are
+// idempotent.
 //
 // Invariant: a fork never contacts the members of the original cluster, and never writes to a
 // backup target that holds the original's backups. See ForkGuard.
@@ -29,9 +30,9 @@ type Outcome string
 
 // Values of Outcome.
 const (
-	Unchanged Outcome = "unchanged" // it is empty, or belongs to this host
-	Forked    Outcome = "forked"    // it is the only member of a new cluster
-	Discarded Outcome = "discarded" // its node will join the fork as a new member
+	Unchanged Outcome = "unchanged" // the directory is empty, or belongs to this host
+	Forked    Outcome = "forked"    // the directory's node is now the only member of a new cluster
+	Discarded Outcome = "discarded" // the copy was set aside, and its node will join the fork as a new member
 	Moved     Outcome = "moved"
 )
 
@@ -48,7 +49,7 @@ type disk struct {
 	cfg     config.Config
 	binding membership.Binding
 	peer    string // the peer address that the node advertises now
-	foreign string // the address to which the directory is bound; empty if that is peer
+	foreign string // the peer address recorded in the directory; empty if it equals the current peer address
 }
 
 // withDisk calls f if the data directory belongs to a cluster.
@@ -82,14 +83,17 @@ func withDisk(cfg config.Config, f func(*disk) (Outcome, error)) (res Result, er
 type ForkOptions struct {
 	// From is the ID of the original cluster.
 	From string
-	// Keep is the entry of bootstrap.members whose copy provides the data; by default the first.
+	// Keep names the host in bootstrap.members whose copy provides the fork's data. The default is
+	// the first host.
 	Keep string
-	// SameHost confirms that a directory is a copy although its host has the original's name.
+	// SameHost confirms that the directory is a copy, even though this host has the same name as
+	// the original's host.
 	SameHost bool
 }
 
-// Fork makes the copy of a member's data directory the only member of a new cluster. With
-// bootstrap.members that happens on one host; the other hosts set their copies aside and join it.
+// Fork turns the copy of a member's data directory into the only member of a new cluster. If
+// bootstrap.members lists several hosts, only one host does this; the other hosts set their copies
+// aside and join the new cluster.
 func Fork(cfg config.Config, o ForkOptions) (Result, error) {
 	hosts := cfg.Bootstrap.Hosts()
 	switch {
@@ -111,7 +115,7 @@ func (d *disk) fork(o ForkOptions) (Outcome, error) {
 	if err != nil {
 		return "", err
 	}
-	join, joins := wish.Get() // a node that joins a fork first replays the original's log
+	join, joins := wish.Get() // the join request is checked too, because a node that joins a fork first replays the original cluster's log
 	m, member := d.Members.Find(d.Self)
 	switch {
 	case begun.From == o.From && begun.Cluster == d.Members.Cluster:
@@ -143,7 +147,8 @@ func (d *disk) createCluster(from string, m paxos.Member) error {
 	return d.completeFork(p)
 }
 
-// completeFork performs the steps after the log's membership is replaced. It is idempotent.
+// completeFork performs the steps of a fork that follow the replacement of the log's membership. It
+// is idempotent.
 func (d *disk) completeFork(p pendingFork) error {
 	if err := membership.WriteLost(d.cfg.Node.DataDir, p.Others); err != nil {
 		return err
@@ -153,7 +158,7 @@ func (d *disk) completeFork(p pendingFork) error {
 
 // MoveOptions identify the member that has moved to this host.
 type MoveOptions struct {
-	// From is its former host, or host and port.
+	// From is the member's former host, or host and port.
 	From string
 	// Others are the new addresses of members that move at the same time.
 	Others map[paxos.NodeID]string

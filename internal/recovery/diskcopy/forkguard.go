@@ -24,22 +24,22 @@ import (
 
 const (
 	pendingFileName = "fork.json"
-	// originalsKey is the replicated setting that lists the IDs of the clusters that this one was
-	// forked from, separated by commas. It cannot be set in a configuration file.
+	// originalsKey is the replicated setting that lists the IDs of the clusters from which this
+	// cluster was forked, separated by commas. It cannot be set in a configuration file.
 	originalsKey journal.Key[string] = "fork.originals"
 
 	pollInterval    = 500 * time.Millisecond
-	recheckInterval = 10 * time.Second // for a target that was rejected
+	recheckInterval = 10 * time.Second // how often a rejected backup target is checked again
 	stepTimeout     = 30 * time.Second
 )
 
-// pendingFork records a fork whose settings are still those of the original. It is written before
-// the log is changed, so it applies only if the log's cluster ID is Cluster.
+// pendingFork records a fork that still has the original cluster's settings. The record is written
+// before the log is changed, so it applies only if the log's cluster ID equals the Cluster field.
 type pendingFork struct {
 	Format  int            `json:"format"` // 1
 	From    string         `json:"from"`
 	Cluster string         `json:"cluster"`
-	Others  []paxos.NodeID `json:"others"` // members of the original
+	Others  []paxos.NodeID `json:"others"` // members of the original cluster
 }
 
 func readPending(dir string) (pendingFork, error) {
@@ -88,15 +88,15 @@ func NewForkGuard(o ForkGuardOptions) (*ForkGuard, error) {
 	return k, err
 }
 
-// Pending reports whether the replicated settings are still those of the original.
+// Pending reports whether this fork still has the original cluster's replicated settings.
 func (k *ForkGuard) Pending() bool { return k.pending.Load() != nil }
 
 func originals(s *journal.Settings) []string {
 	return strings.Fields(strings.ReplaceAll(originalsKey.Get(s), ",", " "))
 }
 
-// Allows reports whether this node may write to a backup target. A fork may do so only after
-// verifying that the target holds no backups of its originals.
+// Allows reports whether this node may write to a backup target. A fork may write only after
+// verifying that the target holds no backups of the clusters from which it was forked.
 func (k *ForkGuard) Allows(target string) bool {
 	if k.Pending() {
 		return false
@@ -106,7 +106,7 @@ func (k *ForkGuard) Allows(target string) bool {
 	return originalsKey.Get(s) == "" || v.target == target && v.err == nil
 }
 
-// Problem returns the reason why the backup target is rejected, if it is.
+// Problem returns the reason why the backup target is rejected, or false if it is not rejected.
 func (k *ForkGuard) Problem() (api.Problem, bool) {
 	v := k.verdict.Load()
 	if v.err == nil {
@@ -130,7 +130,8 @@ func (k *ForkGuard) Run(ctx context.Context) {
 	}
 }
 
-// separate records the original, and removes its backup target, its hosts and its join tokens.
+// separate updates the replicated settings of a new fork. It records the original cluster's ID, and
+// removes the backup target, hosts and join tokens inherited from that cluster.
 func (k *ForkGuard) separate(ctx context.Context, p *pendingFork) error {
 	_, err := k.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		list := originals(now)
@@ -167,7 +168,8 @@ func (k *ForkGuard) checkTarget(ctx context.Context) {
 	}
 }
 
-// checkNoOriginalBackups inspects the target's contents rather than its name, because one location
+// checkNoOriginalBackups returns an error if the target holds backups of a cluster from which this
+// cluster was forked. It inspects the target's contents rather than its name, because one location
 // can have several names.
 func (k *ForkGuard) checkNoOriginalBackups(ctx context.Context, target string, originals []string) error {
 	store, err := k.o.Open(target)
