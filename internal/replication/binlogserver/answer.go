@@ -28,11 +28,11 @@ func (s *Server) statement(ctx context.Context, x Session, text string) error {
 	switch st.kind {
 	case statementPurged:
 		return writeResultSet(x, []column{{st.column, false}}, [][]string{{b.Purged.String()}})
-	case statementPort: // gh-ost compares it with its configured port
+	case statementPort: // gh-ost compares the reported port with its configured port
 		return writeResultSet(x, []column{{st.column, true}}, [][]string{{strconv.Itoa(int(x.Port()))}})
 	case statementServerID, statementGTIDMode:
 		return s.showHandshake(x, st)
-	case statementSnapshot: // empty, as in MySQL; the position would refer to mysqld's own binary log
+	case statementSnapshot: // return no rows, as MySQL does; a snapshot position would refer to mysqld's own binary log
 		return writeResultSet(x, []column{{"Variable_name", false}, {"Value", false}}, nil)
 	case statementCutover:
 		return s.showCutover(x, st.column)
@@ -79,8 +79,8 @@ func (s *Server) showReplicas(x Session, old bool) error {
 	return writeResultSet(x, columns, rows)
 }
 
-// showGrants shows the privilege to read the binary log as REPLICATION SLAVE, the name under which
-// it was granted, because tools check for that name.
+// showGrants answers SHOW GRANTS. It displays the privilege to read the binary log as REPLICATION
+// SLAVE, the name under which it was granted, because tools check for that name.
 func showGrants(x Session, text string) error {
 	return x.Amend(text, namedGrant, "phxsql: "+readPrivilege+" is shown as REPLICATION SLAVE")
 }
@@ -114,7 +114,7 @@ func newResultSet(x Session, columns []column) *resultSet {
 	t := &resultSet{x: x, w: bufio.NewWriter(x), seq: 1}
 	count := wire.AppendLenenc(nil, uint64(len(columns)))
 	if x.Capabilities()&wire.CapOptionalMetadata != 0 {
-		count = append(count, 1) // definitions follow
+		count = append(count, 1) // this flag says that column definitions follow
 	}
 	t.packet(count)
 	for _, c := range columns {

@@ -58,7 +58,7 @@ func answerOf(t *testing.T, s *Server, caps uint32, command string) (rows []stri
 	return nil, nil
 }
 
-func TestStatementsAboutTheBinaryLog(t *testing.T) {
+func TestBinlogStatementsAreAnsweredFromClusterLog(t *testing.T) {
 	s := newTestServer(t, busyLog())
 	for _, caps := range []uint32{0, wire.CapDeprecateEOF, wire.CapDeprecateEOF | wire.CapOptionalMetadata} {
 		logs, _ := answerOf(t, s, caps, "\x03-- a comment\nSHOW /*!50000 BINARY */ LOGS; # another")
@@ -141,7 +141,8 @@ func TestStatusReportsServerPosition(t *testing.T) {
 	}
 }
 
-// Without rows, Percona's mysqldump locks the tables and uses SHOW BINARY LOG STATUS.
+// The query for Percona Server's snapshot position must return no rows. Percona's mysqldump then
+// falls back to locking the tables and using SHOW BINARY LOG STATUS.
 func TestSnapshotPositionOfPerconaServerIsHidden(t *testing.T) {
 	s := newTestServer(t, busyLog())
 	for _, text := range []string{"SHOW STATUS LIKE 'binlog_snapshot_%'", `show session status like "Binlog\_snapshot\_file";`} {

@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 )
 
-// The first versions with a feature.
+// These are the first MySQL versions that have each feature.
 const (
 	versionUCA9           = 80000 // the utf8mb4_0900 collations
 	versionRoles          = 80000
@@ -23,7 +23,8 @@ const (
 	// maxEdited is how much of a query or table map event is buffered. The text of a longer statement
 	// is passed on unchanged.
 	maxEdited = 1 << 20
-	// rowsHead is the table ID (u48) and the flags (u16) at the start of table map and row events.
+	// rowsHead is the size of the table ID (u48) and the flags (u16) at the start of table map and
+	// row events.
 	rowsHead = 8
 
 	rowsNoForeignKeys = 0x02 // flag of a row event: foreign keys are neither checked nor cascaded
@@ -37,11 +38,11 @@ const typeIgnorable binlog.Type = 28
 // downgrader converts a stream of transactions for the former source. Every transaction keeps its size,
 // so positions stay valid, and a damaged event keeps an invalid checksum.
 //
-//   - All events get the cluster's server ID. A replica silently skips events with its own ID, which a
-//     member may have, too.
+//   - All events get the cluster's server ID. A replica silently skips events with its own ID, and a
+//     member may have the same ID as the former source.
 //   - A server without GTIDs gets anonymous transactions.
 //   - A server before 9.6 would repeat cascades that are logged as rows, so foreign keys are disabled.
-//   - The cluster's own housekeeping becomes empty transactions and ignorable events.
+//   - The cluster's internal changes become empty transactions and ignorable events.
 //   - Statements are converted by FormerSource.convert.
 //
 // Anything else is passed on, and stops the replica if it cannot be applied.
@@ -52,13 +53,13 @@ type downgrader struct {
 
 	split    binlog.Splitter
 	header   binlog.Header
-	buffered []byte // the beginning of the event, until it has want bytes
-	want     int    // 0 after they are sent
+	buffered []byte // the beginning of the event, collected for conversion
+	want     int    // number of bytes to collect in buffered; 0 once they have been sent
 	// logged and sent are the checksums of the event so far, before and after the conversion.
 	logged, sent uint32
 
 	events  int      // number of events started in the current transaction
-	ignored []uint64 // IDs of the transaction's tables whose rows are housekeeping
+	ignored []uint64 // IDs of the cluster's internal tables in this transaction, whose rows are ignored
 }
 
 // write converts the next bytes of the stream, which may end anywhere.
@@ -102,8 +103,8 @@ func (d *downgrader) body(b []byte) error {
 	return d.emit(d.correct(slices.Clone(b[n:]), binlog.ChecksumSize-(left-n)))
 }
 
-// correct adjusts the bytes of the event's checksum in b, which start at the given offset within
-// the checksum.
+// correct adjusts the event's checksum for the conversion. The slice b holds a part of the
+// checksum, starting at the given offset within the checksum.
 func (d *downgrader) correct(b []byte, offset int) []byte {
 	for i := range b {
 		b[i] ^= byte((d.logged ^ d.sent) >> (8 * (offset + i)))
@@ -111,7 +112,8 @@ func (d *downgrader) correct(b []byte, offset int) []byte {
 	return b
 }
 
-// convertBuffered returns the converted beginning of the event, or all of it.
+// convertBuffered converts the buffered part of the event, which may be the whole event, and
+// returns the result.
 func (d *downgrader) convertBuffered() []byte {
 	event, whole := d.buffered, len(d.buffered) == int(d.header.Size)
 	data := event

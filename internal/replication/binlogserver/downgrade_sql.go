@@ -11,14 +11,15 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// isInternalSchema reports whether only the cluster itself writes rows in a schema. In mysql, these
-// are the time zone tables.
+// isInternalSchema reports whether only the cluster itself writes rows in a schema. This includes
+// the mysql schema, where the cluster writes the time zone tables.
 func (f *FormerSource) isInternalSchema(name string) bool {
 	return name == "mysql" || slices.Contains(f.InternalSchemas, name)
 }
 
-// isHousekeeping reports whether a statement concerns only an account or schema of the migration, or
-// the cluster's own attributes of an account.
+// isHousekeeping reports whether a statement is internal to the cluster. Such a statement affects
+// only an account or schema that belongs to the migration, or only the account attributes that the
+// cluster maintains.
 func (f *FormerSource) isHousekeeping(q queryevent.Query) bool {
 	s := sqltext.Tokenize(q.Text, q.Mode)
 	account := 0
@@ -32,7 +33,7 @@ func (f *FormerSource) isHousekeeping(q queryevent.Query) bool {
 	case s.Is(0, "grant", "revoke"):
 		account = s.Find(1, "to", "from") + 1
 	}
-	if account == 0 || s.Is(s.Find(account, ",", "as"), ",") { // a comma after AS is in a list of roles
+	if account == 0 || s.Is(s.Find(account, ",", "as"), ",") { // a comma before AS means several accounts; a comma after AS only separates roles
 		return false
 	}
 	if len(s) == account+5 && s.Is(0, "alter") && s.Is(account+3, "attribute") {
@@ -42,9 +43,9 @@ func (f *FormerSource) isHousekeeping(q queryevent.Query) bool {
 	return slices.Contains(f.InternalUsers, user) || user == "root" && host == "%" && makesDefiner(s)
 }
 
-// makesDefiner recognizes the statements with which the agent ensures that the locked account
-// root@'%' exists whenever it creates an administrator. They must not change the former source's
-// own root.
+// makesDefiner reports whether a statement is one of the agent's statements that set up the locked
+// account root@'%'. The agent runs them whenever it creates an administrator. They must not change
+// the former source's own root account.
 func makesDefiner(s sqltext.Tokens) bool {
 	switch {
 	case s.Match(0, "create", "user", "if"):
@@ -55,8 +56,9 @@ func makesDefiner(s sqltext.Tokens) bool {
 	return s.Is(0, "grant") && slices.Equal(privileges(s[1:max(s.Find(1, "on"), 1)]), rewrite.AdminPrivileges)
 }
 
-// collation returns the ID of a collation that the server has. MySQL 5.7 lacks those from 255 on, which
-// all belong to utf8mb4, and gets its own default for that character set.
+// collation maps a collation ID to an ID that the former source knows. MySQL 5.7 lacks the IDs from
+// 255 on, which all belong to utf8mb4. They are mapped to utf8mb4_general_ci, its default for that
+// character set, or to utf8mb4_bin for the binary collation.
 func (f *FormerSource) collation(id uint16) uint16 {
 	const firstUCA9, uca9Binary, generalCI, binary = 255, 309, 45, 46
 	switch {
@@ -68,8 +70,9 @@ func (f *FormerSource) collation(id uint16) uint16 {
 	return generalCI
 }
 
-// convert removes from a statement what the cluster has added to the user's text, and names the default
-// collation as the server does. Text holds a copy of q.Text, and is changed in place.
+// convert rewrites a statement for the former source. It removes what the cluster has added to the
+// user's text, and replaces the default collation with the former source's default. The argument
+// text holds a copy of q.Text, and is changed in place.
 func (f *FormerSource) convert(q queryevent.Query, text []byte) {
 	if !sqltext.Head(q.Text, q.Mode, 1).Is(0, "grant", "revoke", "create", "alter") {
 		return
@@ -90,9 +93,10 @@ func (f *FormerSource) convert(q queryevent.Query, text []byte) {
 	}
 }
 
-// convertGrant undoes the cluster's replacement of global privileges, and removes the grantor that the
-// server logs because of partial revokes. The former source has neither those nor the cluster's
-// administrator.
+// convertGrant rewrites a GRANT or REVOKE for the former source. It undoes the cluster's
+// replacement of global privileges. It also removes the grantor clause, which mysqld logs because
+// of partial revokes: the former source has neither partial revokes nor the cluster's administrator
+// account.
 func (f *FormerSource) convertGrant(s sqltext.Tokens, text []byte) {
 	first, on := s.SkipIfExists(1), s.Find(1, "on")
 	if on <= first || !s.Match(s.Skip(on+1, "table"), "*", ".", "*") {
@@ -123,7 +127,8 @@ func privileges(list sqltext.Tokens) (names []string) {
 	return names
 }
 
-// overwrite replaces tokens with a text and spaces, if the text fits.
+// overwrite replaces the tokens within a statement with a replacement text, padded with spaces. It
+// does nothing if the replacement does not fit.
 func overwrite(text []byte, tokens sqltext.Tokens, with string) {
 	if old := text[tokens[0].From:tokens[len(tokens)-1].To()]; len(with) <= len(old) {
 		copy(old, with+strings.Repeat(" ", len(old)-len(with)))

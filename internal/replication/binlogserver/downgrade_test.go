@@ -46,7 +46,7 @@ func beginTransaction() []byte {
 	return binlog.AppendGTID(nil, binlog.Transaction{GTID: gtid.GTID{GNO: 1}, Length: 100}, 1, time.Unix(1, 0), 0)
 }
 
-func TestStatementsForTheFormerSource(t *testing.T) {
+func TestStatementsAreConvertedForFormerSource(t *testing.T) {
 	const noOp = "BEGIN COMMIT"
 	admin := strings.Join(rewrite.AdminPrivileges, ", ")
 	for text, want := range map[string]string{
@@ -85,9 +85,10 @@ func TestStatementsForTheFormerSource(t *testing.T) {
 	}
 }
 
-// Wherever the stream is split, exactly the damaged events have invalid checksums, and exactly the rows
-// of the cluster's own tables are ignored.
-func TestRowsForTheFormerSource(t *testing.T) {
+// No matter where the stream is split, only damaged events have invalid checksums after the
+// conversion, and all of them do. The rows of the cluster's internal tables are ignored, and no
+// other rows are.
+func TestRowEventsAreConvertedForFormerSource(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		stream, ignored, damaged := beginTransaction(), []bool{false}, []bool{false}
 		for id := range rapid.IntRange(1, 4).Draw(t, "tables") {

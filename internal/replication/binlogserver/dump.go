@@ -19,11 +19,11 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// defaultCatchUpTimeout is the default for Options.Patience.
+// defaultCatchUpTimeout is the default for Options.CatchUpTimeout.
 const defaultCatchUpTimeout = 15 * time.Second
 
-// midResponseError ends a response that was partly sent, so the error packet needs a later sequence
-// number.
+// midResponseError is an error that occurs after part of the response was sent. It carries the
+// sequence number that the error packet must have.
 type midResponseError struct {
 	seq byte
 	err error
@@ -40,7 +40,8 @@ type reader struct {
 	semisync  bool
 }
 
-// queryReaderOptions reads the session variables, under the names used by all MySQL versions.
+// queryReaderOptions reads the reader's options from its session variables. It accepts both the old
+// (master) and the new (source) variable names.
 func queryReaderOptions(x Session, serverID uint32) (reader, error) {
 	_, rows, err := x.Query("SELECT IFNULL(@source_binlog_checksum, @master_binlog_checksum), IFNULL(@source_heartbeat_period, @master_heartbeat_period)," +
 		" IFNULL(@rpl_semi_sync_replica, @rpl_semi_sync_slave), IFNULL(@phxsql_reader, IFNULL(@replica_uuid, @slave_uuid)), CONNECTION_ID(), CURRENT_USER()")
@@ -71,8 +72,8 @@ func queryReaderOptions(x Session, serverID uint32) (reader, error) {
 	return r, nil
 }
 
-// maxName limits a reader's name in bytes. It exceeds the limit for the name of a reader whose log is
-// retained, so a truncated name never matches one of those.
+// maxName limits a reader's name, in bytes. The names of readers for which the log is retained have
+// a lower limit, so a truncated name never matches such a reader.
 const maxName = 200
 
 func readerName(given []byte) string {
@@ -110,7 +111,7 @@ func (s *Server) dump(ctx context.Context, x Session, r request) error {
 	}
 	if !r.ends() {
 		x.Stream()
-		if _, _, err := x.Query("SET SESSION wait_timeout = 31536000"); err != nil { // the server connection stays idle from now on
+		if _, _, err := x.Query("SET SESSION wait_timeout = 31536000"); err != nil { // the session's connection to mysqld stays idle during the dump, and must not time out
 			return err
 		}
 	}
@@ -133,7 +134,7 @@ func (s *Server) dump(ctx context.Context, x Session, r request) error {
 	d.last.set(journal.Position{File: f.Number, Pos: f.End})
 	d.last.setThrough(from.Next() - 1)
 	if client.semisync {
-		d.out.prefix = semisync.AppendHeader(nil, false) // no commit waits for this reader
+		d.out.prefix = semisync.AppendHeader(nil, false) // never request an acknowledgment, because no commit waits for this reader
 	}
 	s.readers.add(d, client.Reader)
 	defer s.readers.remove(d)
@@ -204,7 +205,7 @@ func (s *Server) purged(r *request, err error) error {
 func (s *Server) reaches(p journal.Position) bool {
 	files := s.o.Journal.Binlog().Files
 	if len(files) == 0 {
-		return true // find reports the error
+		return true // do not wait; Server.find reports the error
 	}
 	end := files[len(files)-1]
 	return p.File < end.Number || p.File == end.Number && p.Pos <= end.Size
@@ -227,8 +228,9 @@ func (s *Server) containsReaderSet(set *gtid.Set) bool {
 // errAhead means that the wait for the log to catch up with a reader timed out.
 var errAhead = errors.New("the reader is ahead of this member's log")
 
-// await waits until the log has caught up with a reader. The reader may come from a member that was
-// ahead, and this member's knowledge of the others' logs is always slightly stale.
+// await waits until this member's log has caught up with a reader. The reader may previously have
+// read from a member that was further ahead, and this member's knowledge of the other members' logs
+// is always slightly stale.
 func (s *Server) await(ctx context.Context, done func() bool) error {
 	ok, err := retry.Within(ctx, s.o.CatchUpTimeout, min(s.o.CatchUpTimeout, 50*time.Millisecond), func() (bool, error) { return done(), nil })
 	if ok || err != nil {
@@ -237,8 +239,8 @@ func (s *Server) await(ctx context.Context, done func() bool) error {
 	return errAhead
 }
 
-// aheadError returns the client error for a failed await. It is fatal for a replica only if this
-// member has the whole log.
+// aheadError returns the error for a reader that is still ahead of the log after Server.await. The
+// error stops a replica only if this member has the whole log; otherwise the replica retries.
 func (s *Server) aheadError(err error, reason string) error {
 	if !errors.Is(err, errAhead) {
 		return err
@@ -358,14 +360,14 @@ func (d *dump) open(f journal.Files, pos uint64) error {
 // receives before any format description.
 func withoutChecksum(event []byte) []byte {
 	event = event[:len(event)-binlog.ChecksumSize]
-	event[9] -= binlog.ChecksumSize // the lowest byte of the size: the event is short
+	event[9] -= binlog.ChecksumSize // adjust only the lowest byte of the size, which is enough because the event is short
 	return event
 }
 
 // File implements journal.Visitor.
 func (d *dump) File(f journal.Files) error {
 	want := d.r.from
-	if !d.begun && want.File == d.file.Number { // the start position can only be the end of the previous file
+	if !d.begun && want.File == d.file.Number { // the requested file has ended before the dump began, so the only valid start position is that file's end
 		if want != d.last.get() {
 			return fatal("Client requested source to start replication from position > file size")
 		}
@@ -420,7 +422,7 @@ func (d *dump) Committed(t *entry.Txn) error {
 		return fmt.Errorf("transaction %v ends within an event: %w", t.GTID, entry.ErrMalformed)
 	}
 	d.out.from = 0
-	d.last.setThrough(d.from.Next() - 1) // more transactions may follow in the current instance
+	d.last.setThrough(d.from.Next() - 1) // the current instance is not complete yet, because it may hold more transactions
 	if d.begun && d.reader.heartbeat > 0 && time.Since(d.lastSent) > d.reader.heartbeat {
 		return d.heartbeat()
 	}

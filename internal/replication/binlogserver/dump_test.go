@@ -88,7 +88,7 @@ func received(t *testing.T, s *Server, command []byte) ([]string, error) {
 			return lines, nil
 		}
 		event := p[1:]
-		if i == 0 { // the one event without a checksum
+		if i == 0 { // only the first event has no checksum
 			event = binlog.AppendEvent(nil, binlog.Header{Type: binlog.Rotate}, event[binlog.HeaderSize:], 0)
 		}
 		h, err := binlog.ParseHeader(event)
@@ -117,7 +117,7 @@ func received(t *testing.T, s *Server, command []byte) ([]string, error) {
 	return nil, nil
 }
 
-// busyLog has three masters, small and large transactions.
+// busyLog returns a log with small and large transactions from three successive masters.
 func busyLog() *chosen {
 	l := newLog()
 	for range 3 {
@@ -145,7 +145,7 @@ func TestDumpResumesAtAnyPosition(t *testing.T) {
 		}
 		got, err := received(t, s, dumpCommand(file, pos, flagNonBlock, 77))
 		if strings.Contains(line, "previous_gtids") {
-			got = got[1:] // with the format description before it
+			got = got[1:] // skip the format description, which the dump sends before this event
 		}
 		if err != nil || !slices.Equal(got, all[i:]) {
 			t.Fatalf("from %s: %v\n%s\nwant\n%s", line, err, strings.Join(got[:min(5, len(got))], "\n"), strings.Join(all[i:min(i+5, len(all))], "\n"))
@@ -153,8 +153,8 @@ func TestDumpResumesAtAnyPosition(t *testing.T) {
 	}
 }
 
-// Only the very first event lacks a checksum. The rotate event of a later file must be complete for
-// each of the 256 packet sequence numbers.
+// Only the very first event of a dump lacks a checksum. The rotate event of a later file must keep
+// its checksum, whichever of the 256 packet sequence numbers it is sent with.
 func TestRotateEventIsCompleteAtAnySequenceNumber(t *testing.T) {
 	for events := range 256 {
 		l := newLog()
@@ -169,8 +169,8 @@ func TestRotateEventIsCompleteAtAnySequenceNumber(t *testing.T) {
 	}
 }
 
-// Regression: a MySQL 8.4 replica stopped where the master had rotated its binary log, because
-// sequence numbers restart there.
+// The logical sequence numbers of transactions restart when the master rotates its binary log, but
+// must continue in the cluster's binary log. Otherwise a MySQL 8.4 replica stops at that point.
 func TestSequenceNumbersContinueAcrossRotation(t *testing.T) {
 	l := newLog()
 	l.master()
@@ -233,7 +233,7 @@ func TestDumpSkipsExecutedGTIDs(t *testing.T) {
 		}
 		have.Add(g)
 	}
-	have.Add(gtid.GTID{Source: gtid.Source{UUID: gtid.UUID{9}}, GNO: 3}) // a replica's own
+	have.Add(gtid.GTID{Source: gtid.Source{UUID: gtid.UUID{9}}, GNO: 3}) // a transaction that originates on the replica itself
 	if _, err := received(t, s, dumpGTIDCommand(have, flagNonBlock)); err != nil {
 		t.Errorf("with a transaction of its own: %v", err)
 	}
@@ -276,8 +276,8 @@ func TestDumpRejectsInvalidPositions(t *testing.T) {
 	}
 }
 
-// A reader that is ahead continues once the log catches up. Until then it gets a retryable error.
-// Only a member with the whole log sends a fatal one.
+// A reader that is ahead of a member's log continues once the log catches up. Until then it gets a
+// retryable error. Only a member that has the whole log sends a fatal error.
 func TestReaderAheadOfLaggingMember(t *testing.T) {
 	l := busyLog()
 	s := newTestServer(t, l)

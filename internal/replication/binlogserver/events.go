@@ -26,12 +26,12 @@ var errStop = errors.New("stop scanning")
 type listing struct {
 	t      *resultSet
 	sel    selection
-	number uint64 // the file to list; 0 means that of the first transaction
+	number uint64 // the file to list; 0 means the file of the first transaction
 	pos    uint64
 	split  binlog.Splitter
 	head   binlog.Header
 	at     uint64 // position of the current event
-	body   []byte // prefix of its body
+	body   []byte // prefix of the current event's body
 }
 
 // showEvents lists the events of one file.

@@ -47,8 +47,8 @@ func (s *Server) findExecutedPosition(ctx context.Context, x Session) (executedP
 	return r, nil
 }
 
-// File implements journal.Visitor. The position moves to a new file only with its first
-// transaction.
+// File implements journal.Visitor. It does nothing, because the position moves to a new file only
+// with that file's first transaction.
 func (r *executedPosition) File(journal.Files) error { return nil }
 
 // Transaction implements journal.Visitor.
@@ -60,7 +60,7 @@ func (r *executedPosition) Transaction(t *entry.Txn, at journal.Position) (bool,
 	return false, nil
 }
 
-// Events is not called: no events are wanted.
+// Events implements journal.Visitor. It is never called, because Transaction requests no events.
 func (r *executedPosition) Events([]byte) error { return nil }
 
 // Committed implements journal.Visitor.

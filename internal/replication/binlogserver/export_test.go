@@ -2,7 +2,7 @@ package binlogserver
 
 import "github.com/phxsql/phxsql/internal/replication/entry"
 
-// Chosen is the log in memory, for the tests with real readers.
+// Chosen exports the in-memory log for the tests that use real readers.
 type Chosen = chosen
 
 // NewLog returns an empty log.

@@ -12,14 +12,15 @@ import (
 // FormerSource is the server that the cluster was migrated from. When it replicates from the cluster
 // for a failback, it is served a form of the log that it can apply; see downgrader.
 type FormerSource struct {
-	// UUID is its server_uuid, by which its requests for the log are recognized.
+	// UUID is the former source's server_uuid, by which its requests for the log are recognized.
 	UUID string
-	// Users are the accounts that it may log in with. A replica asks for the source's server ID and
-	// GTID mode before it reveals its UUID.
+	// Users are the accounts with which the former source may log in. They identify it before its
+	// UUID is known, because a replica asks for the source's server ID and GTID mode before it
+	// reveals its UUID.
 	Users []string
-	// Version is a number such as 50720.
+	// Version is the former source's MySQL version, as a number such as 50720.
 	Version int
-	// GTIDs is set if its gtid_mode is ON.
+	// GTIDs is set if the former source's gtid_mode is ON.
 	GTIDs bool
 	// File and Position are where the cluster's binary log ended at the cut-over, and Executed is
 	// the cluster's GTID set at that time.
@@ -34,7 +35,8 @@ type FormerSource struct {
 // CutoverQuery asks a cluster for its GTID set at its last cut-over. It needs REPLICATION SLAVE.
 const CutoverQuery = "SELECT @@GLOBAL.phxsql_cutover_gtids"
 
-// formerSource returns nil unless the cluster has had a cut-over.
+// formerSource returns the server that the cluster was migrated from, or nil if the cluster has had
+// no cut-over.
 func (s *Server) formerSource() *FormerSource {
 	if s.o.FormerSource == nil {
 		return nil
@@ -54,8 +56,9 @@ func (s *Server) showCutover(x Session, name string) error {
 	return writeResultSet(x, []column{{name, false}}, [][]string{{executed}})
 }
 
-// showHandshake answers a replica's query for server_id or gtid_mode. The former source would
-// reject a member that has the same server ID, and a source with GTIDs if it does not use them.
+// showHandshake answers a replica's query for server_id or gtid_mode. The former source gets
+// adjusted answers, because it would reject a member with its own server ID. If it does not use
+// GTIDs, it would also reject a source that uses them.
 func (s *Server) showHandshake(x Session, st statement) error {
 	_, rows, err := x.Query("SELECT " + st.column + ", CURRENT_USER(), @master_binlog_checksum")
 	if err != nil {
@@ -75,13 +78,16 @@ func (s *Server) showHandshake(x Session, st statement) error {
 	return writeResultSet(x, []column{{st.column, st.kind == statementServerID}}, [][]string{{value}})
 }
 
-// uses reports whether the server may log in as user@host.
+// uses reports whether the former source may log in with the given account, which has the form
+// user@host.
 func (f *FormerSource) uses(account string) bool {
 	return slices.Contains(f.Users, account[:max(strings.LastIndexByte(account, '@'), 0)])
 }
 
-// admit keeps the former source from reading anything before the cut-over: the initial copy would
-// drop and rewrite its tables. With auto-positioning it lacks the GTIDs of that copy.
+// admit keeps the former source from reading the log before the cut-over, because replaying the
+// initial copy would drop and rewrite its tables. With auto-positioning, the former source lacks
+// the GTIDs of that copy, so admit adds them to the request. A request for an earlier file position
+// is rejected.
 func (f *FormerSource) admit(r *request) error {
 	if r.executed != nil {
 		if before, err := gtid.ParseSet(f.Executed); err == nil && !before.Empty() {

@@ -8,9 +8,9 @@ import (
 )
 
 // withoutGrantor returns the events of a transaction in a form that readers can execute. The server
-// logs the grantor of a global GRANT (GRANT ... AS account WITH ROLE ...). The first accounts of a
-// cluster get their privileges from the agent's account, which is not in the log, so a replica
-// would stop. The clause is overwritten with spaces, so that no position changes.
+// logs the grantor of a global GRANT (GRANT ... AS account WITH ROLE ...). For the first accounts
+// of a cluster, the grantor is the agent's account. That account is not in the log, so a replica
+// would stop at the statement. The clause is overwritten with spaces, so that no position changes.
 //
 // b must start at the beginning of the transaction. It is not modified.
 func withoutGrantor(b []byte, agent string) []byte {

@@ -23,7 +23,7 @@ type chosen struct {
 	changed chan struct{}
 	epoch   uint64
 	gno     int64
-	rotated int64 // gno when the master began its binary log
+	rotated int64 // the last transaction number when the master began its current binary log
 }
 
 func newLog() *chosen { return &chosen{changed: make(chan struct{})} }

@@ -12,7 +12,7 @@ import (
 
 // Reader describes a client that is currently reading the binary log.
 type Reader struct {
-	Connection uint32 // its connection ID on the server
+	Connection uint32 // the reader's connection ID in mysqld
 	Account    string
 	// Name identifies the reader: the value of @phxsql_reader, a replica's server UUID, or
 	// otherwise a name derived from its server ID.
@@ -24,7 +24,7 @@ type Reader struct {
 	Position uint64
 	Behind   uint64
 	Since    time.Time
-	// Through is the log instance up to which everything has been sent to it.
+	// Through is the log instance up to which everything has been sent to the reader.
 	Through paxos.Instance
 	// Ends is set for a non-blocking dump, which stops at the end of the log.
 	Ends bool

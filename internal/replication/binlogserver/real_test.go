@@ -92,8 +92,9 @@ func (s *server) transactions(t *testing.T) (list []entry.Txn, events [][]byte) 
 	return list, events
 }
 
-// front starts a node that forwards to a master node, and returns its address. The master's server
-// is s, and its log has that server's transactions.
+// front starts a master node, and a second node that forwards clients to it. It returns the second
+// node's address. The master node uses s as its mysqld and l as its log, which holds that server's
+// transactions.
 func front(t *testing.T, s *server, l *binlogserver.Chosen, beats *atomic.Int64) string {
 	t.Helper()
 	j := journal.New(l, journal.Base{}, slog.New(slog.DiscardHandler))
@@ -162,7 +163,8 @@ func awaitHeartbeats(t *testing.T, beats *atomic.Int64, n int64) {
 	testenv.Eventually(t, "heartbeats", func() bool { return beats.Load() >= n })
 }
 
-// A MySQL server and mysqlbinlog read the log as they would read that of a MySQL server.
+// A MySQL replica and mysqlbinlog can read the cluster's log as they would read a MySQL server's
+// binary log.
 func TestRealReaders(t *testing.T) {
 	source := startServer(t, "--server-id=1", "--binlog-row-metadata=FULL", "--partial-revokes=ON")
 	source.Exec(t,

@@ -37,8 +37,8 @@ type request struct {
 	serverID uint32
 	file     string           // empty means the first file
 	pos      uint64           // at least 4
-	executed *gtid.Set        // nil: by file and position
-	from     journal.Position // file and pos, resolved
+	executed *gtid.Set        // the reader's GTID set; nil if the reader starts at a file and position
+	from     journal.Position // the start position that the file and pos fields resolve to
 }
 
 // ends reports whether the dump stops at the current end of the log. mysqlbinlog requests that by

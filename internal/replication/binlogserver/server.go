@@ -15,14 +15,15 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Session is a client's session with the server, in which a command awaits its response.
+// Session is a client's session with mysqld. The client has sent a command and is waiting for the
+// response.
 type Session interface {
 	io.Writer // writes packets to the client
 	// Query executes a statement in the session. A server error is returned as a *wire.Error, and
 	// NULL as nil.
 	Query(sql string) (columns []string, rows [][][]byte, err error)
-	// Amend responds with the server's result of a statement, whose values pass through edit. If that
-	// changes one, the statement has the given warning.
+	// Amend executes a statement and sends the result to the client, after passing each value
+	// through the edit function. If any value changes, the response carries the given warning.
 	Amend(sql string, edit func(string) string, warning string) error
 	// Stream marks the response as an unbounded stream.
 	Stream()
@@ -44,9 +45,10 @@ type Options struct {
 	// CaughtUp returns the instance that the journal must have processed before a reader can be
 	// told that it is ahead of the log. It returns false if that is not known yet.
 	CaughtUp func() (paxos.Instance, bool)
-	// FormerSource returns the server that the cluster was migrated from, or nil. It may be nil.
+	// FormerSource, if set, returns the server that the cluster was migrated from, or nil if there
+	// is no such server.
 	FormerSource func() *FormerSource
-	// SettleGTIDs, if set, precedes a query of the server's GTID set.
+	// SettleGTIDs, if set, is called before each query of the server's GTID set.
 	SettleGTIDs func(ctx context.Context) error
 	// CatchUpTimeout is how long a reader that is ahead of this member waits for the log to catch up.
 	// Zero selects the default.
@@ -107,9 +109,9 @@ func (s *Server) Takes(command byte, argument []byte) bool {
 	return false
 }
 
-// takesStatement reports whether a statement is handled here. Statements that mysqld can also
-// answer, such as SHOW GRANTS and variable queries, are left to it if they are prepared or combined
-// with others.
+// takesStatement reports whether this package handles a statement. Some statements, such as SHOW
+// GRANTS and variable queries, can also be answered by mysqld. These are left to mysqld if they are
+// prepared statements, or part of a multi-statement query.
 func (s *Server) takesStatement(st statement, command byte) bool {
 	switch st.kind {
 	case statementOther:
@@ -160,7 +162,7 @@ func (s *Server) answer(ctx context.Context, x Session, command byte, argument [
 }
 
 // readPrivilege is the privilege that clients actually get from GRANT REPLICATION SLAVE; see
-// package rewrite. It does not allow reading mysqld's own binary log.
+// package rewrite. Unlike REPLICATION SLAVE, it does not allow reading mysqld's own binary log.
 const readPrivilege = "GROUP_REPLICATION_STREAM"
 
 // mayRead asks the server whether the session may read the binary log.

@@ -54,7 +54,8 @@ var statementPrefixes = []struct {
 	{[]string{"select", "@@", "global", ".", "phxsql_cutover_gtids"}, statementCutover},
 }
 
-// mayBeStatement rejects nearly everything that applications send, without copying the text.
+// mayBeStatement is a fast check for whether this package may handle a statement. It returns false
+// for nearly everything that applications send, without copying the text.
 func mayBeStatement(text []byte) bool {
 	const peek = 32
 	l := sqltext.NewLexer(string(text[:min(len(text), peek)]), sqltext.Mode{})
@@ -62,10 +63,10 @@ func mayBeStatement(text []byte) bool {
 	if t.Is("select") {
 		t = l.Next()
 	}
-	return t.Is("show", "@@") || t.To() == peek // in the second case the prefix is too short to decide
+	return t.Is("show", "@@") || t.To() == peek // also true if the token reaches the end of the examined prefix, which is then too short to decide
 }
 
-// maxTokens exceeds the length of any handled statement.
+// maxTokens is greater than the number of tokens in any statement that this package handles.
 const maxTokens = 1024
 
 // parseStatement classifies a statement, or its beginning.
@@ -92,8 +93,9 @@ func parseStatement(text string) statement {
 	return statement{}
 }
 
-// snapshotPattern matches the patterns with which tools ask Percona Server for the binary log position
-// of their snapshot. The status variable with its GTID set is valid in a cluster.
+// snapshotPattern matches the SHOW STATUS patterns with which tools ask Percona Server for the
+// binary log position of their snapshot. It does not match the variable with the snapshot's GTID
+// set, because that value is also valid in a cluster.
 var snapshotPattern = regexp.MustCompile(`(?i)^binlog\\?_snapshot(\\?_)?(%|file|position)$`)
 
 // alone reports whether no other statement follows.

@@ -18,7 +18,7 @@ const sendBuffer = 128 << 10
 type eventWriter struct {
 	packets wire.PacketWriter
 	prefix  []byte // precedes each event: the semi-sync header, or empty
-	pos     uint64 // of the next event in its file
+	pos     uint64 // position of the next event in its file
 	from    uint64 // events before this position are skipped
 
 	split   binlog.Splitter
@@ -58,7 +58,7 @@ func (o *eventWriter) body(b []byte) error {
 	if o.drop {
 		return nil
 	}
-	rest := max(int(o.split.Left())-binlog.ChecksumSize, 0) // up to the checksum
+	rest := max(int(o.split.Left())-binlog.ChecksumSize, 0) // number of bytes that remain before the checksum
 	if len(b) <= rest {
 		return o.write(b)
 	}
@@ -72,8 +72,8 @@ func (o *eventWriter) body(b []byte) error {
 	return o.write(o.scratch[:len(b)-rest])
 }
 
-// event writes a generated event unchanged. It either has no file position or already has the right
-// one.
+// event writes a generated event unchanged. The event either needs no file position, or already has
+// the correct position.
 func (o *eventWriter) event(b []byte) error {
 	if err := o.open(len(b)); err != nil {
 		return err
