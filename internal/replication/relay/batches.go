@@ -26,8 +26,9 @@ const (
 // Batches adds the GTIDs of applied batches to a replica's gtid_executed; see sqladmin.Batches.
 type Batches interface {
 	Ledger() *batch.Ledger
-	// Attach begins a stream of batches. It adds to the replica's announced GTID set the other
-	// transactions of the batches that the replica has applied.
+	// Attach begins a stream of batches for a replica that has announced a GTID set. It completes
+	// that set with the other transactions of the batches that the replica has executed or
+	// received.
 	Attach(ctx context.Context, announced *gtid.Set) (batch.Stream, error)
 	// Renew waits until the replica has executed the set, and then restarts replication to discard
 	// the state that the replica accumulates for each batch.

@@ -24,9 +24,9 @@ const (
 // groupCommit decides how long commits wait for other commits, so that they share one round of
 // consensus. A round costs more CPU time than a small transaction, so waiting raises the throughput
 // if the CPUs are the bottleneck. Otherwise it only adds latency. Commits therefore wait only while
-// threads are queued for the CPUs, and stop waiting as soon as the queue is empty. A load average
-// would react too slowly: mysqld releases sessions in its own groups, so nearly all sessions can be
-// blocked behind a few waiting commits.
+// threads are queued for the CPUs, and stop waiting as soon as the queue is empty. An average of
+// the CPU load is not a sufficient signal: mysqld releases sessions in its own groups, so nearly
+// all sessions can be blocked behind a few waiting commits.
 //
 // The CPUs may also be busy because of other processes. Commits therefore wait only if two more
 // conditions hold: most writing sessions are still working, and recent waits have collected further
