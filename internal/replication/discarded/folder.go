@@ -153,7 +153,7 @@ func (f Folder) Judge(p Pending, known Known, through uint64, now time.Time) (k 
 	if err != nil {
 		return k, "", fmt.Errorf("check binary log: %w", err)
 	}
-	defer r.Close() //nolint:errcheck // only read
+	defer r.Close() //nolint:errcheck // the file was only read
 	known.Acked = p.Acked
 	j, err := Judge(r, known)
 	if err != nil {
