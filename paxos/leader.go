@@ -335,7 +335,7 @@ func (l *leadership) passBarrier() bool {
 	return true
 }
 
-// tick sends a heartbeat to each member that has received no message for a heartbeat interval, or
+// tick sends a heartbeat to each member that has been sent no message for a heartbeat interval, or
 // that has not yet been told the latest chosen instance.
 func (l *leadership) tick() {
 	for i := range l.peers {
