@@ -58,8 +58,8 @@ func (a *acceptor) follow(b Ballot) {
 // lead switches to this member's own ballot.
 func (a *acceptor) lead(b Ballot) { a.ballot, a.held = b, a.log.chosen }
 
-// accept stores the entries that follow a.held. It reports whether entries before m.First are
-// missing, and whether it stored any entry.
+// accept stores the entries of m that follow the last held instance. The result gap reports that
+// entries before m.First are missing. The result fresh reports that at least one entry was stored.
 func (a *acceptor) accept(m *Message) (gap, fresh bool) {
 	if m.First > a.held+1 {
 		return true, false

@@ -17,7 +17,7 @@ type candidate struct {
 	delay       time.Duration // extra delay that lets better candidates campaign first
 	at          Time          // time of the next campaign
 	timeout     time.Duration // how long the next attempt waits for responses; 0 means the minimum
-	consent     Ballot        // ballot that a leader renounced in favor of this member
+	consent     Ballot        // ballot that the previous leader renounced when it transferred leadership to this member
 	transferred bool          // the last election won by this member followed a leadership transfer
 	try         attempt
 }
@@ -42,7 +42,7 @@ type attempt struct {
 	rejections []NodeID // members that rejected the request
 	found      []Entry  // for each instance, the entry with the highest ballot in any promise; ordered by instance
 	sentAt     Time
-	behind     Instance   // lowest Chosen among the RejectBehind responses; 0 if there were none
+	behind     Instance   // lowest chosen instance reported by a RejectBehind response; 0 if there was no such response
 	positions  []position // the chosen instance of each member that promised
 	raising    bool       // this member is already the leader, and is only raising its ballot
 }
@@ -105,8 +105,8 @@ func (d *candidate) preVote() bool {
 	return d.recordVote(d.env.cfg.Self)
 }
 
-// prepare starts phase 1 for all instances not known to be chosen. It returns the request addressed
-// to this member.
+// prepare starts phase 1 for all instances not known to be chosen. It returns the Prepare request
+// for this member itself, which the caller must process.
 func (d *candidate) prepare(raising bool) Message {
 	d.begin(preparing)
 	d.try.raising = raising
@@ -118,9 +118,9 @@ func (d *candidate) begin(s stage) {
 	d.try = attempt{stage: s, ballot: d.env.nextBallot(), first: d.log.chosen + 1, sentAt: d.env.now}
 }
 
-// resendPrepare repeats the request to the members that have not promised. It uses the same ballot,
-// so that responses delayed by a slow disk or network still count. It returns false if a higher
-// round has been seen.
+// resendPrepare repeats the Prepare request to the members that have not promised. It uses the same
+// ballot, so that responses delayed by a slow disk or network still count. It returns false if a
+// ballot with a higher round has been seen.
 func (d *candidate) resendPrepare() bool {
 	if d.env.round > d.try.ballot.Round {
 		return false

@@ -90,7 +90,7 @@ type Fetch struct {
 // records.
 type Effects struct {
 	Records []Record
-	// Lazy reports that no message depends on Records, so they need no sync of their own.
+	// Lazy reports that no message depends on Records, so the caller need not sync them now.
 	Lazy    bool
 	Free    []Message
 	Vows    []PendingAck // messages to send after a sync; a message addressed to this member must be passed to Step
@@ -313,13 +313,13 @@ func (c *Core) onPreVote(m *Message) {
 	c.env.send(Message{Kind: MsgPreVoteResp, To: m.From, Ballot: m.Ballot, Reject: r,
 		Promised: c.acceptor.promised, Chosen: c.log.chosen, Able: c.candidate.able})
 	if _, ok := c.log.members.Find(m.From); r == RejectBehind || r != RejectNone && !ok {
-		c.log.sendChosen(m.From, m.Chosen+1) // a removed member must learn of its removal
+		c.log.sendChosen(m.From, m.Chosen+1) // send the chosen entries: the candidate is behind, or was removed and must learn of its removal
 	}
 }
 
 func (c *Core) onPrepare(m *Message) {
 	c.env.sawRound(m.Ballot)
-	c.grants.renounce(m.Consent) // the renunciation is valid even if the request is rejected
+	c.grants.renounce(m.Consent) // record that the old leader renounced its lease, even if this request is rejected
 	if r := c.rejectReason(m); r != RejectNone {
 		c.env.send(Message{Kind: MsgPromise, To: m.From, Ballot: m.Ballot, Reject: r, Promised: c.acceptor.promised, Chosen: c.log.chosen})
 		if r == RejectBehind {
@@ -367,8 +367,8 @@ func (c *Core) onAccept(m *Message) {
 	c.env.send(a)
 }
 
-// follow accepts the sender as leader, grants it a lease and returns the lease duration. A response
-// may state that duration only after all records so far are durable.
+// follow accepts the sender as leader, grants it a lease and returns the lease duration. The
+// duration may be sent to the leader only after all records so far are durable.
 func (c *Core) follow(m *Message) time.Duration {
 	c.stepDown()
 	c.candidate.abandon()
@@ -431,8 +431,8 @@ func (c *Core) onHigherBallot(m *Message) {
 	}
 }
 
-// changeMembers continues under the new membership. It repeats phase 1, because promises of the old
-// members do not cover instances after the barrier.
+// changeMembers continues to lead after a membership change is chosen. It repeats phase 1, because
+// the promises of the old members do not cover the instances after the membership entry.
 func (c *Core) changeMembers() {
 	c.lead.replicate(true)
 	if me, ok := c.log.members.Find(c.env.cfg.Self); !ok || me.Role != Voter {
@@ -471,8 +471,8 @@ func (c *Core) onLearn(m *Message) {
 	}
 }
 
-// prepare runs phase 1, either for a candidate or for a leader that raises its ballot while keeping
-// its term and lease. It requests promises from all voters, including this member.
+// prepare runs phase 1, and requests promises from all voters, including this member. It is used by
+// a candidate, and by a leader that raises its ballot while keeping its term and lease.
 func (c *Core) prepare(raising bool) {
 	own := c.candidate.prepare(raising)
 	c.onPrepare(&own)
@@ -547,9 +547,9 @@ func (c *Core) onHandover(m *Message) {
 // Leadership is a member's view of the current leader.
 type Leadership struct {
 	Leader NodeID // 0 if no leader is known
-	// Term is the ballot with which this member became leader, and changes with
-	// each leadership; it is zero unless this member leads. Proposals of one
-	// term are chosen in order or not at all.
+	// Term is the ballot with which this member became leader. It changes each time the member
+	// becomes leader, and is zero while the member does not lead. Proposals of one term are chosen
+	// in order or not at all.
 	Term Ballot
 	// Ready reports that this member leads and knows everything that was chosen
 	// before its term.

@@ -16,7 +16,7 @@ type peer struct {
 	match      Instance // last instance that is durable on the member under the leader's ballot
 	next       Instance // next instance to send
 	chosenSent Instance // highest Chosen that was sent to the member
-	shipped    Instance // last instance sent from disk; the next chunk waits until it is acknowledged
+	shipped    Instance // last instance sent from disk; no more is read from disk until the member acknowledges it
 	sentAt     Time     // send time of the newest MsgAccept that the member responded to
 	granted    Time     // send time of the newest message for which the member granted the lease
 	asked      Time     // when the leader last sent a separate lease renewal, which does not queue behind entries
@@ -27,8 +27,8 @@ type peer struct {
 }
 
 // leadership implements the pipelined phase 2. It tracks a leader's proposals, the progress of each
-// member, the lease, and the barrier formed by a membership change. The embedded term is zero while
-// this member does not lead.
+// member, the lease, and any membership change that blocks further proposals. The embedded term is
+// zero while this member does not lead.
 type leadership struct {
 	env      *env
 	log      *log
@@ -98,7 +98,7 @@ func (l *leadership) adopt(try *attempt) {
 		if e.Instance <= l.log.chosen {
 			continue
 		}
-		for l.last+1 < e.Instance { // no member of the majority accepted a value here, so none was chosen
+		for l.last+1 < e.Instance { // fill the hole with a no-op: no member of the majority accepted a value here, so no value was chosen
 			l.append(Noop, nil)
 		}
 		l.append(e.Kind, e.Data)
@@ -127,7 +127,8 @@ func (l *leadership) restart(positions []position) {
 	}
 }
 
-// raise stops proposals until a higher ballot is won, and reports whether phase 1 must begin.
+// raise stops proposals until a higher ballot is won. It returns true if the caller must start
+// phase 1, and false if phase 1 is already running.
 func (l *leadership) raise() (begin bool) {
 	begin = !l.raising
 	l.raising = true
@@ -325,7 +326,8 @@ func (l *leadership) countVotes() Instance {
 	return votes[n-l.log.members.Quorum()]
 }
 
-// passBarrier clears the barrier and returns true if the pending membership entry is chosen.
+// passBarrier reports whether the proposed membership entry has been chosen. If so, it clears the
+// barrier that blocks further proposals.
 func (l *leadership) passBarrier() bool {
 	if l.barrier == 0 || l.log.chosen < l.barrier {
 		return false

@@ -39,7 +39,7 @@ func (c Config) CheckLease(d time.Duration) error {
 // grants tracks the leases that this member grants.
 type grants struct {
 	env    *env
-	barred Time   // no promises before this time: a lease granted before the restart may still be valid
+	barred Time   // no promises are made before this time, because a lease granted before the restart may still be valid
 	to     Ballot // newest ballot of the member that holds the current lease
 	end    Time
 	// earlierTo and earlierEnd describe a lease that was still valid when this member granted a
@@ -76,12 +76,12 @@ func newGrants(e *env, st State) grants {
 // maxGrace caps the grace period, which is used only for waits that do not affect safety.
 const maxGrace = 5 * time.Second
 
-// grace is how long a member waits for another to finish an action, for example to become leader
-// after a promise. It is the lease duration, capped at maxGrace.
+// grace returns how long a member waits for another member to finish an action, for example to
+// become leader after a promise. It is the lease duration, capped at maxGrace.
 func (g *grants) grace() time.Duration { return min(g.length, maxGrace) }
 
-// longest returns the longest lease that this member currently grants. A leader of an older release
-// ignores the duration in a grant and assumes the configured one.
+// longest returns the longest lease that this member currently grants. It is at least Config.Lease,
+// because a leader of an older release ignores the duration in a grant and assumes Config.Lease.
 func (g *grants) longest() time.Duration { return max(g.length, g.env.cfg.Lease) }
 
 // setLength changes the length of leases that are granted from now on.
@@ -122,8 +122,8 @@ func (g *grants) recordBound(d time.Duration) {
 	g.env.record(Record{Kind: RecordLease, Lease: d})
 }
 
-// onBoundDurable notes that a RecordLease is durable. It has no effect if a newer one was recorded
-// since.
+// onBoundDurable notes that a RecordLease is durable. It has no effect if a newer RecordLease has
+// been written since.
 func (g *grants) onBoundDurable(m *Message) {
 	if m.Through == Instance(g.records) {
 		g.durableBound = m.Lease
@@ -203,9 +203,9 @@ func (g *grants) release(of NodeID) {
 	}
 }
 
-// renewDue returns when to send a member a separate lease renewal: after a heartbeat interval
-// without a new grant. Renewals are separate because entries may keep a connection or disk busy for
-// longer than the lease.
+// renewDue returns when to send a member a separate lease renewal, which is after a heartbeat
+// interval without a new grant. Renewals are sent separately from entries, because entries may keep
+// a connection or disk busy for longer than the lease.
 func (l *leadership) renewDue(p *peer) Time { return max(p.asked, p.granted).Add(l.env.cfg.Heartbeat) }
 
 func (l *leadership) renew(p *peer) {
@@ -293,7 +293,7 @@ func (l *leadership) lapsedForLong() bool {
 func (c *Core) LeaseLength() time.Duration { return c.grants.length }
 
 // BarredUntil returns when this member may first take part in elections after a restart, on its own
-// clock. Leadership should not be transferred to it earlier.
+// clock. Leadership should not be transferred to the member before that time.
 func (c *Core) BarredUntil() Time { return c.grants.barred }
 
 // LeaseEnd returns when this member's lease expires, on its own clock, or 0 if it holds no lease.

@@ -17,14 +17,14 @@ const (
 	MsgPreVoteResp MessageKind = 2 // response to MsgPreVote; Reject is set on rejection
 	MsgPrepare     MessageKind = 3 // phase 1a: promise Ballot, for all instances from First
 	MsgPromise     MessageKind = 4 // phase 1b: Entries accepted from First on; Reject is set on rejection
-	MsgAccept      MessageKind = 5 // phase 2a: Entries, contiguous from First; also heartbeat and notice of Chosen
+	MsgAccept      MessageKind = 5 // phase 2a: carries Entries, contiguous from First; also serves as a heartbeat and announces Chosen
 	MsgAccepted    MessageKind = 6 // phase 2b: everything through Through is durable here under Ballot
 	MsgHandover    MessageKind = 7 // leadership transfer: the leader renounces Ballot and all its earlier ballots in favor of To
 	MsgLearn       MessageKind = 8 // carries chosen Entries, contiguous from First, and needs no ballot; without Entries, the requested range was trimmed and First is the oldest instance kept
 	MsgAsk         MessageKind = 9 // asks any member for a MsgLearn from First on
 	// MsgRenew and its response renew the lease and carry no log state, so they may overtake
 	// entries queued on a busy connection.
-	MsgRenew   MessageKind = 10 // the leader of Ballot requests a renewal; Sent is its clock
+	MsgRenew   MessageKind = 10 // the leader of Ballot requests a lease renewal; Sent is the leader's current time
 	MsgRenewed MessageKind = 11 // a lease of length Lease is granted to Ballot; Sent is echoed
 	// MsgReadIndex and its response let any member serve linearizable reads from its own state; see
 	// ReadIndex.
@@ -94,12 +94,12 @@ type Message struct {
 	From, To NodeID
 	Ballot   Ballot   // the ballot that the message refers to
 	Promised Ballot   // rejections: the sender's promised ballot
-	Consent  Ballot   // PreVote, Prepare: the renounced ballot from MsgHandover, whose lease is ignored
+	Consent  Ballot   // in PreVote and Prepare, the ballot that a leader renounced with MsgHandover; leases granted under it are ignored
 	First    Instance // in Prepare, Promise, Learn and Ask, the start of the range; in Accept, the instance of Entries[0], or the next instance to send; in Accepted, the leader's next instance to send
 	Through  Instance // in Accepted, everything through this instance is durable under Ballot
 	Received Instance // in Accepted, everything through this instance was received under Ballot, but may not be durable
 	Chosen   Instance // everything through Chosen is chosen, as far as the sender knows
-	Sent     Time     // Accept: the leader's clock when sent; Accepted: that value echoed; ReadIndex, ReadAt: a token
+	Sent     Time     // in Accept, the leader's time of sending, which Accepted echoes; in ReadIndex and ReadAt, a token
 	// Lease is a lease duration. In Accepted and Renewed, it is the duration that the sender
 	// grants, measured on the sender's clock from when it received the request. In Accept and
 	// Renew, a nonzero value signals that the leader honors the durations stated in grants. An
@@ -162,7 +162,7 @@ func (m *Message) AppendTo(b []byte) []byte {
 	return b
 }
 
-// Pieces returns slices whose concatenation is b followed by the encoded message. Entry data is not
+// Pieces returns b followed by the encoded message, split into several slices. Entry data is not
 // copied, so a large message needs no extra memory.
 func (m *Message) Pieces(b []byte) [][]byte {
 	all := make([]byte, 0, len(b)+messageHeader+entryHeader*len(m.Entries))

@@ -13,7 +13,7 @@ func (c *Core) tick() {
 		c.stepDown()
 	case !c.lead.raising:
 		c.lead.tick()
-	case c.env.now >= c.candidate.try.sentAt.Add(2*c.env.cfg.Heartbeat): // promises or requests were lost
+	case c.env.now >= c.candidate.try.sentAt.Add(2*c.env.cfg.Heartbeat): // resend the Prepare, because promises or requests were lost
 		if !c.candidate.resendPrepare() {
 			c.prepare(true)
 		}

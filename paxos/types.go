@@ -77,9 +77,9 @@ type Entry struct {
 
 func (e Entry) size() int { return len(e.Data) + entryOverhead }
 
-// entryOverhead is the size charged for an entry, in memory and on the wire, in addition to its
-// data. It ensures that the default Config.MaxInflight keeps a promise within MaxMessageEntries,
-// however small the entries are.
+// entryOverhead is the size that is added to each entry's data when the entry counts against a
+// memory or message limit. It ensures that, with the default Config.MaxInflight, a promise has at
+// most MaxMessageEntries entries, however small they are.
 const entryOverhead = 64
 
 // RecordKind is the type of a Record.

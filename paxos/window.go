@@ -1,8 +1,8 @@
 package paxos
 
-// window keeps the accepted entries above base in memory: all that are not
-// known to be chosen, and the newest chosen ones, for members that lag a little.
-// An entry of kind zero is a hole.
+// window keeps the accepted entries after the instance base in memory. It holds all entries that
+// are not known to be chosen, and also the newest chosen entries, for members that lag slightly. An
+// entry of kind zero is a hole.
 type window struct {
 	base Instance
 	ents []Entry
@@ -12,7 +12,7 @@ type window struct {
 
 func (w *window) last() Instance { return w.base + Instance(len(w.ents)) }
 
-// get returns the entry at i, which has kind zero where there is none.
+// get returns the entry at instance i, or an entry of kind zero if the window has no such entry.
 func (w *window) get(i Instance) Entry {
 	if i <= w.base || i > w.last() {
 		return Entry{}
