@@ -89,9 +89,9 @@ func parseAccessKeys(b []byte) AccessKeys {
 	return AccessKeys{}
 }
 
-// keySource is a credentials.Provider that reads the keys for every request, so that rotated keys
-// and session tokens take effect at once. It never contacts a metadata service. The client
-// serializes its calls.
+// keySource is a credentials.Provider that reads the access keys again for every request, so that
+// rotated keys and session tokens take effect at once. It never contacts a metadata service. The S3
+// client never calls it concurrently.
 type keySource struct {
 	path      string
 	last      AccessKeys // the keys last read; used while the file is being replaced

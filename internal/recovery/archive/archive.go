@@ -106,7 +106,7 @@ func (a *Archive) Spans(ctx context.Context, from paxos.Instance) ([]Span, error
 	return spans, nil
 }
 
-// PutLog is PutLogAfter for entries whose predecessor is unknown.
+// PutLog is like PutLogAfter, but does not link the entries to the preceding instance.
 func (a *Archive) PutLog(ctx context.Context, entries []paxos.Entry, newest time.Time, to Recipients) (Span, error) {
 	return a.PutLogAfter(ctx, Anchor{}, entries, newest, to)
 }

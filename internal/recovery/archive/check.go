@@ -83,8 +83,8 @@ func (a *Archive) checkCopy(ctx context.Context, c Copy, keys Keys) error {
 	return errors.Join(err, r.Close())
 }
 
-// SaveDamage makes the archive's damage markers agree with the result of Check. It writes nothing to
-// an intact archive.
+// SaveDamage updates the archive's damage markers to match the result of Check. It writes nothing
+// to an intact archive.
 func (v *Inventory) SaveDamage(ctx context.Context) error {
 	for _, defect := range v.Defects() {
 		if err := v.archive.MarkDamaged(ctx, defect); err != nil {

@@ -50,12 +50,14 @@ func later(a, b time.Time) time.Time {
 	return a
 }
 
-// Coverage is what one full backup and the log can restore: the points in time from Newest to To.
+// Coverage describes the points in time that one full backup and the log can restore. They range
+// from the backup's Newest time to the time To.
 type Coverage struct {
 	Copy
 	// To is zero if the backup is unusable.
 	To time.Time
-	// Limit is why later points cannot be restored. It is nil if To is the end of the archive.
+	// Limit explains why points after To cannot be restored. It is nil if To is the end of the
+	// archive.
 	Limit error
 }
 

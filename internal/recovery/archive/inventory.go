@@ -38,7 +38,7 @@ type Inventory struct {
 func (a *Archive) Inventory(ctx context.Context) (*Inventory, error) {
 	v, err := a.list(ctx)
 	if err == nil && len(v.Defects()) > 0 {
-		return a.list(ctx) // a listing is not atomic, and a writer may have merged or expired objects
+		return a.list(ctx) // list again: a listing is not atomic, and a writer may have merged or expired objects meanwhile
 	}
 	return v, err
 }
@@ -65,7 +65,7 @@ func (a *Archive) list(ctx context.Context) (*Inventory, error) {
 }
 
 func (v *Inventory) listFolder(ctx context.Context, folder string, add func(Object)) error {
-	marks := map[string]Object{} // markers sort before the objects that they describe
+	marks := map[string]Object{} // the damage markers seen so far; a marker is listed before the object that it describes
 	for o, err := range v.archive.store.List(ctx, folder, "") {
 		if err != nil {
 			return err

@@ -13,15 +13,15 @@ import (
 // process wrote it.
 var ErrKeyNotCached = errors.New("it can be decrypted only with the secret key, or by the process that wrote it")
 
-// maxCachedKeys limits the size of a KeyCache. Objects written while it is full cannot be read
-// back.
+// maxCachedKeys limits the size of a KeyCache. Objects written while the cache is full cannot be
+// read back without the secret key.
 const maxCachedKeys = 200_000
 
 // KeyCache holds the per-object encryption keys of the objects that a process writes, so that the
 // process can read them back without the secret key. A key is dropped when its object is deleted,
 // or superseded by the next full backup. The cache is never persisted. It can decrypt only the
-// newest full backup and the log after it, which is no more than a member stores anyway. It is safe
-// for concurrent use.
+// newest full backup and the log after it, so it exposes no more data than a member already stores.
+// It is safe for concurrent use.
 type KeyCache struct {
 	mu   sync.Mutex
 	keys map[string][]byte // the keys, by object name or by name of a backup's data; a nil key means not encrypted

@@ -16,8 +16,8 @@ import (
 )
 
 // maxCachedSpans is the number of log objects cached in memory. A few are enough, because the
-// readers of a Log are at nearby positions. Evicted objects that a large transaction needs are
-// fetched again.
+// readers of a Log are at nearby positions. If a large transaction needs an evicted object, the
+// object is fetched again.
 const maxCachedSpans = 4
 
 // Log is the chosen log up to a point in time, read from an archive. Entries become visible as

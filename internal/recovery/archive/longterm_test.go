@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A full backup and a sweep run every day, from 18 December to 27 March.
-func TestLongTermRetention(t *testing.T) {
+// The test takes a full backup and runs Sweep every day, from 18 December to 27 March.
+func TestSweepKeepsDailyWeeklyAndMonthlyBackups(t *testing.T) {
 	mem, ctx := newMemStore(), t.Context()
 	a := Of(mem, "C")
 	check := func(err error) {

@@ -77,7 +77,7 @@ func (v *Inventory) LastRepair() paxos.Instance {
 	return v.repairs[len(v.repairs)-1].Instance
 }
 
-// InexactError means that a restore would lack the rows that a repair changed.
+// InexactError means that a restore would not include the row changes made by a repair; see Repair.
 type InexactError struct{ Repair }
 
 func (e *InexactError) Error() string {
@@ -117,8 +117,9 @@ func damageMarker(object string) string {
 	return path.Dir(object) + "/" + damagedPrefix + path.Base(object)
 }
 
-// MarkDamaged records the damage that a read error reports, so that every later Inventory knows it.
-// It ignores other errors. Writing the object again makes the marker obsolete.
+// MarkDamaged stores a damage marker if the read error reports a damaged object, so that every
+// later Inventory includes the damage. It ignores other errors. Writing the object again makes the
+// marker obsolete.
 func (a *Archive) MarkDamaged(ctx context.Context, readErr error) error {
 	if object, ok := errors.AsType[*ObjectError](readErr); ok && errors.Is(object, ErrDamaged) {
 		return a.store.Put(ctx, damageMarker(object.path), nil)

@@ -52,8 +52,8 @@ type cutter struct {
 	newest time.Time // the latest commit time that was seen
 }
 
-// at scans instance i. If one of its transactions is past the point in time, found is true and keep
-// is the number of transactions before that one.
+// at scans the transactions of instance i. It returns true if any of them is past the point in
+// time. The result keep is then the number of transactions before the first such transaction.
 func (c *cutter) at(i paxos.Instance) (keep int, found bool, err error) {
 	err = c.txns.At(i, func(g gtid.GTID, events io.Reader) error {
 		committed, err := CommitTime(events)

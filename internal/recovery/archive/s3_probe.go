@@ -21,7 +21,8 @@ func CheckOverwrite(ctx context.Context, store Store, name string) error {
 		return nil
 	}
 	name = "probes/" + name
-	// The first write fails if an earlier probe could not be deleted.
+	// Keep the error for later: the first write can fail if the object of an earlier probe could
+	// not be deleted.
 	writeErr := b.Put(ctx, name, []byte("first"))
 	if b.transient(writeErr) {
 		return writeErr

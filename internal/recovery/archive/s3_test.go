@@ -143,7 +143,7 @@ func openFakeS3(t *testing.T, name string) (*fakeS3, *bucket) {
 	return s, store.(*bucket)
 }
 
-func TestBucketStore(t *testing.T) {
+func TestBucketSatisfiesStoreContract(t *testing.T) {
 	_, b := openFakeS3(t, "vault/some/folder")
 	checkStore(t, Sub(b, "CLUSTER"))
 }

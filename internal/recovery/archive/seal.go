@@ -75,7 +75,7 @@ func NewKey() (public string, file []byte, err error) {
 type sealer struct {
 	z   *zstd.Encoder
 	sum hash.Hash
-	c   io.Closer // the encryption; nil if there is none
+	c   io.Closer // the encrypting writer; nil if the stream is not encrypted
 }
 
 // Seal returns a writer that seals its input and writes it to w. The output is complete once Close

@@ -66,8 +66,8 @@ func (e *GapError) Error() string {
 // ErrorHint returns what to do next.
 func (e *GapError) ErrorHint() string { return listHint }
 
-// Chain returns, in order, the fewest spans that cover the log from next up to the first gap. It
-// also returns that gap, or nil if no spans follow.
+// Chain returns, in order, the fewest spans that cover the log from the instance next up to the
+// first gap. It also returns that gap, or nil if the spans have no gap.
 func Chain(spans []Span, next paxos.Instance) ([]Span, *GapError) {
 	spans = slices.SortedFunc(slices.Values(spans), func(x, y Span) int { return cmp.Compare(x.First, y.First) })
 	var list []Span

@@ -138,7 +138,8 @@ func TestFolderSatisfiesStoreContract(t *testing.T) {
 
 func TestMemStoreSatisfiesStoreContract(t *testing.T) { checkStore(t, newMemStore()) }
 
-// A directory that is not mounted is not created on the underlying disk.
+// If the target's file system is not mounted, the store does not create its directory on the
+// underlying disk.
 func TestMissingFolderIsNotCreated(t *testing.T) {
 	s, err := Open(t.TempDir()+"/mnt", Options{})
 	if err != nil {

@@ -71,7 +71,8 @@ func (v *Inventory) expiry(r Retention) (e expiry) {
 	return e
 }
 
-// expired returns the objects to delete, ordered so that an interrupted deletion leaves no defect.
+// expired returns the objects to delete. They are ordered so that the archive stays consistent if
+// the deletion is interrupted.
 func (v *Inventory) expired(e expiry) []string {
 	if e.recent == nil {
 		return nil

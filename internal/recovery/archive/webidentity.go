@@ -22,8 +22,9 @@ const (
 	maxSTSResponse = 1 << 20
 )
 
-// WebIdentity is a role that is assumed with an OpenID Connect token. The token service has no
-// default, so only an address that the operator has named ever receives the token.
+// WebIdentity is a role that is assumed with an OpenID Connect token. The address of the token
+// service has no default, so the token is only ever sent to an address that the operator has
+// configured.
 type WebIdentity struct {
 	TokenFile, Role, Endpoint string
 }

@@ -44,7 +44,8 @@ func (s *tokenService) serve(w http.ResponseWriter, r *http.Request) bool {
 	return true
 }
 
-// change alters the service, and returns the number of requests for credentials so far.
+// change calls f to modify the mock service, and returns the number of requests for credentials so
+// far.
 func (s *tokenService) change(f func()) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
