@@ -66,15 +66,16 @@ type Options struct {
 	Self    paxos.NodeID
 	// CredentialsFile is described at archive.Options.
 	CredentialsFile string
-	// StagingDir is this node's directory for full backups and trials; empty is the data directory.
-	// Its parent must exist.
+	// StagingDir is this node's directory for staging full backups and trial restores. If it is
+	// empty, the data directory is used. Its parent must exist.
 	StagingDir string
 	// UsedByOthers reports whether another member has written backups to a target.
 	UsedByOthers func(target string) bool
 	// Repaired returns the instance through which the local server has performed all row repairs.
 	Repaired func() paxos.Instance
-	// Settle waits until no concurrent ALTER TABLE is running, and prevents new ones from starting
-	// until end is called. The end function may be called more than once. Settle may be nil.
+	// Settle waits until no concurrent ALTER TABLE is running, and prevents new ALTERs from
+	// starting until the returned function is called. That function may be called more than once.
+	// Settle may be nil.
 	Settle func(ctx context.Context) (end func(), err error)
 	// Elected reports whether this node is the backup sender; see Elect.
 	Elected func() bool

@@ -37,8 +37,8 @@ func unavailable(err error) error {
 	return api.Unavailable("backup_target", err.Error(), hint.Of(err)).Because(err)
 }
 
-// List describes the backups in a store, by cluster and timeline. Self is the caller's cluster ID,
-// if it has one.
+// List describes the backups in a store, by cluster and timeline. The argument self is the caller's
+// cluster ID, or "" if the caller has no cluster.
 func List(ctx context.Context, store archive.Store, self string) ([]api.BackupCluster, error) {
 	all, err := archive.Timelines(ctx, store, "")
 	if err != nil {

@@ -101,8 +101,8 @@ func (s *session) cloneAndUpload(ctx context.Context, base journal.Base, dir str
 	return err
 }
 
-// locate returns the log position that follows the server's current data. Replay from there is also
-// valid for a clone taken slightly later.
+// locate returns the log position that follows the server's current data. Replaying the log from
+// that position is also correct for a clone that is taken slightly later.
 func (s *session) locate(ctx context.Context) (base journal.Base, err error) {
 	text, err := s.b.o.Server.GTIDExecuted(ctx)
 	if err != nil {
@@ -158,8 +158,8 @@ func (s *session) awaitThrough(ctx context.Context, i paxos.Instance) (archived 
 	return archived, err
 }
 
-// checkFreeSpace verifies that a full backup fits on the staging disk, which holds clones until
-// they are uploaded, and trial restores.
+// checkFreeSpace verifies that a full backup fits on the staging disk. That disk holds trial
+// restores, and clones that have not been uploaded yet.
 func (b *Backup) checkFreeSpace(bytes int64) error {
 	if dir := b.o.StagingDir; dir != "" {
 		if err := os.Mkdir(dir, 0o750); err != nil && !errors.Is(err, os.ErrExist) {
@@ -181,7 +181,7 @@ func clone(ctx context.Context, s Server, dir string) error {
 	if err := conn.QueryRowContext(ctx, "SELECT CONNECTION_ID()").Scan(&id); err != nil {
 		return fmt.Errorf("copy the data: %w", err)
 	}
-	stop := context.AfterFunc(ctx, func() { // the server does not detect the cancellation itself
+	stop := context.AfterFunc(ctx, func() { // kill the CLONE statement on cancellation, which the server does not detect by itself
 		bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 		defer cancel()
 		if other, end, err := s.Session(bound); err == nil {

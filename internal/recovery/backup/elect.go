@@ -11,10 +11,10 @@ import (
 type Candidate struct {
 	ID     paxos.NodeID
 	Master bool
-	// Chosen reports whether backup.member names this member.
+	// Chosen reports whether the setting backup.member names this member.
 	Chosen bool
-	// Sends reports whether the member is already the sender, and Copying whether it is taking a
-	// full backup.
+	// Sends reports whether the member is already the backup sender. Copying reports whether it is
+	// taking a full backup.
 	Sends, Copying bool
 }
 

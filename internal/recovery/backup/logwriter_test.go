@@ -96,8 +96,8 @@ func (s *flakyStore) List(_ context.Context, folder, after string) iter.Seq2[arc
 	}
 }
 
-// Writers that alternate, fail at any point and merge each other's objects never leave a gap, and a
-// reader finds the chosen value of every instance.
+// Several writers take turns, fail at any point and merge each other's objects. They must never
+// leave a gap, and a reader must find the chosen value of every instance.
 func TestWritersLeaveNoGap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		mem := &flakyStore{objects: map[string][]byte{}}

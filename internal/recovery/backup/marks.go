@@ -9,9 +9,9 @@ import (
 // last sample, which loses precision but not correctness.
 const maxMarks = 1000
 
-// marks is a queue of samples of the master's chosen position over time. Under write load the
-// archive always lags the chosen log, so the point in time that it has reached is known only from
-// earlier samples.
+// marks is a queue of samples, each with a time and the master's last chosen instance at that time.
+// Under write load, the archive always lags behind the chosen log, so only earlier samples show
+// which point in time the archive has reached.
 type marks struct{ list []archive.Current }
 
 func (m *marks) add(c archive.Current) {

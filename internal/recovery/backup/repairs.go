@@ -31,7 +31,7 @@ type auditPass struct {
 	number uint64
 }
 
-// divergence caches the result of lastExact for the later rounds of a long repair.
+// divergence caches the result of lastExact, for reuse in the later rounds of a long repair.
 type divergence struct {
 	pass  auditPass
 	table consistency.Table

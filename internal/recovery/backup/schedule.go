@@ -95,7 +95,7 @@ func (s *session) untilDue(newest archive.Copy) time.Duration {
 	return time.Until(s.config.NextFull(last))
 }
 
-// idleFor returns the time until the next full backup or repeated trial.
+// idleFor returns the time until the next full backup or the next retry of a trial restore.
 func (s *session) idleFor(newest archive.Copy) time.Duration {
 	left := s.untilDue(newest)
 	if again := time.Until(s.nextTrialAt); again > 0 {

@@ -63,8 +63,8 @@ func (b *Backup) storeOptions(target string) archive.Options {
 // probeTimeout bounds the delay that CheckTarget adds to a change of the settings.
 const probeTimeout = 3 * time.Second
 
-// CheckTarget refuses a bucket that forbids overwriting. It accepts a target that cannot be reached
-// now; the member that sends the backups checks again.
+// CheckTarget returns an error for a bucket that forbids overwriting objects. It accepts a target
+// that cannot be reached now, because the backup sender checks the target again later.
 func (b *Backup) CheckTarget(ctx context.Context, target string) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()

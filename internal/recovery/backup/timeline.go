@@ -16,8 +16,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// aheadConfirmDelay is how long the master must keep reporting a log that ends before the
-// archive's, because a single report may be stale.
+// aheadConfirmDelay is how long the master must keep reporting that its log is shorter than the
+// archive before this is believed. A single report may be stale.
 const aheadConfirmDelay = 5 * time.Second
 
 // errDiverged ends a session when a different history has been written to its timeline.

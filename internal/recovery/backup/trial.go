@@ -68,11 +68,11 @@ var (
 )
 
 // planTrial reports whether a trial restore is due, and whether a new full backup must be taken
-// first. The argument decryptable is whether this process can decrypt the newest backup.
+// first. The argument decryptable says whether this process can decrypt the newest backup.
 func planTrial(last archive.Trial, newest archive.Copy, decryptable bool, every time.Duration, now time.Time) (try, newBackup bool) {
 	since := now.Sub(last.At)
 	switch {
-	case last.Wrong != "" && last.Copy == newest.ID: // the backup is unusable: replace it at once the first time, then once per interval
+	case last.Wrong != "" && last.Copy == newest.ID: // the backup failed its trial restore: replace it at once after the first failure, and then once per interval
 		try = last.Failures == 1 || since >= every
 		return try, try
 	case last.Wrong != "", since >= every:
