@@ -39,9 +39,9 @@ func (c *Cursor) Forgotten() *gtid.Set { return c.forgotten }
 // Next returns the instance that Read reads next.
 func (c *Cursor) Next() paxos.Instance { return c.next }
 
-// Read consumes the next instance, which must be chosen. It returns a notice, the start of an
-// epoch, a group of valid transactions, or the last chunk of a valid transaction, and nil for any
-// other entry. The value can be used until the next call.
+// Read consumes the next instance, which must be chosen. It returns the value if it is a notice,
+// the start of an epoch, a group of valid transactions, or the last chunk of a valid transaction.
+// It returns nil for any other entry. The value is valid until the next call.
 func (c *Cursor) Read() (*entry.Value, error) {
 	i := c.next
 	e, err := c.log.Read(i)
@@ -69,8 +69,9 @@ func (c *Cursor) Chunks() *Chunks { return newChunks(c.log, c.fold, c.value.Txns
 // transaction. It must be called for every transaction that Read returns, in order.
 func (c *Cursor) Pass(g gtid.GTID) (has bool) { return c.gaps.has(g) }
 
-// InGap reports whether the replica has executed a transaction that the cursor has not yet passed.
-// Empty and errant transactions are ignored, because a replica can hold them out of order.
+// InGap reports whether the cursor is in a gap of the replica's GTID set, which means that the
+// replica has executed a later transaction. Empty and errant transactions are ignored, because a
+// replica can have them out of order.
 func (c *Cursor) InGap() bool { return c.gaps.within() }
 
 // Undecided scans the log for XA transactions for which the replica lacks both the XA PREPARE and

@@ -38,7 +38,7 @@ type Files struct {
 	Epoch    uint64    // epoch of its last transaction
 	Previous *gtid.Set // all valid transactions before the file; immutable
 
-	start uint64 // the position of its first transaction
+	start uint64 // the position of the file's first transaction
 }
 
 // newFile returns the coordinates of an empty file.
@@ -159,7 +159,8 @@ func (b *binlogFiles) forgetFiles(at Files) {
 	b.ended = append([]File(nil), b.ended[n:]...)
 }
 
-// before reports whether the coordinates are at or before the start of a file.
+// before reports whether the coordinates are at or before the start of the file with the given
+// number.
 func (f Files) before(number uint64) bool {
 	return f.Number != 0 && (f.Number < number || f.Number == number && f.End == f.start)
 }

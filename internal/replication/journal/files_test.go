@@ -104,8 +104,8 @@ func failoverLog(t *testing.T) *memlog.Log {
 	return l
 }
 
-// A member with a trimmed log, one that joined late, and one with the whole log serve the same
-// files, positions and bytes.
+// Three members must serve the same files, positions and bytes: a member with a trimmed log, a
+// member that joined late, and a member with the whole log.
 func TestBinlogIsTheSameOnAllMembers(t *testing.T) {
 	whole := failoverLog(t)
 	l := memlog.New(t)

@@ -254,8 +254,9 @@ func TestUnreadableValueStopsTheJournal(t *testing.T) {
 
 func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
-// AppliedBefore reports whether epoch is the newest epoch and set contains all valid transactions
-// before its start. A server with that set may accept writes in that epoch.
+// AppliedBefore reports whether the given epoch is the newest, and the given set contains all valid
+// transactions from before that epoch. A server that has executed such a set may accept writes in
+// the epoch.
 func (j *Journal) AppliedBefore(epoch uint64, set *gtid.Set) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -76,7 +76,7 @@ func (x *index) add(c checkpoint) {
 	}
 }
 
-// thin drops every other checkpoint but keeps the first.
+// thin drops every second checkpoint, but keeps the first checkpoint.
 func (x *index) thin() {
 	kept := x.list[:0]
 	x.cost = 0
@@ -91,7 +91,7 @@ func (x *index) thin() {
 	x.stride *= 2
 }
 
-// forget drops the checkpoints before an instance, but always keeps the newest one.
+// forget drops the checkpoints before an instance, but always keeps the newest checkpoint.
 func (x *index) forget(first paxos.Instance) {
 	n := 0
 	for n < len(x.list)-1 && x.list[n].next < first {
@@ -101,8 +101,8 @@ func (x *index) forget(first paxos.Instance) {
 	x.list = slices.Delete(x.list, 0, n)
 }
 
-// within returns the number of checkpoints whose transactions are all in set. They are a prefix of
-// the list.
+// within returns the number of checkpoints whose transactions are all in the given set. These
+// checkpoints are always at the start of the list.
 func (x *index) within(set *gtid.Set) int {
 	return sort.Search(len(x.list), func(i int) bool { return !set.ContainsSet(x.list[i].executed) })
 }

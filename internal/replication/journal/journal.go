@@ -40,8 +40,8 @@ type Journal struct {
 	log    Log
 	logger *slog.Logger
 
-	// advancing is held by the goroutine that reads the log. mu guards the shared state, and is
-	// never held while the log is read.
+	// advancing is held by the goroutine that reads the log. The other mutex, mu, guards the shared
+	// state, and is never held while the log is read.
 	advancing sync.Mutex
 	value     entry.Value // reused decoding buffer; this field and the next two are guarded by advancing
 	xa        queryevent.XAReader
@@ -269,7 +269,7 @@ func (j *Journal) apply(i paxos.Instance, v *entry.Value) {
 		}
 		rest := v.Events
 		for k := range v.Txns {
-			if n := v.Txns[k].Size; n <= uint64(len(rest)) { // true for a whole transaction, false for a chunked one
+			if n := v.Txns[k].Size; n <= uint64(len(rest)) { // the events are available for a whole transaction, but not for a chunked transaction
 				if s, ok := statementOf(v.Txns[k].GTID, rest[:n]); ok {
 					j.Statements.statement(s)
 					if j.observe != nil {

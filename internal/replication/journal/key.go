@@ -23,7 +23,7 @@ type ChangeFunc = func(ctx context.Context, compute func(now *Settings) (entry.C
 // type as JSON. Both the name and the encoding are part of the log format.
 type Key[T any] string
 
-// IsSet reports whether the setting has a value, even one that this release cannot decode.
+// IsSet reports whether the setting has a value, even if this release cannot decode that value.
 func (k Key[T]) IsSet(s *Settings) bool {
 	_, ok := s.Values[string(k)]
 	return ok

@@ -82,11 +82,11 @@ func (u *undecided) pass(g gtid.GTID, events io.Reader) error {
 type xaMark struct {
 	id   string
 	kind queryevent.XAKind
-	at   paxos.Instance // its first instance
+	at   paxos.Instance // the first instance of the transaction
 }
 
 // examine finds the XA transactions in a value that has not been applied yet. It reads the log, so
-// the caller holds advancing but not mu.
+// the caller must hold j.advancing, but not j.mu.
 func (j *Journal) examine(i paxos.Instance, v *entry.Value) []xaMark {
 	f := j.fold
 	verdict := f.apply(i, v)

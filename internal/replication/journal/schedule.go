@@ -99,8 +99,8 @@ func (d *DisabledEvents) with(c queryevent.EventChange) *DisabledEvents {
 	return &DisabledEvents{names: n}
 }
 
-// examineStatements returns the scheduled event changes and the empty transactions in a value that
-// has not been applied yet. The caller holds advancing but not mu.
+// examineStatements returns the changes to scheduled events, and the empty transactions, in a value
+// that has not been applied yet. The caller must hold j.advancing, but not j.mu.
 func (j *Journal) examineStatements(i paxos.Instance, v *entry.Value) ([]queryevent.EventChange, []gtid.GTID) {
 	f := j.fold
 	verdict := f.apply(i, v)

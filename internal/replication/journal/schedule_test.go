@@ -7,7 +7,7 @@ import (
 
 // The statements in the log determine which events are disabled, regardless of the definer and the
 // spelling of names.
-func TestDisabledEvents(t *testing.T) {
+func TestJournalTracksDisabledScheduledEvents(t *testing.T) {
 	j := logOf(t, []logged{
 		{sql: "CREATE DEFINER=`r`@`%` EVENT off ON SCHEDULE EVERY 1 HOUR DISABLE DO SELECT 1"},
 		{sql: "CREATE DEFINER=`r`@`%` EVENT `on` ON SCHEDULE EVERY (1 + 1) HOUR COMMENT 'DISABLE' DO BEGIN ALTER EVENT x DISABLE; END"},

@@ -20,8 +20,9 @@ const (
 	snapshotCheckpoints = 128
 )
 
-// Snapshot is what a journal has derived from the log up to an instance. Unlike a Base, it includes
-// the index of the earlier log, which therefore need not be read again. It is never changed.
+// Snapshot is the state that a journal has derived from the log up to an instance. Unlike a Base,
+// it includes the index of the earlier log, so that part of the log need not be read again. A
+// Snapshot is immutable.
 type Snapshot struct {
 	Checkpoints []Checkpoint // ascending; the last one is the position of the snapshot
 	Before      *gtid.Set    // the executed GTID set when the newest epoch began
