@@ -29,7 +29,8 @@ type Alters interface {
 	Applied(ctx context.Context, g gtid.GTID) (bool, error)
 }
 
-// appliedEarly reports whether a transaction is a statement that Alters has applied.
+// appliedEarly reports whether a transaction is a statement that the replica has already executed
+// through Alters.
 func (d *dump) appliedEarly(t *entry.Txn, events []byte) (bool, error) {
 	if d.s.o.Alters == nil || !queryevent.IsStatement(events) {
 		return false, nil

@@ -50,7 +50,8 @@ type batcher struct {
 // errRenewed ends a dump after replication was restarted. The replica then reconnects.
 var errRenewed = errors.New("replication was restarted to discard its relay logs")
 
-// gather adds a complete transaction to the batch window, and reports whether that was possible.
+// gather tries to add a complete transaction to the transactions that are being collected for a
+// batch, and reports whether it succeeded.
 func (d *dump) gather(events []byte) bool {
 	o := &d.s.o
 	return o.Batches != nil && len(events) <= maxPacked && !d.cursor.InGap() && o.BatchedApply() && d.batcher.window.Add(events)

@@ -54,8 +54,8 @@ func (s *stream) beginTxn(h binlog.Header) error {
 	return s.advance(len(event))
 }
 
-// joinGroup reserves space for a transaction in the current group, or starts a new group. The
-// current group is proposed first if the transaction has not fully arrived or does not fit.
+// joinGroup reserves space for a transaction in the current group. If the transaction has not fully
+// arrived or does not fit, joinGroup first proposes the current group, and then starts a new group.
 func (s *stream) joinGroup(size, have int) error {
 	arrived := s.br.Buffered() >= size-have
 	if s.bl.Started() && (!arrived || s.bl.Len()+size > s.t.o.GroupSize) {

@@ -7,7 +7,8 @@ import (
 )
 
 const (
-	// groupSpacing, divided by the number of CPUs, is the longest time from one group to the next.
+	// groupSpacing limits the group commit delay: a group is proposed at most groupSpacing, divided
+	// by the number of CPUs, after the previous group.
 	groupSpacing = 64 * time.Millisecond
 	// groupRecheck is how often a waiting group checks whether the CPUs are still saturated.
 	groupRecheck = time.Millisecond
@@ -52,8 +53,8 @@ func (g *groupCommit) noteWriter(connection uint32) {
 	g.writers[connection/64%4] |= 1 << (connection % 64)
 }
 
-// waits reports whether a group of the given size waits for another transaction. The caller must ask
-// again when one has arrived, or after groupRecheck.
+// waits reports whether a group of the given size should wait for another transaction. The caller
+// must call it again when a transaction has arrived, or after groupRecheck.
 func (g *groupCommit) waits(now time.Time, size int) bool {
 	if size >= g.target || g.skip > 0 || g.timedOut(now) || g.saturated == nil || !g.saturated() {
 		return false

@@ -8,15 +8,15 @@ import (
 // groupLoad describes sessions that commit in a closed loop. Their work is serial, as on one CPU.
 type groupLoad struct {
 	writers int
-	// working is the number of commits that can arrive before a group is proposed. The other sessions
-	// wait for a lock, or behind that group in mysqld's commit queue.
+	// working is the number of commits that can arrive before a group is proposed. The remaining
+	// sessions are blocked, either on a lock or behind that group in mysqld's commit queue.
 	working int
 	// busy reports whether the CPUs are saturated, given the number of sessions that are working.
 	busy func(working int) bool
 }
 
-// simulate returns the mean size of the groups, the mean wait of a commit, and the time per commit in
-// which no session worked.
+// simulate returns the mean group size, the mean time that a commit waits, and the mean idle time
+// per commit. Idle time is time in which no session was working.
 func (l groupLoad) simulate() (size float64, wait, idle time.Duration) {
 	const work, commits = 500 * time.Microsecond, 200_000
 	var group []time.Time

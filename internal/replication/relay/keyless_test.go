@@ -152,8 +152,8 @@ func (k *keylessRig) rowsRead(t *testing.T) {
 	}
 }
 
-// foreignKeys changes tables without a key as parents and as children. Depending on its version,
-// the master logs cascades or leaves them to the follower.
+// foreignKeys changes tables that have no key and are the parent or child of a foreign key.
+// Depending on its version, the master logs the cascades or leaves them to the follower.
 func (k *keylessRig) foreignKeys(t *testing.T) {
 	k.run(t, "CREATE TABLE parent (id INT UNIQUE, c VARCHAR(200))",
 		"CREATE TABLE child (p INT, c VARCHAR(200), FOREIGN KEY (p) REFERENCES parent (id) ON UPDATE CASCADE ON DELETE CASCADE)",

@@ -536,8 +536,8 @@ func tailReportsStopReason(t *testing.T, r *rig) {
 		t.Errorf("a server that lacks a part of the log: tail ended with %v", err)
 	}
 	r.attach()
-	// Rotating the binary log persists the GTIDs of statements without rows. Otherwise a crash
-	// loses them, and a follower receives them again from a Source.
+	// Rotate the binary log to persist the GTIDs of statements that change no rows. Otherwise a
+	// crash loses those GTIDs, and a follower receives the statements again from a Source.
 	r.master.exec("FLUSH BINARY LOGS")
 	r.drain()
 	r.master.Kill()
@@ -564,9 +564,9 @@ func testLogger(t testing.TB) *slog.Logger {
 	return slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
 
-// WaitDrained returns when all received transactions are chosen and acknowledged. It does not cover
-// transactions that the server has not sent yet, so first make the server read-only, which waits
-// for earlier commits.
+// WaitDrained returns when all received transactions are chosen and acknowledged. It does not wait
+// for transactions that the server has not sent yet. The caller should therefore first make the
+// server read-only, which waits for earlier commits.
 func (t *Tail) WaitDrained(ctx context.Context) error {
 	return t.waitFor(ctx, func() bool { return t.stats.Attached && !t.receiving && t.tracker.Drained() })
 }

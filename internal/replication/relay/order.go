@@ -13,8 +13,9 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// ErrSkipped means that a replica lacks a transaction that changed rows, but has later ones. Applying it
-// now would overwrite newer rows, so the replica must be rebuilt.
+// ErrSkipped means that a replica lacks a transaction that changed rows, but has later
+// transactions. Applying the missing transaction now would overwrite newer rows, so the replica
+// must be rebuilt.
 var ErrSkipped = errors.New("the server has skipped a transaction that changed rows, and has applied later ones")
 
 // CheckOrder verifies that a replica has applied the log's row changes without skipping any, and

@@ -138,7 +138,7 @@ func NewSource(log journal.Log, j *journal.Journal, o SourceOptions) *Source {
 	return &Source{log: log, journal: j, o: o, logger: o.Logger, passwords: []string{o.Password}, renewAfter: renewAfter}
 }
 
-// SetPassword adds a new password. The current one stays valid until ForgetOld is called. A
+// SetPassword adds a new password. The previous password stays valid until ForgetOld is called. A
 // connected replica is not disconnected.
 func (s *Source) SetPassword(password string) {
 	s.mu.Lock()

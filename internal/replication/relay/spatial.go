@@ -29,11 +29,12 @@ type SpatialIndexes interface {
 type spatialGuard struct {
 	ctx    context.Context // ends with the dump, or when a newer one begins
 	finder *rowevent.GeometryFinder
-	ready  map[table.Name]bool // tables that need no call of Hide
+	ready  map[table.Name]bool // tables for which Hide has already been called
 }
 
-// guardSpatialIndexes makes this dump the only one that changes indexes. The dump of a lost
-// connection can still be running when the next one starts and takes over the hidden indexes.
+// guardSpatialIndexes makes this dump the only dump that hides or shows indexes. This is needed
+// because the dump of a lost connection can still be running when the next dump starts and takes
+// over the hidden indexes.
 func (d *dump) guardSpatialIndexes() (end func()) {
 	ctx, cancel := context.WithCancel(d.ctx)
 	if previous := d.s.endGuard.Swap(&cancel); previous != nil {

@@ -22,8 +22,9 @@ var errStreamEnded = errors.New("server ended the dump")
 // packetHead is the size of the prefix of an event: packet header, OK byte and semi-sync header.
 const packetHead = wire.HeaderSize + 1 + semisync.HeaderSize
 
-// maxControl limits the size of events that are buffered in full: GTID, rotate, heartbeat, format
-// description, and the previous GTIDs event of a server with very many intervals.
+// maxControl limits the size of the events that are buffered in full: GTID, rotate, heartbeat,
+// format description and previous GTIDs events. The last kind can be large if the server's GTID set
+// has very many intervals.
 const maxControl = 64 << 20
 
 // mode determines how the events of the current transaction are handled.
@@ -278,8 +279,8 @@ func (s *stream) discard(h binlog.Header) error {
 	return s.endEvent(h)
 }
 
-// heartbeat reads a heartbeat event. Only version 2 updates the position, because it carries all 64
-// bits.
+// heartbeat reads a heartbeat event. Only a version 2 heartbeat updates the position, because only
+// that version carries all 64 bits of the position.
 func (s *stream) heartbeat(h binlog.Header) error {
 	h.LogPos = 0
 	event, err := s.readEvent(h)
