@@ -8,6 +8,6 @@
 //     point. If the archive cannot provide them, no cluster is created.
 //   - A table that is restored into a running cluster gets its name only when it is complete, and
 //     never replaces another table.
-//   - A directory with a node's data is never modified. An interrupted restore is erased,
-//     and the restore starts over.
+//   - A directory with a node's data is never modified. A directory that holds an interrupted
+//     restore is emptied, and the restore starts over.
 package restore
