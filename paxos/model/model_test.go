@@ -16,11 +16,11 @@ import (
 
 var full = flag.Bool("full", false, "check the large sizes, which take minutes")
 
-// limit is the timeout for a search that is too large for the machine.
+// limit is the timeout that stops a search if it is too large for the machine.
 const limit = 20 * time.Minute
 
-// run is a model with its parameters. The search must find an injected fault, and no violation
-// without one.
+// run describes one model-checking run: a model and its parameters. If the parameters inject a
+// fault, the search must find a violation. Otherwise it must find no violation.
 type run struct {
 	name   string
 	model  string
@@ -97,7 +97,7 @@ func TestModel(t *testing.T) {
 	}
 }
 
-// check searches all states breadth-first, so any counterexample is a shortest one.
+// check searches all states breadth-first, so that a counterexample is as short as possible.
 func check(t *testing.T, r run) {
 	dir := t.TempDir()
 	src, err := filepath.Abs(r.model + ".pml")
@@ -114,7 +114,7 @@ func check(t *testing.T, r run) {
 	do(t, dir, "spin", append(args, src)...)
 	optimize := "-O1"
 	if !r.medium && !r.large {
-		optimize = "-O0" // the compiler would take longer than the search
+		optimize = "-O0" // optimizing would take longer than the search itself
 	}
 	do(t, dir, "gcc", optimize, "-w", "-DSAFETY", "-DBFS", "-DCOLLAPSE", "-DVECTORSZ=4096", "-DMEMLIM=6000", "-o", "pan", "pan.c")
 	search := []string{"-w22"}
