@@ -13,15 +13,15 @@ import (
 // This file implements membership changes. They run on the leader, one at a time. Unless forced, a
 // change is rejected if it would leave the group without a working majority.
 
-// maxBehind is how many instances a member may lag and still count toward that majority. It can
-// catch up that far almost immediately.
+// maxBehind is how many instances a member may lag and still count as caught up when a membership
+// change is checked for a working majority. A member can close such a gap almost immediately.
 const maxBehind = 10_000
 
-// AddMember adds a member to a group, or changes the role and address of one, and waits until the
-// change is chosen. Call it on the leader; a new node must be running. Add a new voter as a Learner
-// first, and change its role when Behind shows that it has caught up. Otherwise it would raise the
-// quorum before it is able to vote. If fewer than a majority of the new voters are up and caught
-// up, AddMember fails with ErrNoMajority.
+// AddMember adds a member to a group, or changes the role and address of an existing member, and
+// waits until the change is chosen. Call it on the leader; a new node must be running. Add a new
+// voter as a Learner first, and change its role when Behind shows that it has caught up. Otherwise
+// the new voter would raise the quorum before it is able to vote. If fewer than a majority of the
+// resulting voters are up and caught up, AddMember fails with ErrNoMajority.
 func (n *Node) AddMember(ctx context.Context, id paxos.Group, m paxos.Member) error {
 	return n.addMember(ctx, id, m, false)
 }
@@ -71,7 +71,7 @@ func upsertMember(ms *paxos.Members, m paxos.Member) error {
 // leader. If the member is the leader itself, RemoveMember transfers leadership and fails with
 // ErrNotLeader; call it again on the new leader. If fewer than a majority of the remaining voters
 // are up and caught up, it fails with ErrNoMajority. Removing a member that is down never causes
-// that.
+// ErrNoMajority.
 func (n *Node) RemoveMember(ctx context.Context, id paxos.Group, member paxos.NodeID) error {
 	return n.removeMember(ctx, id, member, false)
 }
@@ -248,8 +248,8 @@ func voters(ms paxos.Members) []paxos.NodeID {
 }
 
 // checkLiveMajority rejects a membership unless a majority of its voters is reachable and caught
-// up. A new leader does not yet know the progress of all voters, so it waits up to progressTimeout
-// for that of the reachable ones.
+// up. A new leader does not yet know the progress of all voters, so the check waits up to
+// progressTimeout for the reachable voters to report their progress.
 func (g *group) checkLiveMajority(ctx context.Context, want paxos.Members) error {
 	c, err := awaitLiveQuorum(ctx, want.Quorum(), func() (liveCount, error) { return g.count(ctx, voters(want)) })
 	if err != nil {
@@ -269,12 +269,12 @@ const (
 	progressPoll    = 50 * time.Millisecond
 )
 
-// liveCount counts the members that are up. ready ones have caught up; unknown ones have not yet
-// reported their progress to the leader.
+// liveCount counts the members that are up. The field ready counts the members that have caught up,
+// and the field unknown counts the members that have not yet reported their progress to the leader.
 type liveCount struct{ ready, unknown int }
 
-// awaitLiveQuorum repeats the count as long as members with unknown progress could complete a
-// quorum, for at most progressTimeout.
+// awaitLiveQuorum counts the live members and returns the last count. While a quorum depends on
+// members whose progress is still unknown, it counts again, for at most progressTimeout.
 func awaitLiveQuorum(ctx context.Context, quorum int, count func() (liveCount, error)) (liveCount, error) {
 	for until := time.Now().Add(progressTimeout); ; {
 		c, err := count()
@@ -291,7 +291,8 @@ func awaitLiveQuorum(ctx context.Context, quorum int, count func() (liveCount, e
 	}
 }
 
-// count asks each member whether it is up.
+// count asks each of the given members whether it is up, and counts the live members by their
+// progress.
 func (g *group) count(ctx context.Context, ids []paxos.NodeID) (liveCount, error) {
 	known, err := g.behind(ctx)
 	if err != nil {

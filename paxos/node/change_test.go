@@ -35,7 +35,7 @@ func (c *cluster) must(what string, change func(*Node) error) {
 	})
 }
 
-// add starts a node and makes it a learner that has caught up.
+// add starts a node, adds it as a learner, and waits until it has caught up.
 func (c *cluster) add(id paxos.NodeID) paxos.Member {
 	c.t.Helper()
 	l := listen(c.t, "127.0.0.1:0")
@@ -61,9 +61,9 @@ func (c *cluster) roles() map[paxos.NodeID]paxos.Role {
 // follower returns a member that is not currently the leader.
 func (c *cluster) follower() paxos.NodeID { return c.leader(0).opt.ID%3 + 1 }
 
-// TestChangesThatLoseQuorumAreRejected stops one of three members, after which the others may not
-// be removed, demoted or replaced. A forced change succeeds, and the group recovers when the
-// stopped member returns.
+// TestChangesThatLoseQuorumAreRejected stops one of three members, and checks that the two running
+// members then cannot be removed, demoted or replaced. A forced change succeeds, and the group
+// recovers when the stopped member returns.
 func TestChangesThatLoseQuorumAreRejected(t *testing.T) {
 	testenv.NotShort(t)
 	t.Parallel()
@@ -87,7 +87,7 @@ func TestChangesThatLoseQuorumAreRejected(t *testing.T) {
 		t.Fatalf("all was refused, and members are %v", roles)
 	}
 	testenv.Eventually(t, "forced removal", func() bool {
-		if n := c.leading(0); n != nil { // if it is the member to remove, it first transfers leadership
+		if n := c.leading(0); n != nil { // if the leader is the member to remove, it first transfers leadership
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			defer cancel()
 			if err := n.RemoveMemberEvenIfNoMajorityIsLeft(ctx, 0, up); err != nil && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrUnknown) {
@@ -110,7 +110,8 @@ func TestChangesThatLoseQuorumAreRejected(t *testing.T) {
 	}
 }
 
-// TestStoppedMemberCanBeRemoved checks that this does not require a forced change.
+// TestStoppedMemberCanBeRemoved checks that removing a stopped member does not require a forced
+// change.
 func TestStoppedMemberCanBeRemoved(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, nil)
@@ -123,8 +124,8 @@ func TestStoppedMemberCanBeRemoved(t *testing.T) {
 	}
 }
 
-// TestNewVoterMustBeCaughtUp adds a second voter to a single-member group. A blank voter is
-// rejected because it would stall the group; one that has caught up is accepted.
+// TestNewVoterMustBeCaughtUp adds a second voter to a single-member group. A voter with an empty
+// log is rejected, because it would stall the group. A voter that has caught up is accepted.
 func TestNewVoterMustBeCaughtUp(t *testing.T) {
 	testenv.NotShort(t)
 	t.Parallel()
@@ -157,8 +158,8 @@ func TestNewVoterMustBeCaughtUp(t *testing.T) {
 	c.wantValues(0, c.propose(0, 3, 3), seq(0, 6))
 }
 
-// TestReplaceLeader checks that the leader transfers leadership, and that the new leader replaces
-// it with a learner.
+// TestReplaceLeader asks the leader to replace itself with a learner. The leader must transfer
+// leadership, and the new leader then makes the replacement.
 func TestReplaceLeader(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, nil)
@@ -176,8 +177,8 @@ func TestReplaceLeader(t *testing.T) {
 	c.wantValues(0, c.propose(0, 5, 5), seq(0, 10))
 }
 
-// TestRemoveLeader checks that the leader transfers leadership and returns ErrNotLeader, and that
-// the new leader removes it.
+// TestRemoveLeader asks the leader to remove itself. It must transfer leadership and return
+// ErrNotLeader, and the new leader then removes the old leader.
 func TestRemoveLeader(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, nil)

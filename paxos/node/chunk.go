@@ -26,8 +26,8 @@ import (
 const (
 	chunkSize   = 1 << 20
 	chunkHeader = 40
-	// chunkWindow limits the bytes of chunks that are proposed but not chosen. Other proposals wait
-	// until the last chunk is queued.
+	// chunkWindow limits the total size of the chunks that are proposed but not yet chosen.
+	// Proposals of other values wait until the last chunk of a large value is queued.
 	chunkWindow = 16 << 20
 )
 
@@ -43,7 +43,8 @@ type chunk struct {
 
 func (p *chunk) last() bool { return p.index == p.count-1 }
 
-// chunkCount returns the number of chunks for a value, or 0 if it is proposed unchanged.
+// chunkCount returns the number of chunks for a value, or 0 if the value is proposed without
+// chunking.
 func chunkCount(value []byte) uint32 {
 	if len(value) <= chunkSize && !bytes.HasPrefix(value, chunkMagic) {
 		return 0
@@ -83,9 +84,10 @@ func decodeChunk(b []byte) (p chunk, isChunk bool) {
 	return p, true
 }
 
-// assemble returns the value that a chosen entry completes. ok is false if the entry is a chunk
-// other than the last, or if its value is void. Instances up to and including through are known to
-// belong to other values.
+// assemble returns the application's value for a chosen entry, joining the chunks if the entry is
+// the last chunk of a large value. ok is false if the entry is an earlier chunk, or if the value is
+// void. The search for chunks stops at the instance given by the parameter through: that instance
+// and all earlier instances belong to other values.
 func (g *group) assemble(e paxos.Entry, through paxos.Instance) (value []byte, ok bool, err error) {
 	p, isChunk := decodeChunk(e.Data)
 	switch {
@@ -155,7 +157,7 @@ chunks:
 		}
 	}
 	o := g.proposeOne(ctx, p.encode(), gateWidth)
-	if o.err == nil && g.opt.Machine == nil { // no state machine has assembled it
+	if o.err == nil && g.opt.Machine == nil { // without a state machine, the applier has not checked that the chunks form a value
 		e, err := g.log.Read(o.instance)
 		if _, ok, werr := g.assemble(e, 0); err == nil && werr == nil && !ok {
 			o.err = errVoid
@@ -164,7 +166,8 @@ chunks:
 	return o
 }
 
-// proposeChunk queues a chunk other than the last. lost receives the first failure of any chunk.
+// proposeChunk queues a chunk other than the last. The channel lost receives the first error of any
+// chunk of the value.
 func (g *group) proposeChunk(ctx context.Context, p *chunk, lost chan error) error {
 	size := int64(len(p.data)) + callSize
 	if err := g.window.Acquire(ctx, size); err != nil {
@@ -185,5 +188,6 @@ func (g *group) proposeChunk(ctx context.Context, p *chunk, lost chan error) err
 	return err
 }
 
-// errVoid wraps ErrNotLeader because a void value is equivalent to one that was never proposed.
+// errVoid reports that a chunked value is void because other values came between its chunks. It
+// wraps ErrNotLeader, because a void value is equivalent to a value that was never proposed.
 var errVoid = fmt.Errorf("another leader's values came between its chunks: %w", ErrNotLeader)

@@ -58,7 +58,8 @@ func newSums(t *testing.T) (*cluster, map[paxos.NodeID]*sums) {
 }
 
 // put proposes a value until it is known to be applied. It retries on ErrNotLeader, because leaders
-// change on a busy machine, and such a value must not have been applied.
+// change on a busy machine. The retry is safe, because that error means that the value was not
+// applied.
 func (c *cluster) put(value []byte) paxos.Instance {
 	c.t.Helper()
 	ctx := testContext(c.t)
@@ -104,7 +105,8 @@ func TestLargeValuesAreReassembled(t *testing.T) {
 	}
 }
 
-// TestSmallValuesDoNotInterleaveWithChunks runs many proposers concurrently.
+// TestSmallValuesDoNotInterleaveWithChunks checks that concurrent proposals never come between the
+// chunks of a large value.
 func TestSmallValuesDoNotInterleaveWithChunks(t *testing.T) {
 	testenv.NotShort(t)
 	t.Parallel()
@@ -132,8 +134,8 @@ func TestSmallValuesDoNotInterleaveWithChunks(t *testing.T) {
 	}
 }
 
-// TestInterruptedChunkedValueIsVoid covers incomplete chunk sequences, and chunks with another
-// value in between.
+// TestInterruptedChunkedValueIsVoid checks that a chunked value is not applied if some chunks are
+// missing, or if another value comes between its chunks.
 func TestInterruptedChunkedValueIsVoid(t *testing.T) {
 	testenv.NotShort(t)
 	t.Parallel()
@@ -180,8 +182,8 @@ func TestInterruptedChunkedValueIsVoid(t *testing.T) {
 	}
 }
 
-// TestLargeValueIsAtomicAcrossTransfer checks that the value is applied on all nodes or on none,
-// consistent with the proposer's result.
+// TestLargeValueIsAtomicAcrossTransfer transfers leadership while a large value is being proposed.
+// Either all nodes or no node must apply the value, in agreement with the result of Propose.
 func TestLargeValueIsAtomicAcrossTransfer(t *testing.T) {
 	testenv.NotShort(t)
 	t.Parallel()

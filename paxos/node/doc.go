@@ -3,7 +3,7 @@
 //
 // A Node is one process of a cluster. It runs one or more groups. Each group is an independent log
 // of values on which a majority of its members agrees, and a state machine to which the values are
-// applied in order. All groups of a node share one log on disk, and so each fdatasync, and one
+// applied in order. All groups of a node share one log on disk, including its syncs, and one
 // connection to each peer.
 //
 // # How to use it
@@ -23,7 +23,7 @@
 //     again.
 //   - While LeaseValid is true, no other member can get a value chosen. After Barrier, reading the
 //     local state machine is linearizable.
-//   - The others refuse a node whose disk was replaced: its promises are lost. Remove it, and add it
+//   - Members refuse a node whose disk was replaced, as its promises are lost. Remove it, and add it
 //     again under another id.
 //
 // # Membership changes
@@ -54,7 +54,7 @@
 //   - After ErrUnknown the caller cannot find out whether a value was chosen. Values that must not be
 //     applied twice need a unique id that the state machine remembers.
 //   - The log is kept for members that lack it, up to Group.Retain instances if the state machine is
-//     a Snapshotter. Otherwise it grows while a member is down, until that returns or is removed.
+//     a Snapshotter. Otherwise the log grows until a member that is down returns or is removed.
 //   - Only the leader accepts proposals. Other members fail with ErrNotLeader, and Leader returns
 //     the node to retry on.
 package node

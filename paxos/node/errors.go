@@ -14,8 +14,8 @@ var (
 	// ErrUnknown means that a value may or may not be chosen, now or later: leadership was lost,
 	// the Node was closed or the caller's context ended before the outcome was known.
 	ErrUnknown = errors.New("outcome unknown: the value may be chosen now, later or never")
-	// ErrOverload means that the value was not proposed, because the group stayed at MaxInFlight
-	// until the context ended.
+	// ErrOverload means that the value was not proposed, because the group's pending proposals
+	// stayed at the Options.MaxInFlight limit until the context ended.
 	ErrOverload = errors.New("too much in flight, not proposed")
 	// ErrDiskFull means that the value was not proposed, because this node's log disk is full.
 	// Reads still work. Free up space, or move leadership with Transfer.
@@ -32,7 +32,8 @@ var (
 	ErrLease = paxos.ErrLease
 	// ErrTrimmed means that the requested instances were trimmed from the log.
 	ErrTrimmed = errors.New("the requested part of the log is trimmed")
-	// ErrWrongLog means that a member's log is not the one it joined with.
+	// ErrWrongLog means that a member's log differs from the log with which it joined the group,
+	// for example because its disk was replaced.
 	ErrWrongLog = errors.New("not the log that the member joined with")
 	// ErrNoMajority is returned for a membership change after which fewer than a majority of the
 	// voters would be up and caught up, so that the group could not choose anything. The error also

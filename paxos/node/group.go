@@ -14,13 +14,14 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// gateWidth is the total weight of a group's gate semaphore.
+// gateWidth is the total weight of the semaphore group.gate. A proposer acquires all of this weight
+// to keep other proposers from queuing values.
 const gateWidth = 1 << 30
 
 // callSize is the approximate memory use of a proposal, excluding its value.
 const callSize = 256
 
-// call is a running call of Propose.
+// call holds the state of one Propose call that is in progress.
 type call struct {
 	size  int64
 	done  chan outcome // capacity 1
@@ -31,19 +32,19 @@ type call struct {
 const (
 	pending        int32 = iota
 	applyRequested       // the caller was asked to apply the chosen values
-	canceled             // its context has ended
+	canceled             // the caller's context has ended
 )
 
 type outcome struct {
 	instance paxos.Instance
 	result   any
 	err      error
-	apply    bool // not a result: the receiver must apply the chosen values, then wait again
+	apply    bool // if set, this is not a result: the proposer must apply the chosen values, then wait again
 }
 
 var calls = sync.Pool{New: func() any { return &call{done: make(chan outcome, 1)} }}
 
-// chosenCall is a call whose value is chosen and not known to be applied.
+// chosenCall is a Propose call whose value is chosen but may not be applied yet.
 type chosenCall struct {
 	instance paxos.Instance
 	call     *call
@@ -52,7 +53,7 @@ type chosenCall struct {
 // group is one group of a node: its replicated log, and the applier that feeds the state machine.
 //
 // Three kinds of goroutines use it. Proposers queue values. The event loop of package host reports
-// which values are chosen (chosen, then advanced). The applier reads the log in order, applies it
+// which values are chosen (by calling chosen, then advanced). The applier reads the log in order, applies it
 // and returns results to the proposers. If only one proposer is waiting, it applies its value
 // itself, which saves two goroutine switches.
 type group struct {
@@ -60,13 +61,13 @@ type group struct {
 	opt         Group
 	log         *host.Group
 	space       *semaphore.Weighted // bytes of proposals in flight
-	gate        *semaphore.Weighted // weight 1 to queue a value; gateWidth to queue all chunks of a value contiguously
+	gate        *semaphore.Weighted // held while queuing: an ordinary value takes weight 1; a chunked value takes gateWidth, so that its chunks stay contiguous
 	window      *semaphore.Weighted // bytes of chunks that are not chosen yet
-	newlyChosen []chosenCall        // used only during turns of the host
+	newlyChosen []chosenCall        // calls whose values were just chosen; used only by the host's event loop
 
 	mu          sync.Mutex
-	queue       []chosenCall   // ascending; guarded by mu
-	target      paxos.Instance // apply through here; guarded by mu
+	queue       []chosenCall   // calls that wait for the applier, in instance order; guarded by mu
+	target      paxos.Instance // the last instance that the applier may apply; guarded by mu
 	applierDone bool           // the applier has ended; guarded by mu
 	wake        chan struct{}
 
@@ -78,18 +79,20 @@ type group struct {
 	applied         atomic.Uint64
 	machineAt       atomic.Uint64    // instance of the last value passed to the state machine; applied may be higher
 	saved           atomic.Uint64    // instance of the newest checkpoint
-	appliedAdvanced notify.Broadcast // sent when applied has advanced
+	appliedAdvanced notify.Broadcast // signaled when the applied instance has advanced
 
 	candidacy atomic.Pointer[candidacy]
 }
 
-// candidacy is whether this member may lead, and how long it waits for other candidates first.
+// candidacy says whether this member may become the leader, and how long it waits for other
+// candidates before it campaigns.
 type candidacy struct {
 	able  bool
 	delay time.Duration
 }
 
-// applyCandidacy passes the candidacy to the host's group, which loses it at Bootstrap and Install.
+// applyCandidacy passes this member's candidacy settings to the host's group. It must be called
+// again after Bootstrap and Install, which reset those settings.
 func (g *group) applyCandidacy() {
 	c := g.candidacy.Load()
 	g.log.SetCandidacy(c.able, c.delay)
@@ -126,7 +129,8 @@ func newGroup(n *Node, o Group) (*group, error) {
 	return g, nil
 }
 
-// checkLog refuses a log that is not the one this member joined with.
+// checkLog returns an error if the local log is not the log with which this member joined the
+// group.
 func (g *group) checkLog() error {
 	m, ok := g.log.Leader().Members.Find(g.node.opt.ID)
 	if ok && m.Log != "" && m.Log != g.node.log.Identity() {
@@ -168,9 +172,9 @@ func (g *group) propose(ctx context.Context, value []byte) outcome {
 	return g.proposeOne(ctx, value, 1)
 }
 
-// proposeOne proposes a value that fits into one instance. The caller has acquired width of the
-// gate, which proposeOne releases when the value is queued. Always acquire gate before space, so
-// that a holder of space never waits for the gate.
+// proposeOne proposes a value that fits into one instance. The caller must have acquired the
+// semaphore g.gate with the weight width; proposeOne releases that weight once the value is queued.
+// Always acquire g.gate before g.space, so that a holder of g.space never waits for g.gate.
 func (g *group) proposeOne(ctx context.Context, value []byte, width int64) outcome {
 	size := int64(len(value)) + callSize
 	if err := g.space.Acquire(ctx, size); err != nil {
@@ -210,7 +214,8 @@ func (g *group) answer(c *call, o outcome) {
 	c.done <- o
 }
 
-// chosen is called during a turn of the host, once for each proposal, in order.
+// chosen records the outcome of a proposal. The host's event loop calls it once for each proposal,
+// in order.
 func (g *group) chosen(c *call, i paxos.Instance, err error) {
 	switch {
 	case err != nil:
@@ -222,9 +227,10 @@ func (g *group) chosen(c *call, i paxos.Instance, err error) {
 	}
 }
 
-// advanced is called during a turn, after chosen was called for all proposals through i. It passes
-// them to the applier together with i, so that the applier never applies an instance before it
-// knows the waiting proposer.
+// advanced tells the applier that all instances through i are chosen. The host's event loop calls
+// it after it has called g.chosen for the proposals in those instances. The applier receives these
+// proposals together with i, so it never applies an instance before it knows which proposer is
+// waiting for the result.
 func (g *group) advanced(i paxos.Instance) {
 	g.mu.Lock()
 	g.queue = append(g.queue, g.newlyChosen...)
@@ -262,7 +268,7 @@ func (g *group) signal() {
 	}
 }
 
-// apply is the goroutine of the applier.
+// apply runs the applier goroutine, which passes chosen values to the state machine.
 func (g *group) apply() {
 	for {
 		select {
@@ -282,7 +288,7 @@ func (g *group) applyChosen() {
 	g.applyWaiting()
 }
 
-// applyWaiting is applyChosen for callers that hold applyMu.
+// applyWaiting is like applyChosen, but the caller must already hold applyMu.
 func (g *group) applyWaiting() {
 	g.mu.Lock()
 	g.batch, g.queue = g.queue, g.batch[:0]
@@ -300,11 +306,11 @@ func (g *group) applyWaiting() {
 	g.checkpoint()
 }
 
-// applyThrough applies everything through target and returns results to the proposers in waiting.
-// After an error it returns the proposers that are still waiting.
+// applyThrough applies all instances up to and including target, and sends the results to the given
+// waiting proposers. After an error, it returns the proposers that have no result yet.
 func (g *group) applyThrough(target paxos.Instance, waiting []chosenCall) ([]chosenCall, error) {
 	i := paxos.Instance(g.applied.Load())
-	for len(waiting) > 0 && waiting[0].instance <= i { // a snapshot has covered it
+	for len(waiting) > 0 && waiting[0].instance <= i { // a restored snapshot already includes this instance
 		g.answer(waiting[0].call, outcome{err: fmt.Errorf("instance %d was covered by a snapshot: %w", waiting[0].instance, ErrUnknown)})
 		waiting = waiting[1:]
 	}

@@ -10,31 +10,32 @@ import (
 // history records the memberships of a group since its state machine was opened or restored. A
 // snapshot needs the membership in effect at its instance.
 type history struct {
-	base   paxos.Instance // the state machine's instance at that time
-	known  paxos.Instance // the log's chosen instance at that time
-	unread paxos.Instance // where readAhead continues
-	list   []membership   // ascending
+	base   paxos.Instance // the state machine's applied instance when the history began
+	known  paxos.Instance // the log's last chosen instance when the history began
+	unread paxos.Instance // the next instance that readAhead reads
+	list   []membership   // the memberships, in instance order
 }
 
-// membership is valid from an instance on.
+// membership is a member list together with the first instance at which it is in effect.
 type membership struct {
 	from    paxos.Instance
 	members paxos.Members
 }
 
-// maxHistory limits the memberships that are kept. If a snapshot is older than all of them, a new
-// checkpoint is taken.
+// maxHistory limits the number of memberships that a history keeps. If a snapshot is older than all
+// kept memberships, a new checkpoint is taken.
 const maxHistory = 16
 
-// begin resets the history: the state machine is at an instance, the log at chosen, where ms is the
-// valid membership.
+// begin resets the history. The parameter at is the state machine's applied instance, chosen is the
+// log's last chosen instance, and ms is the membership in effect at that chosen instance.
 func (h *history) begin(at, chosen paxos.Instance, ms paxos.Members) {
 	h.base, h.known, h.unread = at, chosen, chosen+1
 	h.list = append(h.list[:0], membership{at, ms})
 }
 
-// readAhead finds the membership in effect at base if the state machine was ahead of the log. It
-// must read the instances in between, because they are never applied.
+// readAhead finds the membership in effect at h.base, if the state machine was ahead of the log
+// when the history began. It reads the instances between the two positions from the log, because
+// the applier skips them and would miss a membership change among them.
 func (h *history) readAhead(read func(paxos.Instance) (paxos.Entry, error)) error {
 	for ; h.unread <= h.base; h.unread++ {
 		e, err := read(h.unread)
@@ -52,8 +53,9 @@ func (h *history) readAhead(read func(paxos.Instance) (paxos.Entry, error)) erro
 	return nil
 }
 
-// add records an applied membership. If it was already chosen when the history began, the first
-// recorded membership was not the one in effect at base, and is dropped.
+// add records a membership change that was applied at instance i. If the change was already chosen
+// when the history began, then the history's initial membership was too new for h.base, and add
+// drops that initial membership.
 func (h *history) add(i paxos.Instance, data []byte) {
 	ms, err := paxos.DecodeMembers(data)
 	if err != nil {

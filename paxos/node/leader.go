@@ -17,14 +17,14 @@ func (n *Node) Leader(id paxos.Group) paxos.NodeID {
 	return 0
 }
 
-// LeaseValid reports whether this node leads the group, knows everything chosen before its term,
-// and no other node can lead right now. It costs one reading of the clock.
+// LeaseValid reports whether three conditions hold: this node leads the group, it knows everything
+// chosen before its term, and no other node can lead right now. It costs one reading of the clock.
 func (n *Node) LeaseValid(id paxos.Group) bool {
 	g := n.groups[id]
 	return g != nil && g.log.LeaseValid() && g.log.Leader().Ready
 }
 
-// LeaseRemaining is how long the lease lasts if no other member renews it.
+// LeaseRemaining returns the time until this node's lease expires, unless the lease is renewed.
 func (n *Node) LeaseRemaining(id paxos.Group) time.Duration {
 	if g := n.groups[id]; g != nil && n.LeaseValid(id) {
 		return g.log.LeaseRemaining()
@@ -32,8 +32,9 @@ func (n *Node) LeaseRemaining(id paxos.Group) time.Duration {
 	return 0
 }
 
-// Changed returns a channel that is closed at the next change of the leader or the members of a
-// group. Get it before reading the state, or a change between the two is missed.
+// Changed returns a channel that is closed when the leader or the membership of a group next
+// changes. Call Changed before reading that state; otherwise a change between the read and the call
+// is missed.
 func (n *Node) Changed(id paxos.Group) <-chan struct{} {
 	if g := n.groups[id]; g != nil {
 		return g.log.Changed()
@@ -41,7 +42,8 @@ func (n *Node) Changed(id paxos.Group) <-chan struct{} {
 	return nil
 }
 
-// WaitLeader waits until a leader is known and returns it. If it is this node, LeaseValid was true.
+// WaitLeader waits until a leader is known and returns its ID. It returns this node's own ID only
+// after LeaseValid has reported true.
 func (n *Node) WaitLeader(ctx context.Context, id paxos.Group) (paxos.NodeID, error) {
 	g, err := n.group(id)
 	if err != nil {
@@ -53,7 +55,8 @@ func (n *Node) WaitLeader(ctx context.Context, id paxos.Group) (paxos.NodeID, er
 		if v.Leader != 0 && (v.Leader != n.opt.ID || n.LeaseValid(id)) {
 			return v.Leader, nil
 		}
-		// A lease may begin without a change that closes the channel.
+		// Poll as well, because a lease can become valid without a notification on the change
+		// channel.
 		poll := time.NewTimer(10 * time.Millisecond)
 		select {
 		case <-changed:
@@ -120,7 +123,7 @@ func (g *group) waitApplied(ctx context.Context, i paxos.Instance) error {
 }
 
 // Transfer transfers leadership of a group to a member without waiting for the lease to expire. If
-// to is 0, it picks the member with the most up-to-date log. Pending proposals fail with
+// the target is 0, it picks the member with the most up-to-date log. Pending proposals fail with
 // ErrUnknown. Transfer does not wait for the new leader; see WaitLeader.
 func (n *Node) Transfer(id paxos.Group, to paxos.NodeID) error {
 	g, err := n.group(id)

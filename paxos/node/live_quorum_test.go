@@ -14,7 +14,7 @@ import (
 func TestAwaitLiveQuorumWaitsForUnknownProgress(t *testing.T) {
 	gone := errors.New("not the leader any more")
 	for name, c := range map[string]struct {
-		counts []liveCount // the last one repeats
+		counts []liveCount // results of successive counts; the last result repeats
 		err    error
 		limit  time.Duration
 		ready  int

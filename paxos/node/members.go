@@ -12,7 +12,8 @@ import (
 // bootstrapEvery is the interval between attempts to bootstrap a group.
 const bootstrapEvery = 200 * time.Millisecond
 
-// Members returns the current membership of a group, which is blank while there is none.
+// Members returns the current membership of a group. The result is blank if this node knows no
+// membership yet.
 func (n *Node) Members(id paxos.Group) paxos.Members {
 	if g := n.groups[id]; g != nil {
 		return g.log.Leader().Members
@@ -20,7 +21,7 @@ func (n *Node) Members(id paxos.Group) paxos.Members {
 	return paxos.Members{}
 }
 
-// memberships yields the groups of this node in the order of their ids.
+// memberships yields each group of this node with its membership, in the order of the group IDs.
 func (n *Node) memberships(yield func(paxos.Group, paxos.Members) bool) {
 	for _, id := range n.order {
 		if !yield(id, n.groups[id].log.Leader().Members) {
@@ -29,7 +30,7 @@ func (n *Node) memberships(yield func(paxos.Group, paxos.Members) bool) {
 	}
 }
 
-// followMembers keeps the connections in step with the membership of the group.
+// followMembers updates the connections to peers whenever the membership of the group changes.
 func (g *group) followMembers() {
 	n := g.node
 	known := g.log.Leader().Members
@@ -51,9 +52,10 @@ func (g *group) followMembers() {
 	}
 }
 
-// bootstrap writes the first membership of the group, if this node is the first voter, once all
-// initial members are up and blank. If some already have a membership, a blank node waits: they
-// either send it the membership, or refuse it because they know it under another log.
+// bootstrap writes the first membership of the group. Only the first voter does this, once all
+// initial members are up and blank (without a membership). If some members already have a
+// membership, a blank node waits. Those members either send it the membership, or refuse the node
+// because it joined with a different log.
 func (g *group) bootstrap() {
 	n := g.node
 	list := n.opt.Members

@@ -44,7 +44,7 @@ func Open(opt Options) (*Node, error) {
 	n.durable = durable{through: map[paxos.NodeID]positions{}}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	if err := n.build(); err != nil {
-		_ = n.Close() // the build error takes precedence
+		_ = n.Close() // the error from setting up the node is the one to report
 		return nil, fmt.Errorf("open node %d: %w", opt.ID, err)
 	}
 	return n, nil
@@ -106,8 +106,8 @@ func (n *Node) listen() (err error) {
 	return err
 }
 
-// keepBytes limits the newest chosen values that all groups together keep in memory, for the
-// applier and for members that are a little behind. Older ones are read from the log, mostly from
+// keepBytes limits the memory in which all groups together cache their newest chosen values, for
+// the applier and for members that lag slightly. Older values are read from the log, mostly from
 // the page cache.
 const keepBytes = 6 << 20
 

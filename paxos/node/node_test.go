@@ -24,7 +24,7 @@ type recorder struct {
 	mu     sync.Mutex
 	at     paxos.Instance
 	values []uint64
-	saved  int // checkpoints
+	saved  int // number of checkpoints taken
 }
 
 func (t *recorder) Applied() paxos.Instance { return t.at }
@@ -66,7 +66,7 @@ type cluster struct {
 	keep      int
 	lease     time.Duration
 	segment   int64
-	machine   func(paxos.NodeID, *recorder) StateMachine // nil: use the recorder itself
+	machine   func(paxos.NodeID, *recorder) StateMachine // builds each node's state machine; if nil, the recorder is the state machine
 }
 
 func listen(t *testing.T, addr string) net.Listener {
@@ -173,8 +173,8 @@ func (c *cluster) leading(g paxos.Group) *Node {
 	return nil
 }
 
-// propose gets count values chosen, one after the other, and returns an instance that covers all of
-// them.
+// propose proposes the given number of values, one after the other, and waits until each is chosen.
+// It returns an instance at or after the last value.
 func (c *cluster) propose(g paxos.Group, from, count uint64) paxos.Instance {
 	c.t.Helper()
 	var last paxos.Instance
@@ -192,7 +192,7 @@ func (c *cluster) proposeOne(g paxos.Group, v uint64) paxos.Instance {
 		switch {
 		case err == nil:
 			return i
-		case errors.Is(err, ErrUnknown): // the outcome can be read once there is a leader
+		case errors.Is(err, ErrUnknown): // once there is a leader, the test can look up whether the value was chosen
 			n := c.leader(g)
 			if err := n.ReadBarrier(testContext(c.t), g); err != nil {
 				c.t.Fatal(err)
@@ -331,7 +331,7 @@ func TestFailoverAfterLeaderStops(t *testing.T) {
 	c.wantValues(0, c.propose(0, 40, 1), seq(0, 41))
 }
 
-func TestCheckpointsTrimOnlyFullyReplicatedEntries(t *testing.T) {
+func TestCheckpointsTrimOnlyEntriesThatAllMembersHave(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, func(c *cluster) { c.every = 10 })
 	next := uint64(0)
@@ -354,7 +354,7 @@ func TestCheckpointsTrimOnlyFullyReplicatedEntries(t *testing.T) {
 	}
 	c.propose(0, next, 30)
 	got, err := lead.Trim(0, st.Chosen+25)
-	has := lead.durable.of(down, 0) // its last announcement may have only just arrived
+	has := lead.durable.of(down, 0) // the stopped node's last announcement may have only just arrived
 	if err != nil || got > has {
 		t.Fatalf("trimmed through %d (%v), the stopped node has %d", got, err, has)
 	}
@@ -434,8 +434,9 @@ func TestProposalsWithoutAMajorityHaveAnUnknownOutcome(t *testing.T) {
 	testenv.Eventually(t, "end of the lease", func() bool { return !lead.LeaseValid(0) })
 }
 
-// TestOptionsReportAllFaultsAtOnce also covers a lease that is too long to encode. It must be
-// rejected before it is persisted, or the node could never be opened again.
+// TestOptionsReportAllFaultsAtOnce checks that Open reports all invalid options in one error. The
+// options include a lease that is too long to encode. Open must reject that lease before persisting
+// it; otherwise the node could never be opened again.
 func TestOptionsReportAllFaultsAtOnce(t *testing.T) {
 	_, err := Open(Options{Groups: []Group{{ID: 1}, {ID: 1}}, Lease: 2 * paxos.MaxLease})
 	if !errors.Is(err, ErrLease) {

@@ -19,12 +19,12 @@ const MaxValue = 1 << 30
 // StateMachine is the application's state that a group replicates. Its methods are called one at a
 // time, but not always from the same goroutine.
 type StateMachine interface {
-	// Applied returns the newest instance whose effects the state machine has, 0 for none. Open
-	// calls it once; later values are then applied.
+	// Applied returns the last instance that the state machine has applied, or 0 if it has applied
+	// nothing. Open calls it once, and the node then applies the values after that instance.
 	Applied() paxos.Instance
-	// Apply applies a value and returns the result for its proposer. It must depend only on this
-	// and earlier values, or the members' states diverge. The value may be kept but must not be
-	// changed. Instances without a value are skipped.
+	// Apply applies a value and returns the result for its proposer. Its effect must depend only on
+	// this value and earlier values; otherwise the members' states diverge. Apply may keep the
+	// value but must not modify it. Apply is not called for instances without a value.
 	Apply(i paxos.Instance, value []byte) any
 }
 
@@ -39,9 +39,11 @@ type Checkpointer interface {
 
 // Credentials authenticate this node to others, and others to it.
 type Credentials interface {
-	// ClientConfig is for connections to the given node. It must accept no other one.
+	// ClientConfig returns the TLS configuration for connecting to the given node. The
+	// configuration must reject every other node.
 	ClientConfig(peer paxos.NodeID) *tls.Config
-	// ServerConfig is for connections from any node of the cluster.
+	// ServerConfig returns the TLS configuration for accepting connections from any node of the
+	// cluster.
 	ServerConfig() *tls.Config
 	// Peer returns the node that a completed handshake has authenticated.
 	Peer(tls.ConnectionState) (paxos.NodeID, error)
@@ -50,24 +52,27 @@ type Credentials interface {
 // Group describes one group of a node. All members of a group run it under the same id.
 type Group struct {
 	ID paxos.Group
-	// Machine may be nil: values are then only stored, for Read.
+	// Machine is the group's state machine. If it is nil, values are only stored in the log, where
+	// Read can fetch them.
 	Machine StateMachine
-	// CheckpointEvery is the number of instances between two checkpoints of a Checkpointer, after
-	// each of which the log is trimmed; 0 for never.
+	// CheckpointEvery is the number of instances between two checkpoints, if Machine is a
+	// Checkpointer. The log is trimmed after each checkpoint. 0 disables checkpoints.
 	CheckpointEvery uint64
-	// Retain limits how many instances the log keeps for members that lack them, if Machine is a
-	// Snapshotter; a member further behind restores a snapshot. It should be much more than what
-	// is chosen in a few seconds. 0 means no limit: the log then grows while a member is down.
+	// Retain limits how many instances the log keeps for lagging members, if Machine is a
+	// Snapshotter. A member that lags further restores a snapshot. Retain should be much larger
+	// than the number of instances chosen in a few seconds. 0 means no limit: the log then grows
+	// while a member is down.
 	Retain uint64
 	// Delay is how long this member waits for other candidates when there is no leader.
 	// Different delays act as priorities.
 	Delay time.Duration
-	// Never makes this member vote but not lead, until SetCandidacy changes that.
+	// Never keeps this member from becoming the leader, until SetCandidacy allows it. The member
+	// still votes.
 	Never bool
 }
 
-// Options configure a node. Dir, ID, Cluster, Groups, one of Listen and Listener, and one of
-// Credentials and Insecure are required.
+// Options configure a node. Dir, ID, Cluster and Groups are required. In addition, set either
+// Listen or Listener, and either Credentials or Insecure.
 type Options struct {
 	// Dir is the directory of the node's log. No other node may use it.
 	Dir string
@@ -78,10 +83,10 @@ type Options struct {
 	// Listen is the address for peers, host:port. Listener may be given instead; Close closes it.
 	Listen   string
 	Listener net.Listener
-	// Members are the initial members of every group. The list must be the same on each of them. It
-	// is used only while a group has no membership: when all of them are up, the voting member with
-	// the lowest ID bootstraps the group. A node that joins an existing cluster lists members that
-	// it can reach, excluding itself, and is added with AddMember on the leader.
+	// Members lists the initial members of every group, and must be the same on all of those
+	// members. It is used only while a group has no membership: when all listed members are up, the
+	// voter with the lowest ID bootstraps the group. A node that joins an existing cluster lists
+	// members that it can reach, excluding itself, and is added with AddMember on the leader.
 	Members []paxos.Member
 	Groups  []Group
 
@@ -89,9 +94,9 @@ type Options struct {
 	// Insecure disables TLS, so any client that knows the cluster name can connect.
 	Insecure bool
 
-	// Lease, Heartbeat and ClockError are those of paxos.Config; 0 means its default. Heartbeat
-	// and ClockError must be the same on all nodes. Lease may differ, from three heartbeats to
-	// paxos.MaxLease.
+	// Lease, Heartbeat and ClockError have the same meaning as in paxos.Config; 0 selects the
+	// default. Heartbeat and ClockError must be the same on all nodes. Lease may differ between
+	// nodes, and must be between three heartbeats and paxos.MaxLease.
 	Lease, Heartbeat time.Duration
 	ClockError       float64
 	// MaxInFlight limits the bytes of a group's pending proposals; default 32 MiB. At the limit,
@@ -169,7 +174,7 @@ func (o *Options) config() paxos.Config {
 	return c
 }
 
-// first is the first membership, without the identities of the logs.
+// first returns the initial membership, without the members' log identities.
 func (o *Options) first() paxos.Members {
 	return paxos.Members{Cluster: o.Cluster, List: o.Members}
 }

@@ -17,7 +17,7 @@ import (
 // peers decides which other nodes may connect to this one and which ones it connects to.
 type peers struct {
 	opt    *Options
-	groups iter.Seq2[paxos.Group, paxos.Members] // of this node, with their members
+	groups iter.Seq2[paxos.Group, paxos.Members] // yields each group of this node with its membership
 	net    *transport.Transport
 	log    string // identity of this node's log
 
@@ -25,15 +25,16 @@ type peers struct {
 	joining map[paxos.NodeID]paxos.Member // nodes being added, which may connect before they are members
 }
 
-// begin must be called before the transport starts.
+// begin sets the transport and the identity of this node's log. It must be called before the
+// transport starts.
 func (p *peers) begin(net *transport.Transport, log string) { p.net, p.log = net, log }
 
 func (p *peers) hello() transport.Hello {
 	return transport.Hello{Cluster: p.opt.Cluster, Log: p.log}
 }
 
-// admit accepts or refuses another node: it must be of the same cluster, and if it is a
-// member of any group it must have the log that it joined with.
+// admit accepts or refuses a connection from another node. That node must belong to the same
+// cluster. If it is a member of any group, it must also still have the log with which it joined.
 func (p *peers) admit(h transport.Hello) error {
 	if h.Cluster != p.opt.Cluster {
 		return fmt.Errorf("node %d belongs to cluster %q, this is %q: %w", h.Node, h.Cluster, p.opt.Cluster, transport.ErrWrongCluster)
@@ -90,7 +91,7 @@ func (p *peers) connect() {
 	}
 }
 
-// call asks another node and decodes its reply, which is JSON.
+// call sends a request to another node and decodes its JSON reply.
 func (p *peers) call(ctx context.Context, of paxos.NodeID, method string, request []byte, reply any, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -107,7 +108,7 @@ const methodIdentity = "node.identity"
 // identityReply answers methodIdentity.
 type identityReply struct {
 	Log string `json:"log"`
-	// Blank are the groups of the node that know no membership.
+	// Blank lists the node's groups that have no membership yet.
 	Blank []paxos.Group `json:"blank"`
 }
 
@@ -128,8 +129,8 @@ func (p *peers) identity(ctx context.Context, of paxos.NodeID) (r identityReply,
 	return r, err
 }
 
-// firstMembers returns the first membership of a group, complete with the log of each
-// member. It fails while a member is down or knows a membership already.
+// firstMembers returns the initial membership of a group, including each member's log identity. It
+// fails if a member is down or already has a membership.
 func (p *peers) firstMembers(ctx context.Context, id paxos.Group) (paxos.Members, error) {
 	ms := p.opt.first()
 	ms.List = slices.Clone(ms.List)

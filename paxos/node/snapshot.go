@@ -18,19 +18,20 @@ import (
 const MaxReference = 1 << 20
 
 // Snapshotter is a Checkpointer whose state can be copied to a member that needs trimmed parts of
-// the log. The library transfers a reference to the copy and continues with the log after it. The
-// application transfers the bytes.
+// the log. This package sends that member only a reference to the snapshot, followed by the log
+// entries after the snapshot. The application transfers the snapshot's data.
 type Snapshotter interface {
 	Checkpointer
-	// Snapshot returns a reference, of at most MaxReference bytes, to a copy of the state, and
-	// the newest instance whose effects the copy has. It must be quick, so refer to the newest
-	// checkpoint. A copy that is older than the value of Applied at Open, or than the trimmed
-	// part of the log, cannot be used.
+	// Snapshot returns the last instance that a snapshot of the state includes, and a reference to
+	// that snapshot of at most MaxReference bytes. It must return quickly, so it should refer to
+	// the newest checkpoint. A snapshot is unusable if it is older than the instance that Applied
+	// returned at Open, or older than the log's trim point.
 	Snapshot() (through paxos.Instance, reference []byte, err error)
-	// Restore replaces the state with the copy that another member's reference names and makes
-	// it durable; Applied then returns through. If Restore fails or the process ends during it,
-	// the complete old state or the complete new one must remain. It is retried with a new
-	// reference, possibly from another member.
+	// Restore replaces the state with the snapshot that another member's reference identifies, and
+	// makes the new state durable. Afterward, Applied must return the instance passed as through.
+	// If Restore fails or the process ends during it, the complete old state or the complete new
+	// state must remain. A failed Restore is retried with a new reference, possibly from another
+	// member.
 	Restore(ctx context.Context, through paxos.Instance, reference []byte) error
 }
 
@@ -112,11 +113,11 @@ func (g *group) describeSnapshot(s Snapshotter) (offer, error) {
 	return offer{Through: through, First: first, Members: ms, Reference: ref}, nil
 }
 
-// restoreWhenStuck restores a snapshot of another member whenever this one needs entries that the
-// others have trimmed.
+// restoreWhenStuck restores another member's snapshot whenever this member needs log entries that
+// the other members have trimmed.
 func (g *group) restoreWhenStuck(s Snapshotter) {
 	n := g.node
-	var stuck paxos.Instance // Chosen+1 when the last check found entries lacking, else 0
+	var stuck paxos.Instance // first missing instance (Chosen+1) if the last check found that needed entries were trimmed; otherwise 0
 	for range retry.Every(n.ctx, announceEvery) {
 		st, err := g.log.Status(n.ctx)
 		switch {
@@ -124,7 +125,7 @@ func (g *group) restoreWhenStuck(s Snapshotter) {
 			stuck = 0
 			continue
 		case stuck != st.Chosen+1:
-			stuck = st.Chosen + 1 // a member that still has the entries may send them
+			stuck = st.Chosen + 1 // wait for one more check: a member that still has the entries may send them
 			continue
 		}
 		if err := g.restoreFromAny(s, st.Leader, st.Chosen); err != nil {
@@ -173,13 +174,13 @@ func (p *peers) askSnapshot(ctx context.Context, of paxos.NodeID, id paxos.Group
 	return o, err
 }
 
-// snapshotTimeout limits the wait for a reference, for which the other member may have to make a
-// checkpoint.
+// snapshotTimeout limits the wait for another member's snapshot reference. That member may have to
+// take a checkpoint first.
 const snapshotTimeout = 30 * time.Second
 
-// restore replaces the state of the state machine, then makes the log continue after the snapshot.
-// Nothing is applied meanwhile. If the process ends between the two steps, the state machine is
-// ahead of the log, and the next restore completes the second one.
+// restore installs a snapshot in two steps: it replaces the state machine's state, then makes the
+// log continue after the snapshot. Nothing is applied meanwhile. If the process ends between the
+// two steps, the state machine is ahead of the log, and the next restore completes the second step.
 func (g *group) restore(s Snapshotter, from paxos.NodeID, o offer) error {
 	g.applyMu.Lock()
 	defer g.applyMu.Unlock()
@@ -205,7 +206,7 @@ func (g *group) restore(s Snapshotter, from paxos.NodeID, o offer) error {
 	switch {
 	case errors.Is(err, replica.ErrOldSnapshot): // the log has caught up meanwhile
 	case errors.Is(err, wal.ErrNoSpace):
-		return err // nothing is lost; it is retried
+		return err // nothing is lost; the restore is retried
 	case err != nil:
 		if n.ctx.Err() == nil {
 			n.fail(err)

@@ -131,7 +131,7 @@ func TestLaggingMemberRestoresSnapshot(t *testing.T) {
 	if st, err := n.Status(testContext(t), 0); err != nil || st.Lacking != 0 || st.First <= chosen {
 		t.Fatalf("after the snapshot: %+v, %v", st, err)
 	}
-	// It is a full member again, also after a restart.
+	// The restored node must work as a full member again, even after a restart.
 	c.stop(away)
 	c.restart(away)
 	c.stop(away%3 + 1)

@@ -16,18 +16,18 @@ type Status struct {
 	Lease   time.Duration // remaining time of this node's own lease
 	Length  time.Duration // duration of the leases that this node grants
 	Members paxos.Members
-	First   paxos.Instance // oldest in the log
+	First   paxos.Instance // oldest instance in the log
 	Chosen  paxos.Instance
 	Applied paxos.Instance
-	// Heard is the newest instance that a leader has announced as chosen: this member is Heard
-	// minus Chosen instances behind.
+	// Heard is the newest instance that a leader has announced as chosen. This member's lag is
+	// Heard - Chosen.
 	Heard paxos.Instance
-	// Lacking is 0 unless this member needs a snapshot, because the others have trimmed entries
-	// that it lacks: then it is the oldest instance that they still have.
+	// Lacking is nonzero if this member needs a snapshot, because the other members have trimmed
+	// entries that it lacks. The value is the oldest instance that they still have.
 	Lacking  paxos.Instance
 	Promised paxos.Ballot
 	LogBytes int64            // size of the log shared by all groups
-	Progress []paxos.Progress // of the other members, on the leader
+	Progress []paxos.Progress // progress of the other members; set only on the leader
 }
 
 // Status returns the state of a group.

@@ -15,8 +15,8 @@ import (
 // positions maps each group to an instance.
 type positions map[paxos.Group]paxos.Instance
 
-// announcement is sent to all peers every second. It has, for each group, the instance through
-// which everything is known to be chosen and durable in the sender's log.
+// announcement is a message that a node sends to all peers every second. For each group, it gives
+// the instance up to which the sender's log is chosen and durable.
 type announcement struct {
 	Durable positions `json:"durable"`
 }
@@ -30,7 +30,7 @@ func (n *Node) announce() {
 		for _, id := range n.order {
 			d[id] = n.groups[id].log.Chosen()
 		}
-		if _, err := n.log.Sync(); err != nil { // what is known to be chosen may not be durable yet
+		if _, err := n.log.Sync(); err != nil { // sync first: the log's record of what is chosen may not be durable yet
 			if errors.Is(err, wal.ErrFailed) {
 				n.fail(err)
 			}
@@ -76,13 +76,13 @@ func (d *durable) of(id paxos.NodeID, g paxos.Group) paxos.Instance {
 	return d.through[id][g]
 }
 
-// Trim removes the values of a group through an instance, and returns the instance through which
-// they are removed. That may be less than requested: the log keeps what the local state machine has
-// not applied, and what another member is not known to have on disk (limited by Group.Retain). Disk
-// space is freed in whole segments, once no group needs them.
+// Trim removes the values of a group up to and including the given instance, and returns the last
+// removed instance. The result may be lower than requested. The log keeps values that the local
+// state machine has not applied, and values that another member may not have on disk (up to
+// Group.Retain). Disk space is freed in whole segments, once no group needs them.
 //
-// The caller's state must be durable through that instance: after a restart, the log no longer has
-// the values to apply.
+// The caller's state must be durable up to the given instance, because the removed values cannot be
+// applied again after a restart.
 func (n *Node) Trim(id paxos.Group, through paxos.Instance) (paxos.Instance, error) {
 	g, err := n.group(id)
 	if err != nil {
@@ -94,7 +94,7 @@ func (n *Node) Trim(id paxos.Group, through paxos.Instance) (paxos.Instance, err
 func (g *group) trim(through paxos.Instance) paxos.Instance {
 	n := g.node
 	through = min(through, paxos.Instance(g.machineAt.Load()), n.durable.of(n.opt.ID, g.opt.ID))
-	held := through // limited by members that lack values
+	held := through // will be lowered to keep the values that other members still lack
 	for _, m := range g.log.Leader().Members.List {
 		held = min(held, n.durable.of(m.ID, g.opt.ID))
 	}
@@ -108,8 +108,8 @@ func (g *group) trim(through paxos.Instance) paxos.Instance {
 	return g.log.First() - 1
 }
 
-// checkpoint makes a checkpoint every Group.CheckpointEvery instances and trims the log through it.
-// The caller holds applyMu.
+// checkpoint takes a checkpoint every Group.CheckpointEvery instances, and trims the log up to the
+// checkpoint. The caller holds applyMu.
 func (g *group) checkpoint() {
 	c, ok := g.opt.Machine.(Checkpointer)
 	at := g.applied.Load()
@@ -119,7 +119,7 @@ func (g *group) checkpoint() {
 	if err := c.Checkpoint(); err != nil {
 		g.node.opt.Logger.Error("checkpoint failed", "group", uint32(g.opt.ID), "error", err,
 			"hint", "the log is not trimmed; the next attempt follows after CheckpointEvery instances")
-		g.saved.Store(at) // nothing was saved, but this delays the next attempt
+		g.saved.Store(at) // the checkpoint failed; record its instance anyway, to delay the next attempt
 		return
 	}
 	g.saved.Store(at)
