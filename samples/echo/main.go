@@ -71,7 +71,7 @@ func echoLines(ctx context.Context, f run.Flags, in io.Reader, w io.Writer) erro
 	defer c.Close() //nolint:errcheck // the process ends
 	fmt.Fprintln(out, "type lines; end with Ctrl-D")
 	lines := make(chan string)
-	go func() { // ends with the input, or with the process
+	go func() { // this goroutine ends at the end of the input, or when the process exits
 		defer close(lines)
 		for s := bufio.NewScanner(in); s.Scan(); {
 			lines <- s.Text()

@@ -33,7 +33,7 @@ func TestAllNodesEchoEveryLine(t *testing.T) {
 	}
 }
 
-func TestSeparatelyStartedNodes(t *testing.T) {
+func TestSeparatelyStartedNodesEchoLines(t *testing.T) {
 	dir, peers := t.TempDir(), strings.Join(runtest.Addrs(t, 3), ",")
 	var stdins []io.Writer
 	out := &runtest.Output{}
