@@ -63,7 +63,7 @@ func elect(ctx context.Context, f run.Flags, every time.Duration, out io.Writer)
 		case <-handOver:
 			for _, n := range c.Nodes {
 				if n.LeaseValid(run.Group) {
-					_ = n.Transfer(run.Group, 0) // it may have stopped leading just now
+					_ = n.Transfer(run.Group, 0) // the node may have just lost leadership, so ignore the error
 				}
 			}
 		case err := <-c.Failed:
@@ -74,8 +74,8 @@ func elect(ctx context.Context, f run.Flags, every time.Duration, out io.Writer)
 	}
 }
 
-// watch reports when a node becomes or stops being master. The lease may expire without any other
-// event, so watch also checks when it is due to expire.
+// watch reports when a node becomes or stops being master. The lease can expire without any
+// notification, so watch also checks the node at the lease's expiry time.
 func watch(ctx context.Context, id paxos.NodeID, n *node.Node, events chan<- string) {
 	master := false
 	for {
