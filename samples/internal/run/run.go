@@ -1,5 +1,5 @@
-// Package run starts the nodes of a sample: three in one process, or one of them.
-// A real program needs none of this: it calls node.Open with its own options.
+// Package run starts the nodes of a sample program: either all three nodes in one process, or a
+// single node. A real program does not need this package; it calls node.Open with its own options.
 package run
 
 import (
@@ -38,7 +38,7 @@ func (f *Flags) Register(fs *flag.FlagSet) {
 	fs.BoolVar(&f.Loud, "v", false, "show the nodes' log")
 }
 
-// Cluster is the nodes that run in this process.
+// Cluster holds the nodes that run in this process.
 type Cluster struct {
 	Nodes  map[paxos.NodeID]*node.Node
 	Failed chan error // receives fatal node errors
@@ -50,8 +50,8 @@ func Interrupt() (context.Context, context.CancelFunc) {
 	return signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 }
 
-// Start opens the nodes that the flags select. build creates the group for each node; dir is that
-// node's directory.
+// Start opens the nodes that the flags select. It calls build with each node's ID and directory to
+// create that node's group.
 func Start(f Flags, cluster string, build func(id paxos.NodeID, dir string) (node.Group, error)) (*Cluster, error) {
 	c := &Cluster{Nodes: map[paxos.NodeID]*node.Node{}, Failed: make(chan error, 9)}
 	if f.Dir == "" {
@@ -93,7 +93,7 @@ func (c *Cluster) open(f Flags, cluster string, members []paxos.Member, m paxos.
 	}
 	n, err := node.Open(node.Options{
 		Dir: dir, ID: m.ID, Cluster: cluster, Listen: m.Addr, Members: members, Groups: []node.Group{g},
-		Insecure: true, // a sample on the loopback interface
+		Insecure: true, // no TLS, because this is a sample on the loopback interface
 		Logger:   log, SegmentSize: 4 << 20, Failed: func(err error) { c.Failed <- err },
 	})
 	if err != nil {
@@ -126,8 +126,8 @@ func (c *Cluster) Close() error {
 	return errors.Join(errs...)
 }
 
-// Propose waits for a leader and proposes through it if it is a local node. Otherwise it fails with
-// node.ErrNotLeader, and the error names the leader.
+// Propose waits for a leader, and proposes the value if the leader runs in this process. Otherwise
+// it fails with node.ErrNotLeader, and the error names the leader.
 func (c *Cluster) Propose(ctx context.Context, value []byte) (paxos.Instance, any, error) {
 	for {
 		var leader paxos.NodeID
@@ -142,7 +142,7 @@ func (c *Cluster) Propose(ctx context.Context, value []byte) (paxos.Instance, an
 			}
 			i, result, err := n.Propose(ctx, Group, value)
 			if errors.Is(err, node.ErrNotLeader) {
-				continue // it has just stopped leading, and the value was not proposed
+				continue // the node has just lost leadership, and the value was not proposed
 			}
 			return i, result, err
 		}
