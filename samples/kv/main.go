@@ -1,6 +1,6 @@
 // Command kv is a replicated key-value store over HTTP, with snapshots. Every node periodically
-// writes its state to a file and trims the log before it. A node that was down for so long that the
-// entries it needs are trimmed fetches another node's file.
+// writes its state to a file and trims the log up to that point. If a node was down so long that the
+// entries it needs are trimmed, it fetches another node's file.
 //
 //	go run ./samples/kv -dir /tmp/kv         three nodes in this process
 //	go run ./samples/kv -dir /tmp/kv -node 1 node 1 only; start 2 and 3 in other terminals

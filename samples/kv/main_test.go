@@ -111,8 +111,8 @@ func TestKeysAreReplicatedAndSurviveARestart(t *testing.T) {
 	s.want("GET", s.http[0], "/", "", 200, "applied")
 }
 
-// TestLaggingNodeFetchesSnapshot runs each node as a separate sample, and stops one while the
-// others trim the entries that it needs.
+// TestLaggingNodeFetchesSnapshot runs each node as a separate instance of the sample. It stops one
+// node while the other nodes trim the entries that the stopped node needs.
 func TestLaggingNodeFetchesSnapshot(t *testing.T) {
 	testenv.NotShort(t)
 	all := open3(t)
@@ -146,7 +146,7 @@ func TestLaggingNodeFetchesSnapshot(t *testing.T) {
 	}
 }
 
-// open3 starts three samples of one node each.
+// open3 starts three instances of the sample, each running one node.
 func open3(t *testing.T) (all []*fixture) {
 	addrs := runtest.Addrs(t, 6)
 	dir := t.TempDir()

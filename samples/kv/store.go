@@ -34,20 +34,20 @@ type changed struct {
 const maxSnapshot = 1 << 30
 
 // store is the state machine: a map, with snapshots in a file. A restart begins from the snapshot,
-// so the log before it can be trimmed. A node also fetches this file from another node over HTTP,
-// if all members have trimmed the entries that it needs.
+// so the log can be trimmed up to the snapshot. If all members have trimmed the entries that a node
+// needs, that node fetches another node's snapshot file over HTTP.
 type store struct {
 	path string
-	url  string // where other nodes find the file
+	url  string // URL from which other nodes fetch the snapshot file
 
 	mu       sync.RWMutex
 	data     map[string]string
 	at       paxos.Instance
-	saved    paxos.Instance // instance of the snapshot file
+	saved    paxos.Instance // last instance included in the snapshot file
 	restored int            // number of snapshots restored from other nodes
 }
 
-// snapshot is the content of the file.
+// snapshot is the content of the snapshot file.
 type snapshot struct {
 	Applied paxos.Instance    `json:"applied"`
 	Data    map[string]string `json:"data"`
@@ -83,7 +83,7 @@ func (s *store) load(snap snapshot) {
 // Applied implements node.StateMachine.
 func (s *store) Applied() paxos.Instance { return s.at }
 
-// Apply implements node.StateMachine. It returns a changed.
+// Apply implements node.StateMachine. Its result has the type changed.
 func (s *store) Apply(i paxos.Instance, value []byte) any {
 	var c change
 	err := json.Unmarshal(value, &c)
@@ -91,7 +91,7 @@ func (s *store) Apply(i paxos.Instance, value []byte) any {
 	defer s.mu.Unlock()
 	s.at = i
 	if err != nil {
-		return changed{} // never proposed; if it were, all members would ignore it
+		return changed{} // invalid values are never proposed, and all members would ignore them alike
 	}
 	before := s.data[c.Key]
 	switch {
@@ -130,8 +130,8 @@ func (s *store) Snapshot() (paxos.Instance, []byte, error) {
 	return s.saved, []byte(s.url), nil
 }
 
-// Restore implements node.Snapshotter: it fetches the file of another node, which may
-// have been replaced by a newer one meanwhile.
+// Restore implements node.Snapshotter by fetching another node's snapshot file. That node may have
+// replaced the file with a newer snapshot since it returned the reference.
 func (s *store) Restore(ctx context.Context, through paxos.Instance, reference []byte) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, string(reference), nil)
 	if err != nil {
