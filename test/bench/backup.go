@@ -21,7 +21,7 @@ import (
 // and measures the effect of a running backup on commit latency.
 type backups struct {
 	*environment
-	size  int64 // of the data, in bytes
+	size  int64 // size of the data, in bytes
 	s     *phxsql
 	key   string
 	times map[string]*toolResult
@@ -50,7 +50,8 @@ func runBackups(ctx context.Context, e *environment) error {
 	b := &backups{environment: e, times: map[string]*toolResult{phxsqlTool: {}, dumpTool: {}, mydumperTool: {}}}
 	ctx, cancel := context.WithTimeout(ctx, backupTimeout)
 	defer cancel()
-	// A single node loads three times as fast, and has the same amount of data to back up.
+	// These steps use a single node, which loads the data three times as fast as a cluster and has
+	// the same amount to back up.
 	if err := b.runSteps(ctx, "alone", size, b.backUp, b.restore, b.dump, b.runMydumper); err != nil {
 		return err
 	}
@@ -76,7 +77,7 @@ func (b *backups) runSteps(ctx context.Context, name string, size int64, steps .
 	return nil
 }
 
-// fill inserts rows like those of sysbench. Neighboring rows differ from each other.
+// fill inserts rows that resemble sysbench's rows. Neighboring rows differ from each other.
 func (b *backups) fill(ctx context.Context) error {
 	digits := func(n int) string {
 		return "CONCAT_WS('-'" + strings.Repeat(", LPAD(FLOOR(RAND() * 1e11), 11, '0')", n) + ")"
@@ -93,8 +94,8 @@ func (b *backups) fill(ctx context.Context) error {
 	return errors.Join(err, b.s.drain(ctx))
 }
 
-// backUp enables backups, and times the second full backup without throttling. The first one is not
-// timed, because it waits for the whole log.
+// backUp enables backups, and times the second full backup without throttling. The first full
+// backup is not timed, because it also waits for the whole log to be backed up.
 func (b *backups) backUp(ctx context.Context) error {
 	target := b.target()
 	if err := os.Mkdir(target, 0o700); err != nil {
@@ -170,15 +171,15 @@ func sizeOf(dir string) (bytes int64, err error) {
 	return bytes, err
 }
 
-// measureCommitLatency commits small transactions, alternately without and with a backup at the
-// default rate.
+// measureCommitLatency measures the latency of small transactions. It alternates between periods
+// without a backup and periods with a backup running at the default rate.
 func (b *backups) measureCommitLatency(ctx context.Context) error {
 	if _, err := b.s.c.Run(ctx, "config", "unset", "copy.rate"); err != nil {
 		return err
 	}
 	var without, with []time.Duration
 	for range b.rounds {
-		quiet, err := b.commitP99(ctx, func() error { <-time.After(baselineDuration); return nil }) // the length of a measurement
+		quiet, err := b.commitP99(ctx, func() error { <-time.After(baselineDuration); return nil }) // this wait sets the length of the baseline measurement
 		if err != nil {
 			return err
 		}
@@ -196,7 +197,7 @@ func (b *backups) measureCommitLatency(ctx context.Context) error {
 	return nil
 }
 
-// commitP99 returns the 99th percentile of the commit latency while do runs.
+// commitP99 returns the 99th percentile of the commit latency while the given function runs.
 func (b *backups) commitP99(ctx context.Context, do func() error) (time.Duration, error) {
 	var mu sync.Mutex
 	var took []time.Duration
@@ -250,7 +251,7 @@ func clientArgs(sys system) []string {
 	return []string{"--host=" + host, "--port=" + port, "--user=" + user, "--password=" + password}
 }
 
-// measure runs a program and stores its elapsed time in into.
+// measure runs a program and stores its elapsed time in *into.
 func measure(cmd *exec.Cmd, into *time.Duration) error {
 	var output strings.Builder
 	if cmd.Stdout == nil {
@@ -266,7 +267,8 @@ func measure(cmd *exec.Cmd, into *time.Duration) error {
 	return nil
 }
 
-// withEmptyServer calls load with a new, empty server, and then removes the server.
+// withEmptyServer starts a new, empty server, passes it to the function load, and then removes the
+// server.
 func (b *backups) withEmptyServer(ctx context.Context, load func(sys system) error) error {
 	sys, err := b.start(ctx, "standalone")
 	if err != nil {

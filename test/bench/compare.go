@@ -16,7 +16,8 @@ import (
 
 const tpccTest = "tpcc"
 
-// cell identifies the measurements that differ only in their round.
+// cell identifies one cell of the result table: a group of measurements that differ only in their
+// round.
 type cell struct {
 	test    string
 	threads int
@@ -31,19 +32,20 @@ type result struct {
 	intervals    []float64 // transactions per second, if sysbench was asked for intermediate reports
 }
 
-// sample is one measurement. Its costs include the followers' catch-up.
+// sample is one measurement. Its resource costs include the period in which the followers catch up.
 type sample struct {
 	result
-	backlog float64     // seconds that the catch-up took
-	drained float64     // transactions per second, including the catch-up
+	backlog float64     // seconds that the followers needed to catch up
+	drained float64     // transactions per second, counting the followers' catch-up time
 	cpu     [][]float64 // microseconds per transaction, by node and process
-	read    float64     // bytes from disk per transaction, on all nodes
-	others  float64     // percent of the machine that unrelated work used meanwhile
+	read    float64     // bytes read from disk per transaction, summed over all nodes
+	others  float64     // percentage of the machine's CPU that unrelated processes used during the measurement
 }
 
 func (s sample) totalCPU() float64 { return sum(slices.Concat(s.cpu...)) }
 
-// busiestCPU is the cost on the node that would limit the throughput if each had its own machine.
+// busiestCPU returns the CPU time per transaction of the busiest node. That node would limit the
+// throughput if each node had its own machine.
 func (s sample) busiestCPU() (most float64) {
 	for _, node := range s.cpu {
 		most = max(most, sum(node))
@@ -64,7 +66,7 @@ type bench struct {
 	samples      map[cell][]sample
 	acknowledged map[system]tpcc.Counts
 
-	certificates string // directory; see writeCertificates
+	certificates string // directory of the TLS certificates; see writeCertificates
 }
 
 func runComparison(ctx context.Context, e *environment) error {
@@ -114,7 +116,7 @@ func preload(ctx context.Context, sys system) error {
 		err := table.Each(ctx, db, "SHOW TABLES", nil, func(row *sql.Rows) error {
 			var name string
 			err := row.Scan(&name)
-			// The condition forces an ordinary scan.
+			// The WHERE condition forces COUNT(*) to use an ordinary table scan.
 			scans = append(scans, "SELECT COUNT(*) FROM "+name+" USE INDEX () WHERE RAND() < 2")
 			return err
 		})
@@ -128,7 +130,8 @@ func preload(ctx context.Context, sys system) error {
 	return nil
 }
 
-// warmUpThreads run an unreported round that fills the caches.
+// warmUpThreads is the number of threads in the warm-up round, which fills the caches and is not
+// reported.
 const warmUpThreads = 16
 
 // measure runs all rounds of a workload. The order of the systems rotates between rounds.
@@ -220,7 +223,8 @@ func (b *bench) runTPCC(ctx context.Context, sys system, threads int) (result, e
 	return result{transactions: float64(n), tps: tps, p95: r.Latencies[n*95/100].Seconds() * 1000}, nil
 }
 
-// checkTPCC verifies every server of the systems that have run TPC-C.
+// checkTPCC checks the TPC-C consistency conditions on every server of each system that has run
+// TPC-C.
 func (b *bench) checkTPCC(ctx context.Context) error {
 	for sys, acknowledged := range b.acknowledged {
 		for i, db := range sys.databases() {

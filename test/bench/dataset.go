@@ -39,7 +39,8 @@ func (m mysqlEngine) server(optionFile string) *exec.Cmd {
 	return m.install.Command(context.Background(), "mysqld", "--defaults-file="+optionFile, "--mysqlx=OFF", "--secure-file-priv=NULL")
 }
 
-// prepareData loads the data set once for each engine. Every server starts on a copy.
+// prepareData loads the data set once for each engine. Every server later starts on a copy of the
+// loaded data directory.
 func (e *environment) prepareData(ctx context.Context) (err error) {
 	if e.mysqlData, err = e.dataSet(ctx, "mysql-"+e.install.Version.Release(), mysqlEngine{e.install}); err != nil {
 		return err
@@ -125,8 +126,8 @@ func populate(ctx context.Context, dir string, engine engine, loads []func(*serv
 	return os.RemoveAll(filepath.Join(dir, "data", "auto.cnf")) // each copy generates its own server UUID
 }
 
-// copyData copies a data directory. The copy is not in the page cache, where it would be charged to
-// this process instead of the server's memory limit.
+// copyData copies a data directory, and evicts the copy from the page cache. Cached pages would be
+// charged to this process, and so would escape the server's memory limit.
 func copyData(to, from string) error {
 	if err := os.CopyFS(to, os.DirFS(from)); err != nil {
 		return fmt.Errorf("copy data set: %w", err)

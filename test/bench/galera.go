@@ -73,7 +73,8 @@ func (e *environment) startGalera(ctx context.Context, label, dir string) (syste
 	return s, nil
 }
 
-// startAll starts the first member on a copy of the data set. The others get their data from it.
+// startAll starts all members. The first member starts on a copy of the data set, and the other
+// members get their data from the first.
 func (s *galera) startAll(ctx context.Context, e *environment, dir string) error {
 	ports, err := netlab.FreePorts(loopback, 3*replicas)
 	if err != nil {
@@ -102,8 +103,8 @@ func (s *galera) startAll(ctx context.Context, e *environment, dir string) error
 	return nil
 }
 
-// emptyData creates a directory that rsync can write to. If root starts the rsync daemon, it runs
-// as the user nobody.
+// emptyData creates an empty data directory that rsync can write to. This needs care under root,
+// because the rsync daemon then runs as the user nobody.
 func emptyData(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil || os.Geteuid() != 0 {
 		return err
@@ -132,7 +133,7 @@ wsrep_sst_receive_address=%[3]s:%[4]d
 wsrep_provider_options="base_host=%[3]s;base_port=%[5]d;gmcast.listen_addr=tcp://%[3]s:%[5]d;ist.recv_addr=%[3]s:%[6]d"
 `, s.maria.provider, strings.Join(seeds, ","), host, ports[1], ports[0], ports[2])
 	for line := range strings.Lines(mysqld.LeanPerformanceSchemaOptions) {
-		options += "loose_" + line // MariaDB lacks some of them
+		options += "loose_" + line // the prefix makes MariaDB ignore options that it does not know
 	}
 	if len(seeds) == 0 {
 		options += "wsrep_new_cluster\n"

@@ -35,7 +35,8 @@ func (h *haproxy) address() (host, port, user, password string) {
 	return "127.0.0.1", strconv.Itoa(h.port), user, password
 }
 
-// fronted is a system whose clients connect through HAProxy, which is reported as a separate node.
+// fronted is a system whose clients connect through HAProxy. The report lists HAProxy as a separate
+// node.
 type fronted struct {
 	haproxy
 	cmd *exec.Cmd

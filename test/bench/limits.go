@@ -17,8 +17,9 @@ import (
 	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
-// memoryOptions are the mysqld options that determine how a server caches data. Under a memory limit,
-// all systems use the page cache as PhxSQL does; with O_DIRECT, part of their memory would be unused.
+// memoryOptions returns the mysqld options that determine how a server caches data. Under a memory
+// limit, all systems use the page cache, as PhxSQL does. With O_DIRECT, they would leave part of
+// their memory unused.
 func (e *environment) memoryOptions() string {
 	options := fmt.Sprintf("innodb_buffer_pool_size=%d\n", int64(e.bufferPool))
 	if e.memory > 0 {
@@ -27,8 +28,8 @@ func (e *environment) memoryOptions() string {
 	return options
 }
 
-// cgroups are the directories of the version 1 control groups that limit one system. They are children
-// of this process's groups, whose limits therefore still apply.
+// cgroups lists the directories of the control groups (cgroup v1) that limit one system. They are
+// nested in this process's own control groups, so this process's limits apply as well.
 type cgroups []string
 
 // limit creates the control groups for a system with the given number of database servers.
@@ -58,7 +59,7 @@ func (e *environment) limitCPU(sys system) error {
 		return nil
 	}
 	nodes, err := sys.pids()
-	const period = 10_000 // microseconds; the default would stall a node for tens of milliseconds
+	const period = 10_000 // CPU quota period in microseconds; the default period would stall a node for tens of milliseconds
 	for _, pids := range nodes {
 		writes := []string{"cpu.cfs_period_us", strconv.Itoa(period), "cpu.cfs_quota_us", strconv.Itoa(int(e.cores * period))}
 		for _, pid := range pids {
@@ -69,8 +70,8 @@ func (e *environment) limitCPU(sys system) error {
 	return err
 }
 
-// addCgroup creates a cgroup for a system and writes to its files. In writes, file names and values
-// alternate.
+// addCgroup creates a cgroup for a system and writes values to its control files. The variadic
+// arguments are pairs of a file name and a value.
 func (e *environment) addCgroup(name, controller string, writes ...string) error {
 	parent, err := ownCgroup(controller)
 	if err != nil {
@@ -102,8 +103,8 @@ func ownCgroup(controller string) (string, error) {
 	return "", fmt.Errorf("find the %s controller: it is not mounted as cgroup v1", controller)
 }
 
-// within calls f in a thread that belongs to the groups, so that the processes it starts are limited
-// from their first allocation on.
+// within calls f in a thread that belongs to the cgroups, so that any process that f starts is
+// limited from its first allocation.
 func (groups cgroups) within(f func() error) (err error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -119,7 +120,7 @@ func (groups cgroups) within(f func() error) (err error) {
 	return f()
 }
 
-// remove deletes the groups, whose processes must have been killed.
+// remove deletes the cgroups. Their processes must already have been killed.
 func (groups cgroups) remove() {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()

@@ -32,7 +32,7 @@ type settings struct {
 	dataCache  string
 	threads    []int
 	tests      []string
-	names      []string // of the systems
+	names      []string // names of the systems to compare
 	time       time.Duration
 	rounds     int
 	tables     int
@@ -54,14 +54,14 @@ type settings struct {
 // environment holds the state that all systems of a run share.
 type environment struct {
 	settings
-	dir     string // temporary
+	dir     string // temporary directory of the run
 	install install.Install
 	tool    install.Tool // sysbench
 
 	mysqlData, mariaData string // data directories with the data set
 
-	started int                // number of systems
-	limits  map[string]cgroups // by system
+	started int                // number of systems started so far
+	limits  map[string]cgroups // cgroups of each system, by system name
 }
 
 func main() {

@@ -21,9 +21,9 @@ import (
 
 // variant is a configuration of PhxSQL.
 type variant struct {
-	drill.Options // Nodes excludes the witness
+	drill.Options // Options.Nodes does not count the witness
 	witness       bool
-	delay         time.Duration // between nodes, one way
+	delay         time.Duration // one-way network delay between nodes
 }
 
 var variants = map[string]variant{
@@ -34,7 +34,8 @@ var variants = map[string]variant{
 	"unbatched": {Options: drill.Options{Nodes: 3, Extra: "[replication]\nbatched_apply = false\n"}},
 	"pfs-off":   {Options: drill.Options{Nodes: 3, Extra: "performance_schema = false\n"}},
 	"pfs-full":  {Options: drill.Options{Nodes: 3, Extra: "performance_schema = true\n"}},
-	// Shaped links cost CPU time even without a delay.
+	// Traffic shaping costs CPU time even without a delay. The variant "near" has that cost, but
+	// almost no delay.
 	"near": {Options: drill.Options{Nodes: 3, Namespaces: true}, delay: time.Nanosecond},
 	"far":  {Options: drill.Options{Nodes: 3, Namespaces: true}, delay: 1500 * time.Microsecond},
 }
@@ -56,7 +57,7 @@ func parseVariant(text string) (variant, error) {
 	return v, nil
 }
 
-// phxsql is a cluster.
+// phxsql is a PhxSQL cluster under test.
 type phxsql struct {
 	label  string
 	dir    string
@@ -108,7 +109,8 @@ func (s *phxsql) start(ctx context.Context, data string, v variant) error {
 			}
 		}
 	}
-	// A consistency check reads all rows, and would distort only some of the measurements.
+	// Disable consistency checks. A check reads all rows, so it would distort whichever
+	// measurements it overlaps.
 	if _, err := s.c.Run(ctx, "config", "set", "audit.enabled", "false"); err != nil {
 		return err
 	}
@@ -160,7 +162,7 @@ func (s *phxsql) disconnect() {
 	s.dbs = nil
 }
 
-// others are the nodes except the master.
+// others returns all nodes except the master.
 func (s *phxsql) others() drill.Nodes {
 	return slices.DeleteFunc(slices.Clone(s.c.Nodes), func(n *drill.Node) bool { return n == s.master })
 }
@@ -195,8 +197,8 @@ func (s *phxsql) pids() ([][]int, error) {
 	return all, nil
 }
 
-// drain queries the servers, as for the other systems, because the agents' status can be a second
-// old.
+// drain waits until the followers have applied everything. It queries the MySQL servers directly,
+// as the other systems do, because the agents' status can be a second old.
 func (s *phxsql) drain(ctx context.Context) error {
 	if self, err := s.master.Self(ctx); err != nil || !self.Master {
 		return errors.Join(fmt.Errorf("node %d is no longer the master:\n%s", s.master.ID, s.master.LogTail()), err)

@@ -22,7 +22,7 @@ var presets = map[string]string{
 	"backlog":   "tests=oltp_insert,oltp_write_only threads=64 backlog=20000",
 }
 
-// applyPreset sets those flags of a preset that are not on the command line.
+// applyPreset sets the flags of a preset, except for flags that were given on the command line.
 func applyPreset(name string) error {
 	values, ok := presets[name]
 	if !ok {

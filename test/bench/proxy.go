@@ -16,8 +16,8 @@ import (
 // overhead stands out.
 const proxyTest = "oltp_point_select"
 
-// route is a path from clients to a server through a proxy. The CPU time of the proxy process, pid,
-// is measured.
+// route is a path from clients to a server through a proxy. The benchmark measures the CPU time of
+// the proxy process, which the field pid identifies.
 type route struct {
 	label string
 	sys   system
@@ -27,14 +27,14 @@ type route struct {
 
 // cost is one measurement of a route.
 type cost struct {
-	queries float64 // per second
+	queries float64 // queries per second
 	cpu     float64 // microseconds of CPU time per query
 }
 
-// runProxyComparison compares the CPU time per point select of a node's agent with that of HAProxy,
-// which forwards TCP to a standalone server. Both are measured without TLS and with TLS
-// termination. It then measures the agent's memory use for idle sessions and its effect on write
-// throughput.
+// runProxyComparison compares a node's agent with HAProxy, by their CPU time per point select.
+// HAProxy forwards TCP to a standalone server. Both proxies are measured without TLS and with TLS
+// termination. The benchmark then measures the agent's memory use for idle sessions, and its effect
+// on write throughput.
 func runProxyComparison(ctx context.Context, e *environment) error {
 	s, dir := e.settings, e.dir
 	path, err := findHAProxy()
@@ -102,7 +102,7 @@ func reportProxyCosts(s settings, got map[string][]cost) {
 	}
 }
 
-// medianCost returns the medians.
+// medianCost returns the median query rate and the median CPU time of several measurements.
 func medianCost(cs []cost) cost {
 	var queries, cpu []float64
 	for _, c := range cs {

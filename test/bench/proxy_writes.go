@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/lab/netlab"
 )
 
-// writeTest runs transactions of several statements, each of which needs a round trip to the
-// server.
+// writeTest is the workload for comparing write throughput. Its transactions have several
+// statements, and each statement needs a round trip to the server.
 const writeTest = "oltp_write_only"
 
 // writes compares a master's write throughput through the read-write port, through HAProxy, and
@@ -61,7 +61,7 @@ func (b *bench) writes(ctx context.Context, path string) error {
 	return nil
 }
 
-// direct is a cluster's master without its proxy.
+// direct is a cluster whose clients connect to the master's mysqld directly, bypassing the proxy.
 type direct struct {
 	*phxsql
 	socket string

@@ -17,20 +17,20 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 )
 
-// servers is a standalone server, or three servers that replicate, without PhxSQL. Clients use the
-// first.
+// servers is a system without PhxSQL: either a standalone server, or three replicating servers.
+// Clients use the first server.
 type servers struct {
 	label string
-	dir   string      // removed by close, unless it is empty
-	lab   *netlab.Lab // nil: the servers use the loopback
+	dir   string      // directory that close removes; may be ""
+	lab   *netlab.Lab // simulated network; nil if the servers use the loopback interface
 	ports []int
 	cmds  []*exec.Cmd
 	dbs   []*sql.DB
 }
 
 const (
-	// The account is part of the data set. Its prefix keeps "phxsql init" from mistaking it for a
-	// client account of an existing cluster.
+	// The benchmark's account is part of the data set. The prefix phxsql_ keeps "phxsql init" from
+	// mistaking the account for a client account of an existing cluster.
 	account, secret = "phxsql_bench", "bench"
 	replicas        = 3
 )
@@ -90,7 +90,8 @@ func (s *servers) startAll(ctx context.Context, e *environment, dir string, r re
 	return r.join(ctx, s)
 }
 
-// separate gives each server a network namespace, on links like those of a PhxSQL cluster.
+// separate gives each server its own network namespace. The links between them have the same delay
+// as the links of a PhxSQL cluster.
 func (s *servers) separate(roundTrip time.Duration) (err error) {
 	if roundTrip == 0 {
 		return nil
@@ -130,7 +131,7 @@ func (s *servers) run(ctx context.Context, dir, options string, engine engine) e
 	}
 	i, bind := len(s.cmds), loopback
 	if s.lab != nil {
-		bind = "0.0.0.0" // within its namespace
+		bind = "0.0.0.0" // listen on all addresses of the server's own namespace
 	}
 	options += fmt.Sprintf("user=root\nserver_id=%d\nport=%d\nbind_address=%s\nskip_name_resolve\nsocket=%s\ndatadir=%s\n",
 		i+1, port, bind, filepath.Join(dir, "s"), filepath.Join(dir, "data"))
@@ -195,7 +196,8 @@ func (s *servers) databases() []*sql.DB { return s.dbs }
 
 func (s *servers) drain(ctx context.Context) error { return caughtUp(ctx, s.dbs) }
 
-// caughtUp waits until all servers have executed what the first one has.
+// caughtUp waits until all servers have executed every transaction that the first server has
+// executed.
 func caughtUp(ctx context.Context, dbs []*sql.DB) error {
 	var set string
 	if err := dbs[0].QueryRowContext(ctx, "SELECT @@GLOBAL.gtid_executed").Scan(&set); err != nil {

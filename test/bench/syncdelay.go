@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// notification and response are struct seccomp_notif and struct seccomp_notif_resp.
+// notification and response mirror the kernel's struct seccomp_notif and struct seccomp_notif_resp.
 type notification struct {
 	id uint64
 	_  [72]byte
@@ -60,13 +60,14 @@ func delaySyncs(delay time.Duration) error {
 		for h := range queue {
 			sleepUntil(h.due)
 			r := response{id: h.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE}
-			_, _, _ = unix.Syscall(unix.SYS_IOCTL, listener, unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&r))) // fails if the caller has died
+			_, _, _ = unix.Syscall(unix.SYS_IOCTL, listener, unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&r))) // fails if the process that called fsync has died
 		}
 	}()
 	return nil
 }
 
-// sleepUntil is more precise than Go's timers, which can be a millisecond late.
+// sleepUntil sleeps until the given time. It is more precise than Go's timers, which can be a
+// millisecond late.
 func sleepUntil(due time.Time) {
 	for left := time.Until(due); left > 0; left = time.Until(due) {
 		if err := unix.Nanosleep(new(unix.NsecToTimespec(int64(left))), nil); !errors.Is(err, unix.EINTR) {

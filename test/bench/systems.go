@@ -80,7 +80,8 @@ func (e *environment) start(ctx context.Context, name string) (sys system, err e
 	return sys, nil
 }
 
-// newDir returns a short path for the files of a system; it contains Unix sockets.
+// newDir returns a new directory path for the files of a system. The path is short, because the
+// directory will contain Unix sockets.
 func (e *environment) newDir() string {
 	e.started++
 	return filepath.Join(e.dir, strconv.Itoa(e.started))

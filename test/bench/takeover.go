@@ -15,19 +15,20 @@ import (
 )
 
 const (
-	// takeoverTest only reads, so replication brings none of its pages into the followers' memory.
+	// takeoverTest is the workload of the takeover benchmark. It only reads, so replication does
+	// not load its pages into the followers' memory.
 	takeoverTest = "oltp_point_select"
-	// takeoverLead is how long the first master serves the load. At the make target's disk speed, three
-	// servers need 35 s to read the pages.
+	// takeoverLead is how long the first master serves the load before the switchover. At the disk
+	// speed that the Makefile sets, three servers need 35 s to read the workload's pages.
 	takeoverLead = 50 * time.Second
 	// baselineSeconds is the period at the end of takeoverLead over which the baseline rate is
 	// measured.
 	baselineSeconds = 5
 )
 
-// runTakeover measures how soon a new master reaches the rate of the previous one: first a follower
-// that has served no reads, then a node that has just restarted with an empty page cache. Clients read
-// the first half of each table.
+// runTakeover measures how soon a new master reaches the throughput of the previous master. In the
+// first case, the new master is a follower that has served no reads. In the second, it is a node
+// that has just restarted with an empty page cache. Clients read the first half of each table.
 func runTakeover(ctx context.Context, e *environment) error {
 	for _, name := range e.names {
 		if err := e.takeOver(ctx, name); err != nil {
@@ -51,7 +52,8 @@ func (e *environment) takeOver(ctx context.Context, name string) error {
 		return err
 	}
 	load := func(d time.Duration) ([]float64, error) {
-		// The last interval is reported only if the run outlasts it.
+		// Run one second longer, because sysbench reports the last interval only if the run
+		// continues past it.
 		r, err := e.runSysbench(ctx, s, takeoverTest, e.threads[0], timeFlag(d+time.Second), "--report-interval=1", "--table-size="+strconv.Itoa(e.rows/2))
 		return r.intervals[:min(len(r.intervals), int(d.Seconds()))], err
 	}
@@ -86,8 +88,8 @@ func (e *environment) takeOver(ctx context.Context, name string) error {
 	return measure("restart", first)
 }
 
-// refill replaces the cloned rows by concurrent inserts, which put them on different pages of each
-// server, and restarts the cluster with nothing cached.
+// refill replaces the cloned rows with concurrently inserted rows, so that each server stores them
+// on different pages. It then restarts the cluster with empty caches.
 func (e *environment) refill(ctx context.Context, s *phxsql) error {
 	const clients, batch = 16, 50
 	for table := 1; table <= e.tables; table++ {

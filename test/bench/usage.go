@@ -16,10 +16,10 @@ import (
 type usage struct {
 	cpu   [][]time.Duration // by node and process
 	total time.Duration
-	read  uint64 // bytes from disk
+	read  uint64 // bytes read from disk
 
 	at      time.Time
-	foreign time.Duration // CPU time of everything but the system and its clients
+	foreign time.Duration // CPU time of all processes other than the system and its clients
 }
 
 func usageOf(pids [][]int) (usage, error) {
@@ -44,7 +44,8 @@ func usageOf(pids [][]int) (usage, error) {
 	return u, err
 }
 
-// othersCPU returns the CPU time of the machine, except that of this process and its finished children.
+// othersCPU returns the total CPU time used on the machine, excluding this process and its finished
+// children.
 func othersCPU() (time.Duration, error) {
 	text, err := os.ReadFile("/proc/stat")
 	if err != nil {
@@ -60,13 +61,15 @@ func othersCPU() (time.Duration, error) {
 	return time.Duration(user+nice+system-own.Utime-own.Stime-own.Cutime-own.Cstime) * tick, err
 }
 
-// disturbance returns the percentage of the machine that unrelated work has used since an earlier usage.
+// disturbance returns the percentage of the machine's CPU that unrelated processes used between an
+// earlier usage sample and u.
 func (u usage) disturbance(earlier usage) float64 {
 	return 100 * (u.foreign - earlier.foreign).Seconds() / u.at.Sub(earlier.at).Seconds() / float64(runtime.NumCPU())
 }
 
-// settle waits until the background work of a system, such as purge, has subsided, so that it does not
-// disturb the measurement of the next one. It returns the usage at that time.
+// settle waits until a system's background work, such as InnoDB purge, has subsided, so that it
+// does not disturb the measurement of the next system. It returns the system's resource usage at
+// that time.
 func settle(ctx context.Context, pids [][]int) (usage, error) {
 	const step, maxSteps = 200 * time.Millisecond, 15
 	last, err := usageOf(pids)
@@ -82,7 +85,8 @@ func settle(ctx context.Context, pids [][]int) (usage, error) {
 	return last, err
 }
 
-// perTransaction returns the microseconds of CPU time and the bytes read since an earlier usage.
+// perTransaction returns the CPU time, in microseconds, and the bytes read per transaction, between
+// an earlier usage sample and u.
 func (u usage) perTransaction(earlier usage, transactions float64) (cpu [][]float64, read float64) {
 	cpu = make([][]float64, len(u.cpu))
 	for n, node := range u.cpu {
