@@ -15,7 +15,8 @@ type condition struct {
 	holds  string
 }
 
-// joins groups the conditions, so that the large tables are read only a few times.
+// joins maps each SQL join to the consistency conditions that are checked on it. Conditions share
+// joins so that the large tables are read only a few times.
 func (s Scale) joins() map[string][]condition {
 	return map[string][]condition{
 		`warehouse
@@ -34,7 +35,8 @@ func (s Scale) joins() map[string][]condition {
 			{3, "waiting IS NULL OR last_new - first_new + 1 = waiting"},
 			{4, "ordered = line_count"},
 			{9, "d_ytd = paid"},
-			// As specified, this holds only until the first delivery, so deliveries are added.
+			// Condition 11, as the specification states it, holds only until the first delivery.
+			// This version adds the number of deliveries.
 			{11, fmt.Sprintf("placed - COALESCE(waiting, 0) = %d + deliveries", s.delivered())},
 		},
 		`orders

@@ -36,7 +36,8 @@ func Load(ctx context.Context, db *sql.DB, scale Scale, seed uint64) error {
 	return l.err
 }
 
-// loader batches rows by table. After an error, it discards them.
+// loader collects rows and inserts them in batches, per table. After an error, it discards all
+// further rows.
 type loader struct {
 	Scale
 	random

@@ -11,7 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// Counts are the transactions that the server has acknowledged and that Check can verify.
+// Counts holds the numbers of acknowledged transactions, for the two transaction types that Check
+// can verify.
 type Counts struct{ NewOrders, Payments int }
 
 // Add adds other to c.
@@ -23,13 +24,14 @@ func (c *Counts) Add(other Counts) {
 // Result describes a run.
 type Result struct {
 	Counts
-	// Latencies has an element for each completed transaction of any type, including its retries.
+	// Latencies holds the latency of each completed transaction of any type. A latency includes the
+	// transaction's retries.
 	Latencies []time.Duration
 }
 
-// Run executes the transaction mix of clause 5.2.3 on several connections, until the function more
-// returns false. Each connection calls more before each transaction, so calls are concurrent. No
-// transaction is interrupted, so all outcomes are known.
+// Run executes the transaction mix of clause 5.2.3 on several connections, until the callback more
+// returns false. Each connection calls the callback before each transaction, so it must be safe for
+// concurrent use. No transaction is interrupted, so all outcomes are known.
 func Run(ctx context.Context, db *sql.DB, scale Scale, terminals int, seed uint64, more func() bool) (Result, error) {
 	results, errs := make([]Result, terminals), make([]error, terminals)
 	var wg sync.WaitGroup
@@ -124,8 +126,9 @@ func (t *terminal) exec(ctx context.Context, query string, args ...any) {
 	}
 }
 
-// each scans every row of a query into dest and then calls row, unless that is nil. Columns beyond
-// dest are only for the terminal's display, and are discarded. It returns the number of rows.
+// each runs a query, and returns the number of rows. It scans every row into dest, and then calls
+// the callback row if that is not nil. Columns beyond dest are discarded, because TPC-C uses them
+// only for the terminal's display.
 func (t *terminal) each(ctx context.Context, query string, args, dest []any, row func()) (n int) {
 	if t.err != nil {
 		return 0
@@ -159,7 +162,7 @@ func (t *terminal) each(ctx context.Context, query string, args, dest []any, row
 	return n
 }
 
-// one reads the only row of a query.
+// one runs a query that must return exactly one row, and scans that row into dest.
 func (t *terminal) one(ctx context.Context, query string, args []any, dest ...any) {
 	if n := t.each(ctx, query, args, dest, nil); n != 1 && t.err == nil {
 		t.err = fmt.Errorf("execute %.60q with %v: got %d rows, want 1", query, args, n)

@@ -47,7 +47,8 @@ func (r random) between(low, high int) int { return low + r.IntN(high-low+1) }
 
 func (r random) percent(p int) bool { return r.IntN(100) < p }
 
-// The constants C of NURand. Those for last names differ as clause 2.1.6.1 requires.
+// These are the constants C of the specification's NURand function. The constants for last names
+// differ between loading and running, as clause 2.1.6.1 requires.
 const (
 	loadNameShift = 157
 	runNameShift  = 223
@@ -55,7 +56,7 @@ const (
 	itemShift     = 7911
 )
 
-// skewed is the specification's NURand.
+// skewed implements NURand, the specification's non-uniform random function.
 func (r random) skewed(mask, shift, low, high int) int {
 	return ((r.between(0, mask)|r.between(low, high))+shift)%(high-low+1) + low
 }
@@ -74,7 +75,7 @@ func (r random) text(shortest, longest int) string {
 
 func (r random) digits(length int) string { return r.from("0123456789", length) }
 
-// decimal returns a number with the given limits, which are in units of 1/scale.
+// decimal returns a random number between low/scale and high/scale.
 func (r random) decimal(low, high int, scale float64) float64 {
 	return float64(r.between(low, high)) / scale
 }

@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// Conditions on the primary keys.
+// WHERE clauses that select a row by its primary key.
 const (
 	ofDistrict = " WHERE d_w_id = ? AND d_id = ?"
 	ofCustomer = " WHERE c_w_id = ? AND c_d_id = ? AND c_id = ?"
@@ -19,7 +19,8 @@ func (t *terminal) district() int { return t.between(1, districts) }
 
 func (t *terminal) customerID() int { return t.skewed(1023, customerShift, 1, t.Customers) }
 
-// otherWarehouse returns a random warehouse other than w, or w if there is only one.
+// otherWarehouse returns a random warehouse other than w. If there is only one warehouse, it
+// returns w.
 func (t *terminal) otherWarehouse(w int) int {
 	if t.Warehouses == 1 {
 		return w
@@ -27,7 +28,8 @@ func (t *terminal) otherWarehouse(w int) int {
 	return (w+t.IntN(t.Warehouses-1))%t.Warehouses + 1
 }
 
-// findCustomer selects a customer by number, or the middle one of those with a last name.
+// findCustomer returns the ID of a random customer. It either picks an ID directly, or picks a last
+// name and takes the middle customer among all customers with that name.
 func (t *terminal) findCustomer(ctx context.Context, w, d int) int {
 	if t.percent(40) {
 		return t.customerID()
@@ -38,7 +40,7 @@ func (t *terminal) findCustomer(ctx context.Context, w, d int) int {
 	t.each(ctx, "SELECT c_id FROM customer WHERE c_w_id = ? AND c_d_id = ? AND c_last = ? ORDER BY c_first",
 		[]any{w, d, name}, []any{&id}, func() { ids = append(ids, id) })
 	if len(ids) == 0 {
-		return 0 // the caller's next statement fails
+		return 0 // no customer has ID 0, so the caller's next statement fails
 	}
 	return ids[(len(ids)-1)/2]
 }
@@ -83,7 +85,8 @@ func (t *terminal) newOrder(ctx context.Context, w int) {
 	}
 }
 
-// chooseItems returns the distinct items of an order, and the same grouped by supplying warehouse.
+// chooseItems picks the distinct items of an order. It returns them both as a list and grouped by
+// supplying warehouse.
 func (t *terminal) chooseItems(w int) (items []any, suppliers map[int][]any) {
 	suppliers = map[int][]any{}
 	for count, invalid := t.between(5, 15), t.percent(1); len(items) < count; {
@@ -147,8 +150,8 @@ func (t *terminal) orderStatus(ctx context.Context, w int) {
 	t.each(ctx, "SELECT ol_i_id, ol_supply_w_id, ol_quantity, ol_amount, ol_delivery_d FROM order_line"+ofLines, []any{w, d, o}, nil, nil)
 }
 
-// delivery implements clause 2.7. It uses only locking reads, because a snapshot could be older
-// than the order.
+// delivery implements clause 2.7. It uses only locking reads, because the snapshot of a plain read
+// could be older than the order that is being delivered.
 func (t *terminal) delivery(ctx context.Context, w int) {
 	carrier := t.between(1, 10)
 	for d := 1; d <= districts; d++ {
