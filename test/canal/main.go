@@ -1,6 +1,6 @@
-// Command canal reads the changes of a table from the binary log with go-mysql's canal, as a Go
-// application would, and prints the events that it receives: one check and its result per line.
-// 'make compat' runs it.
+// Command canal reads the changes of a table from the binary log with go-mysql's canal library, as
+// a Go application would. It prints the events that it receives, in the format that 'make compat'
+// expects: one check and its result per line.
 package main
 
 import (
@@ -20,7 +20,8 @@ const runTimeout = time.Minute
 
 var errDone = errors.New("all rows received")
 
-// rowPrinter prints and counts the changes of a table until it receives the row with lastKey.
+// rowPrinter prints and counts the changes of a table until it receives the row whose key is
+// lastKey.
 type rowPrinter struct {
 	canal.DummyEventHandler
 	mode string
@@ -55,7 +56,7 @@ func main() {
 func run(ctx context.Context, mode string) error {
 	cfg := canal.NewDefaultConfig()
 	cfg.Addr, cfg.User, cfg.Password = os.Getenv("DB_ADDR"), os.Getenv("DB_USER"), os.Getenv("DB_PASSWORD")
-	cfg.Dump.ExecutionPath = "" // no mysqldump
+	cfg.Dump.ExecutionPath = "" // skip the initial mysqldump
 	cfg.Logger = slog.New(slog.NewTextHandler(io.Discard, nil))
 	c, err := canal.NewCanal(cfg)
 	if err != nil {
