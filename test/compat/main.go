@@ -1,6 +1,6 @@
-// Command compat runs third-party programs against a cluster, through the port of a follower, and
-// against a single server of the same MySQL release with default settings. It prints the results
-// that differ, and exits with 1 if there are any.
+// Command compat runs third-party programs against two targets: a cluster, through the port of a
+// follower, and a single server of the same MySQL release with default settings. It prints the
+// results that differ, and exits with status 1 if there are any.
 //
 //	go run ./test/compat [-only WORD]
 package main

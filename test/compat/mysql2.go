@@ -12,7 +12,8 @@ import (
 //go:embed mysql2.mjs
 var mysql2Script []byte
 
-// mysql2Version is the npm package to test. It does not include its own tests.
+// mysql2Version is the npm package to test. The published package does not include the driver's
+// test suite.
 const mysql2Version = "mysql2@3.11.5"
 
 // mysql2 exercises the most common MySQL driver for Node.js.

@@ -15,8 +15,9 @@ import (
 	"github.com/go-sql-driver/mysql"
 )
 
-// readerStatements are the statements that some binary log readers send before they start to read,
-// in the order of a start with an initial snapshot.
+// readerStatements are the statements that third-party binary log readers send before they begin to
+// read. They are in the order in which each reader sends them when it starts with an initial
+// snapshot.
 var readerStatements = map[string][]string{
 	"Debezium": {
 		"SHOW GRANTS FOR CURRENT_USER", "SHOW VARIABLES", "SHOW VARIABLES WHERE Variable_name IN ('character_set_server','collation_server')",

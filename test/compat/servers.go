@@ -12,7 +12,8 @@ import (
 	"github.com/phxsql/phxsql/test/mysqlsuite"
 )
 
-// startServers starts a cluster and a single server. end stops whichever of them has started.
+// startServers starts a cluster and a single server. The returned function end stops whichever of
+// the two has started.
 func startServers(ctx context.Context, dir string) (both []target, end func(), err error) {
 	end = func() {}
 	program := filepath.Join(dir, "phxsql")
