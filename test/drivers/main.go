@@ -91,8 +91,8 @@ func run(ctx context.Context, opt options) (err error) {
 	if out, err := exec.CommandContext(ctx, "go", "build", "-o", program, "github.com/phxsql/phxsql/cmd/phxsql").CombinedOutput(); err != nil {
 		return fmt.Errorf("build phxsql: %w: %s", err, out)
 	}
-	// Use a lease that does not expire under CPU contention, because all clients share this
-	// machine.
+	// Use a long lease that does not expire under CPU contention, because all clients run on the
+	// same machine as the cluster.
 	c, err := drill.New(drill.Options{Dir: filepath.Join(dir, "c"), Program: program,
 		Nodes: 3, Extra: "[consensus]\nlease = \"3s\"\n[logging]\nlevel = \"debug\"\n"})
 	if err != nil {
@@ -123,8 +123,8 @@ type bench struct {
 	clients       int // the number of clients started so far
 }
 
-// phase repeatedly runs a switchover or a kill while all clients use the ports of the given nodes,
-// and then verifies their results.
+// phase repeatedly runs a switchover or a kill while all clients use the ports of the given nodes.
+// It then verifies the clients' results.
 func (b *bench) phase(ctx context.Context, name string, times int, at drill.Nodes, do func(context.Context) error) error {
 	if times == 0 {
 		return nil
@@ -146,7 +146,7 @@ func (b *bench) phase(ctx context.Context, name string, times int, at drill.Node
 			if err != nil {
 				return err
 			}
-			if err := awaitProgress(ctx, []*pool{p}); err != nil { // start them one at a time, because some need many resources to start
+			if err := awaitProgress(ctx, []*pool{p}); err != nil { // start the clients one at a time, because some need a lot of resources to start
 				return err
 			}
 			pools = append(pools, p)

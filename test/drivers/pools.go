@@ -15,10 +15,10 @@ import (
 //go:embed clients
 var clients embed.FS
 
-// driver is a driver and the program that uses it.
+// driver describes a MySQL driver under test, and the client program that uses it.
 type driver struct {
 	name    string
-	program []string // {dir} is the directory of the clients, {self} this program
+	program []string // command line; {dir} stands for the clients' directory, and {self} for this program
 	env     []string
 }
 

@@ -22,11 +22,11 @@ import (
 // pool is a running client process, with the results that it has reported.
 type pool struct {
 	name   string
-	client string // its client ID in the tables
+	client string // the client's ID in the test tables
 	cmd    *exec.Cmd
 	errs   string // the file that receives its standard error
 	ended  chan struct{}
-	result error // valid once ended is closed
+	result error // the result of the process; valid once the channel ended is closed
 
 	mu     sync.Mutex
 	done   map[int64]bool
@@ -125,7 +125,7 @@ func (p *pool) readResults(out io.Reader) error {
 			fmt.Printf("%s %s: number %d is tried again\n", time.Now().Format(time.TimeOnly), p.name, id)
 		default:
 			code, text, _ := strings.Cut(rest, " ")
-			n, _ := strconv.Atoi(code) // drivers have errors without a number
+			n, _ := strconv.Atoi(code) // n is 0 for driver errors that have no number
 			p.failed = append(p.failed, failure{id, n, text})
 			fmt.Printf("%s %s: operation %d: error %s\n", time.Now().Format(time.TimeOnly), p.name, id, rest)
 		}
@@ -134,8 +134,8 @@ func (p *pool) readResults(out io.Reader) error {
 	return lines.Err()
 }
 
-// awaitProgress waits until each client has completed five more operations, which is the number of
-// operation types.
+// awaitProgress waits until each client has completed five more operations. There are five types of
+// operation.
 func awaitProgress(ctx context.Context, pools []*pool) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
@@ -222,7 +222,8 @@ func (b *bench) verify(ctx context.Context, pools []*pool, killed bool) error {
 	return nil
 }
 
-// rows returns the stored parts for each operation ID. Key 0 holds the client's counter.
+// rows returns the part numbers of the stored rows, by operation ID. An operation inserts up to two
+// rows, which are its parts. Key 0 holds the client's counter.
 func (p *pool) rows(ctx context.Context, db *sql.DB) (map[int64]string, error) {
 	rows, err := db.QueryContext(ctx,
 		"SELECT id, GROUP_CONCAT(part ORDER BY part) FROM entries WHERE client = ? GROUP BY id UNION ALL SELECT 0, n FROM counters WHERE client = ?", p.client, p.client)

@@ -16,7 +16,7 @@ func TestVerifyComparesResultsWithStoredRows(t *testing.T) {
 	for _, x := range []struct {
 		id            int64
 		result        string
-		stored, valid []string // the stored parts to try, and those among them that are valid
+		stored, valid []string // the stored part lists to try, and the subset of them that verify must accept
 	}{
 		{5, "", []string{"", "1", "1,1"}, []string{"1"}},
 		{5, carriedOut, []string{"", "1", "1,1"}, []string{"1"}},
