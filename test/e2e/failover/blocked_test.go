@@ -70,9 +70,10 @@ func failOverWithLock(t *testing.T, ctx context.Context, c *drill.Cluster, lock 
 	}
 }
 
-// TestAbandonedLockWaitDoesNotBlockFollower has a follower's client lock one table, wait for a
-// second one that a prepared XA transaction has locked, and disconnect. The follower must still
-// apply a write to the first table, and the XA ROLLBACK that follows it.
+// TestAbandonedLockWaitDoesNotBlockFollower checks a client that disconnects while it waits for a
+// lock on a follower. The client has locked one table, and waits for a second table that a prepared
+// XA transaction has locked. The follower must still apply a write to the first table, and the XA
+// ROLLBACK that follows that write.
 func TestAbandonedLockWaitDoesNotBlockFollower(t *testing.T) {
 	testenv.OnlyLong(t) // it lasts until the client's lock wait times out
 	c := fixture.Start(t, drill.Options{})
@@ -111,8 +112,8 @@ func TestAbandonedLockWaitDoesNotBlockFollower(t *testing.T) {
 	fixture.RequireConverged(t, c)
 }
 
-// awaitRows waits until a table has rows, read through a port. none is the error message while it
-// has none.
+// awaitRows queries a port until a table has at least one row. The parameter rows is the query's
+// FROM clause, and the parameter none is the error message for an empty result.
 func awaitRows(t *testing.T, ctx context.Context, c *drill.Cluster, addr, rows, none string) {
 	t.Helper()
 	if err := drill.Eventually(ctx, func() error {
@@ -126,7 +127,7 @@ func awaitRows(t *testing.T, ctx context.Context, c *drill.Cluster, addr, rows, 
 	}
 }
 
-// count runs a query that returns one number through a port.
+// count runs a query through a port, and returns the single number that the query yields.
 func count(ctx context.Context, c *drill.Cluster, addr, query string) (n int, err error) {
 	db, err := c.Open(addr, "")
 	if err != nil {

@@ -93,7 +93,8 @@ var (
 
 // TestPowerCuts repeatedly cuts the power of all nodes at once, under load. A random part of the
 // unsynced writes survives. The nodes restart in random order. Any majority, with or without the
-// old master, must serve before the last node is back, and no acknowledged write may be lost.
+// old master, must serve clients before the last node is back, and no acknowledged write may be
+// lost.
 func TestPowerCuts(t *testing.T) {
 	rounds, first := *diskRounds, *diskSeed
 	if rounds == 0 {

@@ -15,24 +15,26 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// drillFaults and drillLoads make up the short drill of every test run. These faults and workloads
-// have passed a soak test of many hundred faults. The others run only in soak tests.
+// drillFaults and drillLoads are the faults and workloads of the short drill that every test run
+// includes. They have passed a soak test of many hundred faults. Other faults and workloads run
+// only in soak tests.
 const (
 	drillFaults = "kill-master,kill-master-agent,kill-master-mysqld,kill-follower,kill-majority,kill-all,kill-new-master,kill-while-starting," +
 		"pause-master,pause-master-node,pause-follower,stutter-master,hang-master-mysqld,hang-follower-mysqld,partition,restart-master,switchover"
 	drillLoads = "set,bank,lists,serializable,registers,ddl"
 )
 
-// drillSeeds are the fault schedules of every test run. Add the seed of each drill that finds a bug.
+// drillSeeds are the seeds of the fault schedules that every test run includes. When a drill finds
+// a bug, add its seed here.
 var drillSeeds = []uint64{
 	4,
 	1750505289, // a COMMIT loses its response, and no master is elected within proxy.connect_timeout
 }
 
-// drillLength is the number of faults of each drill.
+// drillLength is the number of faults that each drill injects.
 const drillLength = 8
 
-// TestDrill runs the drill command. Disk faults have tests of their own.
+// TestDrill runs the command 'phxsql drill', without disk faults. Disk faults have separate tests.
 func TestDrill(t *testing.T) {
 	fixture.Parallel(t)
 	seeds := drillSeeds
@@ -85,7 +87,7 @@ func TestFaultDrillOnRunningCluster(t *testing.T) {
 	if out, err := run(); err == nil || !strings.Contains(out, "nothing was done") {
 		t.Error("the drill was not refused without --break-this-cluster")
 	}
-	for range 2 { // the first run must clean up after itself
+	for range 2 { // run twice, to check that the first run cleans up after itself
 		if _, err := run("--faults", "2", "--break-this-cluster"); err != nil {
 			t.Fatal(err)
 		}

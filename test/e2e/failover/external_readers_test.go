@@ -21,8 +21,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// externalReplica is a MySQL server that is not a member, and replicates from the cluster as from
-// any other source.
+// externalReplica is a MySQL server that is not a member. It replicates from the cluster as it
+// would from any other source.
 type externalReplica struct {
 	*mysqltest.Server
 	c *drill.Cluster
@@ -129,9 +129,9 @@ func (o *externalReplica) verify(t *testing.T) {
 	}
 }
 
-// binlogReaders checks that the external replica has received every transaction despite the faults,
-// that it can resume on another node by file and position, and that mysqlbinlog shows each
-// transaction once.
+// binlogReaders checks external readers of the binary log. The external replica must have received
+// every transaction despite the faults, and must be able to resume on another node by file and
+// position. mysqlbinlog must show each transaction once.
 func binlogReaders(t *testing.T, c *drill.Cluster, o *externalReplica, r *logReader) {
 	ctx := fixture.Timeout(t, 3*time.Minute)
 	o.verify(t)

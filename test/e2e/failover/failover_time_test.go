@@ -15,8 +15,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestFailoverTimeIsReported blocks the appliers at known points with locks, and checks that the
-// status reports their progress correctly.
+// TestFailoverTimeIsReported uses locks to block the followers' appliers at known points, and
+// checks that the status reports the appliers' progress correctly.
 func TestFailoverTimeIsReported(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
@@ -33,7 +33,8 @@ func TestFailoverTimeIsReported(t *testing.T) {
 		awaitStatus(t, c, "waits for a row lock: UPDATE of 1000 rows (table big.keyed, 25% done", "estimated failover time: ")
 	})
 	s.Run("rewritten row transaction", func(t *testing.T, c *drill.Cluster) {
-		// The lock is on the end of the index, so followers delete all rows and cannot insert any.
+		// The lock covers the end of the index. Followers therefore delete all old rows, but block
+		// when they insert the updated rows.
 		blockFollowers(t, c, "SELECT k FROM big.keyless WHERE k > 1000000 FOR SHARE", "UPDATE big.keyless SET k = 2000000 + id")
 		awaitStatus(t, c, "UPDATE of 15000 rows (table big.keyless, 50% done")
 	})
@@ -89,7 +90,7 @@ func holdLock(t *testing.T, c *drill.Cluster, addr, query string) *sql.Tx {
 	return tx
 }
 
-// awaitStatus waits until the status has all the given texts, and returns it.
+// awaitStatus waits until the status output contains all the given texts, and returns that output.
 func awaitStatus(t *testing.T, c *drill.Cluster, want ...string) (text string) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 3*time.Minute)
@@ -126,8 +127,8 @@ func concurrentAlterIsShown(t *testing.T, c *drill.Cluster) {
 	}
 }
 
-// outageWithTwoElections kills the master, and then the mysqld of the next leader while a lock
-// delays its promotion.
+// outageWithTwoElections causes one outage that spans two elections. It kills the master, and then
+// kills the next leader's mysqld while a lock delays that leader's promotion.
 func outageWithTwoElections(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, 3*time.Minute)
 	blockFollowers(t, c, "SELECT COUNT(*) FROM big.keyed", "ALTER TABLE big.keyed DROP k")
@@ -137,11 +138,11 @@ func outageWithTwoElections(t *testing.T, c *drill.Cluster) {
 		t.Fatal(err)
 	}
 	killed := time.Now()
-	var lasted time.Duration // a lower bound of the outage
+	var lasted time.Duration // a lower bound on the duration of the outage
 	err := drill.Eventually(ctx, func() error {
 		asked := time.Now()
 		st, err := c.Status(ctx)
-		if err != nil || st.Outage == nil { // a promotion ends the lock, so a slow poll can miss the outage
+		if err != nil || st.Outage == nil { // the promotion ends the blocking lock, so a slow poll can miss the outage
 			return errors.Join(err, c.MasterBesides(ctx, old))
 		}
 		lasted = asked.Sub(killed)

@@ -26,7 +26,7 @@ func TestLeaseChangeUnderLoad(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitLease(t, c, 4*time.Second, 6*time.Second)
-	if took := failOver(ctx, t, c, w); took < 2*time.Second { // at least 4 s of the lease remained just before
+	if took := failOver(ctx, t, c, w); took < 2*time.Second { // just before the failover, at least 4 s of the lease remained
 		t.Errorf("another master took over after %v, the lease was 6s long", took)
 	}
 	awaitLease(t, c, 4*time.Second, 6*time.Second)
@@ -53,7 +53,7 @@ func changeRoles(ctx context.Context, t *testing.T, c *drill.Cluster, w *drill.W
 	}
 	for _, role := range []string{"learner", "voter"} {
 		began := time.Now()
-		if err := drill.Eventually(ctx, func() error { // a voter is refused until it has caught up
+		if err := drill.Eventually(ctx, func() error { // the promotion to voter is refused until the node has caught up
 			_, err := c.Run(ctx, "member", "role", fmt.Sprint(m.ID), role)
 			return err
 		}); err != nil {

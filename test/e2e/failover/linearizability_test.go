@@ -11,8 +11,8 @@ import (
 )
 
 // TestReadsAreLinearizable reads and writes single rows through all read-write ports, while masters
-// are deposed with their clients still connected. A result that was read under a lease that has
-// since expired must not reach any client.
+// are deposed with their clients still connected. If a master's lease expires after it has read a
+// result, that result must not reach the client.
 func TestReadsAreLinearizable(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Namespaces: true})

@@ -25,7 +25,7 @@ type logReader struct {
 	stop  context.CancelFunc
 	ended chan struct{}
 
-	// Owned by the goroutine until it has ended.
+	// Only the reader's goroutine may access these fields until it has ended.
 	file       string
 	position   string
 	openGTID   string // the GTID of the transaction that is not yet complete
@@ -95,8 +95,8 @@ var (
 	nextTransaction = regexp.MustCompile(`^#\d{6} .*\tGTID\t`)
 )
 
-// line parses a line of mysqlbinlog's output. A row transaction ends with its Xid event; any other
-// transaction ends when the next one begins.
+// line parses a line of mysqlbinlog's output. A row-based transaction ends with its Xid event; any
+// other transaction ends when the next transaction begins.
 func (r *logReader) line(text string) {
 	if !strings.HasPrefix(text, "#") && !strings.HasPrefix(text, "SET @@SESSION.GTID_NEXT") {
 		return
@@ -115,8 +115,8 @@ func (r *logReader) line(text string) {
 	}
 }
 
-// complete records that the current transaction is complete, and that the next one starts at
-// position next.
+// complete records that the current transaction is complete. The argument is the position at which
+// the next transaction starts.
 func (r *logReader) complete(next string) {
 	if r.openGTID == "" {
 		return
@@ -131,7 +131,7 @@ func (r *logReader) complete(next string) {
 // start of the log may have been purged. There must be no concurrent writes.
 func (r *logReader) verify(t *testing.T, ctx context.Context, all []string) {
 	t.Helper()
-	last := all[len(all)-2] // the end of the last transaction may not be detectable; see line
+	last := all[len(all)-2] // skip the last transaction, whose end may not be detectable; see logReader.line
 	if err := drill.Eventually(ctx, func() error {
 		r.mu.Lock()
 		defer r.mu.Unlock()

@@ -89,8 +89,8 @@ func stopAll(t *testing.T, c *drill.Cluster) {
 	fixture.VerifyWorkload(t, c, w)
 }
 
-// exhaustedConnections has clients use up the connections of every server, and hold them through a
-// failover and a switchover.
+// exhaustedConnections makes clients use up the connection limit of every server, and hold those
+// connections through a failover and a switchover.
 func exhaustedConnections(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, 4*time.Minute)
 	fixture.RequireConverged(t, c)
@@ -121,7 +121,7 @@ func exhaustedConnections(t *testing.T, c *drill.Cluster) {
 	}
 }
 
-// occupy opens sessions until the port refuses one.
+// occupy opens sessions until the port refuses a new session.
 func occupy(t *testing.T, ctx context.Context, c *drill.Cluster, addr string) {
 	t.Helper()
 	db, err := c.Open(addr, "")
@@ -139,8 +139,8 @@ func occupy(t *testing.T, ctx context.Context, c *drill.Cluster, addr string) {
 	t.Fatalf("%s does not limit connections", addr)
 }
 
-// equalMembers runs statements whose result depends on the server's row order, and checks that
-// members stay equal.
+// equalMembers runs statements whose result depends on the server's row order, and checks that all
+// members still have the same data.
 func equalMembers(t *testing.T, c *drill.Cluster) {
 	fixture.RequireConverged(t, c)
 	ctx := fixture.Timeout(t, 3*time.Minute)

@@ -8,9 +8,10 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestNoAcknowledgementWithoutQuorum kills both followers. The master's lease outlasts the ten
-// seconds after which semi-synchronous replication falls back to asynchronous by default, so only
-// the missing quorum keeps the commit waiting. It completes when a follower returns.
+// TestNoAcknowledgementWithoutQuorum kills both followers, and checks that a commit waits until a
+// follower returns. By default, semi-synchronous replication falls back to asynchronous after ten
+// seconds. The test uses a lease longer than that, so that only the missing quorum keeps the commit
+// waiting.
 func TestNoAcknowledgementWithoutQuorum(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})

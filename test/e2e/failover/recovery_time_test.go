@@ -36,8 +36,8 @@ type recoveryCase struct {
 	statement string // runs right before the fault
 }
 
-// TestRecoveryTime is the benchmark for the RPO and RTO table in docs/guarantees.md, which it prints.
-// It fails on a lost write, never on a duration.
+// TestRecoveryTime is a benchmark that prints the RPO and RTO table of docs/guarantees.md. It fails
+// if a write is lost, but never because recovery is slow.
 func TestRecoveryTime(t *testing.T) {
 	rows := *recoveryRows
 	if rows == 0 {
@@ -83,7 +83,8 @@ func fillTable(t testing.TB, c *drill.Cluster, name, columns string, rows int) {
 	}
 }
 
-// measure injects the fault under load and returns a row with the median time without writes.
+// measure injects the fault under load, and returns a row of the result table with the median
+// length of the write outage.
 func (k recoveryCase) measure(t *testing.T, c *drill.Cluster, rounds int) string {
 	ctx := fixture.Timeout(t, time.Hour)
 	w := fixture.LoadAt(t, c, 20*time.Millisecond)
@@ -123,7 +124,8 @@ func timeStatement(ctx context.Context, t *testing.T, c *drill.Cluster, n *drill
 	return time.Since(began)
 }
 
-// inject returns the longest time without an acknowledged write until another master serves.
+// inject injects the fault, and waits until another master serves clients. It returns the longest
+// period without an acknowledged write.
 func (k recoveryCase) inject(ctx context.Context, t *testing.T, c *drill.Cluster, w *drill.Workload, old *drill.Node) time.Duration {
 	check := func(err error) {
 		if err != nil {
@@ -138,7 +140,7 @@ func (k recoveryCase) inject(ctx context.Context, t *testing.T, c *drill.Cluster
 	if k.statement == "" {
 		check(w.AtFullSpeed(ctx, fault))
 	} else {
-		check(fault()) // a surge would give the followers a head start
+		check(fault()) // no burst of full-speed writes first, because that would give the followers a head start on the statement
 	}
 	check(drill.Eventually(ctx, func() error { return c.MasterBesides(ctx, old) }))
 	check(w.WaitAck(ctx, time.Now()))

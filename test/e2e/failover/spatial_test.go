@@ -14,7 +14,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// spatialTables have no key. In the first ones, MySQL's applier would search the SPATIAL index.
+// spatialTables are the index definitions of tables without a primary key. For the first tables in
+// the list, MySQL's applier would use the SPATIAL index to find rows.
 var spatialTables = []string{
 	"SPATIAL (g)",
 	"h POINT NOT NULL SRID 0 DEFAULT (POINT(1, 1)), SPATIAL (h), SPATIAL (g), KEY (n)",
@@ -45,7 +46,7 @@ func changeSpatialTables(t *testing.T, c *drill.Cluster) {
 		"CREATE TABLE copy LIKE bare", "RENAME TABLE bare TO renamed", "DELETE FROM renamed WHERE ST_X(g) = 7 LIMIT 1",
 		"XA START 'x'", "DELETE FROM renamed WHERE ST_X(g) = 8", "XA END 'x'", "XA COMMIT 'x' ONE PHASE",
 		"DELETE FROM renamed WHERE ST_X(g) = 9", "XA START 'y'", "INSERT INTO renamed VALUES (POINT(9, 9))", "XA END 'y'", "XA PREPARE 'y'", "XA COMMIT 'y'",
-		"ALTER TABLE t2 DROP KEY multi", // with it, CHECKSUM TABLE differs for equal rows
+		"ALTER TABLE t2 DROP KEY multi", // with this index, CHECKSUM TABLE differs even for equal rows
 		"ALTER TABLE t4 DROP KEY c", "UPDATE t4 SET n = 7 WHERE ST_X(g) = 3",
 		"BEGIN", "UPDATE t5 SET c = REPEAT('large', 13000)", "UPDATE t0 SET n = 8 WHERE ST_X(g) = 4", "COMMIT")
 	fixture.MySQLClient(t, fixture.Timeout(t, time.Minute), c, c.Nodes[0].RW, strings.Join(statements, ";"))
@@ -75,8 +76,10 @@ func spatialIndexWithoutKey(t *testing.T, c *drill.Cluster) {
 	}
 }
 
-// TestSpatialIndexWithoutKeySurvivesFaults kills masters and followers while indexes are hidden and
-// shown, fails over past readers that lock the table, and restores the result.
+// TestSpatialIndexWithoutKeySurvivesFaults covers tables that have a SPATIAL index but no primary
+// key. It kills masters and followers while those indexes are being made invisible and visible
+// again. It also fails over while readers lock the table, and finally restores the data from a
+// backup.
 func TestSpatialIndexWithoutKeySurvivesFaults(t *testing.T) {
 	testenv.OnlyLong(t)
 	c, ctx := fixture.Start(t, drill.Options{Extra: fixture.LongLease}), fixture.Timeout(t, 10*time.Minute)
@@ -98,7 +101,7 @@ func TestSpatialIndexWithoutKeySurvivesFaults(t *testing.T) {
 		begun := make(chan struct{})
 		wg.Go(func() {
 			for i := range 100 {
-				if _ = c.Exec(ctx, update); i == 30 { // a failover interrupts some
+				if _ = c.Exec(ctx, update); i == 30 { // ignore errors, because a failover interrupts some updates
 					close(begun)
 				}
 			}
@@ -121,7 +124,7 @@ func TestSpatialIndexWithoutKeySurvivesFaults(t *testing.T) {
 	if n := replicationStops(t, c); n > 0 {
 		t.Errorf("replication has stopped %d times", n)
 	}
-	if err := c.Exec(ctx, update); err != nil { // after any full backup, so the restore applies it
+	if err := c.Exec(ctx, update); err != nil { // this update follows any full backup, so the restore must replay it from the log
 		t.Fatal(err)
 	}
 	s.RecordPoint(t)

@@ -34,7 +34,8 @@ func (c *commitGaps) note() {
 	c.longest, c.last = max(c.longest, now.Sub(c.last)), now
 }
 
-// lap starts a new measurement and returns the result of the previous one.
+// lap starts a new measurement, and returns the longest gap between commits in the previous
+// measurement.
 func (c *commitGaps) lap() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -43,7 +44,7 @@ func (c *commitGaps) lap() time.Duration {
 	return longest
 }
 
-// since returns nil if there was a commit after t.
+// since returns an error unless some client has committed after time t.
 func (c *commitGaps) since(t time.Time) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -80,8 +81,8 @@ func startCommits(t *testing.T, c *drill.Cluster, clients int) (w *commitGaps, s
 	return w, stop
 }
 
-// startPool is like startCommits for one connection pool with TLS, whose transactions have several
-// prepared statements.
+// startPool is like startCommits, but the clients share one connection pool with TLS, and each
+// transaction has several prepared statements.
 func startPool(t *testing.T, c *drill.Cluster, clients int) (w *commitGaps, stop func()) {
 	t.Helper()
 	db, err := c.Open(c.Nodes[0].RW, "pause", func(cfg *mysql.Config) { cfg.TLSConfig = "skip-verify" })
@@ -121,8 +122,9 @@ func insertThreeRows(db *sql.DB) error {
 	return tx.Commit()
 }
 
-// awaitTimeZones waits until a new cluster has filled its time zone tables. A switchover interrupts
-// that transaction, and each new master would begin it again during the measurement.
+// awaitTimeZones waits until a new cluster has filled its time zone tables. Otherwise each
+// switchover would interrupt the transaction that fills them, and each new master would restart it
+// during the measurement.
 func awaitTimeZones(t *testing.T, c *drill.Cluster) {
 	t.Helper()
 	db, err := c.Open(c.Nodes[0].RW, "")
@@ -138,9 +140,10 @@ func awaitTimeZones(t *testing.T, c *drill.Cluster) {
 	}
 }
 
-// TestSwitchoverPause prints how long no client commits during a planned switchover, with a pool of
-// 12 connections and with 16 and 64 single clients: the median, the 90th percentile and the
-// maximum. It asserts nothing. PHX_SWITCHOVERS is the number of switchovers (50).
+// TestSwitchoverPause measures the pause in commits during a planned switchover, and prints its
+// median, 90th percentile and maximum. It runs with a pool of 12 connections, and with 16 and 64
+// separate clients. It asserts nothing. PHX_SWITCHOVERS sets the number of switchovers (default
+// 50).
 func TestSwitchoverPause(t *testing.T) {
 	testenv.OnlyLong(t)
 	times := 50
@@ -175,7 +178,8 @@ func TestSwitchoverPause(t *testing.T) {
 			w.lap()
 			_, err = c.Run(ctx, "switchover", "--to", strconv.Itoa(fixture.OtherNode(c, master).ID))
 			if err != nil && strings.Contains(err.Error(), "has not executed enough") && refused < times/5 {
-				// On a busy machine the clients outrun the followers, and the refusal is correct.
+				// On a busy machine the followers fall behind the clients' writes, so refusing the
+				// switchover is correct.
 				refused++
 				stop()
 				fixture.RequireConverged(t, c)

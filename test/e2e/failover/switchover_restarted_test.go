@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// A restarted member cannot be elected for one lease. A switchover to it waits for that, or is
-// refused if the lease is too long; no other member takes over.
+// A member cannot be elected for one lease duration after it restarts. A switchover to that member
+// waits for this period to end, or is refused if the lease is too long. No other member takes over.
 func TestSwitchoverToARestartedMember(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})

@@ -18,9 +18,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestWhy checks the failover reports of 'phxsql why' after a switchover, after the master's mysqld
-// is killed, and after the master is partitioned and killed with an unreplicated transaction. Every
-// node gives the same report, and the rolled-back transaction is saved.
+// TestWhy checks the failover reports of 'phxsql why' in three cases: a switchover, a kill of the
+// master's mysqld, and a master that is partitioned and killed with an unreplicated transaction.
+// Every node must give the same report, and the rolled-back transaction must be saved.
 func TestWhy(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Namespaces: true, Extra: fixture.LongLease})
@@ -97,8 +97,8 @@ func TestWhy(t *testing.T) {
 	}
 }
 
-// awaitFailoverReport waits until, on every node, the report of the last failover from old
-// satisfies want. It returns the last node's report.
+// awaitFailoverReport waits until the function want accepts every node's report of the last
+// failover away from the old master. It returns the last node's report.
 func awaitFailoverReport(t *testing.T, c *drill.Cluster, old *drill.Node, want func(events.FailoverReport) error) events.FailoverReport {
 	t.Helper()
 	ctx := fixture.Timeout(t, 3*time.Minute)
