@@ -30,7 +30,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// autoNode is configured only by its environment, and knows only the hosts of the others.
+// autoNode is a node that is configured only by environment variables, and knows only the host
+// addresses of the other nodes.
 type autoNode struct {
 	t                *testing.T
 	dir, rw, adminAt string
@@ -53,7 +54,7 @@ func autoNodes(t *testing.T) ([]*autoNode, []string) {
 	var hosts []string
 	for i := range 3 {
 		ip := net.ParseIP(own).To4()
-		ip[1] += byte(63 * i) // Loopback leaves these ranges free
+		ip[1] += byte(63 * i) // netlab.Loopback never returns addresses in these ranges
 		hosts = append(hosts, ip.String())
 	}
 	var nodes []*autoNode
@@ -70,9 +71,9 @@ func autoNodes(t *testing.T) ([]*autoNode, []string) {
 	return nodes, hosts
 }
 
-// startBlank starts the node without an ID. Outside the long suite it saves the CPU time of
-// initializing MySQL: the node starts from the state that a crash leaves just before a cluster is
-// created.
+// startBlank starts the node without a node ID. Except in the long suite, the node starts with an
+// initialized MySQL data directory, to save CPU time. That is the state in which a crash just
+// before creating a cluster would leave it.
 func (n *autoNode) startBlank() {
 	fixture.NoError(n.t, os.RemoveAll(n.dir))
 	if !testenv.Long() {
@@ -101,7 +102,7 @@ func (n *autoNode) run(args ...string) ([]byte, error) {
 	return out, err
 }
 
-// await waits until the response of a health probe contains text.
+// await waits until the response of a health probe contains the given text.
 func (n *autoNode) await(path, text string) {
 	n.t.Helper()
 	client := &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
@@ -161,7 +162,8 @@ func TestNodesFormAndRepairTheirCluster(t *testing.T) {
 	cluster := awaitVoters(t, nodes, 1, 2, 3)
 	b.query("CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY); INSERT INTO d.t VALUES (1); SELECT 1")
 
-	// Two hosts start with empty disks, while the third is down and then up.
+	// Start two hosts with empty disks. They must not form a cluster, whether the third host is
+	// down or up.
 	for _, n := range nodes {
 		n.kill()
 	}
@@ -175,8 +177,8 @@ func TestNodesFormAndRepairTheirCluster(t *testing.T) {
 	b.await("/readyz", "no_leader")
 	c.await("/readyz", `"ok":false`)
 
-	// One disk is restored. With that quorum, the node whose disk is lost replaces its former
-	// member.
+	// Restore one of the two disks, which gives the cluster a quorum again. The node whose disk is
+	// still lost then replaces its own former member.
 	a.kill()
 	b.kill()
 	fixture.NoError(t, os.RemoveAll(b.dir))

@@ -27,17 +27,17 @@ func checkCloned(t *testing.T, n *drill.Node) {
 	}
 }
 
-// TestMembershipChangesUnderLoad changes the membership under load. The cluster grows from one node to
-// three, replaces a member whose machine has died, and removes the current master, whose
-// connections are then rejected.
+// TestMembershipChangesUnderLoad changes the membership under load. The cluster grows from one node
+// to three, replaces a member whose machine has died, and removes the current master. The cluster
+// must then reject connections from the removed node.
 func TestMembershipChangesUnderLoad(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Nodes: 1, Extra: fixture.SmallLog})
 	w := fixture.Load(t, c)
 	ctx := fixture.Timeout(t, 5*time.Minute)
 	fixture.FillAndPurgeLog(t, c, 8)
-	// The restart ensures that new nodes can get the data neither from the log nor from its
-	// in-memory cache.
+	// Restart the node to clear its in-memory log cache. New nodes can then get the data neither
+	// from the purged log nor from that cache.
 	if err := w.AtFullSpeed(ctx, c.Nodes[0].KillAll); err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +53,7 @@ func TestMembershipChangesUnderLoad(t *testing.T) {
 	fixture.AwaitServing(t, c)
 	t.Logf("longest time without an acknowledgement while growing: %v", w.Pause(began))
 
-	if err := c.Forget(dead); err != nil { // its disk is lost too
+	if err := c.Forget(dead); err != nil { // the dead node's disk is lost too
 		t.Fatal(err)
 	}
 	if err := os.RemoveAll(dead.Dir()); err != nil {
@@ -173,8 +173,8 @@ func accessTokens(t *testing.T, c *drill.Cluster) {
 	}
 }
 
-// joinTokens checks that join tokens are cluster-wide: any member can list and revoke those that
-// another member created, and the listing does not reveal the tokens.
+// joinTokens checks that join tokens are cluster-wide: any member can list and revoke the tokens
+// that another member created. The listing must not reveal the tokens' secret values.
 func joinTokens(t *testing.T, c *drill.Cluster) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 2*time.Minute)
@@ -314,8 +314,8 @@ func pausePreventsFailover(t *testing.T, c *drill.Cluster, w *drill.Workload) {
 	fixture.AwaitServing(t, c)
 }
 
-// recoverFromQuorumLoss permanently removes all other members. The survivor forms a new cluster
-// with all its data, which can then grow again.
+// recoverFromQuorumLoss permanently destroys all members except the given node. That node then
+// forms a new cluster with all its data, and the new cluster must be able to grow.
 func recoverFromQuorumLoss(t *testing.T, c *drill.Cluster, n *drill.Node, w *drill.Workload) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 3*time.Minute)

@@ -110,7 +110,7 @@ func (l lap) String() string {
 	return fmt.Sprintf("p50 %v, p99 %v, %.0f commits/s", l.p50.Round(10*time.Microsecond), l.p99.Round(10*time.Microsecond), l.rate)
 }
 
-// measure returns the results for the interval in which done runs.
+// measure returns the commit statistics for the interval in which the given function runs.
 func (s *latencyProbe) measure(done func()) lap {
 	s.lap()
 	began := time.Now()
@@ -119,7 +119,7 @@ func (s *latencyProbe) measure(done func()) lap {
 	return lap{p50, p99, float64(n) / time.Since(began).Seconds()}
 }
 
-// medianLap returns the median of each figure separately.
+// medianLap combines several laps by taking the median of each figure separately.
 func medianLap(ls []lap) lap {
 	mid := func(f func(lap) float64) float64 {
 		var v []float64
@@ -136,7 +136,7 @@ func medianLap(ls []lap) lap {
 	}
 }
 
-// ratios formats the figures of l relative to those of o.
+// ratios formats each figure of lap l as a multiple of the same figure of lap o.
 func (l lap) ratios(o lap) string {
 	return fmt.Sprintf("p50 x%.2f, p99 x%.2f, commits/s x%.2f", float64(l.p50)/float64(o.p50), float64(l.p99)/float64(o.p99), l.rate/o.rate)
 }
@@ -170,11 +170,13 @@ func logCloneFailures(t *testing.T, n *drill.Node) {
 	}
 }
 
-// TestCopyCost prints the effect of a running clone on commits on the master. It asserts nothing:
+// TestCopyCost prints how a running clone affects commits on the master. It asserts nothing:
 // absolute figures depend on the machine, and ratios within one run are more meaningful. Intervals
-// with and without a clone alternate, so that slow drift affects both equally. PHX_COPY_ROUNDS is
-// the number of rounds (3), PHX_COPY_MB the amount of data in addition to MySQL's own (200), and
-// PHX_COPY_RATE the donor's rate limit ("16MiB").
+// with and without a clone alternate, so that slow drift affects both equally.
+//
+// PHX_COPY_ROUNDS sets the number of rounds (default 3). PHX_COPY_MB sets the amount of data in
+// addition to MySQL's own (default 200). PHX_COPY_RATE sets the donor's rate limit (default
+// "16MiB").
 func TestCopyCost(t *testing.T) {
 	testenv.OnlyLong(t)
 	o := copyCostOf(t)
@@ -191,7 +193,7 @@ func TestCopyCost(t *testing.T) {
 	var without, with []lap
 	quiet := func() {
 		fixture.AwaitServing(t, c)
-		without = append(without, w.measure(func() { <-time.After(o.quiet) })) // the length of a measurement
+		without = append(without, w.measure(func() { <-time.After(o.quiet) })) // this wait sets the length of the baseline measurement
 		t.Logf("without a copy: %v", without[len(without)-1])
 	}
 	for round := range o.rounds {

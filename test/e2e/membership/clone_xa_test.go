@@ -11,8 +11,9 @@ import (
 )
 
 // TestClonesKeepPreparedXATransactions clones the master and then a follower while XA transactions
-// are prepared. The log before them is purged, and the nodes are killed before the application
-// resolves them. All nodes must end up with the same data.
+// are prepared. The log entries before those transactions are purged, and the nodes are killed
+// before the application commits or rolls back the transactions. All nodes must end up with the
+// same data.
 func TestClonesKeepPreparedXATransactions(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := fixture.Start(t, drill.Options{Nodes: 1, Extra: fixture.SmallLog})
@@ -27,10 +28,10 @@ func TestClonesKeepPreparedXATransactions(t *testing.T) {
 	if err := c.WaitServing(ctx); err != nil {
 		t.Fatal(err)
 	}
-	checkCloned(t, fixture.JoinNode(t, c, 2, voters(1, 2))) // from the master
+	checkCloned(t, fixture.JoinNode(t, c, 2, voters(1, 2))) // node 2 clones the master
 	fixture.AwaitServing(t, c)
 	fixture.PrepareXA(t, ctx, c, "'b1'", "'b2'")
-	checkCloned(t, fixture.JoinNode(t, c, 3, voters(1, 2, 3))) // from the follower
+	checkCloned(t, fixture.JoinNode(t, c, 3, voters(1, 2, 3))) // node 3 clones the follower
 	fixture.AwaitServing(t, c)
 	if err := c.Exec(ctx, "XA COMMIT 'a1'", "XA ROLLBACK 'a2'", "XA COMMIT 'b1'"); err != nil {
 		t.Fatal(err)
@@ -44,7 +45,7 @@ func TestClonesKeepPreparedXATransactions(t *testing.T) {
 	fixture.RequireConverged(t, c)
 	fixture.CheckEqualWithPrepared(t, ctx, c, 3)
 
-	if err := c.Nodes[0].KillAll(); err != nil { // the others take over
+	if err := c.Nodes[0].KillAll(); err != nil { // another node takes over
 		t.Fatal(err)
 	}
 	if err := drill.Eventually(ctx, func() error { return c.MasterBesides(ctx, c.Nodes[0]) }); err != nil {

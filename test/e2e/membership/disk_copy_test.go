@@ -19,8 +19,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// copyToOtherHosts copies the disks of stopped nodes, and returns nodes that use the copies on
-// other hosts and list each other as members.
+// copyToOtherHosts copies the disks of stopped nodes to other hosts. It returns new nodes that use
+// those copies and list each other as members.
 func copyToOtherHosts(t *testing.T, nodes []*autoNode, hosts []string, offset byte) ([]*autoNode, []string) {
 	var others, pairs []string
 	for _, h := range hosts {
@@ -60,7 +60,8 @@ func startNodes(nodes []*autoNode) {
 	}
 }
 
-// requireOutput runs a command, and requires a text in its output whether or not it succeeds.
+// requireOutput runs a command and checks that its output contains the given text. The command's
+// exit status is ignored.
 func (n *autoNode) requireOutput(text string, args ...string) {
 	n.t.Helper()
 	if out, _ := n.run(args...); !strings.Contains(string(out), text) {
@@ -102,7 +103,8 @@ func TestCopiedDisksAreForkedOrMoved(t *testing.T) {
 	startNodes(nodes)
 	awaitVoters(t, nodes, 1, 2, 3)
 
-	// The copies run only as a separate cluster, which leaves the original and its backups alone.
+	// The copied disks may start only after they are forked into a separate cluster. The fork must
+	// not affect the original cluster or its backups.
 	for i, c := range copies {
 		c.requireOutput("phxsql fork --from "+original, "server")
 		c.requireOutput("is still up", "member", "move", "--from", hosts[i])
@@ -132,7 +134,7 @@ func TestCopiedDisksAreForkedOrMoved(t *testing.T) {
 		fixture.NoError(t, os.RemoveAll(c.dir))
 	}
 
-	// All members move at once, and the cluster stays the same.
+	// Move all members to new hosts at once. The cluster must keep its identity.
 	stopNodes(t, nodes)
 	moved, newHosts := copyToOtherHosts(t, nodes, hosts, 0x80)
 	for i, n := range moved {
@@ -144,7 +146,7 @@ func TestCopiedDisksAreForkedOrMoved(t *testing.T) {
 		t.Fatal("the cluster has changed")
 	}
 
-	// A disk is lost on a host whose list names only itself, and then all disks are lost.
+	// First lose the disk of a host whose bootstrap list names only that host. Then lose all disks.
 	stopNodes(t, moved[:1])
 	moved[0].env = append(moved[0].env, "PHXSQL_BOOTSTRAP_MEMBERS="+newHosts[0], "PHXSQL_BACKUP_TARGET=", "PHXSQL_BACKUP_PUBLIC_KEY=")
 	moved[0].start()
@@ -165,8 +167,9 @@ func TestCopiedDisksAreForkedOrMoved(t *testing.T) {
 	moved[0].await("/readyz", "creation_refused")
 }
 
-// No running member can detect that the disk was reverted, so a second history begins. The member
-// with the first history is fenced when it returns.
+// A member's disk is reverted to a snapshot, and no running member can detect that. The cluster
+// therefore begins a second, conflicting history. When the member with the first history returns,
+// it must be fenced.
 func TestConflictingHistoryIsFenced(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
@@ -188,7 +191,7 @@ func TestConflictingHistoryIsFenced(t *testing.T) {
 	unaware := first.Dir() + ".snapshot"
 	fixture.NoError(t, drill.SaveDisk(ctx, first, unaware))
 	for round := range 3 {
-		if round == 1 { // the others refuse it now, so it cannot compare the histories itself
+		if round == 1 { // by now the other members refuse this node, so it cannot compare the histories itself
 			fixture.NoError(t, drill.RevertDisk(ctx, first, unaware))
 		}
 		fixture.NoError(t, first.Start())
@@ -206,7 +209,7 @@ func TestConflictingHistoryIsFenced(t *testing.T) {
 		t.Fatal(out)
 	}
 
-	// Its history can be continued as a separate cluster.
+	// The fenced member's history can be continued as a separate cluster.
 	fixture.NoError(t, reverted.KillAll())
 	fixture.NoError(t, lagging.KillAll())
 	if out, err := exec.Command(fixture.Program, "fork", "--config", first.Config(), "--from", st.Cluster, "--same-host").CombinedOutput(); err != nil {

@@ -18,7 +18,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// slowChecks makes the comparison of a table of fillItems take several rounds.
+// slowChecks slows down consistency checks, so that comparing the table that fillItems creates
+// takes several rounds.
 const slowChecks = "[audit]\nrate = 1000\nprove_rate = 1000\n"
 
 const sumOfItems = "SELECT SUM(v) FROM shop.items"
@@ -33,8 +34,7 @@ func fillItems(t *testing.T, c *drill.Cluster, ctx context.Context) {
 	allRead(t, c, ctx, "8000")
 }
 
-// allRead waits until every node serves reads, and returns the given sum of the values in
-// shop.items.
+// allRead waits until a read on every node returns the given sum of the values in shop.items.
 func allRead(t *testing.T, c *drill.Cluster, ctx context.Context, sum string) {
 	t.Helper()
 	for _, n := range c.Nodes {
@@ -61,7 +61,7 @@ func statusReports(t *testing.T, c *drill.Cluster, ctx context.Context, n *drill
 	}
 }
 
-// latestEvent returns the latest event of a kind that a node knows.
+// latestEvent returns the latest event of the given kind in a node's event history.
 func latestEvent(t *testing.T, c *drill.Cluster, ctx context.Context, n *drill.Node, kind events.Kind) (found events.Event) {
 	t.Helper()
 	err := drill.Eventually(ctx, func() error {
@@ -79,7 +79,8 @@ func latestEvent(t *testing.T, c *drill.Cluster, ctx context.Context, n *drill.N
 	return found
 }
 
-// savedRows counts the overwritten rows with the given value that repairs have saved on a node.
+// savedRows counts the rows with the given value that repairs on a node saved before overwriting
+// them.
 func savedRows(t *testing.T, n *drill.Node, value int) int {
 	t.Helper()
 	files, _ := filepath.Glob(filepath.Join(n.Dir(), "repaired", "*.sql"))
@@ -98,13 +99,14 @@ func savedRows(t *testing.T, n *drill.Node, value int) int {
 	return len(rows)
 }
 
-// killDuringRepair starts a check, and kills the master once the given nodes have repaired some rows.
+// killDuringRepair starts a consistency check, and kills the master once the given nodes have
+// repaired some rows.
 func killDuringRepair(t *testing.T, c *drill.Cluster, ctx context.Context, m *drill.Node, repaired ...*drill.Node) {
 	t.Helper()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_, _ = c.Run(ctx, "audit", "now", "--addr", m.Admin) // ends with the master
+		_, _ = c.Run(ctx, "audit", "now", "--addr", m.Admin) // the command ends when the master is killed
 	}()
 	for _, n := range repaired {
 		awaitLogLine(t, n, "rows taken from the master")
@@ -115,8 +117,8 @@ func killDuringRepair(t *testing.T, c *drill.Cluster, ctx context.Context, m *dr
 	<-done
 }
 
-// The master is lost while a follower is partly repaired. The other follower takes over, although
-// it was down and has the shorter log, and finishes the repair automatically.
+// The master is lost while a follower is partly repaired. The other follower must take over,
+// although it was down and has the shorter log. It then finishes the repair automatically.
 func TestRepairContinuesAfterFailover(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease + slowChecks})
@@ -153,8 +155,8 @@ func TestRepairContinuesAfterFailover(t *testing.T) {
 }
 
 // The master is lost while both followers are partly repaired. The cluster waits, even across a
-// restart, until an operator promotes one of them. The others are then repaired, and save their
-// overwritten rows.
+// restart, until an operator promotes one follower. The other members are then repaired, and save
+// the rows that the repair overwrites.
 func TestOperatorPromotesAnIneligibleMember(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease + slowChecks})
@@ -202,9 +204,10 @@ func TestOperatorPromotesAnIneligibleMember(t *testing.T) {
 	}
 }
 
-// Both followers agree with each other but differ from the master. Nothing is repaired until an
-// operator decides, first in favor of the followers and then of the master.
-func TestOutvotedMaster(t *testing.T) {
+// Both followers agree with each other but differ from the master. Nothing may be repaired until an
+// operator decides which data is right. The test first decides for the followers, and then for the
+// master.
+func TestOperatorDecidesWhenMasterDiffersFromBothFollowers(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})
 	ctx := fixture.Timeout(t, 6*time.Minute)

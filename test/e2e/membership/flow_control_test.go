@@ -69,14 +69,14 @@ func TestFlowControlThrottlesCommits(t *testing.T) {
 	fixture.VerifyWorkload(t, c, w)
 }
 
-// throttleProcesses alternately suspends processes for rest and resumes them for run, until end is
-// closed.
+// throttleProcesses alternately suspends and resumes processes, until the channel end is closed. In
+// each cycle, the processes are suspended for the duration rest, and resumed for the duration run.
 func throttleProcesses(pids func() []int, run, rest time.Duration, end <-chan struct{}) {
 	for {
 		now := pids()
 		signal := func(s syscall.Signal) {
 			for _, pid := range now {
-				_ = syscall.Kill(pid, s) // a process that has exited is restarted
+				_ = syscall.Kill(pid, s) // ignore the error: if the process has exited, its agent restarts it
 			}
 		}
 		signal(syscall.SIGSTOP)

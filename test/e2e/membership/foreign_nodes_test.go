@@ -91,9 +91,10 @@ func awaitLineInFile(t *testing.T, path string, parts ...string) {
 	}
 }
 
-// TestForeignNodesAreRejected connects nodes that do not belong to the cluster. Each is rejected,
-// and both sides report the reason and a hint, while the cluster continues to serve. Its
-// certificates are valid for half a minute, so they are renewed during the test.
+// TestForeignNodesAreRejected connects nodes that do not belong to the cluster. Each foreign node
+// is rejected, and both sides report the reason and a hint, while the cluster continues to serve
+// clients. The cluster's certificates are valid for only half a minute, so they are renewed during
+// the test.
 func TestForeignNodesAreRejected(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Nodes: 1})
@@ -183,9 +184,9 @@ func invalidTokens(t *testing.T, c *drill.Cluster) {
 	}
 }
 
-// checkTokenHidden runs a join, which is refused, with a token on its command line, and checks that
-// the running process does not show the token in the process list. The first seed address accepts
-// connections but never responds, which keeps the process running.
+// checkTokenHidden checks that a token on the command line of 'phxsql join' is not visible in the
+// process list. To keep the process running during the check, the first seed address accepts
+// connections but never responds. The join itself is refused.
 func checkTokenHidden(t *testing.T, c *drill.Cluster, s *foreignNode, token string) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -201,7 +202,7 @@ func checkTokenHidden(t *testing.T, c *drill.Cluster, s *foreignNode, token stri
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	conn, err := l.Accept() // it has read its token by now
+	conn, err := l.Accept() // once the process connects, it has read its token
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -246,8 +247,8 @@ func duplicateNode(t *testing.T, c *drill.Cluster, n *drill.Node) {
 	if err := c.WaitServing(ctx); err != nil {
 		t.Fatal(err)
 	}
-	// The copy simulates a machine with the same host name, which the address binding does not
-	// detect.
+	// Remove the address that is recorded in the copy. This simulates a second machine with the
+	// same host name, which the check of that address cannot detect.
 	fixture.NoError(t, os.Remove(filepath.Join(dir, "address.json")))
 	s := newForeignNode(t, n.ID, dir, filepath.Join(filepath.Dir(n.Config()), "cluster.secret"))
 	end := s.run(t, "server")

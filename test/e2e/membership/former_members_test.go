@@ -135,8 +135,8 @@ func (f *formerMember) checkPeerPortRejects(t *testing.T, who string, at *drill.
 	}
 }
 
-// checkForwardingRejected forwards a client as member id. The target must not trust the forwarded
-// client address.
+// checkForwardingRejected forwards a client connection while claiming to be the member with the
+// given ID. The target node must not trust the forwarded client address.
 func (f *formerMember) checkForwardingRejected(t *testing.T, c *drill.Cluster, at *drill.Node, id paxos.NodeID) {
 	t.Helper()
 	p, err := proxy.New(proxy.Options{
@@ -164,8 +164,8 @@ func (f *formerMember) checkForwardingRejected(t *testing.T, c *drill.Cluster, a
 	}
 }
 
-// checkJoinRequiresToken checks that once a former member knows the cluster secret, a new node
-// needs a join token even if it has the secret.
+// checkJoinRequiresToken checks that the cluster secret alone no longer suffices to join, once a
+// removed member knows that secret. A new node then needs a join token.
 func checkJoinRequiresToken(t *testing.T, c *drill.Cluster, id int, want string) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 2*time.Minute)

@@ -25,7 +25,7 @@ func TestMemberBehindPurgedLogIsRebuilt(t *testing.T) {
 		t.Fatal(err)
 	}
 	fixture.FillAndPurgeLog(t, c, 20)
-	for _, n := range c.Nodes { // a restart also clears the entries that they cache in memory
+	for _, n := range c.Nodes { // a restart also clears the log entries that the nodes cache in memory
 		if n == late {
 			continue
 		}

@@ -110,7 +110,8 @@ func TestBothFollowersAreRebuilt(t *testing.T) {
 	fixture.RequireConverged(t, c)
 }
 
-// damagedAgain covers damage that no GTID set reveals, and a data directory with missing files.
+// damagedAgain checks two more kinds of damage: damage that does not show in the GTID set, and a
+// data directory with missing files.
 func damagedAgain(t *testing.T, ctx context.Context, c *drill.Cluster, a, b *drill.Node) {
 	t.Helper()
 	execBypassingAgent(t, a, "SET sql_log_bin = OFF", "DELETE FROM d.t WHERE id = 1")

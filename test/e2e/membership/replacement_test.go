@@ -16,11 +16,12 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// pauseLimit is far longer than a failover takes on an otherwise idle machine.
+// pauseLimit is the longest acceptable pause in writes. It is far longer than a failover takes on
+// an otherwise idle machine.
 const pauseLimit = time.Minute
 
-// roamingWriters write through the read-write ports of the current members, because no node exists
-// for the whole lifetime of the cluster.
+// roamingWriters are clients that write through the read-write ports of whichever nodes are
+// currently members. They cannot use a fixed port, because every node is eventually replaced.
 type roamingWriters struct {
 	t    *testing.T
 	c    *drill.Cluster
@@ -31,7 +32,7 @@ type roamingWriters struct {
 	addrs []string
 	acked []int64
 	last  time.Time
-	pause time.Duration // the longest time without an acknowledgement since mark
+	pause time.Duration // the longest time without an acknowledged write since the last call of mark
 	worst time.Duration // the longest pause over all phases
 	errs  map[string]int
 }
@@ -103,8 +104,8 @@ func (n *roamingWriters) writeVia(ctx context.Context, addr string, k int64) err
 	return nil
 }
 
-// mark ends a phase of the test. It waits for an acknowledgement, and logs the longest time without
-// one.
+// mark ends a phase of the test. It waits until a write is acknowledged, and logs the phase's
+// longest pause between acknowledged writes.
 func (n *roamingWriters) mark(what string) {
 	n.t.Helper()
 	began := time.Now()
@@ -333,7 +334,7 @@ func TestGrowReplaceAndShrinkCluster(t *testing.T) {
 	c := fixture.Start(t, drill.Options{Nodes: 1, Extra: slowCopy})
 	l := &lifecycle{t: t, c: c, w: startRoamingWriters(t, c), ctx: fixture.Timeout(t, 40*time.Minute), ids: []int{1}}
 	fixture.FillAndPurgeLog(t, c, 8)
-	killAndRestart(t, c.Nodes[0]) // new nodes can then get the data neither from the log nor from its in-memory cache
+	killAndRestart(t, c.Nodes[0]) // clears the in-memory log cache, so that new nodes can get the data neither from it nor from the log
 	l.w.mark("1")
 	l.grow(map[string]func(*drill.Node){
 		"itself": l.killJoiner, "donor": l.killDonor, "leader": l.killLeader, "donor's server": l.killDonorsServer,
@@ -354,7 +355,7 @@ func TestReplaceAllThreeMembersAndShrink(t *testing.T) {
 	c := fixture.Start(t, drill.Options{Nodes: 3, Extra: slowCopy})
 	l := &lifecycle{t: t, c: c, w: startRoamingWriters(t, c), ctx: fixture.Timeout(t, 20*time.Minute), ids: []int{1, 2, 3}}
 	fixture.FillAndPurgeLog(t, c, 8)
-	for _, n := range c.Nodes { // clears the log entries that they cache in memory
+	for _, n := range c.Nodes { // the restart clears the log entries that the nodes cache in memory
 		killAndRestart(t, n)
 		fixture.AwaitServing(t, c)
 	}

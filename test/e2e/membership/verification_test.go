@@ -41,8 +41,8 @@ func TestCloneOfCorruptMemberIsRepaired(t *testing.T) {
 	for try := 1; ; try++ {
 		fixture.WipeData(t, recipient)
 		fixture.AwaitRebuilt(t, "data of a damaged member", recipient, try)
-		// On a very busy machine the follower may not respond in time, so that the master becomes
-		// the donor.
+		// On a very busy machine the follower may not respond in time, and the master then becomes
+		// the donor instead.
 		if b, err := os.ReadFile(recipient.Log()); err == nil && strings.Contains(string(b), "rows taken from the master") || try == 3 {
 			break
 		}
@@ -173,9 +173,9 @@ func expectState(t *testing.T, n *drill.Node, want api.State) {
 	}
 }
 
-// TestJoinChoosesFasterOfCloneAndReplay joins two nodes while the log is complete. The node with a
-// low estimated replay rate clones a member, and the node with a high one replays the log. Both end
-// up with the same data.
+// TestJoinChoosesFasterOfCloneAndReplay joins two nodes while nothing has been purged from the log.
+// The node with a low estimated replay rate must clone a member, and the node with a high rate must
+// replay the log. Both nodes end up with the same data.
 func TestJoinChoosesFasterOfCloneAndReplay(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := fixture.Start(t, drill.Options{Nodes: 1, Extra: "[copy]\nreplay_rate = \"16KiB\"\n"})
@@ -209,7 +209,7 @@ func TestJoinChoosesFasterOfCloneAndReplay(t *testing.T) {
 	}
 	fixture.AwaitMembers(t, c, voters(1, 2, 3))
 	awaitLogLine(t, quick, "choosing between log and clone", "state=log")
-	awaitLogLine(t, quick, "is a voter of cluster") // the output of the join command
+	awaitLogLine(t, quick, "is a voter of cluster") // the join command prints this line
 	if b, err := os.ReadFile(quick.Log()); err != nil || strings.Contains(string(b), "copy begins") {
 		t.Errorf("the node cloned although replaying the log is faster: %v", err)
 	}
