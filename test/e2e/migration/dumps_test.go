@@ -16,8 +16,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestDumpsAndToolAccounts covers what users bring from another MySQL server: dumps, the accounts
-// that tool documentation asks for, and lost passwords.
+// TestDumpsAndToolAccounts covers tasks that users carry over from other MySQL servers: loading
+// dumps, creating the accounts that third-party tools require, and resetting lost passwords.
 func TestDumpsAndToolAccounts(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})
@@ -125,7 +125,7 @@ func toolAccounts(t *testing.T, ctx context.Context, c *drill.Cluster) {
 			GRANT EXECUTE ON PROCEDURE mysql.phxsql_lock_instance TO backup;
 			GRANT ALL PRIVILEGES ON `+"`my\\_app`.* TO app1; GRANT ALL ON `my\\_%`.* TO app2;"+`
 			GRANT ALL PRIVILEGES ON *.* TO dba WITH GRANT OPTION;`, tls)
-		// In this order: app2 drops the table that app1 creates.
+		// The order matters: app2 drops the table that app1 creates.
 		for _, tool := range []struct{ user, ask string }{
 			{"cdc", "FLUSH TABLES WITH READ LOCK; UNLOCK TABLES;"},
 			{"backup", "LOCK INSTANCE FOR BACKUP;"},
@@ -156,7 +156,8 @@ func revokeAll(t *testing.T, ctx context.Context, c *drill.Cluster) {
 			t.Errorf("privileges after REVOKE ALL: %q", got)
 		}
 	}
-	// As on a single server, CREATE USER suffices, without any access to the mysql schema.
+	// As on a single server, the CREATE USER privilege suffices for REVOKE ALL, without any access
+	// to the mysql schema.
 	fixture.MySQLClient(t, ctx, c, c.Nodes[0].RW,
 		"CREATE USER IF NOT EXISTS offboarding IDENTIFIED BY 'secret-1'; GRANT CREATE USER ON *.* TO offboarding; GRANT SELECT ON my_app.* TO app1")
 	manager, err := c.Open(c.Nodes[0].RW, "", func(cfg *mysql.Config) { cfg.User, cfg.Passwd = "offboarding", "secret-1" })

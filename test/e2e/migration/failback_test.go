@@ -17,8 +17,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// The source of a migration replicates from the cluster during normal work and a failover, stops at
-// a statement that it cannot apply, and finally takes over again with equal data.
+// After a migration, the former source server replicates from the cluster, through normal work and
+// a failover. It stops at a statement that it cannot apply. Finally it takes over again, with the
+// same data as the cluster.
 func TestFailback(t *testing.T) {
 	fixture.Parallel(t)
 	for _, series := range []string{"5.7", "8.0", "8.4"} {
@@ -43,7 +44,7 @@ type failbackRun struct {
 }
 
 func newFailbackRun(t *testing.T, series string, gtids bool) *failbackRun {
-	// A member has the same server ID.
+	// The server ID 1 is the same as the server ID of a cluster member.
 	args := []string{"--server-id=1", "--log-bin=old", "--binlog-format=ROW", "--event-scheduler=ON"}
 	if gtids {
 		args = append(args, "--gtid-mode=ON", "--enforce-gtid-consistency=ON")
@@ -84,7 +85,7 @@ func (r *failbackRun) run() {
 	r.failOver()
 	r.write("INSERT INTO shop.t (id) VALUES (3)")
 	r.refusedAfterApplyError(to)
-	fixture.MustRun(t, r.ctx, r.cluster, "failback", "start", "--to", to) // resumes from its current position
+	fixture.MustRun(t, r.ctx, r.cluster, "failback", "start", "--to", to) // the source server resumes from its current position
 	r.write("INSERT INTO shop.t (id) VALUES (4)")
 	if r.legacy { // by default, a replica without GTIDs is not crash-safe
 		r.source.Exec(t, "STOP SLAVE")
@@ -138,9 +139,10 @@ func (r *failbackRun) write(statements ...string) {
 	}
 }
 
-// replicateManually sets up replication as the manual describes. The log before the cut-over, which
-// holds the initial copy, is never sent: a position in it is refused, and auto-positioning skips
-// it.
+// replicateManually sets up replication from the cluster to the source server, as the manual
+// describes. The cluster never sends its log from before the cut-over, which holds the initial
+// copy. It refuses a start position in that part of the log, and GTID auto-positioning skips that
+// part.
 func (r *failbackRun) replicateManually() {
 	st, err := api.GetFollowStatus.Call(r.ctx, r.cluster.API())
 	if err != nil {
@@ -174,8 +176,8 @@ func (r *failbackRun) failOver() {
 	testenv.EventuallyNil(r.t, "a master", func() error { return r.cluster.Exec(r.ctx, "DELETE FROM shop.t WHERE id = 1") })
 }
 
-// refusedAfterApplyError logs a statement that the source cannot apply. The failback is refused, and the cluster
-// stays writable.
+// refusedAfterApplyError runs a statement on the cluster that the source server cannot apply. The
+// failback must be refused, and the cluster must stay writable.
 func (r *failbackRun) refusedAfterApplyError(to string) {
 	r.source.Exec(r.t, "SET GLOBAL super_read_only = OFF", "SET sql_log_bin = 0", "CREATE TABLE shop.clash (id INT)", "SET GLOBAL super_read_only = ON")
 	r.write("CREATE TABLE shop.clash (id INT PRIMARY KEY)")

@@ -16,11 +16,11 @@ type faultProxy struct {
 
 	mu          sync.Mutex
 	cut         bool
-	remaining   int64         // bytes from the server until done is closed; 0 if there is no trigger
+	remaining   int64         // bytes that the server must still send before done is closed; 0 if no trigger is set
 	cutWhenDone bool          // cut the connections when remaining reaches 0
-	done        chan struct{} // see remaining
+	done        chan struct{} // closed when remaining reaches 0
 	conns       map[net.Conn]bool
-	held        *heldRequest // see hold
+	held        *heldRequest // the request to delay, set by the hold method
 }
 
 // newFaultProxy starts a proxy that listens in the network namespace of n, or of the test process
@@ -60,8 +60,8 @@ func (c *faultProxy) setCut(cut bool) {
 	}
 }
 
-// after returns a channel that is closed once the server has sent size more bytes. If cut is set,
-// the partition starts at that point.
+// after returns a channel that is closed once the server has sent the given number of additional
+// bytes. If cut is set, the partition starts at that point.
 func (c *faultProxy) after(size int64, cut bool) <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -122,7 +122,8 @@ type heldRequest struct {
 	reached, released chan struct{}
 }
 
-// hold delays the next unencrypted request that contains text until release is called.
+// hold delays the next unencrypted request that contains the given text, until the returned release
+// function is called.
 func (c *faultProxy) hold(text string) (reached <-chan struct{}, release func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

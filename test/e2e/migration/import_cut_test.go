@@ -26,7 +26,7 @@ type partitionedImport struct {
 	old         *sourceServer
 	addr        string // the address of the source server, for the test process and for all members
 	localLink   *faultProxy
-	memberLinks map[int]*faultProxy // by node ID
+	memberLinks map[int]*faultProxy // each member's proxy to the source server, by node ID
 	client      *writer             // an application that writes to the source server
 }
 
@@ -102,10 +102,11 @@ func (m *partitionedImport) awaitOtherLeader(than *drill.Node) {
 // partitionTime is the duration of a partition when there is no event to wait for.
 const partitionTime = 2 * time.Second
 
-// TestImportSurvivesPartitions partitions the source server from all nodes or only from the leader,
-// and the leader from the other members, in each step of a migration. Every step resumes
-// automatically, or is undone by 'import abort'. The source server serves an application until the
-// cluster takes over, and no write that it acknowledged is lost.
+// TestImportSurvivesPartitions injects partitions in each step of a migration. It separates the
+// source server from all nodes, the source server from only the leader, and the leader from the
+// other members. Every step resumes automatically, or is undone by 'import abort'. The source
+// server serves an application until the cluster takes over, and no write that the source server
+// acknowledged is lost.
 func TestImportSurvivesPartitions(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)

@@ -14,7 +14,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// Tables that are altered after the checks of a cut-over, but before writes stop, are compared too.
+// A table may be altered after a cut-over has run its checks, but before writes stop. The cut-over
+// must compare that table too.
 func TestCutOverComparesLateDDL(t *testing.T) {
 	fixture.Parallel(t)
 	source := newSource(t, mysqltest.Template{Engine: mysqltest.Series(t, "5.7")}, "--skip-ssl")
@@ -44,7 +45,8 @@ func TestCutOverComparesLateDDL(t *testing.T) {
 		release()
 		return <-done
 	}
-	// The unlogged update stands for a value that the source computes differently.
+	// The unlogged update simulates a value that the source server computes differently from the
+	// cluster.
 	err = finish("ALTER TABLE shop.t ADD c INT DEFAULT 1", "SET sql_log_bin = 0",
 		"UPDATE shop.t SET c = 2", "SET sql_log_bin = 1", "RENAME TABLE shop.t TO shop.u")
 	if err == nil || !strings.Contains(err.Error(), "shop.u: 1 row: id = 1") {

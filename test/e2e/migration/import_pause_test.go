@@ -46,7 +46,8 @@ func (m importFixture) refused(want string, args ...string) {
 	}
 }
 
-// paused waits until the import pauses at a transaction whose statement or error contains text.
+// paused waits until the import pauses at a transaction whose statement or error contains the given
+// text.
 func (m importFixture) paused(text string) (st api.FollowStatus) {
 	m.t.Helper()
 	testenv.EventuallyNil(m.t, "a pause at "+text, func() (err error) {
@@ -92,7 +93,8 @@ func (m importFixture) sourceIsWritable() {
 
 const allRows = "SELECT GROUP_CONCAT(id, note ORDER BY id) FROM shop.t"
 
-// unloggedRow makes the source log a change to a row that the cluster lacks.
+// unloggedRow returns statements that make the source server log a change to a row that the cluster
+// does not have.
 func unloggedRow(id int) []string {
 	return []string{
 		"SET sql_log_bin = 0", fmt.Sprintf("INSERT INTO shop.t VALUES (%d, '')", id), "SET sql_log_bin = 1",
@@ -104,7 +106,7 @@ func unloggedRow(id int) []string {
 // leader is lost, and the later transactions are applied exactly once after the operator's
 // decision.
 func TestImportPausesAndResumes(t *testing.T) {
-	if !fixture.Engine.Version.AtLeast(9, 6) { // it needs an engine that refuses MD5 in a generated column
+	if !fixture.Engine.Version.AtLeast(9, 6) { // the test needs a MySQL release that refuses MD5 in a generated column
 		testenv.RunBy(t, "test")
 	}
 	fixture.Parallel(t)
@@ -123,8 +125,8 @@ func TestImportPausesAndResumes(t *testing.T) {
 	m.agrees("SELECT srs_name FROM information_schema.st_spatial_reference_systems WHERE srs_id = 90001")
 	m.refused("not paused", "import", "skip")
 
-	// A failing row event, followed by a large transaction and a second failure. The leader is
-	// killed immediately.
+	// The source server logs a row event that fails on the cluster, then a large transaction, and
+	// then a second failing event. The leader is killed immediately afterward.
 	leader := importLeader(t, m.c)
 	source.exec(append(unloggedRow(1), "INSERT INTO shop.t VALUES (2, 'a')", "CREATE TABLE shop.large AS SELECT REPEAT('x', 3000000) AS x",
 		"CREATE TABLE shop.page (id INT PRIMARY KEY, url TEXT, hash CHAR(32) AS (MD5(url)) VIRTUAL)",
@@ -200,7 +202,8 @@ func TestImportPausesAndResumes(t *testing.T) {
 	}
 }
 
-// MySQL 5.7 without GTIDs logs things that later releases do not, and parses clauses that it ignores.
+// This test covers the peculiarities of MySQL 5.7 without GTIDs. It logs statements that later
+// releases do not log, and it accepts some clauses but ignores them.
 func TestImportFromMySQL57(t *testing.T) {
 	fixture.Parallel(t)
 	source := newSource(t, mysqltest.Template{Engine: mysqltest.Series(t, "5.7")})
@@ -246,7 +249,8 @@ func TestImportFromMySQL57(t *testing.T) {
 		m.run("import", "skip")
 	}
 
-	// The position survives a restart of the only member while the import is paused.
+	// The replication position must survive a restart of the only member while the import is
+	// paused.
 	source.exec(append(unloggedRow(2), "UPDATE shop.t SET note = CONCAT(note, 'b')", "INSERT INTO shop.t VALUES (3, 'c')")...)
 	m.paused("1032")
 	if err := c.Nodes[0].KillAll(); err != nil {
@@ -259,8 +263,8 @@ func TestImportFromMySQL57(t *testing.T) {
 	m.run("import", "skip")
 	m.agrees(allRows)
 
-	// An abort leaves both sides writable, even with a reader's lock and a failing transaction
-	// pending.
+	// An abort must leave both the source server and the cluster writable, even while a reader
+	// holds a lock and a failing transaction is pending.
 	reader, err := c.Open(c.Nodes[0].RO, "")
 	if err != nil {
 		t.Fatal(err)
@@ -276,7 +280,8 @@ func TestImportFromMySQL57(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// On a hosted service, the operator sets read_only and the account cannot.
+	// On a hosted service, the import's account is not allowed to set read_only, so the operator
+	// must set it.
 	source.exec("REVOKE SUPER ON *.* FROM mover", "INSERT INTO shop.t VALUES (5, 'e')")
 	m = startImport(t, c, source, "--accept", "not_innodb")
 	source.exec("CHANGE MASTER TO MASTER_HOST = 'unused'", "START SLAVE SQL_THREAD")

@@ -42,7 +42,7 @@ func TestImportWithOneCommand(t *testing.T) {
 	w := startWriter(t, old.Addr)
 	run(`"name": "fewer_privileges"`, "import", "--from", from, "--exclude", "shop.cache", "--check", "-o", "json")
 	run("phxsql import finish", "import", "--from", from, "--exclude", "shop.cache")
-	old.exec("INSERT INTO shop.cache VALUES (1)") // neither replicated nor compared
+	old.exec("INSERT INTO shop.cache VALUES (1)") // this table is neither replicated nor compared
 	run("following", "import", "status")
 	w.end()
 	before := w.acked.Load()
@@ -58,7 +58,7 @@ func TestImportWithOneCommand(t *testing.T) {
 	rotateSingleNodeSecret(t, c)
 	run("new passwords on member 1", "accounts", "rotate")
 	awaitSourceComparison(t, ctx, c, "")
-	fixture.JoinNode(t, c, 2, "1 voter, 2 voter") // its rows are compared with the leader's, because there is no master
+	fixture.JoinNode(t, c, 2, "1 voter, 2 voter") // there is no master yet, so the new node's rows are compared with the leader's rows
 	fixture.ExecUnlogged(t, ctx, c.Nodes[0], "UPDATE shop.orders SET n = 4711 WHERE id = 5", "DELETE FROM shop.orders WHERE id = 7")
 	const differs = "shop.orders: 2 rows: id = 5; id = 7"
 	awaitSourceComparison(t, ctx, c, differs)

@@ -13,10 +13,11 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestLoginsAndEventsOfAnImport changes accounts and events on MySQL 5.7 during two imports. The first
-// is aborted; the second ends with a cut-over that no command waits for.
+// TestLoginsAndEventsOfAnImport changes accounts and scheduled events on MySQL 5.7 during two
+// imports. The first import is aborted. The second ends with a cut-over that completes although no
+// command is waiting for it.
 func TestLoginsAndEventsOfAnImport(t *testing.T) {
-	if !fixture.Engine.Version.AtLeast(9, 0) { // it needs an engine that locks out mysql_native_password
+	if !fixture.Engine.Version.AtLeast(9, 0) { // the test needs a MySQL release that rejects mysql_native_password logins
 		testenv.RunBy(t, "test")
 	}
 	fixture.Parallel(t)

@@ -49,7 +49,8 @@ func TestMigrateApplications(t *testing.T) {
 			}
 			m.ledger.write(m.from.addr)
 			phase("before the import")
-			// The check reports this MyISAM table, which every edit changes, and gives this remedy.
+			// The import's check reports this MyISAM table, which every edit changes. Convert the
+			// table to InnoDB, as the check advises.
 			m.from.server.Exec(t, "ALTER TABLE mediawiki.searchindex ENGINE = InnoDB")
 			m.check()
 			m.copy()
@@ -76,7 +77,7 @@ func TestMigrateApplications(t *testing.T) {
 // application is a web application whose configuration reads the database address from a file.
 type application interface {
 	install(s *site, database string) error
-	// edit stores a text, and returns the id that the application acknowledges it with.
+	// edit stores a text, and returns the ID that the application assigns to it.
 	edit(s *site, text string) (id string, err error)
 	read(s *site, id string) (string, error)
 }
@@ -86,12 +87,12 @@ type site struct {
 	application
 	t        *testing.T
 	tree     php.Tree
-	name     string // of the package, the schema and the account
+	name     string // name of the application's package, schema and account
 	dir, url string
 	stop     func()
 
 	mu       sync.Mutex
-	edits    [][2]string // id and text
+	edits    [][2]string // the ID and text of each acknowledged edit
 	failures []error
 }
 
@@ -111,7 +112,7 @@ func startSite(m *migration, tree php.Tree, name string, app application) *site 
 	if err := server.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = server.Wait() }) // it is killed with the test's context
+	t.Cleanup(func() { _ = server.Wait() }) // the server is killed when the test's context ends
 	testenv.EventuallyNil(t, "the web server", func() error {
 		_, err := s.request("/missing.txt", "", "")
 		return err
@@ -198,7 +199,8 @@ func (s *site) request(path, contentType, body string) (string, error) {
 	return string(text), err
 }
 
-// post returns the first group of a pattern in the response.
+// post sends a POST request, matches the response against a pattern, and returns the first capture
+// group.
 func (s *site) post(path, contentType, body string, success *regexp.Regexp) (string, error) {
 	text, err := s.request(path, contentType, body)
 	if found := success.FindStringSubmatch(text); found != nil {

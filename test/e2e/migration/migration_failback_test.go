@@ -7,8 +7,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// afterCutOver is what an application and a deployment do on the cluster. MySQL 5.7 understands
-// all of it.
+// afterCutOver holds statements that an application and its deployment scripts run on the cluster
+// after the cut-over. MySQL 5.7 supports all of them.
 var afterCutOver = []string{
 	"CREATE TABLE plain.later (id INT PRIMARY KEY, words VARCHAR(20), doc JSON) CHARSET utf8mb4 COLLATE utf8mb4_bin",
 	"INSERT INTO plain.later VALUES (1, '👍', JSON_OBJECT('price', 19.90)), (2, NULL, '[]')",
@@ -19,8 +19,9 @@ var afterCutOver = []string{
 	"DELETE FROM plain.beats ORDER BY id LIMIT 1",
 }
 
-// failBack makes the source server a replica of the cluster, writes on the cluster, and returns to
-// the source server. events holds the source server's scheduled events before the cut-over.
+// failBack makes the source server a replica of the cluster, writes on the cluster, and then makes
+// the source server the writable side again. The parameter events holds the source server's
+// scheduled events from before the cut-over.
 func (m *migration) failBack(events inventory.Inventory) {
 	for _, statement := range afterCutOver[:2] {
 		m.execOnCluster(statement)
@@ -50,8 +51,10 @@ func (m *migration) failBack(events inventory.Inventory) {
 	m.ledger.verify(m.from.own, events["event scheduler"] == "ON", 2)
 }
 
-// startFailback overrides one refusal: a read-only source still logs FLUSH statements, and after a
-// restart the emptying of its MEMORY table. The comparison after the failback finds any other change.
+// startFailback starts the failback, and uses --force if it is refused because the source server
+// has committed transactions since the cut-over. Even a read-only server logs FLUSH statements, and
+// logs the emptying of its MEMORY table after a restart. The comparison after the failback finds
+// any other change.
 func (m *migration) startFailback() {
 	args := []string{"failback", "start", "--to", authorUser + "@" + m.from.addr}
 	out, err := m.to.Run(m.ctx, args...)

@@ -16,8 +16,8 @@ import (
 
 // Each row of these tables records when it was written, and whether the source server wrote it.
 const (
-	ledgerTable = "ledger.writes" // by clients
-	ticksTable  = "ledger.ticks"  // by an event
+	ledgerTable = "ledger.writes" // written by clients
+	ticksTable  = "ledger.ticks"  // written by a scheduled event
 )
 
 // writeLedger is an application that writes continuously, and records the acknowledged writes.
@@ -29,12 +29,12 @@ type writeLedger struct {
 	stop     func()
 	writers  sync.WaitGroup
 	hurried  atomic.Bool
-	gates    map[string]*sync.Mutex // by address; held during a write
+	gates    map[string]*sync.Mutex // one mutex for each server address, held during a write
 
 	mu           sync.Mutex
 	next         int64
 	acknowledged []int64
-	newest       map[string]int64 // by address
+	newest       map[string]int64 // ID of the latest acknowledged write, by server address
 }
 
 func newWriteLedger(t *testing.T, source *migrationSource) *writeLedger {
@@ -82,13 +82,14 @@ func (l *writeLedger) write(addr string) {
 	})
 }
 
-// hurry makes the clients write six times as often, for the moments when the writable side changes.
+// hurry makes the clients write six times as often, until the returned function is called. Use it
+// while writes move between the source server and the cluster.
 func (l *writeLedger) hurry() (relax func()) {
 	l.hurried.Store(true)
 	return func() { l.hurried.Store(false) }
 }
 
-// suspend stops the client of an address after its current write.
+// suspend pauses the client that writes to an address, once its current write has finished.
 func (l *writeLedger) suspend(addr string) (resume func()) {
 	l.gates[addr].Lock()
 	resume = sync.OnceFunc(l.gates[addr].Unlock)
@@ -96,7 +97,8 @@ func (l *writeLedger) suspend(addr string) (resume func()) {
 	return resume
 }
 
-// awaitWrite waits until a write that begins from now on is acknowledged at an address.
+// awaitWrite waits until the server at an address acknowledges a write that began after this call.
+// It returns the ID of that write.
 func (l *writeLedger) awaitWrite(addr string) (id int64) {
 	l.t.Helper()
 	l.mu.Lock()
@@ -117,15 +119,16 @@ func (l *writeLedger) acknowledgedSoFar() []int64 {
 	return l.acknowledged[:len(l.acknowledged):len(l.acknowledged)]
 }
 
-// has returns a check that a server has a write.
+// has returns a function that checks whether a server has the write with the given ID.
 func (l *writeLedger) has(db *sql.DB, id int64) func() error {
 	return func() error {
 		return db.QueryRowContext(l.t.Context(), fmt.Sprintf("SELECT id FROM %s WHERE id = %d", ledgerTable, id)).Scan(new(int64))
 	}
 }
 
-// verify checks that the writable side has every acknowledged write, and that writes and event runs
-// have changed sides exactly handovers times: both sides were never active together.
+// verify checks that the writable server has every acknowledged write. It also checks that client
+// writes and scheduled events moved between the source server and the cluster exactly the given
+// number of times. Any additional move would mean that both were active at once.
 func (l *writeLedger) verify(db *sql.DB, schedulerOn bool, handovers int) {
 	l.t.Helper()
 	acknowledged := l.acknowledgedSoFar()
@@ -149,7 +152,8 @@ func (l *writeLedger) verify(db *sql.DB, schedulerOn bool, handovers int) {
 	})
 }
 
-// read returns the ids in a table, and how often the writing side changes, starting at the source.
+// read returns the IDs in a table. It also returns how often the writer of consecutive rows changes
+// between the source server and the cluster, starting with the source server.
 func (l *writeLedger) read(db *sql.DB, table string) (ids map[string]bool, changes int) {
 	l.t.Helper()
 	rows, err := db.QueryContext(l.t.Context(), "SELECT id, on_source FROM "+table+" ORDER BY at")

@@ -25,7 +25,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// Statements that the load omits. docs/operating/migration-testing.md gives the reasons.
+// These patterns match the statements that the load omits. docs/operating/migration-testing.md
+// gives the reasons.
 var (
 	neverOnSource           = regexp.MustCompile(`(?i)PURGE BINARY LOGS|RESET PERSIST`)
 	unsafeInCopy            = regexp.MustCompile(`(?i)MyISAM|` + statements.NonInnoDB)
@@ -33,13 +34,14 @@ var (
 )
 
 var forMySQL57 = strings.NewReplacer(
-	"CAST(y AS JSON)", "CAST(id AS JSON)", "x''", "x'00'", // later releases cannot create these values, so the copy refuses them
-	"CHARACTER SET ascii", "CHARACTER SET latin1", // the check refuses the other bytes that it accepts there
-	"DEFAULT ENCRYPTION 'N'", "", // after a RENAME TABLE into a missing database, it loses the table in crash recovery
+	"CAST(y AS JSON)", "CAST(id AS JSON)", "x''", "x'00'", // later releases cannot create these values, so the initial copy refuses them
+	"CHARACTER SET ascii", "CHARACTER SET latin1", // MySQL 5.7 accepts non-ASCII bytes in such columns, which the import's check refuses
+	"DEFAULT ENCRYPTION 'N'", "", // MySQL 5.7 can lose a table in crash recovery after a RENAME TABLE into a missing database
 )
 
-// sourceLoad runs generated statements on the source server. The server is the oracle: statements
-// that it rejects have no effect, and all others must be replicated to the cluster.
+// sourceLoad runs generated statements on the source server. That server defines the expected
+// result: statements that it rejects have no effect, and all other statements must be replicated to
+// the cluster.
 type sourceLoad struct {
 	t      *testing.T
 	source *migrationSource
@@ -51,10 +53,10 @@ type sourceLoad struct {
 	number   int          // the number of the next session
 	drawn    uint64       // the number of tables generated so far
 	changes  []string     // statements that change the generated tables
-	// portable omits the tables whose changes cannot be failed back: those in divided, and those that
-	// the check reports as failback_json.
+	// portable is like changes, but omits the tables that cannot be failed back: the tables in
+	// divided, and the tables that the import's check reports as failback_json.
 	portable []string
-	divided  []string // tables with a stored division, which another release computes with a different precision
+	divided  []string // tables that store the result of a division, which other releases compute with a different precision
 
 	mu  sync.Mutex
 	log bytes.Buffer
@@ -99,8 +101,8 @@ func (l *sourceLoad) pause() (resume func()) {
 	return l.running.Unlock
 }
 
-// tables creates and fills n generated tables that the source server accepts, and changes rows in
-// the earlier ones.
+// tables creates and fills n generated tables that the source server accepts. It also changes rows
+// in the tables that it created earlier.
 func (l *sourceLoad) tables(n int) {
 	l.changeRows(l.source.db, l.changes)
 	for attempts := 0; n > 0; attempts++ {
@@ -145,7 +147,7 @@ func (l *sourceLoad) sessions(n int) {
 	}
 }
 
-// execute runs steps in a new session, and returns the number of those that failed.
+// execute runs steps in a new session, and returns the number of failed steps.
 func (l *sourceLoad) execute(client int, all []statements.Step) (failed int) {
 	return l.executeOn(l.source.db, client, all)
 }
@@ -179,7 +181,8 @@ func (l *sourceLoad) executeOn(db *sql.DB, client int, all []statements.Step) (f
 			failed++
 		}
 	}
-	// Like a transaction manager, resolve what the session has left prepared.
+	// Roll back the XA transactions that the session has left prepared, as a transaction manager
+	// would.
 	for _, id := range prepared {
 		_, err := conn.ExecContext(ctx, "XA ROLLBACK "+id)
 		l.note(client, "XA ROLLBACK "+id, err)
@@ -197,10 +200,10 @@ func (l *sourceLoad) omits(text string) bool {
 	if omit, _ := regexp.MatchString(*migrationOmit, text); omit && *migrationOmit != "" {
 		return true
 	}
-	if l.source.cluster != nil && strings.Contains(text, "DISABLE ON") { // the next promotion enables such an event
+	if l.source.cluster != nil && strings.Contains(text, "DISABLE ON") { // the next promotion of a master would enable this event
 		return true
 	}
-	if strings.Contains(text, "SPATIAL KEY") && !strings.Contains(text, "PRIMARY KEY") { // MySQL's applier cannot find its rows
+	if strings.Contains(text, "SPATIAL KEY") && !strings.Contains(text, "PRIMARY KEY") { // MySQL's applier cannot find the rows of this kind of table
 		return true
 	}
 	// MySQL's own replication changes the names of these objects; see statements.Letters.

@@ -24,25 +24,27 @@ import (
 
 // This file performs the operator's steps from the manual, and kills processes along the way.
 
-// acceptedFindings are those whose condition the load meets: it does not write to non-InnoDB tables
-// during the copy.
+// acceptedFindings are the findings of the import's check that the test accepts. Accepting
+// not_innodb is safe, because the load does not write to non-InnoDB tables during the copy.
 var acceptedFindings = []string{"not_innodb"}
 
 func (m *migration) importArgs(more ...string) []string {
 	return append([]string{"import", "--from", moverUser + "@" + m.from.addr, "--accept", strings.Join(acceptedFindings, ",")}, more...)
 }
 
-// check requires that nothing stops the import, except for values that each server computes.
+// check runs 'phxsql import --check', which must find no obstacle to the import. The only tolerated
+// finding is generated_values: values that each server computes itself.
 func (m *migration) check() {
 	m.dropInvalidViews()
 	out, err := m.to.Run(m.ctx, m.importArgs("--check")...)
 	if err != nil && (len(m.load.divided) > 0 || strings.Contains(out, "."+statements.Evaluated)) {
-		out, err = m.to.Run(m.ctx, m.importArgs("--check", "--accept", "generated_values")...) // see importAgain
+		out, err = m.to.Run(m.ctx, m.importArgs("--check", "--accept", "generated_values")...) // importAgain handles the rows that then differ
 	}
 	m.mustRun(out, err)
 }
 
-// dropInvalidViews drops the source's views whose tables or columns are gone, as the import asks.
+// dropInvalidViews drops the source server's views that refer to missing tables or columns, as the
+// import requires.
 func (m *migration) dropInvalidViews() (dropped bool) {
 	var list sql.NullString
 	if err := m.from.db.QueryRowContext(m.ctx, "SELECT GROUP_CONCAT(table_name) FROM information_schema.views WHERE table_schema = ?",
@@ -79,7 +81,8 @@ func (m *migration) background(args ...string) *command {
 	return c
 }
 
-// await returns after a random time of up to delay once cond is true, or when the command ends.
+// await waits until cond returns true, and then for a random time of at most delay. It returns
+// early if the command ends.
 func (m *migration) await(c *command, cond func() bool, delay time.Duration) {
 	delay = time.Duration(m.random.Int64N(int64(delay)))
 	for !cond() {
@@ -117,7 +120,8 @@ func (m *migration) settledStatus() (st api.FollowStatus) {
 	return st
 }
 
-// copy imports until the cluster replicates. It repeats the command only after a kill.
+// copy runs the import command until the initial copy is done and the cluster replicates from the
+// source server. It repeats the command only after a process was killed.
 func (m *migration) copy() {
 	c := m.background(m.importArgs()...)
 	if m.inCopy != noVictim {
@@ -148,7 +152,8 @@ func (m *migration) copy() {
 	}
 }
 
-// lastError omits the report and the progress that a command prints before its error.
+// lastError returns a command's error message, without the report and the progress output that
+// precede it.
 func lastError(err error) string {
 	text := err.Error()
 	if i := strings.LastIndex(text, "error: "); i >= 0 {
@@ -164,7 +169,7 @@ func (m *migration) kill(v victim) {
 	switch v {
 	case noVictim, victimCommand:
 	case victimSource:
-		defer m.load.pause()() // DDL is not atomic in MySQL 5.7, nor for other engines than InnoDB
+		defer m.load.pause()() // pause the load, because DDL is not crash-safe in MySQL 5.7 or for engines other than InnoDB
 		m.from.kill()
 		m.from.start(m.ctx)
 	case victimAgent:
@@ -191,8 +196,9 @@ func (m *migration) leader() (leader *drill.Node) {
 	return leader
 }
 
-// catchUp waits until the cluster has applied what the source server has now. Everything that the
-// load does must replicate without an operator, except for computed rows.
+// catchUp waits until the cluster has applied all transactions that the source server has committed
+// so far. The whole load must replicate without operator intervention, except for rows that each
+// server computes differently; see pausedAtComputedRows.
 func (m *migration) catchUp() {
 	arrived := m.ledger.has(fixture.OpenAs(m.t, m.to.Nodes[0].RO, m.to.User, m.to.Password), m.ledger.awaitWrite(m.from.addr))
 	for range retry.Every(fixture.Timeout(m.t, 3*time.Minute), 250*time.Millisecond) {
@@ -211,8 +217,8 @@ func (m *migration) catchUp() {
 	m.t.Fatalf("the cluster does not catch up:\n%s", m.describe())
 }
 
-// pausedAtComputedRows reports a pause at a row that each server has computed by itself, from settings
-// that the binary log does not carry.
+// pausedAtComputedRows reports whether the import has paused at a row that differs because each
+// server computed it separately, from settings that are not in the binary log.
 func (m *migration) pausedAtComputedRows() bool {
 	p := m.settledStatus().Paused
 	computed := func(table string) bool { return strings.Contains(string(p.Reason), "Can't find record in '"+table) }
@@ -233,8 +239,8 @@ func (m *migration) describe() string {
 	return importStatus + status
 }
 
-// resetPasswords gives the cluster the passwords of mysql_native_password accounts, if its engine
-// lacks that plugin.
+// resetPasswords sets the passwords of mysql_native_password accounts again on the cluster, if the
+// cluster's MySQL release lacks that plugin.
 func (m *migration) resetPasswords() {
 	if m.target == "8.4" || !fixture.Engine.Version.AtLeast(9, 0) {
 		return
@@ -268,9 +274,10 @@ func (m *migration) resetPasswords() {
 	}
 }
 
-// importAgain is the remedy for rows that the cluster has computed differently, which can happen
-// with generated columns and ALTER TABLE. Clients stop using the cluster's port meanwhile, because
-// after an abort it no longer forwards to the source server.
+// importAgain aborts and repeats the import. This is the remedy for rows that the cluster has
+// computed differently, which can happen with generated columns and ALTER TABLE. Clients stop using
+// the cluster's port meanwhile, because after an abort the port no longer forwards to the source
+// server.
 func (m *migration) importAgain() {
 	m.reimports++
 	m.load.idle()
@@ -285,8 +292,8 @@ func (m *migration) importAgain() {
 	m.resetPasswords()
 }
 
-// cutOver finishes the import without --force. After a failed attempt, one side must accept writes
-// without intervention.
+// cutOver finishes the import without --force. After a failed attempt, either the source server or
+// the cluster must accept writes without intervention.
 func (m *migration) cutOver() {
 	if m.from.cluster != nil {
 		m.mustRun(m.from.cluster.Run(m.ctx, "read-only", "on"))
@@ -300,7 +307,8 @@ func (m *migration) cutOver() {
 		if err == nil {
 			break
 		}
-		// The load may hold a lock, or change tables, for longer than the cut-over waits.
+		// Tolerate a few refusals: the load may hold a lock, or keep changing tables, for longer
+		// than the cut-over waits.
 		if refusals = append(refusals, lastError(err)); len(refusals) == 6 {
 			m.t.Fatalf("the cut-over fails:\n%s\n%s", strings.Join(slices.Compact(refusals), "\n"), m.describe())
 		}
@@ -319,7 +327,8 @@ func (m *migration) cutOver() {
 	m.from.fenced = m.source == "5.7"
 }
 
-// finish runs the command once, and kills a victim unless the cut-over is refused at the outset.
+// finish runs 'phxsql import finish' once. It kills the given victim during the cut-over, unless
+// the cut-over is refused at the outset.
 func (m *migration) finish(v victim) (killed bool, err error) {
 	defer m.ledger.hurry()()
 	if v == victimSource {

@@ -30,14 +30,15 @@ type migrationSource struct {
 	t      *testing.T
 	series string
 	addr   string
-	db     *sql.DB // as authorUser
-	own    *sql.DB // reads the source's own data, also when a cluster forwards its writes
+	db     *sql.DB // connects as authorUser
+	own    *sql.DB // reads the source's own data, even if the source is a cluster that forwards its writes
 
 	server  *mysqltest.Server
 	cluster *drill.Cluster
-	// fenced adds super_read_only to the options of the next start, as the manual asks for MySQL 5.7.
+	// fenced makes the next start of the server use super_read_only, as the manual requires for
+	// MySQL 5.7.
 	fenced bool
-	// scheduler is the state of the event scheduler, which a restart keeps.
+	// scheduler is the state of the event scheduler, which the test preserves across restarts.
 	scheduler string
 }
 
@@ -106,8 +107,9 @@ func (s *migrationSource) kill() {
 	if err := s.own.QueryRow("SELECT @@event_scheduler").Scan(&s.scheduler); err != nil {
 		s.t.Fatal(err)
 	}
-	// The source's own crash recovery is not under test, and is left little to do. Open tables of other
-	// engines do not survive it, and MySQL 8.0.33 can crash while it recovers from the binary log.
+	// Flush before the kill, so that the source server's crash recovery, which is not under test,
+	// has little to do. Open non-InnoDB tables do not survive a crash, and MySQL 8.0.33 can crash
+	// while it recovers from the binary log.
 	s.server.Exec(s.t, "FLUSH LOCAL TABLES", "FLUSH LOCAL ENGINE LOGS, BINARY LOGS")
 	s.server.Kill()
 }
@@ -123,12 +125,13 @@ func (s *migrationSource) start(ctx context.Context) {
 		s.t.Fatal(err)
 	}
 	testenv.EventuallyNil(s.t, "the source server", func() error { return s.own.PingContext(ctx) })
-	if s.server != nil { // it logs the loss of the rows at the first use
+	if s.server != nil { // after a restart, MySQL logs the emptying of a MEMORY table only when the table is first used
 		s.server.Exec(s.t, "SELECT * FROM "+statements.MemoryTable)
 	}
 }
 
-// startMigrationTarget is start for a cluster on a series of MySQL; empty selects the default engine.
+// startMigrationTarget starts a cluster on the given MySQL series. An empty series selects the
+// default MySQL installation.
 func startMigrationTarget(t *testing.T, series string, members int) *drill.Cluster {
 	mysqld, extra := fixture.Engine, fixture.LongLease
 	if series != "" {

@@ -28,8 +28,9 @@ var (
 // migrationSeeds are the seeds of the default suite.
 var migrationSeeds = []uint64{1}
 
-// TestGeneratedMigrations migrates from real servers under generated load, with kills in every
-// phase, cuts over and fails back. docs/operating/migration-testing.md describes a run.
+// TestGeneratedMigrations migrates real servers under generated load, including the cut-over and
+// the failback, and kills processes in every phase. docs/operating/migration-testing.md describes a
+// run.
 func TestGeneratedMigrations(t *testing.T) {
 	t.Parallel() // only the subtests start clusters
 	seeds := migrationSeeds
@@ -50,7 +51,7 @@ func TestGeneratedMigrations(t *testing.T) {
 			m := new(migration)
 			t.Cleanup(func() {
 				verdict := map[bool]string{false: "passed", true: "FAILED"}[t.Failed()]
-				if *migrationRuns > 0 && !t.Skipped() { // a long run reports at once
+				if *migrationRuns > 0 && !t.Skipped() { // a long series of runs prints each result immediately
 					fmt.Printf("migration %d %s in %v: %v reimports=%d\n", seed, verdict, time.Since(began).Round(time.Second), plan, m.reimports)
 				}
 				if t.Failed() {
@@ -69,8 +70,8 @@ type victim string
 const (
 	noVictim      victim = "nothing"
 	victimCommand victim = "command" // phxsql import, or phxsql import finish
-	victimAgent   victim = "agent"   // the leader's; its mysqld dies with it
-	victimServer  victim = "mysqld"  // the leader's
+	victimAgent   victim = "agent"   // the leader's agent; its mysqld dies with it
+	victimServer  victim = "mysqld"  // the leader's mysqld
 	victimSource  victim = "source"
 )
 
@@ -115,7 +116,7 @@ func (p migrationPlan) String() string {
 	return fmt.Sprintf("source=%s gtids=%t engine=%s members=%d kills=%s,%s,%s", p.source, p.gtids, target, p.members, p.inCopy, p.inReplication, p.inCutOver)
 }
 
-// migration is one run.
+// migration holds the state of one run of TestGeneratedMigrations.
 type migration struct {
 	migrationPlan
 	t      *testing.T
@@ -128,7 +129,7 @@ type migration struct {
 	load   *sourceLoad
 	ledger *writeLedger
 
-	reimports int // after the cut-over was refused for rows that differ
+	reimports int // number of imports repeated because differing rows made the cut-over fail
 }
 
 func newMigration(t *testing.T, plan migrationPlan) *migration {
@@ -145,7 +146,7 @@ func newMigration(t *testing.T, plan migrationPlan) *migration {
 const (
 	sessionsBefore      = 8
 	sessionsInCopy      = 3
-	sessionsReplicating = 6 // before the kill, and again after it
+	sessionsReplicating = 6 // this many run before the kill, and again after it
 )
 
 func (m *migration) run() {
@@ -208,13 +209,14 @@ func (m *migration) requireEqual(what string, want inventory.Inventory, db *sql.
 }
 
 // requireSameData compares rows, definitions and accounts of the source server and every member.
-// Each member is read once it has applied the ledger row whose ID is written.
+// Before it reads a member, it waits until that member has applied the ledger row with the given
+// ID.
 func (m *migration) requireSameData(when string, written int64) {
 	m.t.Helper()
 	// Clients and events continue to write to these tables.
 	skipRows := []string{ledgerTable, ticksTable, statements.Schema + ".happened"}
 	if m.inCutOver == victimSource {
-		skipRows = append(skipRows, statements.MemoryTable) // the source may have lost them after the cut-over
+		skipRows = append(skipRows, statements.MemoryTable) // the source server may have lost this table's rows after the cut-over
 	}
 	take := func(db *sql.DB) inventory.Inventory {
 		facts, err := inventory.Take(m.ctx, db, m.options(skipRows...), inventory.Definitions, inventory.Rows, inventory.Accounts)

@@ -15,8 +15,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
-// requireHiddenFromLook requests every route that the "look" role may use on every node. No
-// response may contain the value, but an administrator must see it in at least one response.
+// requireHiddenFromLook checks that the read-only API role "look" cannot see the given value. It
+// requests every route that this role may use, on every node. No response may contain the value,
+// but an administrator must see it in at least one response.
 func requireHiddenFromLook(t *testing.T, c *drill.Cluster, value string) {
 	t.Helper()
 	var created api.TokenResult

@@ -30,8 +30,9 @@ func requireReadOnly(t *testing.T, ctx context.Context, c *drill.Cluster, write 
 	})
 }
 
-// Two clusters exchange their roles repeatedly without --force or a new copy, while clients at both
-// sites and a scheduled event write. The primary's master is killed in read-only mode.
+// A primary cluster and its standby exchange their roles repeatedly, without --force or a new copy.
+// Meanwhile, clients at both sites and a scheduled event keep writing. The primary's master is
+// killed while that cluster is in read-only mode.
 func TestPlannedSiteSwitchover(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
@@ -52,14 +53,14 @@ func TestPlannedSiteSwitchover(t *testing.T) {
 	}
 	count := func(c *drill.Cluster, table string) (n int64) {
 		db := fixture.OpenAs(t, c.Nodes[0].RO, "mover", "secret-1")
-		_ = db.QueryRowContext(ctx, "SELECT COUNT(*) FROM shop."+table).Scan(&n) // callers wait for a number
+		_ = db.QueryRowContext(ctx, "SELECT COUNT(*) FROM shop."+table).Scan(&n) // on an error n stays 0, and callers poll until they get the expected count
 		_ = db.Close()
 		return n
 	}
 	fixture.ImportPassword(primary, "secret-1")
 	fixture.ImportPassword(standby, "secret-1")
 	fixture.MustRun(t, ctx, standby, "import", "--from", from(primary))
-	w := startWriter(t, primary.Nodes[0].RW) // it is forwarded while that site is the standby
+	w := startWriter(t, primary.Nodes[0].RW) // these writes are forwarded to the other site while this site is the standby
 	progress := func() {
 		orders, ticks := w.acked.Load(), count(primary, "ticks")
 		testenv.Eventually(t, "writes of the client and the event", func() bool { return w.acked.Load() > orders+20 && count(primary, "ticks") > ticks })
@@ -89,7 +90,7 @@ func TestPlannedSiteSwitchover(t *testing.T) {
 	}
 	progress()
 	w.end()
-	locker := fixture.OpenAs(t, primary.Nodes[0].RW, "mover", "secret-1") // its session is ended
+	locker := fixture.OpenAs(t, primary.Nodes[0].RW, "mover", "secret-1") // turning on read-only mode must end this session, which holds a table lock
 	if _, err := locker.ExecContext(ctx, "LOCK TABLES shop.orders WRITE"); err != nil {
 		t.Fatal(err)
 	}
@@ -104,8 +105,8 @@ func TestPlannedSiteSwitchover(t *testing.T) {
 	}
 }
 
-// readOnlyKeepsSessions turns read-only mode on while a transaction is open. Its session survives, and
-// its commit fails.
+// readOnlyKeepsSessions turns read-only mode on while a transaction is open. The transaction's
+// session must survive, and its commit must fail.
 func readOnlyKeepsSessions(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	t.Helper()
 	conn, err := fixture.OpenAs(t, c.Nodes[0].RW, "mover", "secret-1").Conn(ctx)

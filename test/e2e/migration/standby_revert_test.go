@@ -13,8 +13,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// A primary cluster with a reverted disk assigns GTIDs again that its standby has applied. The
-// standby stops, both before and after the primary has passed its position, and keeps its rows.
+// After its disk is reverted, a primary cluster reuses GTIDs that its standby has already applied.
+// The standby must stop replicating and keep its rows, whether or not the primary has already
+// passed the standby's position.
 func TestStandbyStopsReplicatingFromRevertedPrimary(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
@@ -39,7 +40,7 @@ func TestStandbyStopsReplicatingFromRevertedPrimary(t *testing.T) {
 	}
 	replicated := func() (rows string) {
 		db := fixture.OpenAs(t, standby.Nodes[0].RO, "mover", "secret-1")
-		_ = db.QueryRowContext(ctx, "SELECT GROUP_CONCAT(n ORDER BY n) FROM shop.orders").Scan(&rows) // callers wait for a value
+		_ = db.QueryRowContext(ctx, "SELECT GROUP_CONCAT(n ORDER BY n) FROM shop.orders").Scan(&rows) // ignore errors, because callers poll until they get the expected value
 		_ = db.Close()
 		return rows
 	}

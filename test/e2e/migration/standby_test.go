@@ -73,8 +73,8 @@ func (o *sourceServer) isReadOnly(when string) {
 	}
 }
 
-// follow makes the server replicate from the cluster that has taken over from it. Releases before
-// 8.0.23 use a different syntax; for MySQL 5.x, follow does nothing and returns false.
+// follow makes the server replicate from the cluster that has taken over from it. It handles the
+// different syntax of releases before 8.0.23. For MySQL 5.x, it does nothing and returns false.
 func (o *sourceServer) follow(port string, from api.FollowResult) bool {
 	o.t.Helper()
 	var version string
@@ -122,7 +122,8 @@ func startWriter(t *testing.T, addr string) *writer {
 	go func() {
 		defer close(w.done)
 		defer db.Close()
-		// A single server accepts more than three members on the same cores can apply.
+		// Limit the write rate. A single server accepts writes faster than three members that share
+		// the same cores can apply them.
 		for range retry.Every(ctx, 2*time.Millisecond) {
 			n := w.acked.Load() + 1
 			_, err := db.ExecContext(ctx, "INSERT INTO orders (n, text) VALUES (?, REPEAT('x', 100))", n)
@@ -140,7 +141,8 @@ func startWriter(t *testing.T, addr string) *writer {
 }
 
 // finishWhenCaughtUp requests the cut-over, and retries while it is refused because of replication
-// lag. It does not wait for a comparison, which a table lock would block.
+// lag. It does not wait for the rows to be compared, because a table lock would block that
+// comparison.
 func finishWhenCaughtUp(ctx context.Context, c *drill.Cluster) (res api.FollowResult, err error) {
 	_ = drill.Eventually(ctx, func() error {
 		res, err = api.FinishFollow.Call(ctx, c.API(), api.FollowFinish{Accept: []string{api.NotCompared}})
@@ -233,8 +235,8 @@ func TestMigrationWithoutGTIDsSurvivesKills(t *testing.T) {
 	old.start()
 	reached("after two deaths")
 
-	// A lock keeps the source server from becoming read-only. It continues to serve clients, and
-	// replication continues.
+	// A lock keeps the source server from becoming read-only, so the cut-over fails. The source
+	// server continues to serve clients, and replication continues.
 	lock, err := old.DB.Conn(ctx)
 	if err != nil {
 		t.Fatal(err)
@@ -296,7 +298,8 @@ func TestMigrationWithoutGTIDsSurvivesKills(t *testing.T) {
 	}
 	var engine string
 	var size, children int
-	// Older servers do not log cascading deletes.
+	// Check that the cascading delete took effect, although older servers do not log cascading
+	// deletes.
 	if err := db.QueryRowContext(ctx, "SELECT COUNT(*) FROM shop.child").Scan(&children); err != nil || children != 1 {
 		t.Errorf("%d rows with a foreign key, want 1: %v", children, err)
 	}
@@ -408,7 +411,7 @@ func importLeader(t *testing.T, c *drill.Cluster) *drill.Node {
 	var leader *drill.Node
 	ctx := fixture.Timeout(t, time.Minute)
 	if err := drill.Eventually(ctx, func() error {
-		for _, n := range c.Nodes { // ask each node, because a partitioned one has no status of the others
+		for _, n := range c.Nodes { // ask each node, because a partitioned node does not know the status of the other nodes
 			if m, err := n.Self(ctx); err == nil && m.Follow != nil && m.Follow.Connected {
 				leader = n
 				return nil
@@ -476,7 +479,7 @@ func TestStandbyClusterTakesOver(t *testing.T) {
 		if err := lost.Nodes[0].KillAll(); err != nil {
 			t.Fatal(err)
 		}
-		if err := drill.Eventually(ctx, func() error { // it may have been started a moment ago
+		if err := drill.Eventually(ctx, func() error { // retry, because the cluster may have only just started
 			if st, err := c.Status(ctx); err != nil || st.Members[0].Lease.Holder == 0 {
 				return fmt.Errorf("there is no leader: %w", err)
 			}
@@ -525,7 +528,7 @@ func TestStandbyClusterTakesOver(t *testing.T) {
 	}
 	rows(first, 3)
 
-	// Now the second cluster is lost, with a row that the first never received.
+	// Now the second cluster is lost, while it has a row that the first cluster never received.
 	if err := first.Nodes[0].KillAll(); err != nil {
 		t.Fatal(err)
 	}
@@ -552,8 +555,8 @@ func TestStandbyClusterTakesOver(t *testing.T) {
 	}
 }
 
-// A standby replicates from the primary cluster as a whole. If the member that it reads from is
-// lost, it switches to the next one.
+// A standby cluster can replicate from any member of the primary cluster. If the member that it
+// reads from is lost, the standby switches to the next member.
 func TestStandbySurvivesLossOfPrimaryMember(t *testing.T) {
 	fixture.Parallel(t)
 	first, second := fixture.Start(t, drill.Options{}), fixture.Start(t, drill.Options{Nodes: 1, Extra: fixture.LongLease})
