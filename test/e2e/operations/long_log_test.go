@@ -16,13 +16,14 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// A node that is killed reads only the end of a long log, and continues with the same data.
+// After it is killed and restarted, a node reads only the end of a long log, and continues with the
+// same data.
 func TestStartSkipsMostOfALongLog(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Nodes: 1, Extra: fixture.LongLease + "[log]\nkeep = \"2GiB\"\n"})
 	ctx, n := fixture.Timeout(t, 10*time.Minute), c.Nodes[0]
-	// Each update logs the value twice.
+	// Each update logs the value twice: in the row's before image and in its after image.
 	err := c.Exec(ctx, slices.Concat([]string{"CREATE DATABASE d",
 		"CREATE TABLE d.t (id INT PRIMARY KEY, n INT, b LONGBLOB)", "INSERT INTO d.t VALUES (1, 0, REPEAT('x', 1000000))"},
 		slices.Repeat([]string{"UPDATE d.t SET n = n + 1"}, 300))...)

@@ -18,7 +18,7 @@ const sampleEvery = 200 * time.Millisecond
 
 // usage is the resource usage of the descendants of the test process.
 type usage struct {
-	cpu       time.Duration // without the last sampleEvery of a process that has exited
+	cpu       time.Duration // CPU time; for a process that has exited, the time after its last sample is missing
 	agentPeak int64         // the peak resident bytes of any phxsql process since its start
 }
 

@@ -21,9 +21,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestRollingRestartUnderLoad runs a rolling restart while clients write through every
-// node. A changed configuration file takes effect, settings in the replicated log override it, and
-// clients see at most a connection that closes between two statements. The cluster then rotates its
+// TestRollingRestartUnderLoad runs a rolling restart while clients write through every node. A
+// changed configuration file takes effect, and settings in the replicated log override that file.
+// At worst, a client sees its connection close between two statements. The cluster then rotates its
 // secret without a restart.
 func TestRollingRestartUnderLoad(t *testing.T) {
 	fixture.Parallel(t)
@@ -86,7 +86,7 @@ func rotateAccounts(t *testing.T, c *drill.Cluster) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	victim := c.Nodes[2] // not the first node, which receives the command
+	victim := c.Nodes[2] // spare the first node, because it receives the command
 	if victim == m {
 		victim = c.Nodes[1]
 	}
@@ -193,7 +193,7 @@ func noLoginInTables(t *testing.T, c *drill.Cluster) {
 			"SELECT CONCAT(COALESCE(User_name, ''), COALESCE(User_password, '')) FROM mysql.slave_master_info").Scan(&login)
 		db.Close()
 		if errors.Is(err, sql.ErrNoRows) {
-			continue // the master
+			continue // skip the master
 		}
 		if replicas++; err != nil || login != "" {
 			t.Errorf("node %d stores the login %q, %v", n.ID, login, err)

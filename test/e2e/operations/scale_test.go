@@ -32,7 +32,8 @@ var (
 const (
 	// scalePace gives each client of the load about 20 commits per second.
 	scalePace = 100 * time.Millisecond
-	// scaleOptions keep the log short, so that new members must clone and the disk holds little else.
+	// scaleOptions keep the log short, so that new members must clone, and so that the log takes
+	// little disk space.
 	scaleOptions = "[engine.options]\ninnodb_redo_log_capacity = \"256M\"\n[log]\nkeep = \"1MiB\"\n[audit]\nenabled = false\n"
 	unthrottled  = "rate = 10000000\nprove_rate = 10000000\nmax_rate = 10000000\n[copy]\nrate = \"100GiB\"\n"
 )
@@ -44,7 +45,7 @@ type scaleRun struct {
 	c      *drill.Cluster
 	load   *drill.Workload
 	tables []string
-	rows   int // per table
+	rows   int // number of rows in each table
 	backup *fixture.Backup
 
 	times  map[string]cost
@@ -53,9 +54,10 @@ type scaleRun struct {
 
 type cost struct{ wall, cpu time.Duration }
 
-// TestScale is the benchmark for docs/operating/sizing.md. It runs each long operation under a light
-// write load and prints its cost. It fails on an unplanned election, on an agent above fixture.AgentMemory
-// and on a lost write, never on a duration.
+// TestScale is the benchmark for docs/operating/sizing.md. It runs each long operation under a
+// light write load and prints its cost. It fails on an unplanned election, a lost write, or an
+// agent that uses more memory than fixture.AgentMemory. It never fails because an operation is
+// slow.
 func TestScale(t *testing.T) {
 	if *scaleSize == "" {
 		testenv.RunBy(t, "bench-scale")
@@ -87,7 +89,7 @@ func TestScale(t *testing.T) {
 	s.measure("restore", "bare CLONE", 0, s.restore)
 	s.verifyLoad()
 	s.must(s.c.Exec(s.ctx, "DROP DATABASE drill"))
-	s.load = fixture.LoadAt(t, s.c, scalePace) // through every node, because each will be down
+	s.load = fixture.LoadAt(t, s.c, scalePace) // clients write through every node, because each node will be down at some point
 	s.measure("rolling restart", "", 1, func() error { return s.run("rolling-restart", "--timeout", "1h") })
 	s.verifyLoad()
 }
@@ -109,7 +111,8 @@ func (s *scaleRun) run(args ...string) error {
 	return err
 }
 
-// await polls the members' status, at an interval that does not add to the measured CPU time.
+// await polls the members' status until the given condition holds. It polls rarely, so that it does
+// not add to the measured CPU time.
 func (s *scaleRun) await(reached func(api.MemberStatus) bool) error {
 	for {
 		if st, err := s.c.Status(s.ctx); err == nil && slices.ContainsFunc(st.Members, reached) {
@@ -159,8 +162,9 @@ func (s *scaleRun) print() {
 		s.report.String(), "\n")
 }
 
-// fill loads the only node without logging, and then has the log purged: other nodes can get the
-// rows only by cloning. The key is that of TPC-C's orders with one warehouse.
+// fill loads data into the single node, with binary logging off, and then has the log purged. Other
+// nodes can therefore get the rows only by cloning. The primary key is modeled on TPC-C's orders
+// table with one warehouse.
 func (s *scaleRun) fill() {
 	const batch = 10_000
 	db := fixture.OpenSocket(s.t, s.c.Nodes[0])
@@ -198,8 +202,9 @@ func (s *scaleRun) checksumTables() error {
 	return nil
 }
 
-// bareClone returns a stock server, and the operation in which it clones the master over
-// unencrypted TCP. That does not include a start on the cloned data.
+// bareClone provides a baseline for cloning. It returns a stock server, and a function that makes
+// this server clone the master over unencrypted TCP. The function does not start the server on the
+// cloned data.
 func (s *scaleRun) bareClone() (*mysqltest.Server, func() error) {
 	donor := filepath.Join(s.c.Nodes[0].Dir(), drill.DataPart)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")

@@ -42,11 +42,11 @@ func onSmallVolume(t *testing.T) (context.Context, *drill.Cluster) {
 	return ctx, c
 }
 
-// overwrite logs 8 MiB: the row before and after.
+// overwrite is an UPDATE that logs 8 MiB: the before and after images of a 4 MiB row.
 const overwrite = "UPDATE shop.cache SET v = REPEAT(RANDOM_BYTES(64), 65536) WHERE id = 1"
 
-// A prepared XA transaction retains the log. Writes are refused before the volume is full, and the
-// transaction can still be committed, also after a restart.
+// A prepared XA transaction keeps the log from being purged. Writes must be refused before the
+// volume is full, and the transaction must still be able to commit, even after a restart.
 func TestRetainedLogStopsWrites(t *testing.T) {
 	ctx, c := onSmallVolume(t)
 	node := c.Nodes[0]
@@ -70,7 +70,8 @@ func TestRetainedLogStopsWrites(t *testing.T) {
 		fixture.NoError(t, drill.Eventually(ctx, func() error {
 			ps, _ := fixture.ProblemsOf(node)(ctx)
 			reported := slices.ContainsFunc(ps, func(p api.Problem) bool { return p.Name == "writes_refused" })
-			// Writes pause inside the reserve, so that the result does not depend on their rate.
+			// Once free space is below the reserve, write again only after the node has reported
+			// the problem. The result then does not depend on the write rate.
 			if _, free := datadir.Volume(node.Dir()); (reported || free >= 192<<20) && refused() && reported {
 				return nil
 			}
@@ -91,7 +92,7 @@ func TestRetainedLogStopsWrites(t *testing.T) {
 	}
 }
 
-// The log stays within a small volume, and retains more once the volume has grown.
+// The log must fit within a small volume, and must retain more entries once the volume has grown.
 func TestLogFollowsVolumeSize(t *testing.T) {
 	ctx, c := onSmallVolume(t)
 	node := c.Nodes[0]
