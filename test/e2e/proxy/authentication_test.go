@@ -28,9 +28,9 @@ func login(ctx context.Context, c *drill.Cluster, addr, user, query string, args
 }
 
 // TestClientAuthenticationOnAllPorts checks that host and TLS restrictions of accounts are enforced
-// on every port, and that one CA file verifies all nodes. A client that cannot do full
-// authentication, because it uses neither TLS nor the public key, can still log in after a
-// switchover and after a restart.
+// on every port, and that one CA file verifies all nodes. It also covers a client that uses neither
+// TLS nor the server's public key, and so cannot do full authentication. That client must still be
+// able to log in after a switchover and after a restart.
 func TestClientAuthenticationOnAllPorts(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease + fixture.SmallLog})
@@ -83,7 +83,7 @@ func TestClientAuthenticationOnAllPorts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	fixture.FillAndPurgeLog(t, c, 20) // the start of every log is purged
+	fixture.FillAndPurgeLog(t, c, 20) // purges the start of every node's log
 	n := fixture.OtherNode(c, master)
 	fixture.RestartWithDamage(t, n, fixture.OverwriteSystemTablespace)
 	fixture.AwaitRebuilt(t, "data damaged", n, 1)
@@ -94,8 +94,8 @@ func TestClientAuthenticationOnAllPorts(t *testing.T) {
 	checkSharedCA(t, ctx, c, "after a copy of the data")
 }
 
-// checkSharedCA checks that all nodes have the same CA file, and that it verifies each of their
-// ports.
+// checkSharedCA checks that all nodes have the same CA file, and that this CA verifies the
+// certificate of every port of every node.
 func checkSharedCA(t *testing.T, ctx context.Context, c *drill.Cluster, when string) {
 	t.Helper()
 	ca := filepath.Join(c.Nodes[0].Dir(), "mysqld", "data", "ca.pem")
@@ -117,8 +117,8 @@ func checkSharedCA(t *testing.T, ctx context.Context, c *drill.Cluster, when str
 	}
 }
 
-// listAndEndSessions lists and ends the session of a client that is connected to one node and
-// served by another.
+// listAndEndSessions checks that a forwarded session can be listed and ended. The client is
+// connected to one node, but another node executes its statements.
 func listAndEndSessions(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	t.Helper()
 	for _, n := range c.Nodes {

@@ -16,8 +16,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// snapshotsOfBatchedFollower takes snapshots as dump tools do while a follower applies a backlog in batches.
-// The GTID set of a snapshot must have no gaps.
+// snapshotsOfBatchedFollower takes consistent snapshots on a follower, the way dump tools do, while
+// that follower applies a backlog in batches. The GTID set of each snapshot must have no gaps.
 func snapshotsOfBatchedFollower(t *testing.T, c *drill.Cluster) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 5*time.Minute)
@@ -52,7 +52,7 @@ func snapshotsOfBatchedFollower(t *testing.T, c *drill.Cluster) {
 		var written string
 		errs = append(errs, write.QueryRowContext(ctx, "SELECT @@GLOBAL.gtid_executed").Scan(&written))
 		fixture.NoError(t, errors.Join(follower.Resume(), errors.Join(errs...)))
-		for rows := 0; rows < (round+1)*writers*each; { // no sleep, because the gaps are brief
+		for rows := 0; rows < (round+1)*writers*each; { // poll without sleeping, because a gap would be visible only briefly
 			fixture.NoError(t, read.QueryRowContext(ctx, "SELECT COUNT(*) FROM batched.t").Scan(&rows))
 		}
 		fixture.NoError(t, checkSnapshot(ctx, read, query, written))

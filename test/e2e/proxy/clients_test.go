@@ -28,9 +28,9 @@ func TestOrdinaryClients(t *testing.T) {
 			t.Errorf("%s reports the port %s", n.RW, port)
 		}
 	}
-	// No client may lose its connection here. If bulk traffic starved the heartbeats, it would do
-	// so for the many seconds that 200 MB take, so a longer lease still detects that. A lease of
-	// 900 ms can also expire because of CPU contention.
+	// Lengthen the lease, because no client may lose its connection here, and CPU contention alone
+	// can make a 900 ms lease expire. The test still detects starved heartbeats: the 200 MB
+	// transaction would starve them for many seconds, which exceeds even the longer lease.
 	if _, err := c.Run(ctx, "config", "set", "consensus.lease", "4s"); err != nil {
 		t.Fatal(err)
 	}

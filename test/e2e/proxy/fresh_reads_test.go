@@ -18,8 +18,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestFreshReads checks that a client that writes through one node and immediately reads from
-// another always sees its write, even while masters are killed.
+// TestFreshReads checks read-your-writes across nodes. A client writes through one node and
+// immediately reads from another node. It must always see its write, even while masters are killed.
 func TestFreshReads(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{})
@@ -124,8 +124,8 @@ func seesOwnWrite(ctx context.Context, write, read *sql.DB, id, v int) error {
 	return nil
 }
 
-// noStaleAnswer checks that a fresh read fails rather than return stale data when freshness cannot
-// be confirmed, and that reads which do not request fresh data still succeed.
+// noStaleAnswer checks that a fresh read fails, instead of returning stale data, when the node
+// cannot confirm that its data is current. Reads that do not request fresh data must still succeed.
 func noStaleAnswer(ctx context.Context, t *testing.T, c *drill.Cluster) {
 	t.Helper()
 	if err := c.WaitHealthy(ctx); err != nil {
@@ -138,7 +138,7 @@ func noStaleAnswer(ctx context.Context, t *testing.T, c *drill.Cluster) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	last := fixture.OtherNode(c, master, master) // a follower, because a master without a quorum stops its mysqld
+	last := fixture.OtherNode(c, master, master) // the node that stays up must be a follower, because a master without a quorum stops its mysqld
 	lost := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *drill.Node) bool { return n == last })
 	db, err := c.Open(last.RO, "fresh")
 	if err != nil {

@@ -18,13 +18,14 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// grantServer is a cluster or a stock server with the schemas app_a, app_b and other.
+// grantServer is a cluster or a stock MySQL server, with the schemas app_a, app_b and other.
 type grantServer struct {
 	admin *sql.DB
 	open  func(with drill.Setting) *sql.DB
 }
 
-// revokeRoutes are the ways in which a statement can reach the server.
+// revokeRoutes are the different ways in which a client can send a statement to the server, by
+// name.
 var revokeRoutes = map[string]func(ctx context.Context, s grantServer, q string) error{
 	"text": func(ctx context.Context, s grantServer, q string) error { return inOneSession(ctx, s.admin, q) },
 	"protocol": func(ctx context.Context, s grantServer, q string) error {
@@ -62,7 +63,8 @@ func inOneSession(ctx context.Context, db *sql.DB, statements ...string) error {
 	return nil
 }
 
-// TestGrantsMatchStockServer runs on one node, which passes TLS through to its server.
+// TestGrantsMatchStockServer checks that account statements have the same effect on a cluster as on
+// a stock MySQL server. The cluster has one node, which passes TLS through to its mysqld.
 func TestGrantsMatchStockServer(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Nodes: 1, Extra: "[engine.options]\nssl_cipher = \"ECDHE-RSA-AES128-GCM-SHA256\"\n"})
@@ -98,8 +100,9 @@ func TestGrantsMatchStockServer(t *testing.T) {
 	t.Run("SHOW GRANTS", func(t *testing.T) { showGrants(t, ctx, cluster, stock) })
 }
 
-// accessAfter runs a script, sending its last statement by the given route, and returns the queries
-// that a new session of the account may run immediately afterward.
+// accessAfter runs a script, and sends its last statement in the way that the given key of
+// revokeRoutes selects. It returns the queries that a new session of the test account is allowed to
+// run immediately afterward.
 func (s grantServer) accessAfter(ctx context.Context, script, route string) (allowed []string, err error) {
 	statements := strings.Split("DROP USER IF EXISTS u; CREATE USER u; "+script, "; ")
 	last := len(statements) - 1
@@ -142,7 +145,8 @@ func revokePatterns(t *testing.T, ctx context.Context, cluster, stock grantServe
 			}
 		}
 	}
-	// The server does not find these grants under the name that was used to grant them.
+	// For a schema name with an escaped underscore, the server does not find the grant under the
+	// name that GRANT used. REVOKE must then either fail or really remove the access.
 	for _, verb := range []string{"REVOKE", "REVOKE IF EXISTS"} {
 		script := "GRANT SELECT ON `app\\_a`.* TO u; " + verb + " SELECT ON `app\\_a`.* FROM u"
 		for route := range revokeRoutes {
@@ -153,7 +157,8 @@ func revokePatterns(t *testing.T, ctx context.Context, cluster, stock grantServe
 	}
 }
 
-// showGrants expects the stock server's column type and bytes, and a warning where a privilege is renamed.
+// showGrants checks that SHOW GRANTS returns the same column type and bytes on the cluster as on
+// the stock server. If the cluster renames a privilege, it must also return a warning.
 func showGrants(t *testing.T, ctx context.Context, cluster, stock grantServer) {
 	show := func(s grantServer, privilege string) (grants string, warnings int) {
 		err := inOneSession(ctx, s.admin, "DROP USER IF EXISTS é", "CREATE USER é", "GRANT "+privilege+" ON *.* TO é")

@@ -26,8 +26,8 @@ var (
 	suiteNodes = flag.Int("mysql-suite-nodes", 3, "members of the cluster; the fewer, the faster")
 )
 
-// TestMySQLSuite runs the regression tests that 'make mysql-suite' selects. TestOrdinaryClients
-// always runs a few of them.
+// TestMySQLSuite runs the tests of MySQL's regression suite that 'make mysql-suite' selects. A
+// small sample of that suite is always part of TestOrdinaryClients.
 func TestMySQLSuite(t *testing.T) {
 	if *suiteTests == "" {
 		testenv.RunBy(t, "mysql-suite")
@@ -78,7 +78,7 @@ func TestMySQLSuite(t *testing.T) {
 // runSuiteSample runs tests of MySQL's regression suite that take less than a second each.
 func runSuiteSample(t *testing.T, c *drill.Cluster) {
 	few := mysqlsuite.Few()
-	if !fixture.Engine.Version.AtLeast(9, 6) { // these test features of later releases
+	if !fixture.Engine.Version.AtLeast(9, 6) { // skip the tests that need features of later releases
 		later := []string{"main.current_authid_in_functions", "main.etag", "main.foreign_key_sql_trig"}
 		few = slices.DeleteFunc(slices.Clone(few), func(test string) bool { return slices.Contains(later, test) })
 	}
@@ -94,7 +94,8 @@ func runSuiteSample(t *testing.T, c *drill.Cluster) {
 		t.Errorf("%d tests ran, not %d", len(results), len(few))
 	}
 	fixture.RequireConverged(t, c)
-	// main.foreign_key_sql_trig runs statements that stop ordinary MySQL 9.7 replicas.
+	// Check that replication never stopped. The test main.foreign_key_sql_trig runs statements that
+	// stop ordinary MySQL 9.7 replicas.
 	for _, n := range c.Nodes {
 		if b, err := os.ReadFile(n.Log()); err != nil || strings.Contains(string(b), "replication has stopped") {
 			t.Errorf("node %d could not apply the master's transactions: %v", n.ID, err)
@@ -126,7 +127,7 @@ func runSuite(t *testing.T, ctx context.Context, c *drill.Cluster, dir string, w
 	seeAddresses("false")
 	defer seeAddresses("true")
 	folder := filepath.Join(t.TempDir(), "single")
-	single, end, err := mysqlsuite.StartSingle(ctx, fixture.Engine, folder, "--skip-name-resolve", "--log-bin-trust-function-creators") // as nodes do
+	single, end, err := mysqlsuite.StartSingle(ctx, fixture.Engine, folder, "--skip-name-resolve", "--log-bin-trust-function-creators") // the same options that nodes give their mysqld
 	defer end()
 	if err != nil {
 		t.Fatal(err)

@@ -91,7 +91,7 @@ func (w *writers) survive(ctx context.Context, c *drill.Cluster, master *drill.N
 		if n == master {
 			continue
 		}
-		compressed := func(cfg *mysql.Config) { _ = cfg.Apply(mysql.EnableCompression(len(idle) == 0)) } // only on the first of the two nodes
+		compressed := func(cfg *mysql.Config) { _ = cfg.Apply(mysql.EnableCompression(len(idle) == 0)) } // only the first of the two nodes gets a compressed connection
 		db, err := c.Open(n.RW, "known", compressed)
 		if err != nil {
 			w.t.Fatal(err)
@@ -131,14 +131,14 @@ func (w *writers) survive(ctx context.Context, c *drill.Cluster, master *drill.N
 
 // idleSession is a session that is idle while the master dies.
 type idleSession struct {
-	pool   *sql.DB // holds only conn
+	pool   *sql.DB // a pool whose only connection is conn
 	conn   *sql.Conn
 	login  int     // the connection ID at login
-	cancel *sql.DB // connects to another node
+	cancel *sql.DB // a pool on another node, for canceling statements
 }
 
-// beginIdle opens a session with an account of its own. If two sessions of one user have the same
-// connection ID, KILL with that ID affects neither.
+// beginIdle opens a session with a dedicated account. The account is needed because, if two
+// sessions of one user have the same connection ID, KILL with that ID affects neither session.
 func beginIdle(ctx context.Context, t *testing.T, c *drill.Cluster, user string, at, cancel *drill.Node, with drill.Setting) *idleSession {
 	t.Helper()
 	if err := c.Exec(ctx, fmt.Sprintf("CREATE USER IF NOT EXISTS %s IDENTIFIED BY '%s'", user, c.Password)); err != nil {
@@ -230,7 +230,7 @@ func (w *writers) write(ctx context.Context, db *sql.DB) {
 	}
 }
 
-// writeOne writes the rows for an ID: two in a transaction, or one with autocommit.
+// writeOne writes the rows for an ID: either two rows in a transaction, or one row with autocommit.
 func (w *writers) writeOne(ctx context.Context, db *sql.DB, id int64) error {
 	if id%3 != 0 {
 		text, args := "INSERT INTO `rows` (id, part) VALUES (?, 1)", []any{id}

@@ -20,9 +20,10 @@ var onFollowers = []string{
 	"CREATE TEMPORARY TABLE ro.x (a INT); INSERT INTO ro.x VALUES (1); ANALYZE TABLE ro.x; OPTIMIZE TABLE ro.x",
 }
 
-// No statement on a read-only port takes a follower out of service, including the one that becomes
-// the next master. Scheduled events keep their status across each change of master.
-func TestReadOnlyPortsAndEvents(t *testing.T) {
+// Statements on a read-only port must not take any follower out of service, including the follower
+// that becomes the next master. Scheduled events must keep their status across each change of
+// master.
+func TestFollowersSurviveReadOnlyClientsAndKeepEvents(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})
 	ctx := fixture.Timeout(t, 4*time.Minute)
