@@ -14,8 +14,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// The configured member takes and verifies a full backup in its staging directory. That backup can
-// be restored by its ID, without the later log.
+// The member that backup.member selects takes a full backup, and verifies it in its staging
+// directory. That backup can be restored by its ID, without replaying the later log.
 func TestBackupMemberAndStaging(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
@@ -25,7 +25,7 @@ func TestBackupMemberAndStaging(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	dir, err := os.MkdirTemp("", "stage") // short enough for a socket
+	dir, err := os.MkdirTemp("", "stage") // the path must be short enough for a Unix socket
 	check(err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	target := t.TempDir()
@@ -33,7 +33,7 @@ func TestBackupMemberAndStaging(t *testing.T) {
 	ctx := fixture.Timeout(t, 10*time.Minute)
 	master, err := c.Master(ctx)
 	check(err)
-	member := c.Nodes[2] // otherwise, the follower with the lower ID is elected
+	member := c.Nodes[2] // not the default choice, which is the follower with the lower ID
 	if member == master {
 		member = c.Nodes[1]
 	}

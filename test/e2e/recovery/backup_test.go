@@ -19,7 +19,7 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// s3Server is a real server for TestPointInTimeRecoveryFromS3.
+// s3Server selects a real S3 server program for TestPointInTimeRecoveryFromS3.
 var s3Server = flag.String("s3", "", "the `program` versitygw; 'make s3' builds it")
 
 // attachAsStandby makes the restored cluster replicate from the old one, without copying the data
@@ -212,7 +212,7 @@ func pointInTimeRecovery(t *testing.T, c *drill.Cluster, target string, kills in
 	t.Helper()
 	s := fixture.EnableBackups(t, c, target)
 	fixture.InjectUnderLoad(t, c, drill.KillMaster, kills)
-	s.Await(t) // no point in time before the first full backup can be restored
+	s.Await(t) // wait for the first full backup, because no earlier point in time can be restored
 	s.RecordPoint(t)
 	if err := c.Exec(fixture.Timeout(t, time.Minute), "CREATE DATABASE later", "CREATE TABLE later.t (id INT PRIMARY KEY)"); err != nil {
 		t.Fatal(err)
@@ -239,7 +239,7 @@ func TestPointInTimeRecoveryFromS3(t *testing.T) {
 	if *s3Server == "" {
 		testenv.RunBy(t, "s3")
 	}
-	t.Setenv("AWS_ACCESS_KEY_ID", s3test.ID) // the nodes get it, too
+	t.Setenv("AWS_ACCESS_KEY_ID", s3test.ID) // the nodes inherit this variable
 	t.Setenv("AWS_SECRET_ACCESS_KEY", s3test.Secret)
 	s := pointInTimeRecovery(t, fixture.Start(t, drill.Options{}), "s3://"+s3test.Bucket+"/shop?endpoint="+s3test.Start(t, *s3Server),
 		2, attachAsStandby)

@@ -13,7 +13,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// An account with privileges on one database restores it after DROP DATABASE, on all members.
+// After DROP DATABASE, an account that has privileges only on that database can restore it, on all
+// members.
 func TestRestoreDroppedDatabase(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})

@@ -59,8 +59,9 @@ func TestArchiveOfEarlierReleaseRestores(t *testing.T) {
 	awaitValue(t, c, node, rows, "1,2,3,4")
 }
 
-// restoreRepaired checks that a repair starts a new full backup, and that a restore reproduces DDL with
-// unlogged session variables and a prepared XA transaction of several chunks.
+// restoreRepaired checks that a repair starts a new full backup. It also checks that a restore
+// reproduces two special cases: DDL that depends on session variables that MySQL does not log, and
+// a prepared XA transaction that spans several chunks.
 func restoreRepaired(t *testing.T, s *fixture.Backup) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 5*time.Minute)
@@ -105,8 +106,9 @@ func restoreRepaired(t *testing.T, s *fixture.Backup) {
 	}
 }
 
-// A master's own prepared transactions are stored differently from a follower's. They survive a
-// full backup and a restore, and reach a member that joins the restored cluster.
+// Prepared XA transactions are stored differently on the master that prepared them than on a
+// follower. They must survive a full backup and a restore, and reach a member that joins the
+// restored cluster.
 func TestPreparedXASurvivesRestoreAndJoin(t *testing.T) {
 	testenv.OnlyLong(t)
 	old, ctx := fixture.Start(t, drill.Options{Nodes: 1, Extra: fixture.LongLease}), fixture.Timeout(t, 10*time.Minute)
@@ -136,7 +138,7 @@ func TestPreparedXASurvivesRestoreAndJoin(t *testing.T) {
 	awaitValue(t, c, n, "SELECT COUNT(*) FROM d.t", "1")
 }
 
-// TestRestoreDrill is a sample of 'make restore-drill'.
+// TestRestoreDrill runs a short sample of the drill that 'make restore-drill' runs.
 func TestRestoreDrill(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)

@@ -41,7 +41,7 @@ func (s undoSession) value(query string) (v string) {
 	return v
 }
 
-// exec returns the GTIDs of the statements.
+// exec runs statements and returns their GTIDs.
 func (s undoSession) exec(statements ...string) string {
 	s.Helper()
 	before := s.value("SELECT @@global.gtid_executed")
@@ -53,8 +53,8 @@ func (s undoSession) exec(statements ...string) string {
 	return s.value("SELECT GTID_SUBTRACT(@@global.gtid_executed, '" + before + "')")
 }
 
-// TestUndoAcrossFailover replaces the master while an undo has written one of two tables, and then
-// repeats the undo on two other masters.
+// TestUndoAcrossFailover replaces the master when an undo has written only one of its two tables.
+// It then repeats the undo on two other masters.
 func TestUndoAcrossFailover(t *testing.T) {
 	fixture.Parallel(t)
 	c, ctx := fixture.Start(t, drill.Options{Extra: fixture.LongLease}), fixture.Timeout(t, 4*time.Minute)
@@ -90,7 +90,8 @@ func TestUndoAcrossFailover(t *testing.T) {
 	}
 }
 
-// startBlockedUndo returns when the undo has written u.keyless and waits for a row lock in u.keyed.
+// startBlockedUndo starts an undo. It returns once the undo has written u.keyless and is waiting
+// for a row lock in u.keyed.
 func startBlockedUndo(s undoSession, c *drill.Cluster, gtids string) <-chan error {
 	tx, err := s.db.BeginTx(s.ctx, &sql.TxOptions{Isolation: sql.LevelReadUncommitted})
 	if err == nil {
@@ -110,7 +111,8 @@ func startBlockedUndo(s undoSession, c *drill.Cluster, gtids string) <-chan erro
 	return ended
 }
 
-// TestUndoMillionRows checks the agent's peak memory and logs the durations.
+// TestUndoMillionRows undoes changes to a million rows. It checks the agent's peak memory and logs
+// the durations.
 func TestUndoMillionRows(t *testing.T) {
 	testenv.OnlyLong(t)
 	c, ctx := fixture.Start(t, drill.Options{Nodes: 1, Extra: fixture.LongLease}), fixture.Timeout(t, 20*time.Minute)
