@@ -10,13 +10,13 @@ import (
 	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
-// failureMode is a way in which a node fails and is brought back. Recovery does no more than an
-// init system would.
+// failureMode is a way in which a node fails and is brought back. To bring the node back, the test
+// does only what an init system would do.
 type failureMode struct {
 	name string
 	// isolates means that the node is partitioned before any statement is sent.
 	isolates bool
-	// returns means that the node recovers immediately without a restart.
+	// returns means that the node recovers immediately by itself, so the test does not restart it.
 	returns bool
 	inject  func(ctx context.Context, c *drill.Cluster, n *drill.Node) error
 	revive  func(ctx context.Context, n *drill.Node) error
@@ -26,7 +26,8 @@ func restart(_ context.Context, n *drill.Node) error { return n.Start() }
 
 func nothingToDo(context.Context, *drill.Node) error { return nil }
 
-// outlastLease sleeps for the duration of a pause or a partition, which is longer than a lease.
+// outlastLease sleeps for longer than a lease. It determines how long an injected pause or
+// partition lasts.
 func outlastLease(ctx context.Context) {
 	select {
 	case <-ctx.Done():
@@ -44,7 +45,7 @@ var (
 		inject: func(ctx context.Context, _ *drill.Cluster, n *drill.Node) error {
 			old, err := n.ServerPID()
 			if err != nil {
-				return nil // its agent has just killed it
+				return nil // the agent has just killed mysqld itself
 			}
 			if err := n.KillServer(); err != nil && !errors.Is(err, syscall.ESRCH) {
 				return err

@@ -20,7 +20,7 @@ var flushes = []flush{
 	{"strict", "strict_flush = true\n"},
 }
 
-// allCells returns the cells of the matrix for one flush setting. The slow ones come last.
+// allCells returns the cells of the test matrix for one flush setting. The slow cells come last.
 func allCells() []cell {
 	var list []cell
 	for _, fl := range allWork {
@@ -36,7 +36,7 @@ func allCells() []cell {
 	return list
 }
 
-// matrix stores the outcome of each cell in a file.
+// matrix holds the outcome of each cell of the test matrix, and stores the outcomes in a file.
 type matrix struct {
 	path string
 	done map[string]outcome
@@ -106,7 +106,8 @@ func (m *matrix) page() string {
 	return b.String() + pageTail
 }
 
-// slowest formats the recovery time of a cell with the slower flush setting.
+// slowest formats the recovery time of a cell. Of the flush settings, it uses the setting that
+// recovered more slowly.
 func (m *matrix) slowest(role string, fl inFlightWork, d failureMode) string {
 	back, copied, done := 0.0, "", false
 	for _, f := range flushes {

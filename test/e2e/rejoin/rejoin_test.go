@@ -28,7 +28,7 @@ const (
 	asFollower = "follower"
 )
 
-// cell is one combination of role, in-flight work and failure mode.
+// cell is one case of the test matrix: a combination of node role, in-flight work and failure mode.
 type cell struct {
 	role    string
 	work    inFlightWork
@@ -39,9 +39,9 @@ func (x cell) String() string { return x.role + ", " + x.work.name + ", " + x.fa
 
 // outcome is the result of a cell. Times are in seconds.
 type outcome struct {
-	Back   float64 `json:"back"`   // until all nodes were healthy again
+	Back   float64 `json:"back"`   // time until all nodes were healthy again
 	Copied bool    `json:"copied"` // the node cloned another member
-	Tries  int     `json:"tries"`  // attempts until all work was in flight at the time of the failure
+	Tries  int     `json:"tries"`  // number of attempts needed to have all work in flight at the time of the failure
 	Load   string  `json:"load"`   // the machine's one-minute load average
 }
 
@@ -111,8 +111,8 @@ func TestRejoinMatrix(t *testing.T) {
 // cellLimit is the timeout of one cell, with a margin for a busy machine.
 const cellLimit = 6 * time.Minute
 
-// rejoin makes a node fail and recover, and verifies the resulting data. number makes the cell's
-// schema names unique.
+// rejoin makes a node fail and recover, and verifies the resulting data. The parameter number makes
+// the cell's schema names unique.
 func rejoin(t *testing.T, c *drill.Cluster, x cell, number int) outcome {
 	ctx := fixture.Timeout(t, cellLimit)
 	if err := c.WaitHealthy(ctx); err != nil {
@@ -206,7 +206,7 @@ func (a *attempt) begin() bool {
 	return a.launch()
 }
 
-// unreplicated reports whether only the failing node may have the in-flight work.
+// unreplicated reports whether the in-flight work exists only on the failing node.
 func (a *attempt) unreplicated() bool {
 	return a.cell.role == asMaster && a.cell.work.sessions != nil && !a.cell.work.chosen
 }
@@ -258,8 +258,8 @@ func (a *attempt) launch() bool {
 	return true
 }
 
-// awaitChosen waits until more log entries (at least one) are chosen after from, or all sessions
-// have ended.
+// awaitChosen waits until the given number of log entries (at least one) have been chosen after the
+// instance from. It also returns when all sessions have ended.
 func (a *attempt) awaitChosen(from, more paxos.Instance) {
 	a.t.Helper()
 	err := drill.Eventually(a.ctx, func() error {
@@ -301,14 +301,14 @@ func (a *attempt) revive() time.Time {
 	began := a.died
 	switch {
 	case a.unreplicated() || a.cell.role == asMaster && !a.cell.failure.returns:
-		// Another node must be the master before the partition heals, because the kernel still
-		// buffers the data that the dead process sent.
+		// Wait until another node is the master before healing the partition. The kernel still
+		// buffers data that the dead process sent, and would deliver that data afterward.
 		if err := drill.Eventually(ctx, func() error { return a.c.MasterBesides(ctx, a.node) }); err != nil {
 			t.Fatal(err)
 		}
 		began = time.Now()
 	case a.cell.role == asFollower && !a.cell.failure.returns:
-		<-a.ended // the other two nodes form a quorum
+		<-a.ended // the sessions finish, because the other two nodes form a quorum
 		began = time.Now()
 	}
 	if err := errors.Join(a.node.Rejoin(), a.cell.failure.revive(ctx, a.node)); err != nil {

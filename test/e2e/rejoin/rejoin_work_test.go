@@ -17,18 +17,19 @@ type session struct {
 	last   string
 }
 
-// inFlightWork is the work that is in flight when a node fails. On a master, no other node has this
-// work, unless chosen is set. If a follower fails, the master and the other follower complete it.
+// inFlightWork is the work that is in flight when a node fails. If the master fails, no other node
+// has this work, unless the field chosen is set. If a follower fails, the master and the other
+// follower complete the work.
 type inFlightWork struct {
 	name     string
 	setup    func(schema string) []string
 	sessions func(schema string) []session
 	clean    func(schema string) []string
-	load     bool           // the checked workload runs throughout
+	load     bool           // a verified background workload runs throughout
 	chosen   bool           // the other nodes may have the work
-	oneWaits bool           // on a master only one of the sessions can wait at a time
-	after    paxos.Instance // the number of its log entries that are chosen when the node fails
-	// prepared are the XA transactions that are prepared at the end, in order.
+	oneWaits bool           // on a master, only one of the sessions can be waiting in its commit at a time
+	after    paxos.Instance // how many of the work's log entries are chosen before the node fails
+	// prepared returns the XA transactions that must be in the prepared state at the end, in order.
 	prepared func(done bool) []string
 	verify   func(a *attempt)
 }
@@ -45,7 +46,8 @@ func singleStatementSessions(statements ...string) []session {
 	return list
 }
 
-// variantFor selects one of n variants from the schema name, so that the cells rotate through them.
+// variantFor derives a number below n from the schema name, so that different cells use different
+// variants of the work.
 func variantFor(schema string, n int) int {
 	sum := 0
 	for _, c := range schema {
@@ -91,7 +93,8 @@ var (
 				"CREATE DATABASE "+s+"_c", "DROP DATABASE "+s+"_b", "DROP EVENT "+s+".old")
 		},
 	}
-	// A server executes one account statement at a time, so each cell runs one of them.
+	// A server executes only one account statement at a time, so each cell runs just one of these
+	// statements.
 	accountDDL = inFlightWork{
 		name: "a statement about accounts",
 		clean: func(s string) []string {

@@ -8,10 +8,10 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestNoOpStatementsAreNotReapplied kills a master that has executed statements which changed
-// nothing. Its storage engine has no record of them, so it requests them again after the restart.
-// They must not be executed again: a DROP TABLE IF EXISTS that originally dropped nothing would
-// drop the table that was created after it.
+// TestNoOpStatementsAreNotReapplied kills a master after it has executed statements that changed
+// nothing. InnoDB has no record of those statements, so mysqld requests them again after the
+// restart. They must not be executed again: a DROP TABLE IF EXISTS that originally dropped nothing
+// would now drop a table that was created later.
 func TestNoOpStatementsAreNotReapplied(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{})

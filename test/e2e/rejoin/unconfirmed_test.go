@@ -45,8 +45,8 @@ func checkRolledBack(t *testing.T, c *drill.Cluster, ddl string) {
 	}
 	before := describeData(t, ctx, c, c.Nodes[0])
 	m := fixture.KillWithPendingCommit(t, c, ddl)
-	// Another node must be the master before the partition heals, because the kernel still buffers
-	// the data that the dead process sent.
+	// Wait until another node is the master before healing the partition. The kernel still buffers
+	// data that the dead process sent, and would deliver that data afterward.
 	if err := drill.Eventually(ctx, func() error { return c.MasterBesides(ctx, m) }); err != nil {
 		t.Fatal(err)
 	}

@@ -32,7 +32,8 @@ func TestPreparedTransactionsSurvive(t *testing.T) {
 		},
 	}
 	for n, f := range []drill.Fault{killFollowers, drill.KillMaster, drill.KillMasterServer, drill.KillAll} {
-		// Longer names get lower format IDs, which MySQL's crash recovery confuses.
+		// Give longer XA names lower format IDs, a combination that MySQL's crash recovery handles
+		// incorrectly.
 		id := func(name string) string { return fmt.Sprintf("'%s%d','',%d", name, n, 100-10*n-len(name)) }
 		fixture.PrepareXA(t, ctx, c, id("commit"), id("back"), id("open"), id("done"), id("gone"))
 		if err := c.Exec(ctx, "XA COMMIT "+id("done"), "INSERT INTO xa.t (v) VALUES ('between')", "XA ROLLBACK "+id("gone")); err != nil {
@@ -66,9 +67,10 @@ func TestPreparedTransactionsSurvive(t *testing.T) {
 	}
 }
 
-// preparedLocksDoNotBlockFollowers leaves locks that followers need and the master does not: those of a
-// transaction without changes on a former master, a row that a scan passes, and a table whose SPATIAL
-// index must be hidden.
+// preparedLocksDoNotBlockFollowers prepares XA transactions whose locks would block followers but
+// not the master. It covers three cases: a transaction without changes that stays prepared on a
+// former master, a locked row that a follower's table scan must pass, and a locked table whose
+// SPATIAL index a follower must make invisible.
 func preparedLocksDoNotBlockFollowers(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	t.Helper()
 	run := func(prepared int, statements ...string) {
@@ -93,7 +95,7 @@ func preparedLocksDoNotBlockFollowers(t *testing.T, ctx context.Context, c *dril
 		"XA START 'table'", "INSERT INTO xa.places VALUES (POINT(3, 3))", "XA END 'table'",
 		"XA PREPARE 'table'", "UPDATE xa.places SET g = POINT(4, 4) WHERE ST_X(g) = 1",
 		"XA COMMIT 'row'", "XA COMMIT 'table'")
-	for _, statements := range [][]string{ // no follower could be promoted with these
+	for _, statements := range [][]string{ // the last XA PREPARE of each list must be refused, because no follower could then be promoted
 		{"XA START 'a'", "DELETE FROM xa.places", "XA END 'a'", "XA PREPARE 'a'"},
 		{
 			"SET transaction_isolation = 'READ-COMMITTED'", "XA START 'b'", "INSERT INTO xa.keyless VALUES (5)", "XA END 'b'", "XA PREPARE 'b'",
