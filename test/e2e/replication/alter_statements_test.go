@@ -9,26 +9,27 @@ import (
 // alterCase is a generated ALTER TABLE with its table and its session.
 type alterCase struct {
 	inPlace  bool
-	table    string   // quoted, in the schema alt
-	create   []string // creates and fills the table
-	session  []string // runs before the statement
+	table    string   // quoted name of the table, which is in the schema alt
+	create   []string // statements that create and fill the table
+	session  []string // statements that run in the session before the ALTER TABLE
 	text     string
-	tag      string // appears in the table's definition exactly if the statement has succeeded; may be empty
+	tag      string // text that appears in the table's definition if and only if the ALTER TABLE has succeeded; may be empty
 	commutes bool   // followers can finish before the master despite concurrent writes to the table
 	fails    bool
 }
 
 func pick[T any](r *rand.Rand, list ...T) T { return list[r.IntN(len(list))] }
 
-// generateAlter returns a statement for a table of the given size. Long common prefixes make the
-// column c slow to sort, so that a small table keeps an in-place ALTER busy.
+// generateAlter generates an ALTER TABLE for a table with the given number of rows. The values of
+// column c have long common prefixes, which makes them slow to sort. An in-place ALTER therefore
+// takes a while even on a small table.
 func generateAlter(r *rand.Rand, round int, inPlace bool, rows int) alterCase {
 	a := alterCase{inPlace: inPlace, table: pick(r, "t", "`order items`", "`订单`", "`a``b`"), tag: fmt.Sprint("tag", round)}
 	key, partitions := pick(r, ", PRIMARY KEY (id)", ", PRIMARY KEY (id)", ", UNIQUE KEY (id)"), ""
 	if r.IntN(5) == 0 {
 		partitions = " PARTITION BY HASH (id) PARTITIONS 2"
 	}
-	id := []string{"id INT NOT NULL", "id INT NOT NULL AUTO_INCREMENT"}[round%2] // copying the latter changes sql_mode
+	id := []string{"id INT NOT NULL", "id INT NOT NULL AUTO_INCREMENT"}[round%2] // copying a table with AUTO_INCREMENT changes the session's sql_mode
 	child := "CREATE TABLE alt.child (id INT PRIMARY KEY AUTO_INCREMENT, parent INT)"
 	if partitions == "" && r.IntN(4) > 0 {
 		child = "CREATE TABLE alt.child (id INT PRIMARY KEY AUTO_INCREMENT, parent INT, FOREIGN KEY (parent) REFERENCES alt." + a.table + " (id))"

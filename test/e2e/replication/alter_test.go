@@ -32,7 +32,7 @@ var (
 type alterPhase string
 
 const (
-	phaseAnnounced  alterPhase = "announced"  // the master is executing it, and followers may be starting
+	phaseAnnounced  alterPhase = "announced"  // the master is executing the ALTER TABLE, and followers may be starting it
 	phaseRunning    alterPhase = "running"    // a follower has started
 	phaseHeld       alterPhase = "held"       // a follower has finished before the master
 	phaseCommitting alterPhase = "committing" // within milliseconds of the master's commit
@@ -42,15 +42,15 @@ const (
 
 var alterPhases = []alterPhase{phaseAnnounced, phaseRunning, phaseHeld, phaseCommitting, phaseReleased, phaseCommitted}
 
-// alterRig runs generated statements on one cluster. The master, which is a stock server that executes
-// the client's statement, is the oracle: all members must end up with its definitions and rows,
-// without a repair or a rebuild.
+// alterRig runs generated ALTER TABLE statements on one cluster. The master defines the expected
+// result, because it is a stock server that executes the client's statement. All members must end
+// up with the master's table definitions and rows, without a repair or a rebuild.
 type alterRig struct {
 	*testing.T
 	c      *drill.Cluster
 	random *rand.Rand
 	round  int
-	rows   int // the table size at which an in-place ALTER lasts long enough to be announced
+	rows   int // number of rows at which an in-place ALTER runs long enough to be announced to the followers
 	joined int // the highest node ID
 }
 
@@ -60,17 +60,17 @@ type alterRound struct {
 	alterCase
 	ctx              context.Context
 	master, follower *drill.Node
-	client           uint64        // the statement's connection
-	done             chan struct{} // closed when the statement has returned err
+	client           uint64        // ID of the connection that runs the statement
+	done             chan struct{} // closed when the statement has returned and the field err is set
 	err              error
-	concurrent       int      // commits of concurrent statements on the follower before this round
-	after            []func() // checks for when the cluster is healthy again
+	concurrent       int      // number of concurrent ALTER TABLE statements that the follower had committed before this round
+	after            []func() // checks to run once the cluster is healthy again
 }
 
 // alterFaults are the faults that can be injected into a round. The cluster is healed afterward.
 var alterFaults = map[string]func(*alterRound) error{
 	"cancel": func(r *alterRound) error {
-		_ = r.c.Exec(r.ctx, fmt.Sprint("KILL QUERY ", r.client)) // it may have ended
+		_ = r.c.Exec(r.ctx, fmt.Sprint("KILL QUERY ", r.client)) // the statement may have ended already
 		return nil
 	},
 	"kill master":          func(r *alterRound) error { return r.master.KillAll() },
@@ -93,7 +93,7 @@ var alterFaults = map[string]func(*alterRound) error{
 		return err
 	},
 	"switchover": func(r *alterRound) error {
-		r.background("switchover", "--to", fmt.Sprint(r.follower.ID)) // it may be refused
+		r.background("switchover", "--to", fmt.Sprint(r.follower.ID)) // the switchover may be refused
 		return nil
 	},
 	"backup":        (*alterRound).backUp,
@@ -118,8 +118,8 @@ func TestConcurrentAlter(t *testing.T) {
 		variants = append(variants, variant{false, false, true}, variant{false, true, false}, variant{true, false, false})
 	}
 	for _, v := range variants {
-		// A follower that finishes before the master, and then must apply an earlier write, has to
-		// restart the statement.
+		// If a follower finishes the ALTER TABLE before the master, and must then apply a write
+		// that precedes it in the log, the follower has to restart the ALTER TABLE.
 		r := rig.until(v.inPlace, func(a alterCase) bool { return a.commutes == v.commutes && !a.fails }, v.writes, phaseHeld, nil)
 		blocked := v.writes && (v.inPlace || strings.Contains(strings.Join(r.create, ""), "FOREIGN"))
 		if got, want := r.committedConcurrently(), v.commutes || !blocked; got != want {
@@ -131,8 +131,8 @@ func TestConcurrentAlter(t *testing.T) {
 	rig.until(false, succeeds, false, phaseCommitted, alterFaults["kill follower"])
 	rig.until(false, succeeds, false, phaseHeld, alterFaults["kill master"])
 
-	// The session's sql_mode changes while it copies an AUTO_INCREMENT column, which takes seconds
-	// here.
+	// MySQL changes the session's sql_mode while it copies a table with an AUTO_INCREMENT column.
+	// This case makes the copy take seconds.
 	slow := generateAlter(rig.random, 1, false, 200)
 	slow.session = []string{"USE alt"}
 	slow.text = "ALTER TABLE " + slow.table + " ADD " + slow.tag + " CHAR(128) AS (SHA2(REPEAT(c, 3000), 512)) STORED"
@@ -183,7 +183,8 @@ func TestAlterFaults(t *testing.T) {
 	t.Logf("%d statements; faults: %v", rig.round, injected)
 }
 
-// until runs generated statements until one reaches the phase, where the fault is injected.
+// until runs generated statements until one of them reaches the given phase, and injects the fault
+// in that phase.
 func (g *alterRig) until(inPlace bool, accept func(alterCase) bool, writes bool, phase alterPhase, fault func(*alterRound) error) *alterRound {
 	g.Helper()
 	for tries := 0; tries < 8; {
@@ -192,8 +193,8 @@ func (g *alterRig) until(inPlace bool, accept func(alterCase) bool, writes bool,
 			rows = g.rows
 		}
 		a := generateAlter(g.random, g.round+1, inPlace, rows)
-		// MySQL 9.7 loses a table with an encoded file name, until its next restart, if an ALTER is
-		// interrupted while it renames the files.
+		// Inject faults only on table t. If an ALTER is interrupted while it renames the files of a
+		// table whose file name needs encoding, MySQL 9.7 loses that table until the next restart.
 		if !accept(a) || fault != nil && a.table != "t" {
 			continue
 		}
@@ -229,8 +230,9 @@ func (g *alterRig) run(a alterCase, writes bool, phase alterPhase, fault func(*a
 	r.must(client.QueryRowContext(ctx, "SELECT CONNECTION_ID()").Scan(&r.client))
 	r.concurrent = r.concurrentCommits()
 
-	// An open transaction keeps the master from committing until a follower has reached the phase. Its
-	// write precedes the ALTER in the log, and reaches the follower only then.
+	// An open transaction keeps the master from committing the ALTER until a follower has reached
+	// the phase. The transaction's write precedes the ALTER in the log, but arrives at the follower
+	// only after the follower has reached the phase.
 	first := "SELECT 1 FROM alt." + a.table + " LIMIT 0"
 	switch {
 	case writes && a.inPlace && !strings.Contains(fmt.Sprint(a.text, a.session), "SHARED"):
@@ -268,8 +270,8 @@ func (g *alterRig) run(a alterCase, writes bool, phase alterPhase, fault func(*a
 	return r, reached
 }
 
-// reach reports whether the statement has reached the phase. The returned function releases the
-// lock that holds it there.
+// reach tries to drive the ALTER TABLE to the given phase, and reports whether it got there. The
+// returned function releases the lock that keeps the statement in that phase.
 func (r *alterRound) reach(phase alterPhase, holder *alterSession) (reached bool, end func()) {
 	const alterChannel = "THREAD_ID IN (SELECT THREAD_ID FROM performance_schema.replication_applier_status_by_worker WHERE CHANNEL_NAME = 'phxsql_alter')"
 	const waiting = alterChannel + " AND PROCESSLIST_STATE = 'Waiting for table metadata lock'"
@@ -280,12 +282,12 @@ func (r *alterRound) reach(phase alterPhase, holder *alterSession) (reached bool
 	if reached = r.await(r.follower, alterChannel); !reached || phase == phaseRunning {
 		return reached, end
 	}
-	if r.inPlace { // the follower also waits before it starts its work, which can be too short to observe
+	if r.inPlace { // first wait for the actual work, because the follower also waits before it; the work can be too short to observe
 		r.awaitFor(10*time.Second, r.follower, alterChannel+" AND (PROCESSLIST_STATE = 'altering table' OR PROCESSLIST_STATE LIKE 'alter table (%')")
 	}
 	if phase == phaseReleased {
 		reader := r.connect(r.follower.RO, "SET lock_wait_timeout = 1", "BEGIN")
-		reader.try("SELECT 1 FROM alt." + r.table + " LIMIT 0") // too late for a copying ALTER, which is waiting already
+		reader.try("SELECT 1 FROM alt." + r.table + " LIMIT 0") // this lock comes too late to block a copying ALTER, which is already waiting
 		end = reader.end
 	}
 	if reached = r.await(r.follower, waiting); !reached || phase == phaseHeld {
@@ -308,8 +310,9 @@ func (r *alterRound) reach(phase alterPhase, holder *alterSession) (reached bool
 	return true, end
 }
 
-// await reports whether a thread of a node's mysqld meets a condition. It gives up when the
-// statement returns, or when a follower has not started it within startTimeout.
+// await waits until a thread of a node's mysqld meets an SQL condition, and reports whether that
+// happened. It gives up when the ALTER TABLE returns, or when a follower has not started the
+// statement within startTimeout.
 func (r *alterRound) await(n *drill.Node, condition string) bool {
 	return r.awaitFor(time.Minute, n, condition)
 }
@@ -336,8 +339,8 @@ func (r *alterRound) awaitFor(longest time.Duration, n *drill.Node, condition st
 	return false
 }
 
-// startTimeout is how long a follower may take to start the statement. An in-place ALTER is
-// announced only if it runs long enough.
+// startTimeout returns how long a follower may take to start the statement. The follower may never
+// start an in-place ALTER, because the master announces it only if it runs long enough.
 func (r *alterRound) startTimeout() time.Duration {
 	if r.inPlace {
 		return 4 * time.Second
@@ -459,7 +462,8 @@ func (r *alterRound) join() error {
 		fixture.AwaitEqualData(r.T, r.c, r.ctx)
 		_, err := r.c.Run(r.ctx, "member", "remove", fmt.Sprint(n.ID))
 		r.must(errors.Join(err, r.c.Forget(n), os.RemoveAll(n.Dir())))
-		// The donor starts no concurrent statement while it may be cloned; a restart ends that.
+		// A donor starts no concurrent ALTER TABLE while it may be cloned. Restart the members to
+		// end that state.
 		_, err = r.c.Run(r.ctx, "rolling-restart")
 		r.must(err)
 	})
@@ -486,7 +490,8 @@ func (r *alterRound) connect(addr string, statements ...string) *alterSession {
 	return &alterSession{Conn: conn, r: r, end: func() { conn.Close(); db.Close() }}
 }
 
-// try runs a statement that a fault or the timing may make fail.
+// try runs a statement and ignores its error, because an injected fault or unlucky timing may make
+// it fail.
 func (s *alterSession) try(statement string) { _, _ = s.ExecContext(s.r.ctx, statement) }
 
 func (s *alterSession) definition(table string) (text string) {
@@ -494,8 +499,8 @@ func (s *alterSession) definition(table string) (text string) {
 	return text
 }
 
-// alterWriter changes the altered table and its child in transactions, and records which were
-// acknowledged.
+// alterWriter runs transactions that change the altered table and its child table, and records
+// which transactions were acknowledged.
 type alterWriter struct {
 	quit         context.CancelFunc
 	acknowledged chan []string

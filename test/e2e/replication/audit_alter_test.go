@@ -35,9 +35,9 @@ func TestAuditDuringConcurrentAlter(t *testing.T) {
 	rig.checkNoRepairs()
 }
 
-// A switchover is refused while a long comparison of an altered table is running. It does not wait
-// for a statement that needs no comparison, or for a member that is down; that member is repaired
-// when it returns.
+// A switchover is refused while a long comparison of an altered table is running. A switchover does
+// not wait if the ALTER TABLE needs no comparison. It also does not wait for a member that is down;
+// that member is repaired when it returns.
 func TestSwitchoverAfterAlter(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)

@@ -14,8 +14,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// A consistency check that is in progress does not delay the repair of an altered table, and no planned
-// switchover changes its values.
+// A consistency check that is already running must not delay the repair of an altered table. A
+// planned switchover must not change the values in that table.
 func TestAuditWithDDL(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease + "[switchover]\ndrain = \"5s\"\n[audit]\nrate = 100\n"})

@@ -18,8 +18,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// Tables with a descending or a secondary key are repaired. A difference in a large table without a
-// key causes a rebuild, whose verification covers that table too.
+// A consistency check repairs tables that have a descending key or only a secondary key. A
+// difference in a large table without any key causes a rebuild of the member. The verification
+// after that rebuild must cover the keyless table too.
 func TestAuditCoversEveryTable(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
@@ -43,9 +44,9 @@ func TestAuditCoversEveryTable(t *testing.T) {
 	requireCleanAudit(t, c, ctx)
 }
 
-// A check that loses its only follower is recorded as interrupted in the event history, and its
-// result is recorded after it resumes.
-func TestAuditInterrupted(t *testing.T) {
+// If a consistency check loses its only follower, the event history records the check as
+// interrupted. After the check resumes, the history records its result.
+func TestInterruptedAuditIsRecorded(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Nodes: 2, Extra: fixture.LongLease + "[audit]\nrate = 1000\n"})
@@ -102,8 +103,9 @@ func awaitEvent(t *testing.T, ctx context.Context, c *drill.Cluster, wanted func
 	}
 }
 
-// A check reports its progress, and the next master finishes it after all nodes have restarted.
-func TestAuditResumes(t *testing.T) {
+// A consistency check reports its progress. After all nodes have restarted, the next master
+// finishes the check.
+func TestAuditResumesAfterFullRestart(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease + "[audit]\nrate = 1000\n"})
@@ -138,7 +140,7 @@ func TestAuditResumes(t *testing.T) {
 }
 
 // A new member that is killed during its verification resumes where it stopped.
-func TestVerificationResumes(t *testing.T) {
+func TestVerificationOfNewMemberResumesAfterKill(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Nodes: 1, Extra: fixture.LongLease + "[audit]\nprove_rate = 1000\n"})

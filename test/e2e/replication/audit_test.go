@@ -17,12 +17,14 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestAudit bypasses the replicated log through the followers' Unix sockets: it changes a row on
-// one follower, and creates an account and different indexes on the other. The consistency check
-// finds both under load, and reports the tables and the nodes. The row is repaired from the master
-// immediately. The node with the account is rebuilt while the other follower remains able to take
-// over. Account and grant changes that clients make through the log are not reported as
-// differences.
+// TestAudit makes two followers diverge by writing through their Unix sockets, bypassing the
+// replicated log. It changes a row on one follower, and creates an account and different indexes on
+// the other follower. The consistency check must find both differences under load, and report the
+// tables and the nodes.
+//
+// The row is repaired from the master immediately. The node with the extra account is rebuilt while
+// the other follower remains able to take over. Account and grant changes that clients make through
+// the log are not reported as differences.
 func TestAudit(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease + "[audit]\nrate = 50000\n[logging]\nlevel = \"debug\""})
@@ -142,8 +144,8 @@ func awaitDifferences(t *testing.T, c *drill.Cluster, ctx context.Context, m *dr
 var grants = []string{
 	"CREATE USER ops IDENTIFIED BY 'x'", "CREATE USER dev IDENTIFIED BY 'x' PASSWORD HISTORY 3 FAILED_LOGIN_ATTEMPTS 3 PASSWORD_LOCK_TIME 1 COMMENT 'it''s'",
 	"CREATE USER random IDENTIFIED BY RANDOM PASSWORD", "ALTER USER dev IDENTIFIED BY 'y' RETAIN CURRENT PASSWORD",
-	// The granting account has a partial revoke on the mysql schema. The grantee inherits it, and
-	// gets further partial revokes.
+	// The granting account has a partial revoke on the mysql schema. The grantee inherits that
+	// partial revoke, and these statements add further partial revokes.
 	"GRANT SELECT, INSERT, UPDATE, CREATE ROUTINE ON *.* TO ops", "REVOKE INSERT, UPDATE ON two.* FROM ops",
 	"REVOKE UPDATE ON shop.* FROM ops", "REVOKE SELECT ON one.* FROM ops",
 	"GRANT SELECT, DELETE ON shop.* TO dev WITH GRANT OPTION",
@@ -154,8 +156,8 @@ var grants = []string{
 	"CREATE USER gone", "GRANT EXECUTE, ALTER ROUTINE ON PROCEDURE shop.q TO gone", "RENAME USER gone TO renamed", "DROP PROCEDURE shop.q", "DROP USER renamed",
 }
 
-// awaitAuditEvent waits until the event history has an event of the given kind for the victim and,
-// if rebuilt is set, a later event for its rebuild.
+// awaitAuditEvent waits until the event history has an event of the given kind for the victim node.
+// If rebuilt is set, it also waits for a later event that records the rebuild of that node.
 func awaitAuditEvent(t *testing.T, c *drill.Cluster, m *drill.Node, kind events.Kind, victim *drill.Node, rebuilt bool) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 4*time.Minute)

@@ -21,7 +21,7 @@ import (
 // computation is a script whose result depends on something that MySQL does not log.
 type computation struct {
 	name       string
-	statements []string // a statement that begins with ? is prepared
+	statements []string // a statement that begins with "?" runs as a prepared statement
 	query      string
 }
 
@@ -29,8 +29,8 @@ func series(n int) string {
 	return fmt.Sprintf("WITH RECURSIVE s (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s WHERE i < %d)", n)
 }
 
-// shuffled returns statements that create a table whose rows followers store in a different order,
-// because of the large UPDATE.
+// shuffled returns statements that create a table and run a large UPDATE on it. After that UPDATE,
+// followers store the rows in a different order than the master.
 func shuffled(rows int, then ...string) []string {
 	return append([]string{
 		"SET cte_max_recursion_depth = 100000",
@@ -43,7 +43,7 @@ func shuffled(rows int, then ...string) []string {
 const (
 	addKey   = "ALTER TABLE t ADD id INT AUTO_INCREMENT PRIMARY KEY FIRST"
 	numbered = "SELECT id, n, j, e + 0, g FROM t ORDER BY id"
-	later    = "BEGIN; INSERT INTO first VALUES (1); " // keeps the next statement from logging its time zone
+	later    = "BEGIN; INSERT INTO first VALUES (1); " // this prefix keeps MySQL from logging the time zone of the statement that follows
 )
 
 var computations = []computation{
@@ -177,7 +177,8 @@ func queryResult(ctx context.Context, db *sql.DB, schema, query string) (string,
 	return text.String(), rows.Err()
 }
 
-// checkResultOnMembers checks a query on each member, once it has applied the log.
+// checkResultOnMembers checks the result of a query on each member, once that member has applied
+// the log.
 func checkResultOnMembers(t *testing.T, ctx context.Context, c *drill.Cluster, schema, query, want string) {
 	t.Helper()
 	for _, n := range c.Nodes {
@@ -214,7 +215,7 @@ func TestMembersComputeLikeOneServer(t *testing.T) {
 				t.Fatal(err)
 			}
 			m := fixture.Master(t, c, ctx)
-			db, err = c.Open(c.Nodes[i%len(c.Nodes)].RW, "", multiStatements) // forwarded and local sessions
+			db, err = c.Open(c.Nodes[i%len(c.Nodes)].RW, "", multiStatements) // rotate through the nodes, to cover both forwarded and local sessions
 			computation.run(t, ctx, sessionOn(t, ctx, db, err, schema))
 			checkResultOnMembers(t, ctx, c, schema, computation.query, want)
 			if fixture.Master(t, c, ctx) != m {
@@ -263,7 +264,8 @@ func membersAgree(t *testing.T, ctx context.Context, c *drill.Cluster, db *sql.D
 	checkResultOnMembers(t, ctx, c, schema, query, want)
 }
 
-// Overlapping transactions insert rows in a different order than they commit.
+// autoIncrementUnderWrites covers overlapping transactions that insert rows in a different order
+// than they commit.
 func autoIncrementUnderWrites(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, 2*time.Minute)
 	db, err := c.Open(c.Nodes[1].RW, "")
@@ -342,8 +344,8 @@ func refusedComputations(t *testing.T, c *drill.Cluster) {
 		t.Errorf("a reader has opened the table with its own locale: %v", err)
 	}
 
-	// A statement that waits for the DDL was admitted before the table came to depend on the
-	// session's locale.
+	// Test a race: an INSERT is admitted and then waits for a table lock. Meanwhile, an ALTER TABLE
+	// makes the table depend on the session's locale.
 	execAll(t, ctx, conn, "CREATE TABLE late (d DATE)")
 	pool, err := c.Open(c.Nodes[0].RW, "refused", func(c *mysql.Config) { c.Params = map[string]string{"lc_time_names": "'de_DE'"} })
 	if err != nil {

@@ -20,8 +20,8 @@ import (
 type followerCluster struct {
 	*drill.Cluster
 	beat      int                  // the last value written to control.beat
-	crashed   map[*drill.Node]bool // the node's running agent has lost a mysqld
-	logRead   map[*drill.Node]int  // the bytes of the node's log that have been checked
+	crashed   map[*drill.Node]bool // whether the node's mysqld has crashed since its agent started
+	logRead   map[*drill.Node]int  // how many bytes of each node's log file have been checked
 	eventRead map[string]bool      // the IDs of the events that have been checked
 }
 
@@ -75,8 +75,9 @@ func (r *followerRound) catchUp() {
 	}
 }
 
-// checkHistory fails the round if a member was repaired or rebuilt, crashed or stopped replicating,
-// unless the round has damaged that member. Any of these could hide a difference.
+// checkHistory fails the round if a member was repaired, was rebuilt, crashed or stopped
+// replicating, because any of these events could hide a difference. A member that the round damaged
+// on purpose is exempt.
 func (r *followerRound) checkHistory() {
 	for _, n := range r.Nodes {
 		text, err := os.ReadFile(n.Log())

@@ -13,11 +13,13 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// longestBacklog ends a reader's lock even if the master has not been removed: a statement on the
-// master may be waiting for the followers.
+// longestBacklog limits how long a reader's lock may block a follower. The lock ends after this
+// time even if the master has not been removed yet, because a statement on the master may be
+// waiting for the followers.
 const longestBacklog = 4 * time.Second
 
-// delayFollowers gives followers the plan's backlog, and returns the function that ends it.
+// delayFollowers makes followers lag, as the round's plan specifies. It returns a function that
+// lets them catch up.
 func (r *followerRound) delayFollowers() (release func()) {
 	var blocked drill.Nodes
 	switch r.plan.Backlog {
@@ -62,7 +64,7 @@ func (r *followerRound) removeMaster() (restore func()) {
 		r.crashed[n] = false
 	}
 	switch fault := r.plan.Fault; {
-	case fault == failoverdiff.KillServer && !r.crashed[n]: // An agent delays the restart after a second crash.
+	case fault == failoverdiff.KillServer && !r.crashed[n]: // only once per agent, because an agent delays the restart after a second crash
 		r.crashed[n] = true
 		r.must(n.KillServer())
 		return func() {}
@@ -77,9 +79,9 @@ func (r *followerRound) removeMaster() (restore func()) {
 	return restart
 }
 
-// beginRepair corrupts a follower, starts a consistency check, and returns as soon as a reader can
-// see that the damage was detected: the follower has repaired a row, or no longer serves reads.
-// Before that, the cluster has no reason to prefer the other follower.
+// beginRepair corrupts a follower and starts a consistency check. It returns as soon as the damage
+// is visibly detected: the follower has repaired a row, or no longer serves reads. Until then, a
+// failover would have no reason to avoid the damaged follower.
 func (r *followerRound) beginRepair() {
 	r.catchUp()
 	r.findRoles()
@@ -102,7 +104,8 @@ func (r *followerRound) beginRepair() {
 	})
 }
 
-// finishRepair runs consistency checks until one compares all members and finds no difference.
+// finishRepair repeats the consistency check until a check compares all members and finds no
+// difference.
 func (r *followerRound) finishRepair() {
 	r.eventually("the damaged member is not repaired", func(ctx context.Context) error {
 		if err := r.WaitServing(ctx); err != nil {

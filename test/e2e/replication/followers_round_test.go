@@ -25,8 +25,8 @@ type followerRound struct {
 	run  *failoverdiff.Run
 
 	old       *drill.Node // the master that is removed
-	followers drill.Nodes // the one that the plan selects is first
-	damaged   *drill.Node // nil unless the round plants damage
+	followers drill.Nodes // the follower that the plan selects comes first
+	damaged   *drill.Node // the member that the round corrupts on purpose, or nil
 	outlined  map[string]bool
 	reindexed int // the number of FULLTEXT warnings that have been handled
 }
@@ -78,7 +78,8 @@ func runFollowerRound(t *testing.T, c *followerCluster, p *failoverdiff.Plan, to
 	r.execute("DROP DATABASE IF EXISTS " + p.Schema)
 }
 
-// note counts a failover, and prints its duration beside the budget for keyless tables.
+// note counts a failover and logs its duration. If the round has keyless tables, it also logs the
+// time allowed for such a failover.
 func (s *followerTotals) note(r *followerRound, took, onMaster time.Duration) {
 	next := fixture.Master(r.t, r.Cluster, r.ctx)
 	if next == r.old {
@@ -134,8 +135,9 @@ func (r *followerRound) ports() []*sql.DB {
 	return ports
 }
 
-// compareMembers checks the master against the clients' record, and the other members against the
-// master. One of them is the old master, which has kept the rows and index entries that it wrote.
+// compareMembers compares the master with the results that clients recorded, and the other members
+// with the master. The other members include the old master, which still has the rows and index
+// entries exactly as it wrote them.
 func (r *followerRound) compareMembers() {
 	m := fixture.Master(r.t, r.Cluster, r.ctx)
 	want := r.read(m.RW, r.plan.Scenes)
@@ -182,7 +184,7 @@ func (r *followerRound) must(err error) {
 	}
 }
 
-// eventually retries f for a minute, and then ends the round.
+// eventually retries f for up to a minute. If f does not succeed, the round fails.
 func (r *followerRound) eventually(what string, f func(context.Context) error) {
 	r.t.Helper()
 	ctx, cancel := context.WithTimeout(r.ctx, time.Minute)

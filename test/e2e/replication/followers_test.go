@@ -26,12 +26,14 @@ var (
 	followerKeep      = flag.Bool("follower-keep", false, "keep the data of every failed round of TestFollowersMatchMaster, not only its logs")
 )
 
-// followerSeeds are the rounds of 'make test'. Together they have every scene and a repair.
+// followerSeeds are the seeds of the rounds that 'make test' runs. Together they cover every kind
+// of generated workload (scene), and a repair.
 var followerSeeds = []uint64{20, 21, 22, 27}
 
 // TestFollowersMatchMaster removes the master under generated concurrent workloads. The new master
-// must have every acknowledged write and return the old one's results, and all members must then agree
-// without a repair. Each seed is one round; after a failed round, the next gets a new cluster.
+// must have every acknowledged write, and return the same query results as the old master. All
+// members must then agree without a repair. Each seed is one round; after a failed round, the next
+// round gets a new cluster.
 func TestFollowersMatchMaster(t *testing.T) {
 	fixture.Parallel(t)
 	extra := fmt.Sprintf("[consensus]\nlease = %q\n", *followerLease)
@@ -68,8 +70,9 @@ func TestFollowersMatchMaster(t *testing.T) {
 		totals.rounds, time.Since(began).Round(time.Second), totals.failovers, totals.repairs, totals.slow, totals.keyless, len(totals.failed), totals.failed)
 }
 
-// followerRounds yields the fixed seeds, or else consecutive ones until enough rounds have run. A
-// round after which the same node is master again does not count.
+// followerRounds yields the seed of each round. It yields either the fixed followerSeeds or, if a
+// number of failovers is requested, consecutive seeds until that number is reached. A round does
+// not count as a failover if the same node is master again afterward.
 func followerRounds(t *testing.T, totals *followerTotals) iter.Seq[uint64] {
 	want := cmp.Or(*followerFailovers, fixture.Size(0, 40))
 	if want == 0 {
@@ -77,7 +80,7 @@ func followerRounds(t *testing.T, totals *followerTotals) iter.Seq[uint64] {
 	}
 	first := testenv.Seed(t, 1)
 	return func(yield func(uint64) bool) {
-		const seedsPerFailover = 20 // ends a drill that makes no progress
+		const seedsPerFailover = 20 // limits the number of seeds, in case rounds stop producing failovers
 		for i := 0; totals.rounds-totals.reelected < want; i++ {
 			if i == want*seedsPerFailover {
 				t.Errorf("%d seeds gave only %d failovers", i, totals.failovers)
@@ -93,7 +96,7 @@ func followerRounds(t *testing.T, totals *followerTotals) iter.Seq[uint64] {
 type followerTotals struct {
 	clients                      failoverdiff.Tally
 	rounds, failovers, reelected int
-	repairs, keyless, slow       int // failovers of these kinds
+	repairs, keyless, slow       int // numbers of failovers with a repair, with keyless tables, and over the time budget
 	failed                       []uint64
 }
 

@@ -13,12 +13,13 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// deadlocksInCascades makes an autocommit statement wait for the second child of a parent, and has a
-// larger transaction close the cycle. The statement must fail, and leave no change on any member.
+// deadlocksInCascades causes a deadlock inside a foreign key cascade. An autocommit statement waits
+// for a lock on the second child row of a parent, and a larger transaction then completes the
+// deadlock. The statement must fail, and leave no change on any member.
 func deadlocksInCascades(t *testing.T, c *drill.Cluster) {
 	for _, test := range []struct {
 		name, statement string
-		restarts        bool // the server continues with further rows, which only a restart rolls back
+		restarts        bool // after the deadlock, MySQL goes on to change further rows, which only a restart rolls back
 	}{
 		{"delete", "DELETE FROM parent WHERE k < 3", false},
 		{"update", "UPDATE parent SET k = 9 WHERE k = 2", false},

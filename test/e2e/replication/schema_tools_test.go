@@ -35,22 +35,24 @@ const (
 	toolChange   = "ADD COLUMN added INT NOT NULL DEFAULT 7, MODIFY n BIGINT NOT NULL"
 )
 
-// toolAccount has the privileges that the manual lists for both tools.
+// toolAccount creates an account with the privileges that the manual lists for gh-ost and
+// pt-online-schema-change.
 var toolAccount = []string{
 	"CREATE DATABASE shop", "CREATE USER " + toolUser + " IDENTIFIED BY '" + toolPassword + "'",
 	"GRANT ALL ON shop.* TO " + toolUser, "GRANT PROCESS, REPLICATION CLIENT, REPLICATION SLAVE ON *.* TO " + toolUser,
 	"GRANT SELECT ON performance_schema.* TO " + toolUser,
 }
 
-// schemaTool is an online schema change tool. In its texts, {table}, {host}, {port} and {dir} are replaced.
+// schemaTool describes an online schema change tool. Its strings may contain the placeholders
+// {table}, {host}, {port} and {dir}.
 type schemaTool struct {
 	program, version string
-	args             []string // the documented ones, then those for a slow copy and for private files
-	proof            string   // output that shows that it finished with its safety checks
-	inProgress       string   // a query that returns a number above zero once the master may change
-	survives         string   // a fault after which it must finish
-	cleanUp          []string // further arguments for the second attempt
-	resume           []string // further arguments for that
+	args             []string // the documented arguments, followed by arguments that slow down the copy and keep the tool's files private
+	proof            string   // output that proves that the tool finished with its safety checks enabled
+	inProgress       string   // a query that returns a positive number once the tool is far enough for the test to change the master
+	survives         string   // a fault that the tool must survive without being started again
+	cleanUp          []string // SQL statements to run before the second attempt
+	resume           []string // additional arguments for the second attempt
 }
 
 var toolsUnderTest = []schemaTool{{
@@ -75,8 +77,9 @@ var toolsUnderTest = []schemaTool{{
 	},
 }}
 
-// Each tool changes a table under writes and continuous consistency checks, undisturbed and across
-// a change of master. If it fails, it is started again as documented. No acknowledged write may be lost.
+// Each tool changes a table under writes and continuous consistency checks, both without a fault
+// and across a change of master. If the tool fails, it is started again as documented. No
+// acknowledged write may be lost.
 func TestSchemaChangeTools(t *testing.T) {
 	if !*schemaTools {
 		testenv.RunBy(t, "schema-tools")
@@ -102,12 +105,12 @@ func (tool schemaTool) migrate(t *testing.T, c *drill.Cluster, table, fault stri
 	err := c.Exec(ctx, "CREATE TABLE shop."+table+" (id INT PRIMARY KEY, n INT NOT NULL, pad CHAR(80) NOT NULL DEFAULT 'x')",
 		fmt.Sprintf("INSERT /*+ SET_VAR(cte_max_recursion_depth = %d) */ INTO shop.%s (id, n) WITH RECURSIVE s AS (SELECT 0 i UNION ALL SELECT i + 1 FROM s WHERE i + 1 < %[1]d) SELECT i, 0 FROM s",
 			toolRows, table),
-		"ANALYZE TABLE shop."+table) // pt-online-schema-change copies a table that seems small in one step
+		"ANALYZE TABLE shop."+table) // without statistics, pt-online-schema-change considers the table small and copies it in one step
 	if err != nil {
 		t.Fatal(err)
 	}
 	old := fixture.Master(t, c, ctx)
-	entry := c.Nodes[old.ID%len(c.Nodes)] // another node, whose port survives the master
+	entry := c.Nodes[old.ID%len(c.Nodes)] // connect through another node, whose port stays up when the master fails
 	db, err := c.Open(entry.RW, "shop")
 	if err != nil {
 		t.Fatal(err)
@@ -130,7 +133,7 @@ func (tool schemaTool) migrate(t *testing.T, c *drill.Cluster, table, fault stri
 		}
 		changeMaster(t, ctx, c, old, fault)
 	}
-	if !run.wait(dir, fault != "failover") { // gh-ost fails only if it does not finish soon
+	if !run.wait(dir, fault != "failover") { // in the failover case, postpone gh-ost's cut-over, or it would finish before it fails
 		if fault == "none" || fault == tool.survives {
 			t.Fatal("the tool has failed")
 		}
@@ -164,7 +167,8 @@ func (tool schemaTool) migrate(t *testing.T, c *drill.Cluster, table, fault stri
 	}
 }
 
-// toolRun is one process of a tool. Its output and error are valid once it has ended.
+// toolRun is one process of a schema change tool. Its output and error are valid only after the
+// process has ended.
 type toolRun struct {
 	ended  context.Context
 	output bytes.Buffer
@@ -193,11 +197,11 @@ func (tool schemaTool) start(t *testing.T, ctx context.Context, fill func(string
 	return run
 }
 
-// wait reports whether the tool succeeds.
+// wait waits for the tool to exit, and reports whether it succeeded.
 func (r *toolRun) wait(dir string, permitCutOver bool) bool {
 	for retry.Sleep(r.ended, 100*time.Millisecond) == nil {
 		if permitCutOver {
-			os.Remove(filepath.Join(dir, "postpone")) // gh-ost creates it at its start
+			os.Remove(filepath.Join(dir, "postpone")) // gh-ost creates this file when it starts; removing it permits the cut-over
 		}
 	}
 	return r.err == nil
@@ -219,15 +223,16 @@ func changeMaster(t *testing.T, ctx context.Context, c *drill.Cluster, old *dril
 // absent is the value of a row that does not exist.
 const absent = -1
 
-// writeRecord holds the values that each row may have, given the writers' results: one after
-// acknowledged writes, and two after a write with an unknown outcome.
+// writeRecord holds the possible values of each row, according to the writers' results. A row has
+// one possible value after an acknowledged write, and two after a write with an unknown outcome.
 type writeRecord struct {
 	rows                 map[int][]int
 	acknowledged, failed int
 }
 
-// startRecordedWriters updates, inserts and deletes rows until stop is called. Each writer has its
-// own rows, and leaves one alone after an error.
+// startRecordedWriters starts writers that update, insert and delete rows until stop is called.
+// Each writer has its own rows. After a write to a row fails, the writer does not change that row
+// again.
 func startRecordedWriters(t *testing.T, ctx context.Context, db *sql.DB, table string) (stop func() writeRecord) {
 	all := writeRecord{rows: map[int][]int{}}
 	for id := range toolRows {
