@@ -1,5 +1,6 @@
-// Package sessions compares generated client sessions across switchovers and kills with a stock
-// server. Its test opens hundreds of connections at once, so test/run runs no other cluster beside it.
+// Package sessions runs generated client sessions on a cluster, across switchovers and kills, and
+// compares their results with a stock MySQL server. Its test opens hundreds of connections at once,
+// so test/run runs no other cluster at the same time.
 package sessions
 
 import (

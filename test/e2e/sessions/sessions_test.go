@@ -20,11 +20,13 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// sessionFaultCycle begins with the four batches of the fixed sample.
+// sessionFaultCycle lists the faults to inject, one item for each batch of sessions. The default,
+// fixed sample of sessions uses the first four items.
 const sessionFaultCycle = "switchover,kill-committed,switchover+switchover,mysqld-unread," +
 	"switchover,kill,switchover,mysqld-committed,switchover,switchover+kill-unread,switchover,mysqld+switchover"
 
-// sessionRegressions are the seeds that have found bugs. They join each batch that begins with their fault.
+// sessionRegressions are the seeds of sessions that have found bugs, by fault. These sessions are
+// added to every batch that begins with that fault.
 var sessionRegressions = map[string][]uint64{
 	"switchover": {108675, 112054, 146521, 154881, 166037, 172003, 174553, 178522, 183942, 184305, 198224, 4591459,
 		4591687, 4593075, 1144893904, 1946651783, 2000002186, 3000206663, 3002101074, 3006201708, 4001406533},
@@ -32,8 +34,9 @@ var sessionRegressions = map[string][]uint64{
 	"mysqld-unread": {103904, 103960, 139164},
 }
 
-// sessionLimits keep a busy machine from causing timeouts, or failovers that the plan does not have,
-// when a thousand sessions log in at once. The arguments are the lease and switchover.drain.
+// sessionLimits is a configuration with generous time limits. It prevents timeouts and unplanned
+// failovers when a thousand sessions log in at once on a busy machine. The format arguments are the
+// lease and switchover.drain.
 const sessionLimits = `[consensus]
 lease = %q
 [health]
@@ -57,11 +60,13 @@ var (
 	sessionDrain  = flag.Duration("sessions-drain", 5*time.Second, "switchover.drain of the cluster")
 )
 
-// TestSessionsMatchStockServer checks that across switchovers and kills a client sees what a stock
-// server would have shown it, or a truthful error.
+// TestSessionsMatchStockServer runs client sessions across switchovers and kills. Each client must
+// see either the result that a stock server returns, or an error that correctly describes the
+// outcome.
 func TestSessionsMatchStockServer(t *testing.T) {
 	if *fixture.EngineSeries != "" {
-		// After COM_CHANGE_USER, a stock 8.4.2 keeps the previous account's roles, so it is no oracle.
+		// Skip COM_CHANGE_USER. After that command, stock MySQL 8.4.2 keeps the previous account's
+		// roles, so its results cannot serve as the reference.
 		*sessionSkip = cmp.Or(*sessionSkip, "CHANGE_USER")
 	}
 	skip, err := regexp.Compile(cmp.Or(*sessionSkip, "^$"))
@@ -134,7 +139,7 @@ func sessionTester(t *testing.T, c *drill.Cluster) *sessiondiff.Tester {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { db.Close() })
-	db.SetMaxIdleConns(0) // no connection has to survive a fault
+	db.SetMaxIdleConns(0) // keep no idle connections, which a fault could break
 	endpoints := func(ctx context.Context) (all []sessiondiff.Endpoint, err error) {
 		nodes, err := masterFirst(ctx, c)
 		for _, n := range nodes {
@@ -201,9 +206,10 @@ func sessionFault(c *drill.Cluster, name string) sessiondiff.Fault {
 	}}
 }
 
-// killDuringCommands kills the master's agent ("kill") or only its server ("mysqld"). With "-unread",
-// the server has not read the commands. With "-committed", their transactions have been sent to the
-// followers but not acknowledged. The delays only make these states likely; no assertion depends on them.
+// killDuringCommands kills the master's agent (name "kill") or only its mysqld (name "mysqld")
+// while commands are in flight. With the suffix "-unread", mysqld has not read the commands yet.
+// With the suffix "-committed", their transactions have been sent to the followers but not
+// acknowledged. The delays only make these states likely; no assertion depends on them.
 func killDuringCommands(nodes drill.Nodes, name string, release func(time.Duration)) (err error) {
 	master := nodes[0]
 	victim, moment, _ := strings.Cut(name, "-")
