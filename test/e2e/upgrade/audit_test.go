@@ -16,8 +16,9 @@ import (
 
 var previousRelease = flag.String("previous", "", "a phxsql binary of an earlier release, for the tests named DuringUpgrade")
 
-// Members of two releases report no false differences and repair real ones, whichever release the
-// master runs. Once all are upgraded, they also detect a difference that the older checksum misses.
+// In a cluster that mixes two releases, consistency checks must report no false differences and
+// must repair real differences, whichever release the master runs. Once all members are upgraded,
+// the check must also detect a difference that the older release's checksum misses.
 func TestAuditDuringUpgrade(t *testing.T) {
 	if *previousRelease == "" {
 		testenv.RunBy(t, "test-mixed")
@@ -44,7 +45,7 @@ func TestAuditDuringUpgrade(t *testing.T) {
 	upgrade(first)
 	fixture.ExecUnlogged(t, ctx, first, "UPDATE shop.t SET n = 5 WHERE id = 1")
 	fixture.RequireAudit(t, c, 1)
-	fixture.RequireAudit(t, c, 0) // an older master does not wait until the follower is back in service
+	fixture.RequireAudit(t, c, 0) // a master on the older release does not wait until the follower is back in service
 	if _, err := c.Run(ctx, "switchover", "--to", fmt.Sprint(first.ID)); err != nil {
 		t.Fatal(err)
 	}

@@ -98,8 +98,8 @@ func refusedUpgrade(t *testing.T, c *drill.Cluster, why string) {
 	}
 }
 
-// masterStaysOld checks that a switchover does not select the only follower that runs a later
-// series.
+// masterStaysOld checks that a switchover does not select a follower that is the only member on a
+// later MySQL series.
 func masterStaysOld(t *testing.T, c *drill.Cluster, first *drill.Node) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 2*time.Minute)
@@ -111,8 +111,8 @@ func masterStaysOld(t *testing.T, c *drill.Cluster, first *drill.Node) {
 	}
 }
 
-// awaitEngines waits until all nodes serve and run the given release, except for those that have
-// their own release in other.
+// awaitEngines waits until all nodes serve clients and run the given MySQL release. The map other
+// overrides the expected release for individual nodes, by node ID.
 func awaitEngines(t *testing.T, c *drill.Cluster, other map[int]string, release string) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 5*time.Minute)

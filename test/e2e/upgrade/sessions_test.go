@@ -15,8 +15,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// Busy sessions on members of two releases keep their state across switchovers, whichever release
-// the master runs.
+// In a cluster that mixes two releases, busy sessions must keep their state across switchovers,
+// whichever release the master runs.
 func TestSessionsDuringUpgrade(t *testing.T) {
 	if *previousRelease == "" {
 		testenv.RunBy(t, "test-mixed")
@@ -45,7 +45,7 @@ func TestSessionsDuringUpgrade(t *testing.T) {
 		if _, err := db.Exec(fmt.Sprint("SET @node = ", n.ID)); err != nil {
 			t.Fatal(err)
 		}
-		writers.Go(func() { // a new session inserts NULL, and a repeated statement a duplicate
+		writers.Go(func() { // a lost session would insert NULL for @node, and a repeated statement would insert a duplicate
 			for i := 0; !stopped.Load(); i++ {
 				if _, err := db.Exec("INSERT INTO t VALUES (@node, ?)", i); err != nil {
 					t.Errorf("node %d: %v", n.ID, err)
@@ -55,7 +55,7 @@ func TestSessionsDuringUpgrade(t *testing.T) {
 		})
 	}
 	for _, to := range []*drill.Node{upgraded, old, upgraded, old} {
-		testenv.EventuallyNil(t, "a switchover", func() error { // the old release fails while the target is not electable
+		testenv.EventuallyNil(t, "a switchover", func() error { // retry, because the old release fails the switchover while the target is not electable yet
 			_, err := c.Run(ctx, "switchover", "--to", fmt.Sprint(to.ID))
 			return errors.Join(err, c.WaitServing(ctx))
 		})
