@@ -17,7 +17,8 @@ import (
 // progressInterval is how often the progress of an import is printed.
 const progressInterval = 30 * time.Second
 
-// runImport copies all data. With writers, the cluster then replicates from the source server.
+// runImport copies all data with 'phxsql import'. If the benchmark has writers, the cluster then
+// keeps replicating from the source server.
 func (b *bench) runImport(ctx context.Context) error {
 	args := []string{"import", "--from", b.source.User + "@" + b.source.Addr, "--workers", fmt.Sprint(b.threads), "-o", "json"}
 	if b.writers == 0 {

@@ -43,8 +43,8 @@ type bench struct {
 	cluster    *drill.Cluster
 	threads    int
 	writers    int
-	rows       int     // per table
-	size       float64 // in MiB, without indexes
+	rows       int     // number of rows in each table
+	size       float64 // size of the data in MiB, without indexes
 }
 
 func main() {
@@ -204,7 +204,7 @@ func (b *bench) awaitReplicated(ctx context.Context) error {
 	return nil
 }
 
-// readOnlyPorts are the read-only ports of all members.
+// readOnlyPorts returns the read-only ports of all members.
 func (b *bench) readOnlyPorts() []string {
 	var all []string
 	for _, n := range b.cluster.Nodes {
@@ -236,7 +236,8 @@ func (b *bench) compare(ctx context.Context, addr string) error {
 	return nil
 }
 
-// writeOptionFiles writes the option files of both sides.
+// writeOptionFiles writes the client option files for the source server and for the cluster, and
+// returns their paths.
 func (b *bench) writeOptionFiles(addr string) (old, to string, err error) {
 	write := func(name, addr, user, password string) (string, error) {
 		host, port, err := net.SplitHostPort(addr)

@@ -13,13 +13,14 @@ import (
 	"github.com/go-sql-driver/mysql"
 )
 
-// writers are applications that write to the source server. When it becomes read-only, they switch
-// to the cluster, as they would behind a load balancer, and stop after their first write there.
+// writers are applications that write to the source server. When that server becomes read-only,
+// they switch to the cluster, as they would behind a load balancer. Each writer stops after its
+// first write to the cluster.
 type writers struct {
 	stop  context.CancelFunc
 	done  sync.WaitGroup
 	began time.Time
-	acked atomic.Int64 // transactions on the source server
+	acked atomic.Int64 // number of transactions that the source server has acknowledged
 	slow  atomic.Int64 // the latency of the slowest transaction, in ns
 	pause atomic.Int64 // the longest time between a writer's last write on the source and its first in the cluster, in ns
 	err   atomic.Pointer[error]
@@ -77,7 +78,7 @@ func (w *writers) write(ctx context.Context, rows int, old *sql.DB, cluster func
 	return ctx.Err()
 }
 
-// storeMax atomically raises longest to d.
+// storeMax atomically stores d in *longest, if d is greater than the current value.
 func storeMax(longest *atomic.Int64, d time.Duration) {
 	for was := longest.Load(); int64(d) > was && !longest.CompareAndSwap(was, int64(d)); was = longest.Load() {
 	}
