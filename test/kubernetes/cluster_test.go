@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// nodeAddress is where pods reach this process; see cluster/isolate.
+	// nodeAddress is the address at which pods reach this test process; see cluster/isolate.
 	nodeAddress = "10.244.0.1"
 	storeURL    = "https://" + nodeAddress + ":9000"
 	writeHost   = "db.default.svc"
@@ -47,8 +47,8 @@ func prepareNode(t *testing.T, image string) {
 }
 
 // startStore runs an object store over TLS, and creates the Secrets and the ConfigMap for the
-// chart. The store and the database share one certificate; startStore returns the pool that
-// verifies it.
+// chart. The store and the database share one certificate. startStore returns a certificate pool
+// that verifies this certificate.
 func startStore(t *testing.T) *x509.CertPool {
 	dir := t.TempDir()
 	cert, key := filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
@@ -94,8 +94,8 @@ func refused(t *testing.T, message string, values ...string) {
 	}
 }
 
-// deletePods returns when the pods are deleted or replaced. kubectl's own wait can miss a deletion
-// if a pod with the same name is created immediately, and then hangs.
+// deletePods deletes pods, and waits until they are gone or replaced. It does not use kubectl's own
+// wait, which can miss a deletion and hang if a pod with the same name is created immediately.
 func deletePods(t *testing.T, selector string, flags ...string) {
 	t.Helper()
 	uids := func() []string {
@@ -165,8 +165,8 @@ func awaitHealthy(t *testing.T, members int) (st api.Status) {
 	return st
 }
 
-// loseVolumes gives pods empty volumes at the same time. Otherwise the first could be replaced before
-// the second is lost.
+// loseVolumes gives several pods empty volumes at the same time. If the volumes were deleted one by
+// one, the cluster could replace the first member before the second volume is lost.
 func loseVolumes(t *testing.T, pods ...string) {
 	run(t, "kubectl", "scale", "statefulset/db", "--replicas=0")
 	for _, pod := range pods {

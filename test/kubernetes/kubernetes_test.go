@@ -16,7 +16,8 @@ import (
 
 var image = flag.String("image", "", "the file from 'make image'; the test must run inside the cluster")
 
-// TestKubernetes operates one release with helm and kubectl, and never executes a command in a pod.
+// TestKubernetes operates one Helm release using only helm and kubectl. It never executes a command
+// inside a pod.
 func TestKubernetes(t *testing.T) {
 	if *image == "" {
 		testenv.RunBy(t, "test-kubernetes")
@@ -95,7 +96,7 @@ func TestKubernetes(t *testing.T) {
 	l.step(t, "scale to 5 on the volumes of removed members", scale(5))
 	l.step(t, "scale to 3", scale(3))
 
-	l.stop() // the last writes could be missing from a survivor and from the backup
+	l.stop() // stop the load, or the last writes could be missing from the surviving member and from the backup
 	awaitReplicated(t)
 	t.Run("lose two volumes", func(t *testing.T) {
 		ids := map[string]paxos.NodeID{}
