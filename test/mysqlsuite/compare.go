@@ -44,8 +44,8 @@ func Compare(ctx context.Context, suite install.Regression, cluster, single Serv
 			break
 		}
 	}
-	// The last test may have left an anonymous account, which the logins of other users would
-	// match.
+	// Clean up, because the last test may have left an anonymous account. Later logins of other
+	// users would match that account.
 	return errors.Join(sessions[0].clean(ctx), sessions[1].clean(ctx))
 }
 
@@ -99,7 +99,8 @@ func runOnBoth(ctx context.Context, suite install.Regression, servers [2]*sessio
 }
 
 // rewriteWarning matches the warning that the proxy adds to a rewritten statement, and the heading
-// that mysqltest prints for it. Warnings of the server are still compared.
+// that mysqltest prints for it. These lines are excluded from the comparison; the server's own
+// warnings are still compared.
 var rewriteWarning = regexp.MustCompile(`(?m)^(Warnings:|Warning\t\d+\tphxsql: .*)\n`)
 
 func (o outcome) text() string {

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestDifferencesHaveReasons(t *testing.T) {
+func TestEveryKnownDifferenceHasAReason(t *testing.T) {
 	known := Known()
 	for test, reason := range known {
 		if reason == "" || !strings.Contains(test, ".") {
@@ -23,7 +23,7 @@ func TestDifferencesHaveReasons(t *testing.T) {
 	}
 }
 
-func TestJudge(t *testing.T) {
+func TestJudgeReportsUnlistedAndOutdatedDifferences(t *testing.T) {
 	listed := ""
 	for listed = range Known() {
 		break
@@ -37,7 +37,7 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-func TestResultsAreReadBack(t *testing.T) {
+func TestResultsFileRoundTrips(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "results.tsv")
 	if none, err := ReadResults(file); len(none) != 0 || err != nil {
 		t.Errorf("no file: %v, %v", none, err)

@@ -20,7 +20,7 @@ const testTimeout = 3 * time.Minute
 // skipped is the exit status of mysqltest for a test whose requirements the server does not meet.
 const skipped = 62
 
-// outcome is the client's view of one run of a test.
+// outcome is the result of one run of a test, as the client saw it.
 type outcome struct {
 	output string
 	ended  string // why the test did not complete; empty if it did

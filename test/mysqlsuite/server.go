@@ -17,8 +17,8 @@ import (
 // Server is the target of the tests: a port of a cluster, or a single server.
 type Server struct {
 	Name string
-	// Addr, User and Password identify an account with all privileges that a client can have. Addr
-	// is host:port or the path of a Unix socket.
+	// Addr, User and Password identify an account that has every privilege available to clients.
+	// Addr is host:port or the path of a Unix socket.
 	Addr, User, Password string
 }
 

@@ -19,8 +19,8 @@ type Test struct {
 	scripts *scripts
 }
 
-// Tests lists all tests of a downloaded suite, shortest first, so that an interrupted run covers as
-// many as possible.
+// Tests lists all tests of a downloaded suite. The shortest tests come first, so that an
+// interrupted run covers as many tests as possible.
 func Tests(dir string) ([]Test, error) {
 	files, err := filepath.Glob(filepath.Join(dir, "t/*.test"))
 	if err != nil {
@@ -70,8 +70,8 @@ var requirements = []requirement{
 	{regexp.MustCompile(`big_test\.inc`), "takes long by its own account"},
 }
 
-// options are the suffixes of a test's companion files that make mysql-test-run start a dedicated
-// server.
+// options are the suffixes of the option and script files that can accompany a test. Any such file
+// makes mysql-test-run start a dedicated server for the test.
 var options = []string{"-master.opt", "-slave.opt", "-client.opt", "-master.sh", "-slave.sh", ".cnf"}
 
 // LeftOut returns the reason why a test cannot run on an already running server, or "" if it can.
@@ -94,9 +94,9 @@ type scripts struct {
 	read map[string]script
 }
 
-// script holds the first requirement of one file itself, and the files that it includes.
+// script describes one parsed test file: its own first requirement, and the files that it includes.
 type script struct {
-	need     int // index in requirements, or len(requirements) if there is none
+	need     int // index into requirements, or len(requirements) if the file has no requirement
 	includes []string
 }
 
@@ -105,14 +105,15 @@ var (
 	comments = regexp.MustCompile(`(?m)^\s*#.*$`)
 )
 
-// onFailure are scripts that include other files only after a failure.
+// onFailure lists scripts that include other files only after a failure. The search for
+// requirements skips them.
 var onFailure = []string{
 	"wait_condition.inc", "wait_condition_or_abort.inc", "wait_until_disconnected.inc", "wait_until_connected_again.inc", "assert.inc",
 	"disable_hypergraph.inc",
 }
 
-// need returns the index of the first requirement of a file and all files that it includes.
-// Includes whose name is in a variable are not followed.
+// need searches a file and all files that it includes, and returns the index of the first
+// requirement that applies. It does not follow an include whose file name is given by a variable.
 func (s *scripts) need(file string, seen map[string]bool) (int, error) {
 	if seen[file] {
 		return len(requirements), nil
