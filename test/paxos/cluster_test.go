@@ -19,7 +19,7 @@ import (
 	"github.com/phxsql/phxsql/internal/lab/netlab"
 )
 
-// Ports of every node, in its namespace.
+// These ports are the same for every node, because each node has its own network namespace.
 const (
 	peerPort   = 7400
 	clientPort = 7500
@@ -33,7 +33,7 @@ type cluster struct {
 	nodes []*process
 }
 
-// process is one node, numbered from 1.
+// process is the process of one node. Nodes are numbered from 1.
 type process struct {
 	c      *cluster
 	id     int

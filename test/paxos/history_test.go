@@ -22,14 +22,14 @@ const (
 type op struct {
 	kind  kind
 	key   string
-	value string // the value that put and cas write
-	old   string // the value that cas expects
+	value string // the value that a put or a compare-and-set writes
+	old   string // the value that a compare-and-set expects
 }
 
 // response is the result that the client received.
 type response struct {
 	value   string // the result of get; "" if the key does not exist
-	done    bool   // cas has succeeded
+	done    bool   // the compare-and-set has succeeded
 	unknown bool   // the operation may or may not have taken effect
 }
 
@@ -45,9 +45,9 @@ type history struct {
 
 func (h *history) now() int64 { return int64(time.Since(h.begun)) }
 
-// add records a client's operation that started at call. An operation with an unknown outcome may
-// take effect at any time after call, or never. It is therefore recorded as ending after all
-// others, under a client ID of its own.
+// add records a client's operation; the parameter call is its start time. An operation with an
+// unknown outcome may take effect at any later time, or never. It is therefore recorded as ending
+// after all other operations, under a client ID of its own.
 func (h *history) add(client int, call int64, o op, a response) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -63,14 +63,15 @@ func (h *history) add(client int, call int64, o op, a response) {
 	h.ops = append(h.ops, porcupine.Operation{ClientId: client, Input: o, Call: call, Output: a, Return: end})
 }
 
-// ackedSince reports whether a write that started at or after since was acknowledged.
+// ackedSince reports whether any write that started at or after the given time was acknowledged.
 func (h *history) ackedSince(since int64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.acked >= since
 }
 
-// model is a map of registers with compare and set.
+// model is the specification for the linearizability checker: a map of registers that support
+// compare-and-set.
 var model = porcupine.Model{
 	Partition: func(all []porcupine.Operation) [][]porcupine.Operation {
 		keys := map[string]int{}

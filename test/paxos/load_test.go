@@ -37,8 +37,8 @@ func padded(value string) string {
 }
 
 // load is a set of clients that get, put and compare-and-set a few keys. Each client always
-// contacts the same node first and follows its redirects, so the clients of a deposed leader stay
-// with it.
+// contacts the same node first, and follows its redirects. The clients of a deposed leader
+// therefore keep contacting that leader.
 type load struct {
 	history
 	query   string // the query string appended to every read
@@ -123,7 +123,7 @@ func (c *client) do(o op) (a response, ok bool) {
 			return a, false
 		case err != nil, code == http.StatusGatewayTimeout:
 			return response{unknown: true}, o.kind != get // a read has no effect
-		case code == http.StatusTemporaryRedirect: // not proposed
+		case code == http.StatusTemporaryRedirect: // the node redirected the request without proposing it
 			at = to
 		case o.kind == get && code == http.StatusNotFound:
 			return a, true

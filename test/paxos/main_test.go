@@ -1,6 +1,6 @@
-// Package paxos tests the consensus library as its users run it: clusters of
-// three and five processes of the sample kv in network namespaces, killed, paused and
-// partitioned under load, and the histories of their clients checked for linearizability.
+// Package paxos tests the consensus library as its users run it. It runs clusters of three and five
+// processes of the kv sample in network namespaces. It kills, pauses and partitions the processes
+// under load, and checks the clients' histories for linearizability.
 package paxos
 
 import (
@@ -26,7 +26,7 @@ func TestMain(m *testing.M) { os.Exit(run(m)) }
 
 func run(m *testing.M) int {
 	if flag.Parse(); testing.Short() {
-		return m.Run() // no short test runs the program
+		return m.Run() // skip building the program, because no short test runs it
 	}
 	dir, err := os.MkdirTemp("", "phxkvbin")
 	if err != nil {
@@ -49,8 +49,8 @@ type fault struct {
 	name   string
 	inject func(c *cluster, lead *process)
 	heal   func(c *cluster, lead *process)
-	hold   time.Duration // the minimum time between inject and heal
-	served time.Duration // the minimum time between an acknowledged write and heal
+	hold   time.Duration // the minimum time between injecting and healing the fault
+	served time.Duration // how long the fault must last after a write has been acknowledged
 	outage bool          // no write is acknowledged until the fault is healed
 }
 
@@ -92,7 +92,7 @@ var (
 		inject: func(_ *cluster, lead *process) { lead.signal(syscall.SIGSTOP) },
 		heal:   func(_ *cluster, lead *process) { lead.signal(syscall.SIGCONT) },
 	}
-	// Responses are in flight when the lease expires.
+	// The pause lasts about one lease, so that responses are in flight when the lease expires.
 	pauseLeaderForALease = fault{
 		name: "pause the leader for about a lease", outage: true, hold: 900 * time.Millisecond,
 		inject: func(_ *cluster, lead *process) { lead.signal(syscall.SIGSTOP) },
