@@ -12,7 +12,7 @@
 // is the user and system time of all three processes during the measured interval; memory is the
 // peak of the largest process.
 //
-// The floors are disk baselines: one thread that appends and syncs, one thread that overwrites and
+// Three disk baselines are called floors: one thread that appends and syncs, one thread that overwrites and
 // syncs, and three overwriting threads at once, timed until two are done. The last one models a
 // commit of a cluster whose nodes share a disk.
 //

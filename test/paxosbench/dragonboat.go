@@ -27,7 +27,7 @@ func (nopStateMachine) RecoverFromSnapshot(io.Reader, []statemachine.SnapshotFil
 }
 func (nopStateMachine) Close() error { return nil }
 
-// startDragonboat runs dragonboat on tan, the faster of its two log stores.
+// startDragonboat starts a dragonboat node. It uses Tan, the faster of dragonboat's two log stores.
 func startDragonboat(s nodeSpec) (propose, error) {
 	for _, name := range []string{"raft", "rsm", "transport", "grpc", "dragonboat", "logdb", "config", "tan", "raftpb", "utils", "settings", "order"} {
 		logger.GetLogger(name).SetLevel(logger.CRITICAL)

@@ -38,7 +38,7 @@ type result struct {
 // propose blocks until a value is committed and applied in a group.
 type propose func(group int, value []byte) error
 
-// serve runs jobs until the input ends. do is nil on followers.
+// serve runs jobs until the input ends. The propose function is nil on followers.
 func serve(in io.Reader, out io.Writer, groups int, do propose) error {
 	fmt.Fprintln(out, "READY")
 	lines := bufio.NewScanner(in)
@@ -69,7 +69,8 @@ func run(j job, groups int, do propose, out io.Writer) (result, error) {
 	var wg sync.WaitGroup
 	hists := make([]histogram, j.Proposers)
 	var failed atomic.Int64
-	// All proposers share one pattern, because the driver's memory counts toward the node's.
+	// All proposers share one value pattern, to save memory: the benchmark driver runs in the
+	// node's process, so its memory is included in the measurement.
 	pattern := make([]byte, j.Size)
 	for i, random := 0, rand.New(rand.NewPCG(1, 1)); i < len(pattern); i++ {
 		pattern[i] = byte(random.Uint32())
@@ -78,7 +79,7 @@ func run(j job, groups int, do propose, out io.Writer) (result, error) {
 		wg.Go(func() {
 			random := rand.New(rand.NewPCG(uint64(p), 1))
 			for n := uint64(1); !over.Load(); n++ {
-				v := append([]byte(nil), pattern...) // the log retains the slice
+				v := append([]byte(nil), pattern...) // copy the pattern, because the log retains the slice
 				binary.LittleEndian.PutUint64(v, uint64(p)<<40|n)
 				start := time.Now()
 				err := do(random.IntN(groups), v)

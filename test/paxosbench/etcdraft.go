@@ -48,10 +48,10 @@ type etcdGroup struct {
 	node               *raft.RawNode
 	mem                *raft.MemoryStorage
 	wal                *wal.WAL
-	out                []chan etcdFrame // by raft id
+	out                []chan etcdFrame // send queue of each peer, by Raft ID
 	in                 chan *raftpb.Message
 	proposals          chan etcdProposal
-	waiting            map[uint64]chan error // by the first 8 bytes of the value
+	waiting            map[uint64]chan error // pending proposals, by the first 8 bytes of their value
 	leads              bool
 	elected            chan struct{}
 	applied, compacted uint64
@@ -266,7 +266,7 @@ func etcdSend(addr string, frames chan etcdFrame) {
 			time.Sleep(50 * time.Millisecond)
 			continue
 		}
-		_ = etcdWrite(c, frames) // dial again
+		_ = etcdWrite(c, frames) // after an error, the loop dials again
 		c.Close()
 	}
 }

@@ -11,8 +11,8 @@ import (
 
 const floorFile = 32 << 20
 
-// floor measures one thread that writes and syncs values of the given size, either appending to a
-// file or overwriting a preallocated one.
+// floor measures a disk baseline: one thread that writes and syncs values of the given size. The
+// thread either appends to a file or overwrites a preallocated file.
 func floor(dir string, size int, limit time.Duration, overwrite bool) (result, error) {
 	f, err := newFloorWriter(filepath.Join(dir, "floor"), size, overwrite)
 	if err != nil {
@@ -31,9 +31,9 @@ func floor(dir string, size int, limit time.Duration, overwrite bool) (result, e
 	return h.result(time.Since(start)), nil
 }
 
-// sharedFloor measures the disk's share of a commit when all nodes use the same disk. One thread
-// per node overwrites and syncs its own file, all at the same time. A round is timed until a
-// majority is done, and the next starts when all are done.
+// sharedFloor measures the minimum disk time of a commit when all nodes use the same disk. One
+// thread per node overwrites and syncs its own file, all at the same time. A round is timed until a
+// majority of the threads is done, and the next round starts when all threads are done.
 func sharedFloor(dir string, size int, limit time.Duration) (result, error) {
 	var writers []*floorWriter
 	for i := range nodes {

@@ -21,8 +21,8 @@ func (discard) Restore(r io.ReadCloser) error         { return r.Close() }
 func (discard) Persist(s raft.SnapshotSink) error     { return s.Close() }
 func (discard) Release()                              {}
 
-// startHashi runs hashicorp/raft on raft-wal, with the log cache that its users put in front of it,
-// and one TCP transport per group.
+// startHashi starts a hashicorp/raft node with one TCP transport per group. It stores the log in
+// raft-wal, behind the log cache that the library's users normally add.
 func startHashi(s nodeSpec) (propose, error) {
 	var groups []*raft.Raft
 	for g := range s.groups {

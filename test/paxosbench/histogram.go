@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// histogram counts durations in buckets that are about 3% wide: 32 for each power of two of
-// microseconds.
+// histogram counts durations, measured in microseconds. It has 32 buckets for each power of two, so
+// a bucket is about 3% wide.
 type histogram struct {
 	buckets [32 * 32]int64
 	count   int64

@@ -19,7 +19,7 @@ import (
 type plan struct {
 	systems   []string
 	groups    []int
-	many      []int // proposers when there is more than one group
+	many      []int // numbers of proposers to use when there is more than one group
 	sizes     []int
 	proposers []int
 	repeat    int
@@ -28,7 +28,7 @@ type plan struct {
 	limit     time.Duration
 	dir       string
 	profile   string
-	samples   io.Writer // JSON lines
+	samples   io.Writer // receives each sample as a line of JSON
 }
 
 func main() {
@@ -102,8 +102,8 @@ func numbers(list string) ([]int, error) {
 	return out, nil
 }
 
-// Each cluster gets the next port range. A range is reused only after all others, so that old
-// connections do not interfere.
+// Each cluster gets the next port range. A range is reused only after all other ranges have been
+// used, so that old connections do not interfere.
 const (
 	firstPort = 21000
 	lastPort  = 29000
@@ -155,7 +155,8 @@ func (p *plan) run() error {
 	return nil
 }
 
-// floors measures the disk baselines. It runs in every round, so that they reflect the same noise.
+// floors measures the disk baselines. It runs in every round, so that the baselines are subject to
+// the same noise as the systems.
 func (p *plan) floors(r *report) {
 	const size, limit = 1024, 300 * time.Millisecond
 	for name, measure := range map[string]func() (result, error){
@@ -175,8 +176,8 @@ func (p *plan) floors(r *report) {
 // its leaders.
 const settle = 500 * time.Millisecond
 
-// session measures one system at one size with all numbers of proposers, on a new
-// cluster.
+// session starts a new cluster of one system, and measures it with one value size and each number
+// of proposers.
 func (p *plan) session(r *report, sys string, groups, size, port int) error {
 	c, err := startCluster(filepath.Join(p.dir, fmt.Sprintf("%s-%d", sys, port)), sys, groups, port)
 	if err != nil {

@@ -28,11 +28,11 @@ func TestHistogramErrorIsWithinThreePercent(t *testing.T) {
 	}
 }
 
-func TestReportComparesWithTheBestPeer(t *testing.T) {
+func TestReportComparesWithFastestOtherLibrary(t *testing.T) {
 	r := &report{systems: []string{"ours", "a", "ours-tls", "b"}, samples: map[cell]map[string][]sample{}}
 	at := cell{1, 1024, 16}
 	for sys, n := range map[string]int64{"ours": 300, "a": 100, "b": 200, "ours-tls": 900} {
-		for _, k := range []int64{1, 2, 30} { // the median counts, not the mean
+		for _, k := range []int64{1, 2, 30} { // the report must use the median, not the mean
 			r.add(at, sys, sample{result: result{Commits: n * k / 2, Time: time.Second}})
 		}
 	}
@@ -78,7 +78,7 @@ func TestUnknownSystemsAreRefused(t *testing.T) {
 	}
 }
 
-func TestACellWithoutPeersHasNoRatio(t *testing.T) {
+func TestCellWithoutOtherLibrariesHasNoRatio(t *testing.T) {
 	r := &report{systems: []string{"ours", "b"}, samples: map[cell]map[string][]sample{}}
 	r.add(cell{1, 100, 1}, "ours", sample{result: result{Commits: 10, Time: time.Second}})
 	var b strings.Builder

@@ -129,12 +129,12 @@ func (c *cluster) end() {
 	os.RemoveAll(c.dir)
 }
 
-// sample is one measured cell.
+// sample is one measurement of one system in a cell of the table.
 type sample struct {
 	result
-	CPU    time.Duration `json:"cpu"`     // of all processes
-	Memory int64         `json:"memory"`  // peak of the largest process, bytes
-	Others float64       `json:"others"`  // cores that everything else on the machine used
+	CPU    time.Duration `json:"cpu"`     // CPU time of all node processes
+	Memory int64         `json:"memory"`  // peak memory of the largest process, in bytes
+	Others float64       `json:"others"`  // CPU cores that unrelated processes used
 	Leader time.Duration `json:"leader"`  // CPU of the leader's process
 	Disk   int64         `json:"written"` // bytes that one node caused to be written, on average
 }
@@ -216,7 +216,7 @@ func machineCPU() time.Duration {
 	line, _, _ := strings.Cut(string(b), "\n")
 	var sum time.Duration
 	for i, f := range strings.Fields(line) {
-		if i > 0 && i != 4 && i != 5 && i < 9 { // all but idle and iowait; guest time is in user time
+		if i > 0 && i != 4 && i != 5 && i < 9 { // sum all columns except idle and iowait; user time already includes guest time
 			sum += ticks(f)
 		}
 	}

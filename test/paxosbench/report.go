@@ -12,7 +12,7 @@ import (
 // cell identifies a row of the table.
 type cell struct{ groups, size, proposers int }
 
-// Names of the floors.
+// Names of the disk baselines (floors).
 const (
 	floorAppend    = "1 KB append + fdatasync"
 	floorOverwrite = "1 KB overwrite + fdatasync"
@@ -21,7 +21,7 @@ const (
 
 // report collects samples and prints medians.
 type report struct {
-	systems []string // in order of columns; the first is ours
+	systems []string // system names in column order; the first is this library
 	cells   []cell
 	samples map[cell]map[string][]sample
 	floors  map[string][]result // by floor name
@@ -58,11 +58,11 @@ func cpuPerCommit(s sample) float64 {
 	return float64(s.CPU) / float64(time.Microsecond) / float64(max(s.Commits, 1))
 }
 
-// memory is the peak of the largest node in MB.
+// memory returns the peak memory of the largest node, in MB.
 func memory(s sample) float64 { return float64(s.Memory) / 1e6 }
 
-// ratioToBestPeer returns the ratio of the first system's rate to that of the fastest other
-// library, and that library's name. The ratio is 0 if either has no samples.
+// ratioToBestPeer returns the first system's commit rate divided by the rate of the fastest other
+// library, and that library's name. The ratio is 0 if either system has no samples.
 func (r *report) ratioToBestPeer(c cell) (float64, string) {
 	ours := median(r.samples[c][r.systems[0]], rate)
 	best, name := 0.0, ""
@@ -80,8 +80,8 @@ func (r *report) ratioToBestPeer(c cell) (float64, string) {
 	return ours / best, name
 }
 
-// geometricMean returns the geometric mean of the cells' ratios, and the number of cells that have
-// one.
+// geometricMean returns the geometric mean of ratioToBestPeer over all cells, and the number of
+// cells that have a ratio.
 func (r *report) geometricMean() (float64, int) {
 	sum, n := 0.0, 0
 	for _, c := range r.cells {
@@ -132,8 +132,8 @@ func (r *report) printCell(w io.Writer, c cell) {
 	fmt.Fprintf(w, " %s | %s |\n", ratio, floors)
 }
 
-// inFloors returns the first system's p50 as a multiple of the append floor's p50, or 0 if either
-// is missing.
+// inFloors returns the first system's median latency as a multiple of the median latency of the
+// disk's append baseline. It returns 0 if either figure is missing.
 func (r *report) inFloors(c cell) float64 {
 	floor := median(r.floors[floorAppend], p50)
 	if floor == 0 {
@@ -144,14 +144,14 @@ func (r *report) inFloors(c cell) float64 {
 
 func p50(r result) float64 { return ms(r.P50) }
 
-// The goals of the first system.
+// The performance goals for the first system, which is this library.
 const (
-	goalMean   = 1.5     // ratio to the best peer, geometric mean
-	goalFloors = 2.1     // p50 at one proposer, small values
-	goalCPU    = 30      // us per commit of all nodes, one group, 100 proposers, small values
-	goalGroups = 15_000  // commits/s, 20 groups, 100 proposers, 1 KB
+	goalMean   = 1.5     // geometric mean of the commit rate relative to the fastest other library
+	goalFloors = 2.1     // median latency as a multiple of the disk baseline, with one proposer and small values
+	goalCPU    = 30      // microseconds of CPU per commit over all nodes, with one group, 100 proposers and small values
+	goalGroups = 15_000  // commits per second, with 20 groups, 100 proposers and 1 KB values
 	goalMemory = 100     // MB per node in every cell
-	smallValue = 1 << 10 // the largest of the small values
+	smallValue = 1 << 10 // maximum size in bytes of a value that counts as small
 )
 
 // printGoals prints the first system's results next to its goals.

@@ -75,7 +75,8 @@ func poll(limit time.Duration, what string, ok func() bool) error {
 	return nil
 }
 
-// profile starts a CPU profile unless name is empty. stop also writes a heap profile next to it.
+// profile starts a CPU profile, unless the file name is empty. The returned function stops the
+// profile, and writes a heap profile next to it.
 func profile(name string) (stop func(), err error) {
 	if name == "" {
 		return func() {}, nil
