@@ -21,7 +21,8 @@ import (
 
 const commandTimeout = 5 * time.Minute
 
-// imageScript builds Debian 12 in $1, with one SSH key that all machines accept.
+// imageScript builds a Debian 12 image in the directory $1. The image has one SSH key, which all
+// machines accept.
 const imageScript = `rm -rf "$1.new"
 debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,openssh-server bookworm "$1.new"
 cd "$1.new"
@@ -51,10 +52,11 @@ func image(t *testing.T) string {
 // machine is a container that has booted systemd. Its changes to the image are kept in memory.
 type machine struct {
 	name string
-	init int // the host's PID of its systemd
+	init int // PID of the container's systemd, as seen from the host
 }
 
-// boot starts db1 to dbN in a network without a default route. Binds are in the form of --bind.
+// boot starts the machines db1 to dbN in a network without a default route. Each bind mount has the
+// syntax of systemd-nspawn's --bind option.
 func boot(t *testing.T, n int, binds ...string) []*machine {
 	t.Helper()
 	lab, err := netlab.New(n)
@@ -92,7 +94,7 @@ func (m *machine) start(t *testing.T, args []string, within func(func() error) e
 		script += "echo $$ >'" + dir + "/cgroup.procs'; "
 	}
 	cmd := exec.Command("sh", append([]string{"-ec", script + `exec "$@"`, "sh"}, args...)...) //nolint:noctx // the cleanup shuts it down
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}                         // a timeout skips the cleanup
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}                         // stops the container even if a test timeout skips the cleanup
 	var console bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &console, &console
 	if err := within(cmd.Start); err != nil {
@@ -116,8 +118,8 @@ func (m *machine) start(t *testing.T, args []string, within func(func() error) e
 	})
 }
 
-// cgroups creates a control group below this process's own, in each hierarchy that systemd manages.
-// The host then needs no systemd.
+// cgroups creates a child of this process's control group, in each hierarchy that systemd manages.
+// With these groups, the host itself does not need to run systemd.
 func cgroups(t *testing.T, name string) []string {
 	t.Helper()
 	own, err := os.ReadFile("/proc/self/cgroup")

@@ -21,8 +21,8 @@ var deb = flag.String("deb", "", "the package to install; see 'make test-systemd
 
 var shellBlock = regexp.MustCompile("(?s)```sh\n(.*?)\n```")
 
-// blocks returns the shell blocks of a section, such as "members.md#Add a machine". The nodes share
-// one host, so setup gets a small buffer pool.
+// blocks returns the shell code blocks in a section of the manual, such as "members.md#Add a
+// machine". It gives the setup command a small buffer pool, because all nodes share one host.
 func blocks(t *testing.T, section string) []string {
 	t.Helper()
 	page, heading, _ := strings.Cut(section, "#")
@@ -42,7 +42,7 @@ func blocks(t *testing.T, section string) []string {
 // cluster is the state that the steps share. db1 stays a member throughout.
 type cluster struct {
 	db1, db2, db3, db4 *machine
-	later              install.Version // the series after 8.4
+	later              install.Version // the MySQL series after 8.4
 	password           string
 }
 
@@ -85,7 +85,8 @@ const (
 	loseDisk  = "systemctl stop phxsql; find /var/lib/phxsql -mindepth 1 -maxdepth 1 ! -name .cache -exec rm -r {} +"
 )
 
-// download replaces 'phxsql engine fetch', because the machines have no access to the Internet.
+// download provides a MySQL series to the machines. It replaces 'phxsql engine fetch', because the
+// machines have no access to the Internet.
 func download(t *testing.T, series string, machines ...*machine) {
 	t.Helper()
 	for _, m := range machines {
@@ -93,14 +94,15 @@ func download(t *testing.T, series string, machines ...*machine) {
 	}
 }
 
-// sql logs in with the command of the installation page.
+// sql runs statements on a machine, using the login command from the manual's installation page.
 func (c *cluster) sql(t *testing.T, m *machine, statements string) string {
 	t.Helper()
 	connect := blocks(t, "setting-up.md#4. Connect")[1]
 	return m.run(t, fmt.Sprintf("%s'%s' -Nse '%s' 2> >(grep -v Warning)", connect, c.password, statements))
 }
 
-// healthy waits until n members are healthy voters with a MySQL series, and checks the data.
+// healthy waits until n members are healthy voters that run the given MySQL series, and then checks
+// the data.
 func (c *cluster) healthy(t *testing.T, n int, series string) {
 	t.Helper()
 	c.db1.await(t, fmt.Sprintf("phxsql status --exit-code | tee status && [ $(grep -c ' voter .* %s\\.' status) = %d ]", series, n))
@@ -113,7 +115,7 @@ func (c *cluster) install(t *testing.T) {
 	for _, m := range []*machine{c.db1, c.db2, c.db3, c.db4} {
 		m.run(t, blocks(t, "setting-up.md#1. Install the package")[0])
 	}
-	c.db1.refuse(t, blocks(t, "setting-up.md#Choosing the MySQL series")[0], "sha256sum -c") // the commands that install micromamba
+	c.db1.refuse(t, blocks(t, "setting-up.md#Choosing the MySQL series")[0], "sha256sum -c") // this block of the manual installs micromamba
 	download(t, "8.4", c.db1, c.db2, c.db4)
 	setup := blocks(t, "setting-up.md#2. Set up the nodes")
 	c.db1.run(t, setup[0])
@@ -127,7 +129,7 @@ func (c *cluster) install(t *testing.T) {
 	c.db1.run(t, "runuser -u phxsql -- phxsql status | grep 'PhxSQL version: .* on node1, node2, node3'") // that user cannot access /root
 }
 
-// master returns the master's machine, while the members are nodes 1 to 3.
+// master returns the master's machine. It works only while the members are nodes 1 to 3.
 func (c *cluster) master(t *testing.T) *machine {
 	t.Helper()
 	name := c.db1.run(t, `phxsql status | sed -n '1s/.*master \(node.\).*/\1/p'`)
@@ -180,7 +182,7 @@ func (c *cluster) addAndRemove(t *testing.T) {
 	c.token(t, c.db4)
 	join := blocks(t, "members.md#Add a machine")[1]
 	c.db4.refuse(t, join+" --series "+c.later.Series(), "but the cluster runs 8.4")
-	c.db4.run(t, "systemctl start phxsql") // with the later series, so the leader refuses it
+	c.db4.run(t, "systemctl start phxsql") // db4 runs the later MySQL series, so the leader refuses it
 	c.db4.await(t, "phxsql status | grep wrong_series && [ -e /var/lib/phxsql/mysqld/data ]")
 	c.db4.refuse(t, join, "already started with")
 	c.db4.run(t, "systemctl stop phxsql; rm -r /var/lib/phxsql/mysqld; "+join)
@@ -191,7 +193,9 @@ func (c *cluster) addAndRemove(t *testing.T) {
 	c.healthy(t, 3, "8.4")
 }
 
-// upgradeSeries upgrades db2 as after a package upgrade, and the others online.
+// upgradeSeries upgrades the cluster to the later MySQL series. It upgrades db2 with the procedure
+// for a node whose old series is gone, as after a package upgrade. It upgrades the other members
+// online.
 func (c *cluster) upgradeSeries(t *testing.T) {
 	if c.master(t) != c.db1 {
 		c.db1.run(t, "phxsql switchover --to db1")
@@ -205,7 +209,7 @@ func (c *cluster) upgradeSeries(t *testing.T) {
 	c.healthy(t, 3, c.later.Series())
 }
 
-// replaced checks a member that has replaced another one at the same address.
+// replaced checks a member that has replaced a former member at the same address.
 func (c *cluster) replaced(t *testing.T, m *machine, id int) {
 	t.Helper()
 	c.db1.await(t, fmt.Sprintf("phxsql status | grep '^%d .* voter '", id))
@@ -216,7 +220,7 @@ func (c *cluster) replaced(t *testing.T, m *machine, id int) {
 }
 
 func (c *cluster) replaceWithSetup(t *testing.T) {
-	c.db3.run(t, loseDisk+"; systemctl start phxsql") // as after a reboot
+	c.db3.run(t, loseDisk+"; systemctl start phxsql") // the service starts as it would after a reboot
 	c.token(t, c.db3)
 	c.db3.run(t, blocks(t, "members.md#Replace a failed machine")[0])
 	c.replaced(t, c.db3, 5)
@@ -233,7 +237,7 @@ func (c *cluster) replaceWithJoin(t *testing.T) {
 	c.replaced(t, c.db3, 6)
 }
 
-// restore runs as root, with a key that only root can read.
+// restore restores a backup as root, with a key that only root can read.
 func (c *cluster) restore(t *testing.T) {
 	c.db1.run(t, "chmod 777 /mnt/backup; phxsql config set backup.public_key $(phxsql backup key backup.key | grep -om1 'age1[a-z0-9]*') backup.target /mnt/backup")
 	c.db1.await(t, "phxsql backup check --from /mnt/backup --key backup.key")
