@@ -5,10 +5,10 @@ import (
 	_ "unsafe" // for go:linkname
 )
 
-// The Go scheduler assumes that a system call is short. The call keeps its processor until the
-// runtime's monitor thread has observed it twice, so a process with one processor does nothing else
-// meanwhile. These two functions tell the scheduler that a call will block on the disk. The runtime
-// keeps them available for go:linkname.
+// The Go scheduler assumes that a system call is short. The calling goroutine keeps its processor
+// until the runtime's monitor thread has seen the same call twice, so a process with one processor
+// does nothing else meanwhile. The two functions below tell the scheduler that a call will block on
+// the disk. The runtime keeps them available for go:linkname.
 
 //go:linkname enterBlocking runtime.entersyscallblock
 func enterBlocking()

@@ -20,12 +20,12 @@ const (
 	OpDropCache // cannot fail
 )
 
-// Op is an operation about to happen.
+// Op describes a file system operation that is about to run.
 type Op struct {
 	Kind   OpKind
-	Name   string // of the file or directory
-	Offset int64  // OpRead, OpWrite
-	Size   int64  // bytes to read or write; the new size of Preallocate and Truncate
+	Name   string // name of the file or directory
+	Offset int64  // file offset, for OpRead and OpWrite
+	Size   int64  // bytes to read or write; for Preallocate and Truncate, the new file size
 }
 
 // Fault describes how an operation fails. The zero value means no fault.
@@ -37,13 +37,14 @@ type Fault struct {
 	// Drop makes a failing OpSync mark the unsynced bytes as clean, as Linux does: reads still see
 	// them, but no later sync writes them. It requires a file of a Mem.
 	Drop bool
-	// Flip lists the bits, counted from the first byte read, that a successful OpRead returns
-	// inverted. Bits out of range are ignored.
+	// Flip lists the bits to invert in the data that a successful OpRead returns. Bits are numbered
+	// from the first byte read, and bits out of range are ignored.
 	Flip []int64
 }
 
-// Faulty forwards each operation to FS after calling Inject to decide whether it fails. Inject may
-// be called concurrently and must not be nil.
+// Faulty is a file system that injects faults. For each operation, it calls Inject to decide
+// whether the operation fails, and otherwise forwards the operation to FS. Inject may be called
+// concurrently and must not be nil.
 type Faulty struct {
 	FS
 	Inject func(Op) Fault

@@ -17,7 +17,7 @@ import (
 type Mem struct {
 	mu         sync.Mutex
 	names      map[string]*memNode // the names visible to the program
-	durable    map[string]*memNode // the names after a crash, if none of ops survives
+	durable    map[string]*memNode // the names that remain after a crash that loses all unsynced directory changes
 	ops        []dirOp             // directory changes since SyncDir, in order
 	locks      map[string]*memLock
 	generation int   // counts crashes; handles of an earlier generation are invalid
@@ -34,33 +34,34 @@ func NewMem() *Mem {
 	}
 }
 
-// memNode is the content of a file, whatever its name. Bytes between the length
-// of a slice and its size are zero and take no memory.
+// memNode is the content of a file, independent of its name, like an inode. The file may be larger
+// than the slices that store it; the remaining bytes are zero and take no memory.
 type memNode struct {
 	cur      []byte // what reads see
 	size     int64
 	synced   []byte // the durable content
 	syncSize int64
-	writes   []memWrite // since Sync, in order
-	arena    []byte     // their bytes
+	writes   []memWrite // writes since the last Sync, in order
+	arena    []byte     // data of the unsynced writes
 	phantom  bool       // reads see bytes that a failed sync has dropped
 }
 
-// memWrite is a write that was not synced. A change of size has n < 0.
+// memWrite is a write that has not been synced. If n is negative, it is a change of the file size
+// instead.
 type memWrite struct {
-	off   int64 // or the new size
-	start int   // in the arena
+	off   int64 // file offset of the write; for a size change, the new size
+	start int   // offset of the written data in memNode.arena
 	n     int
 }
 
-// dirOp is a change of a directory that was not synced. from is empty for a new
-// file, to for a removed one.
+// dirOp is a directory change that has not been synced. The field from is empty if a file was
+// created, and the field to is empty if a file was removed.
 type dirOp struct {
 	dir, from, to string
 	node          *memNode
 }
 
-// apply applies the change to names.
+// apply applies the directory change to the given map of file names.
 func (o dirOp) apply(names map[string]*memNode) {
 	if o.from != "" && names[o.from] == o.node {
 		delete(names, o.from)
@@ -81,8 +82,8 @@ func (m *Mem) Written(name string) int64 {
 	return 0
 }
 
-// Rot simulates silent bit rot by flipping a bit of a file on disk, counted from the start of the
-// file. It has no effect on bits that were never written or files that do not exist.
+// Rot simulates silent bit rot by flipping one bit of a file on disk. Bits are numbered from the
+// start of the file. Rot has no effect if the bit was never written or the file does not exist.
 func (m *Mem) Rot(name string, bit int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

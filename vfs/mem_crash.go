@@ -47,7 +47,8 @@ func (m *Mem) CrashClone(rng *rand.Rand) *Mem {
 	return c
 }
 
-// clone copies everything but locks; open handles stay with m.
+// clone returns a copy of the file system, without its locks. Open handles still refer to the
+// original.
 func (m *Mem) clone() *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -92,9 +93,9 @@ func (n *memNode) crash(rng *rand.Rand) {
 	for _, w := range n.writes {
 		resized = resized || w.n < 0
 		switch rng.IntN(3) {
-		case 0: // survives
+		case 0: // the write survives
 			n.persist(w)
-		case 1: // lost
+		case 1: // the write is lost
 		case 2:
 			n.tear(w, rng)
 		}
@@ -111,7 +112,7 @@ func (n *memNode) crash(rng *rand.Rand) {
 // tear decides for each sector of a write whether it survives.
 func (n *memNode) tear(w memWrite, rng *rand.Rand) {
 	if w.n < 0 {
-		return // a change of size is atomic: lost
+		return // a size change is atomic and cannot be torn, so it is lost
 	}
 	for at := 0; at < w.n; {
 		off := w.off + int64(at)
@@ -123,7 +124,8 @@ func (n *memNode) tear(w memWrite, rng *rand.Rand) {
 	}
 }
 
-// revert makes reads see what survived, in the ranges that were written.
+// revert resets the ranges of all unsynced writes to the durable content, so that reads see only
+// what survived the crash.
 func (n *memNode) revert() {
 	for _, w := range n.writes {
 		end := min(w.off+int64(w.n), int64(len(n.cur)))

@@ -143,7 +143,8 @@ func (f *memFile) Sync() error {
 	return nil
 }
 
-// drop simulates a failed sync that discards the pending writes, which reads still see.
+// drop simulates a failed sync: the pending writes will never reach the disk, but reads still see
+// them.
 func (f *memFile) drop() {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()
@@ -172,7 +173,7 @@ func (f *memFile) Close() error {
 	return err
 }
 
-// smallFile is the size up to which the memory of a preallocated file is allocated up front.
+// smallFile is the largest preallocated file whose memory is allocated all at once.
 const smallFile = 256 << 10
 
 // put writes p at offset off of b, growing b as needed. size is the file size.

@@ -96,7 +96,7 @@ func (OS) SyncDir(dir string) error {
 	return err
 }
 
-// FreeSpace implements FS. It counts what an unprivileged user may use.
+// FreeSpace implements FS. It counts only the space available to unprivileged users.
 func (OS) FreeSpace(dir string) (int64, error) {
 	var st unix.Statfs_t
 	if err := retryEINTR(func() error { return unix.Statfs(dir, &st) }); err != nil {
@@ -120,8 +120,8 @@ func (f *osFile) Size() (int64, error) {
 	return st.Size(), nil
 }
 
-// retryEINTR calls fn again while a signal interrupts it: the runtime preempts
-// goroutines with signals, and not every call restarts by itself.
+// retryEINTR calls fn again for as long as it fails with EINTR. The Go runtime preempts goroutines
+// with signals, and not every system call restarts by itself.
 func retryEINTR(fn func() error) error {
 	for {
 		if err := fn(); !errors.Is(err, unix.EINTR) {

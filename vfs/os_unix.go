@@ -10,7 +10,7 @@ func (f *osFile) Sync() error { return SyncData(f.f) }
 // SyncData makes the content of a file durable, as File.Sync does.
 func SyncData(f *os.File) error { return f.Sync() }
 
-// DropCache does nothing here.
+// DropCache does nothing on systems other than Linux.
 func (f *osFile) DropCache() {}
 
 // WritePiecesAt implements File with one write for each piece.

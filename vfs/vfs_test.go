@@ -51,8 +51,8 @@ func create(t testing.TB, fsys vfs.FS, name string) vfs.File {
 	return f
 }
 
-// TestContract checks that all implementations behave the same.
-func TestContract(t *testing.T) {
+// TestAllImplementationsBehaveAlike checks that all implementations behave the same.
+func TestAllImplementationsBehaveAlike(t *testing.T) {
 	none := func(vfs.Op) vfs.Fault { return vfs.Fault{} }
 	for _, test := range []struct {
 		name string
@@ -80,7 +80,7 @@ func contract(t *testing.T, fsys vfs.FS, dir string) {
 	}
 	write(t, f, 3, "abc")
 	must(t, f.Preallocate(10))
-	must(t, f.Preallocate(5)) // never shrinks
+	must(t, f.Preallocate(5)) // Preallocate must never shrink the file
 	must(t, f.Sync())
 	if got, want := read(t, fsys, name), "\x00\x00\x00abc\x00\x00\x00\x00"; got != want {
 		t.Fatalf("content %q, want %q", got, want)
@@ -183,7 +183,7 @@ func TestCrashPreservesSyncedData(t *testing.T) {
 	}
 }
 
-func TestCrashOfDirectory(t *testing.T) {
+func TestCrashMayLoseUnsyncedDirectoryChanges(t *testing.T) {
 	seen := map[string]bool{}
 	base := testenv.Seed(t, 0)
 	for seed := base; seed < base+100; seed++ {
@@ -232,7 +232,7 @@ func TestKillKeepsWritesVisibleButNotDurable(t *testing.T) {
 	}
 }
 
-func TestFreeSpace(t *testing.T) {
+func TestFreeSpaceLimitIsEnforced(t *testing.T) {
 	m := vfs.NewMem()
 	m.SetFreeSpace(100)
 	f := create(t, m, "/f")
@@ -251,7 +251,7 @@ func TestFreeSpace(t *testing.T) {
 	}
 }
 
-func TestFaulty(t *testing.T) {
+func TestFaultyInjectsFaults(t *testing.T) {
 	var at vfs.OpKind
 	fault := vfs.Fault{Err: syscall.EIO, Short: 2}
 	y := &vfs.Faulty{FS: vfs.NewMem(), Inject: func(op vfs.Op) vfs.Fault {
@@ -317,7 +317,7 @@ func TestWritePiecesAtConcatenatesBuffers(t *testing.T) {
 	}
 }
 
-// TestDropCachePreservesContent covers both synced and unsynced data.
+// TestDropCachePreservesContent checks that DropCache changes neither synced nor unsynced data.
 func TestDropCachePreservesContent(t *testing.T) {
 	dropped := ""
 	inject := func(op vfs.Op) vfs.Fault {
@@ -401,7 +401,7 @@ func TestDroppedWritesAreVisibleButNotDurable(t *testing.T) {
 	}
 }
 
-func TestSpoil(t *testing.T) {
+func TestSpoilOverwritesOneSector(t *testing.T) {
 	m := vfs.NewMem()
 	f, err := m.Create("/f")
 	must(t, err)
@@ -411,7 +411,7 @@ func TestSpoil(t *testing.T) {
 	must(t, m.SyncDir("/"))
 	m.Spoil("/f", 600, true)
 	m.Spoil("/f", 1100, false)
-	m.Spoil("/g", 0, true) // does not exist
+	m.Spoil("/g", 0, true) // has no effect, because the file does not exist
 	m.Crash(rand.New(rand.NewPCG(1, 1)))
 	got := read(t, m, "/f")
 	if len(got) != 1200 || got[:512] != strings.Repeat("a", 512) || got[512:1024] != strings.Repeat("\x00", 512) || strings.ContainsAny(got[1024:], "a\x00") {
