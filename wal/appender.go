@@ -7,18 +7,18 @@ import "slices"
 type appender struct {
 	groups   *groups
 	id       identity
-	size     int64      // of a segment
+	size     int64      // size of each segment, in bytes
 	segments []*segment // consecutively numbered; the last one is active
-	pending  []*batch   // in order; not known to be durable
+	pending  []*batch   // batches that are not yet known to be durable, in order
 	free     []*batch
-	seq      uint64 // of the next batch
+	seq      uint64 // sequence number of the next batch
 	appended LSN
 	durable  LSN
-	waiting  int64 // bytes in pending
+	waiting  int64 // total bytes of the pending batches
 	cleanEnd bool  // nothing was appended since a close marker was found or written
 
-	indexing bool   // Options.Index
-	indexed  uint64 // no index file is due for the segments through this one
+	indexing bool   // copy of Options.Index
+	indexed  uint64 // segments up to this number need no further index file
 }
 
 func (a *appender) active() *segment { return a.segments[len(a.segments)-1] }
@@ -119,8 +119,8 @@ func (a *appender) seal() {
 	h.put(b.buf, b.seg.seeds, b.off)
 }
 
-// roll starts the next segment. Its first batch begins with copies of all states and trims, so that
-// older segments are not needed for them.
+// roll starts the next segment. The segment's first batch begins with copies of all state and trim
+// records, so that removing older segments does not lose those records.
 func (a *appender) roll() *segment {
 	seg := newSegment(a.id, a.active().number+1)
 	a.addSegment(seg)
@@ -141,8 +141,8 @@ func (a *appender) written(b *batch) {
 	}
 }
 
-// closeMarker returns an empty, sealed batch that marks the log as cleanly closed, or nil if there
-// is no space for it or it is not needed.
+// closeMarker returns an empty, sealed batch that marks the log as cleanly closed. It returns nil
+// if the marker is not needed or does not fit in the segment.
 func (a *appender) closeMarker() *batch {
 	seg := a.active()
 	if a.openBatch() != nil || seg.end+batchHeader > seg.capacity || seg.file == nil || a.cleanEnd {
@@ -174,8 +174,8 @@ func (a *appender) position() int64 {
 	return int64(a.active().number)*a.size + a.active().end
 }
 
-// nextFile returns the number of the first segment without a file, and how much of the segment before
-// it is filled, from 0 to 1.
+// nextFile returns the number of the first segment that has no file yet. It also returns how full
+// the preceding segment is, as a fraction from 0 to 1.
 func (a *appender) nextFile() (number uint64, filled float64) {
 	for _, s := range a.segments {
 		if s.file == nil {
@@ -186,8 +186,9 @@ func (a *appender) nextFile() (number uint64, filled float64) {
 	return s.number + 1, float64(s.end) / float64(s.capacity)
 }
 
-// takeOldest drops and returns the first segment if it is not needed: the next one has durable copies
-// of all states, and all entries in it are durably trimmed. Otherwise it returns nil.
+// takeOldest removes the oldest segment from the list and returns it, or returns nil if that
+// segment is still needed. A segment is no longer needed once all its entries are durably trimmed
+// and the next segment has durable copies of all states.
 func (a *appender) takeOldest() *segment {
 	if len(a.segments) < 2 || !a.segments[1].durable || a.groups.needs(a.segments[0], a.durable) {
 		return nil
@@ -197,9 +198,9 @@ func (a *appender) takeOldest() *segment {
 	return seg
 }
 
-// resume continues the log that Open has found. active is the index of the segment that has the last
-// batch; later segments, which are unused, are returned. next is the next sequence number, 0 if it
-// is not known.
+// resume prepares to append to the existing log that Open found. The parameter active is the index
+// of the segment with the last batch, and next is the next batch's sequence number, or 0 if
+// unknown. resume returns the unused segments that follow the active segment.
 func (a *appender) resume(active int, next uint64) (rest []*segment) {
 	rest = a.segments[active+1:]
 	a.segments = a.segments[:active+1]

@@ -8,42 +8,45 @@ import (
 )
 
 const (
-	// maxBatch limits a batch, except that a single record may be larger. Without it, appenders would
-	// stall while a huge buffer grows. Each batch has its own sync, so only the last one can be torn.
+	// maxBatch limits the size of a batch, except that a single record may be larger. Without this
+	// limit, callers of Append would stall while a huge buffer grows. Each batch is synced
+	// separately, so a crash can tear only the last batch.
 	maxBatch = 2 << 20
-	// refPayload is the size from which the payload of an entry is written from the caller's memory
-	// instead of being copied into the batch. Below it, copying is cheaper. States are always
-	// copied, because their memory is reused.
+	// refPayload is the minimum size of an entry's payload that is written directly from the
+	// caller's memory. Smaller payloads are copied into the batch, which is cheaper. The payloads
+	// of states are always copied, because their memory is reused.
 	refPayload = 8 << 10
-	// keepBuffer and keepBuffers limit the size and number of the buffers that are kept for later
-	// batches: one being written, one being filled, and one between.
+	// keepBuffer and keepBuffers limit the size and the number of batch buffers that are kept for
+	// reuse. Three buffers cover a batch that is being written, a batch that is being filled, and a
+	// batch that waits between them.
 	keepBuffer  = maxBatch + maxBatch/2
 	keepBuffers = 3
 )
 
-// batch is what one write adds to a segment.
+// batch is a sequence of records that is added to a segment with a single write.
 type batch struct {
 	seg    *segment
-	off    int64 // in the file
+	off    int64 // offset of the batch in the segment file
 	buf    []byte
-	refs   []ref // payloads that are not copied into buf, ascending
+	refs   []ref // payloads that are not copied into buf, in offset order
 	seq    uint64
 	count  uint32
 	flags  uint32
 	last   LSN
 	sealed bool
 
-	referred int64    // bytes of refs
-	pieces   [][]byte // reused by write
+	referred int64    // total bytes of the payloads in refs
+	pieces   [][]byte // scratch list of buffers, reused by the write method
 }
 
-// ref is a payload that belongs to a batch without being in its buffer.
+// ref refers to a large payload that is part of a batch but is not copied into the batch's buffer.
 type ref struct {
-	at   int // the payload precedes this offset in buf
+	at   int // offset in the batch's buffer at which the payload is inserted
 	data []byte
 }
 
-// size is the length of the batch in the file; end is the offset of its end there.
+// size returns the length of the batch in the file, and end returns the file offset at which the
+// batch ends.
 func (b *batch) size() int64 { return int64(len(b.buf)) + b.referred }
 func (b *batch) end() int64  { return b.off + b.size() }
 
@@ -92,17 +95,19 @@ func (b *batch) each(f func(piece []byte)) {
 	f(b.buf[from:])
 }
 
-// blanks counts the sectors of the file in which the batch has only zeros.
+// blanks counts the blank sectors of the batch: the file sectors in which all of the batch's bytes
+// are zero.
 func (b *batch) blanks() uint32 {
 	c := blankCounter{off: b.off}
 	b.each(c.add)
 	return c.total()
 }
 
-// blankCounter counts the sectors of a file in which a range of bytes has only zeros.
+// blankCounter counts the blank sectors of a byte range: the file sectors in which all bytes of the
+// range are zero.
 type blankCounter struct {
 	off    int64 // file offset of the next byte
-	filled bool  // the sector at off has a byte other than zero before off
+	filled bool  // a nonzero byte has been seen in the current sector
 	n      uint32
 }
 
@@ -124,7 +129,7 @@ func (c *blankCounter) endSector() {
 	c.filled = false
 }
 
-// total ends the range and returns the count.
+// total ends the byte range and returns its number of blank sectors.
 func (c *blankCounter) total() uint32 {
 	if c.off%vfs.SectorSize != 0 {
 		c.endSector()
@@ -135,9 +140,10 @@ func (c *blankCounter) total() uint32 {
 // cachePage is the unit in which the system caches files: 4 KiB, or up to 64 KiB on arm64.
 var cachePage = int64(os.Getpagesize())
 
-// padding returns the number of zeros needed to fill the last page, if the batch is the first to
-// write to that page. The kernel reads an uncached page from disk before a partial write, which
-// would delay the commit. The file already contains zeros there.
+// padding returns how many zeros to write after the batch to fill its last page, if the batch is
+// the first to write to that page. Without padding, the kernel would read the uncached page from
+// disk before the partial write, which would delay the commit. The padding changes nothing, because
+// the file already contains zeros there.
 func (b *batch) padding() int64 {
 	if page := (b.end() - 1) / cachePage * cachePage; page >= b.off {
 		return min(page+cachePage, b.seg.size) - b.end()
@@ -145,7 +151,7 @@ func (b *batch) padding() int64 {
 	return 0
 }
 
-// write writes the batch to its file, followed by padding zero bytes.
+// write writes the batch to its file, followed by the given number of zero bytes.
 func (b *batch) write(padding int64) error {
 	if len(b.refs) == 0 && padding == 0 {
 		_, err := b.seg.file.WriteAt(b.buf, b.off)
@@ -158,7 +164,8 @@ func (b *batch) write(padding int64) error {
 	return err
 }
 
-// empty releases the payloads, and the buffer if it is too large to be kept.
+// empty clears the batch for reuse. It releases the payloads, and also the buffer if the buffer is
+// too large to keep.
 func (b *batch) empty() {
 	clear(b.refs)
 	clear(b.pieces)

@@ -12,8 +12,8 @@ import (
 
 const benchPayload = 1024
 
-// BenchmarkFloor measures the raw device: one write and one fdatasync of n records at a time, to a
-// previously written or a new file.
+// BenchmarkFloor measures the raw device, as a baseline for the log. Each iteration writes n
+// records with one write and one fdatasync, either to a previously written file or to a new file.
 func BenchmarkFloor(b *testing.B) {
 	for _, written := range []bool{true, false} {
 		for _, n := range []int{1, 16, 64} {
@@ -55,7 +55,7 @@ func benchFloor(b *testing.B, written bool, n int) {
 	report(b, n, took)
 }
 
-// report adds the rate of records and the times of single syncs.
+// report adds the record rate and the sync latencies to the benchmark's results.
 func report(b *testing.B, n int, took []time.Duration) {
 	b.StopTimer()
 	slices.Sort(took)
@@ -64,8 +64,8 @@ func report(b *testing.B, n int, took []time.Duration) {
 	b.ReportMetric(float64(took[len(took)*99/100].Microseconds()), "p99-us")
 }
 
-// BenchmarkAppendSync appends n records of 1 KB and syncs them, with segments
-// that are filled with zeros beforehand and without.
+// BenchmarkAppendSync appends n records of 1 KB and syncs them. It runs both with and without
+// zero-filling the segments in advance.
 func BenchmarkAppendSync(b *testing.B) {
 	for _, prepared := range []bool{true, false} {
 		for _, n := range []int{1, 16, 64} {

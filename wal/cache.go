@@ -4,24 +4,25 @@ import "sync/atomic"
 
 // pageCache decides which segments are dropped from the operating system's page cache. Written data
 // stays cached as long as there is free memory, so a write-heavy log fills the machine's memory
-// with data that is never read again. That is costly even while memory is free: other files are
-// evicted, and on a virtual machine, a page that the host must first allocate costs twenty times as
-// much as the copy.
+// with data that is never read again. That is costly even while memory is free. Other files are
+// evicted, and on a virtual machine, writing to a page that the host must first allocate costs
+// twenty times as much as copying the data.
 //
-// While syncs are large, all but the newest segments are therefore dropped. A lagging reader should
-// not have to read from disk, so nothing is dropped while old segments are being read; newer
-// segments stay cached until the reader has passed them. While syncs are small, nothing is dropped,
-// because they fill memory slowly.
+// While each sync writes a lot of data, all but the newest segments are therefore dropped. A
+// lagging reader should not have to read from disk, so nothing is dropped while old segments are
+// being read; newer segments stay cached until the reader has passed them. While syncs are small,
+// nothing is dropped, because the log then fills memory slowly.
 type pageCache struct {
-	decided   uint64        // segments through this one were dropped or permanently kept; used by one goroutine
-	lastReads uint64        // the value of reads when decided was last advanced
-	reads     atomic.Uint64 // reads of segments older than the newest ones
+	decided   uint64        // segments up to this number were either dropped or kept for good; used by only one goroutine
+	lastReads uint64        // value of the reads counter when the field decided last advanced
+	reads     atomic.Uint64 // number of reads from old segments, as counted by noteRead
 }
 
 // cachedSegments is the number of complete segments that stay cached besides the active one.
 const cachedSegments = 1
 
-// noteRead counts a read of a segment if it is an old one. newest is the active segment.
+// noteRead counts a read if the segment is old enough to be dropped from the page cache. The
+// parameter newest is the number of the active segment.
 func (c *pageCache) noteRead(number, newest uint64) {
 	if number+cachedSegments < newest {
 		c.reads.Add(1)
@@ -44,6 +45,6 @@ func (c *pageCache) dropRange(newest uint64, bulk bool) (from, through uint64) {
 	return from, through
 }
 
-// keep exempts the segments through the given number, which existed before Open, from being
-// dropped.
+// keep prevents the segments up to the given number from being dropped from the page cache. It is
+// used for the segments that existed before Open.
 func (c *pageCache) keep(through uint64) { c.decided = through }

@@ -15,7 +15,7 @@ type cacheLog struct {
 	*Log
 	t       *testing.T
 	index   uint64
-	dropped chan uint64 // numbers of segments
+	dropped chan uint64 // receives the number of each dropped segment
 }
 
 const cacheSegment = 64 << 10
@@ -75,8 +75,8 @@ func (c *cacheLog) read(index uint64) {
 	}
 }
 
-// TestOldSegmentsAreDroppedFromPageCache checks that each segment is dropped once, after the next
-// one is complete.
+// TestOldSegmentsAreDroppedFromPageCache checks that each segment is dropped exactly once, after
+// the following segment is complete.
 func TestOldSegmentsAreDroppedFromPageCache(t *testing.T) {
 	l := newCacheLog(t, true)
 	l.prep.bulk.Store(true)
@@ -100,7 +100,7 @@ func TestLaggingReaderKeepsSegmentsCached(t *testing.T) {
 	l.prep.bulk.Store(true)
 	l.fill(4)
 	l.wantDropped(1, 2)
-	l.read(3) // of a segment that is kept anyway
+	l.read(3) // reads a segment that stays cached anyway
 	l.fill(5)
 	l.wantDropped(3)
 	l.read(3)
@@ -109,7 +109,7 @@ func TestLaggingReaderKeepsSegmentsCached(t *testing.T) {
 	l.read(4)
 	l.fill(8)
 	l.wantDropped()
-	l.fill(9) // it has caught up
+	l.fill(9) // the reader has caught up
 	l.wantDropped(7)
 }
 
@@ -125,8 +125,9 @@ func TestSmallSyncsKeepThePageCache(t *testing.T) {
 	l.wantDropped(3)
 }
 
-// TestSegmentsReadByOpenStayCached covers segments that existed before Open. They may be read soon,
-// and their number does not grow.
+// TestSegmentsReadByOpenStayCached checks that segments that existed before Open are not dropped
+// from the page cache. Keeping them is useful because they may be read soon, and safe because their
+// number does not grow.
 func TestSegmentsReadByOpenStayCached(t *testing.T) {
 	l := newCacheLog(t, true)
 	l.fill(4)
@@ -150,7 +151,7 @@ func TestSegmentsReadByOpenStayCached(t *testing.T) {
 func TestPreparerDropsPageCache(t *testing.T) {
 	l := newCacheLog(t, false)
 	l.prep.bulk.Store(true) // set up front: the first check may run before large syncs are detected
-	l.fill(8)               // segments this small do not each trigger a check
+	l.fill(8)               // the segments are so small that not every segment triggers a check
 	for n := uint64(1); n <= 4; n++ {
 		select {
 		case got := <-l.dropped:

@@ -12,9 +12,9 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// TestConcurrent appends to several groups, syncs, reads and trims at the same
+// TestConcurrentAppendSyncReadAndTrim appends to several groups, syncs, reads and trims at the same
 // time, over many segments; run it with -race.
-func TestConcurrent(t *testing.T) {
+func TestConcurrentAppendSyncReadAndTrim(t *testing.T) {
 	for _, fs := range []struct {
 		name string
 		fs   vfs.FS
@@ -90,7 +90,8 @@ func concurrent(t *testing.T, opt wal.Options) {
 	}
 }
 
-// TestTrimRemovesSegmentsInBackground waits for the goroutine that removes them.
+// TestTrimRemovesSegmentsInBackground checks that the background goroutine removes trimmed
+// segments.
 func TestTrimRemovesSegmentsInBackground(t *testing.T) {
 	l := open(t, wal.Options{FS: vfs.NewMem(), SegmentSize: 8 << 10})
 	defer l.Close()
@@ -107,8 +108,8 @@ func TestTrimRemovesSegmentsInBackground(t *testing.T) {
 	}
 }
 
-// TestUnusedSegments opens a log that has several prepared, unused segments after its end.
-func TestUnusedSegments(t *testing.T) {
+// TestLogWithUnusedSegmentsCanBeOpened opens a log that has several prepared, unused segments after its end.
+func TestLogWithUnusedSegmentsCanBeOpened(t *testing.T) {
 	fs := vfs.NewMem()
 	opt := wal.Options{FS: fs, Inline: true, SegmentSize: 8 << 10, Dir: "/data/log"}
 	l := open(t, opt)
@@ -117,7 +118,7 @@ func TestUnusedSegments(t *testing.T) {
 	}
 	l.Close()
 	names, _ := fs.List(opt.Dir)
-	for _, name := range names[3:] { // clearing the batches leaves prepared segments
+	for _, name := range names[3:] { // with their batches erased, these segments look prepared but unused
 		change(t, fs, opt.Dir+"/"+name, headerBytes, func(p []byte) { clear(p) }, 4096)
 	}
 	l = open(t, opt)

@@ -108,11 +108,11 @@ type world struct {
 	t        *testing.T
 	rng      *rand.Rand
 	mem      *vfs.Mem
-	opsLeft  int // operations until the power cut; negative means none
+	opsLeft  int // disk operations left until the power cut; negative if no power cut is planned
 	log      *wal.Log
 	identity string
 	base     *model       // contents when the log was opened
-	done     []wal.Record // appended since; LSN n is done[n-1]
+	done     []wal.Record // records appended since the log was opened; the record with LSN n is done[n-1]
 	durable  int          // number of records in done that are known to be durable
 }
 
@@ -161,10 +161,11 @@ func (w *world) open() {
 	w.checkPrefix()
 }
 
-// checkPrefix finds the prefix of the appended records that survived, and fails if there is none.
+// checkPrefix checks that the log contains a prefix of the appended records, and fails the test if
+// no prefix matches.
 func (w *world) checkPrefix() {
 	opsLeft := w.opsLeft
-	w.opsLeft = -1 // not while checking
+	w.opsLeft = -1 // no power cut during the check
 	defer func() { w.opsLeft = opsLeft }()
 	m := w.base.clone()
 	for _, r := range w.done[:w.durable] {
@@ -188,8 +189,8 @@ func (w *world) crash() {
 	w.opsLeft = -1
 }
 
-// die ends a process whose disk has failed. In half of the cases the machine stays up, so unsynced
-// writes are readable but not durable.
+// die simulates the exit of a process whose disk has failed. In half of the cases the machine stays
+// up, so unsynced writes are readable but not durable.
 func (w *world) die() {
 	if w.rng.IntN(2) == 0 {
 		w.crash()
@@ -210,7 +211,7 @@ func (w *world) record() wal.Record {
 			size = w.rng.IntN(20000)
 		}
 	}
-	p := bytes.Repeat([]byte{byte(w.rng.IntN(256))}, size) // zeros too
+	p := bytes.Repeat([]byte{byte(w.rng.IntN(256))}, size) // some payloads consist only of zeros
 	if w.rng.IntN(3) == 0 {
 		return wal.Record{Group: g, Kind: wal.KindState, Key: uint8(w.rng.IntN(modelKeys)), Payload: p}
 	}
@@ -259,7 +260,7 @@ func (w *world) trim() {
 	}
 }
 
-// sync reports whether the machine is still up.
+// sync syncs the log, and reports whether the simulated machine is still up afterward.
 func (w *world) sync() bool {
 	lsn, err := w.log.Sync()
 	w.durable = int(lsn)

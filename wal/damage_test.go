@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	headerBytes = 4096 // of a segment
+	headerBytes = 4096 // size of a segment header
 	firstName   = "/data/log/000000000001.wal"
 )
 
@@ -92,7 +92,7 @@ func TestEveryBitFlipIsDetected(t *testing.T) {
 	}
 }
 
-func TestBitFlipAfterEndIsHarmless(t *testing.T) {
+func TestBitFlipAfterEndOfLogIsHarmless(t *testing.T) {
 	fs := vfs.NewMem()
 	end := smallLog(t, fs, true)
 	change(t, fs, firstName, end+600, func(p []byte) { p[0] = 1 }, 1)
@@ -103,10 +103,10 @@ func TestBitFlipAfterEndIsHarmless(t *testing.T) {
 func TestTornTailIsTruncated(t *testing.T) {
 	for _, test := range []struct {
 		name     string
-		off      int64 // from the start of the last batch
+		off      int64 // offset from the start of the last batch
 		n        int
-		want     string // part of the error, or "" if the batch is truncated
-		more     bool   // a batch follows
+		want     string // expected substring of the error, or "" if Open must truncate the batch
+		more     bool   // another batch follows the modified batch
 		flipOnly bool
 	}{
 		{name: "header sector lost", off: 0, n: 512},
@@ -164,7 +164,7 @@ func TestZerosAreNoTornWrite(t *testing.T) {
 	value := strings.Repeat("a", 1000) + strings.Repeat("\x00", 4000) + strings.Repeat("b", 1000)
 	for _, test := range []struct {
 		name string
-		off  int64 // from the start of the last batch
+		off  int64 // offset from the start of the last batch
 		n    int
 		torn bool
 	}{
@@ -201,8 +201,9 @@ func TestZerosAreNoTornWrite(t *testing.T) {
 	}
 }
 
-// TestDamagedRecordHidesOlderVersionInSameBatch writes several versions of a state and an entry in
-// one batch. If the newest is damaged, the previous one must not be used.
+// TestDamagedRecordHidesOlderVersionInSameBatch writes several versions of a state and of an entry
+// in one batch. If the newest version is damaged, the log must not fall back to the previous
+// version.
 func TestDamagedRecordHidesOlderVersionInSameBatch(t *testing.T) {
 	fs := vfs.NewMem()
 	opt := wal.Options{FS: fs, Inline: true, SegmentSize: 16 << 10, Dir: "/data/log", Salvage: true}
@@ -226,7 +227,7 @@ func TestDamagedRecordHidesOlderVersionInSameBatch(t *testing.T) {
 	}
 }
 
-func TestSalvage(t *testing.T) {
+func TestSalvageReportsDamageUntilRecordsAreRewritten(t *testing.T) {
 	fs := vfs.NewMem()
 	opt := wal.Options{FS: fs, Inline: true, SegmentSize: 16 << 10, Dir: "/data/log", Salvage: true}
 	l := open(t, opt)
@@ -266,14 +267,14 @@ func TestSalvage(t *testing.T) {
 	}
 }
 
-func TestSalvageUnknownRecord(t *testing.T) {
+func TestSalvageReportsDamagedHeaders(t *testing.T) {
 	fs := vfs.NewMem()
 	opt := wal.Options{FS: fs, Inline: true, SegmentSize: 16 << 10, Dir: "/data/log", Salvage: true}
 	l := open(t, opt)
 	appendSync(t, l, entry(1, 1, "one"), entry(1, 2, "two"), entry(1, 3, "three"))
 	l.Close()
-	change(t, fs, firstName, headerBytes+32+40+24, func(p []byte) { p[0] ^= 1 }, 1) // the index of the second
-	change(t, fs, firstName, headerBytes+8, func(p []byte) { p[0] ^= 1 }, 1)        // the number of the batch
+	change(t, fs, firstName, headerBytes+32+40+24, func(p []byte) { p[0] ^= 1 }, 1) // damage the index field of the second record
+	change(t, fs, firstName, headerBytes+8, func(p []byte) { p[0] ^= 1 }, 1)        // damage the sequence number of the batch
 	for range 2 {                                                                   // every Open reports the damage
 		l = open(t, opt)
 		d := l.Damages()
@@ -289,7 +290,7 @@ func TestSalvageUnknownRecord(t *testing.T) {
 	}
 }
 
-func TestMissingSegmentAndBatch(t *testing.T) {
+func TestMissingSegmentOrBatchIsReported(t *testing.T) {
 	fill := func() *vfs.Mem {
 		fs := vfs.NewMem()
 		l := open(t, wal.Options{FS: fs, Inline: true, SegmentSize: 8 << 10})
@@ -313,7 +314,7 @@ func TestMissingSegmentAndBatch(t *testing.T) {
 	fs = fill()
 	change(t, fs, "/data/log/000000000003.wal", 0, func(p []byte) { copy(p, content(t, fs, "/data/log/000000000004.wal")) }, 8<<10)
 	want(fs, "has number 4")
-	fs = fill() // the end of a segment that is not the last one
+	fs = fill() // next case: the end of a segment other than the last is lost
 	change(t, fs, "/data/log/000000000002.wal", headerBytes+2048, func(p []byte) { clear(p) }, 2048)
 	want(fs, "does not match its checksum")
 	fs, other := fill(), vfs.NewMem()
@@ -354,7 +355,7 @@ func TestUnreadableSectorAtOpen(t *testing.T) {
 	}
 }
 
-func TestReadVerifies(t *testing.T) {
+func TestReadDetectsDamagedRecord(t *testing.T) {
 	flip, fail := int64(-1), error(nil)
 	fs := &vfs.Faulty{FS: vfs.NewMem(), Inject: func(op vfs.Op) vfs.Fault {
 		if op.Kind == vfs.OpRead && fail != nil {
@@ -382,7 +383,7 @@ func TestReadVerifies(t *testing.T) {
 	}
 }
 
-func TestFailureIsFinal(t *testing.T) {
+func TestWriteOrSyncFailureIsPermanent(t *testing.T) {
 	for _, kind := range []vfs.OpKind{vfs.OpSync, vfs.OpWrite} {
 		var fail error
 		fs := &vfs.Faulty{FS: vfs.NewMem(), Inject: func(op vfs.Op) vfs.Fault {
@@ -400,7 +401,7 @@ func TestFailureIsFinal(t *testing.T) {
 			if lsn, err := l.Sync(); !errors.Is(err, wal.ErrFailed) || !errors.Is(err, syscall.EIO) || lsn != before {
 				t.Fatalf("Sync = %d, %v", lsn, err)
 			}
-			fail = nil // it would work now, but must not be tried
+			fail = nil // the disk works again, but the log must not retry
 		}
 		if _, err := l.Append(entry(1, 3, "three")); !errors.Is(err, wal.ErrFailed) {
 			t.Fatalf("Append: %v", err)
@@ -414,7 +415,7 @@ func TestFailureIsFinal(t *testing.T) {
 	}
 }
 
-func TestNoSpaceIsNotFinal(t *testing.T) {
+func TestSyncCanBeRetriedAfterNoSpace(t *testing.T) {
 	fs := vfs.NewMem()
 	l := open(t, wal.Options{FS: fs, Inline: true, SegmentSize: 8 << 10})
 	fs.SetFreeSpace(1000)
@@ -453,7 +454,7 @@ func TestNoSpaceIsNotFinal(t *testing.T) {
 	}
 }
 
-func TestLimits(t *testing.T) {
+func TestLimitsAreEnforced(t *testing.T) {
 	l := open(t, wal.Options{FS: vfs.NewMem(), Inline: true, MaxPending: 10_000})
 	if _, err := l.Append(entry(1, 1, strings.Repeat("x", 20_000))); err != nil {
 		t.Fatalf("one call of any size: %v", err)
@@ -492,7 +493,7 @@ func TestLimits(t *testing.T) {
 
 func second[T any](_ T, err error) error { return err }
 
-func TestReadIdentityWithoutLog(t *testing.T) {
+func TestReadIdentityFailsWithoutLog(t *testing.T) {
 	if _, err := wal.ReadIdentity(vfs.NewMem(), "/none"); !errors.Is(err, wal.ErrNoLog) {
 		t.Fatalf("ReadIdentity: %v", err)
 	}

@@ -11,7 +11,7 @@ import (
 // Raw is a record as stored in a file.
 type Raw struct {
 	File   string
-	Offset int64  // of the record header, in bytes
+	Offset int64  // file offset of the record header, in bytes
 	Batch  uint64 // sequence number; 0 if the batch header is damaged
 	// Head reports that the batch is the first of a segment, which begins with copies of all states
 	// and trims.
@@ -62,7 +62,7 @@ func dumpSegment(fs vfs.FS, dir string, number uint64, yield func(Raw, error) bo
 		if !yield(Raw{File: name, Damage: corrupt}, nil) {
 			return errStop
 		}
-		return nil // without the identity no record can be checked
+		return nil // without the log's identity, no record's checksum can be verified
 	}
 	s, err := newScanner(f, makeSeeds(id, number))
 	if err != nil {

@@ -6,8 +6,8 @@ import (
 )
 
 var (
-	// ErrFailed is wrapped by every error after a write or sync has failed. Records since the last
-	// successful Sync may be durable or not; only a new Open can tell.
+	// ErrFailed is wrapped by every error after a write or sync has failed. Records appended since
+	// the last successful Sync may or may not be durable; only reopening the log can tell.
 	ErrFailed = errors.New("log has failed; the process must restart to find out what is durable")
 	// ErrClosed is returned after Close.
 	ErrClosed = errors.New("log is closed")

@@ -9,7 +9,8 @@ import (
 // With Options.Index, a log's memory use barely grows with its length: the locations of the entries
 // in complete segments are evicted, and Read loads them from the index files.
 
-// evictable lists the pages that begin in one segment.
+// evictable lists the pages of the in-memory index whose first entry is in a particular segment.
+// These pages can be evicted once the segment has an index file.
 type evictable []recordHead
 
 func (e *evictable) add(r foundRecord) {
@@ -37,7 +38,7 @@ const (
 type windowKey struct {
 	segment uint64
 	group   Group
-	number  uint64 // index / windowSize
+	number  uint64 // the window's number: the entry index divided by windowSize
 }
 
 // window holds the locations of consecutive entries within one segment.
@@ -48,7 +49,8 @@ type window struct {
 	err       error
 }
 
-// locationCache caches evicted locations. It is safe for concurrent use.
+// locationCache caches entry locations that were evicted from the in-memory index and then loaded
+// from index files. It is safe for concurrent use.
 type locationCache struct {
 	mu      sync.Mutex
 	windows []*window // the least recently used is first
@@ -84,8 +86,9 @@ func (c *locationCache) use(key windowKey) *window {
 
 var errIncompleteScan = errors.New("the segment is damaged")
 
-// fill reads the index file, or the segment if that file has been lost. Any damage to the segment is
-// then an error, because the damaged record may have replaced an intact one.
+// fill loads the window's locations from the segment's index file. If the index file is lost, fill
+// scans the segment instead. Any damage found by that scan is an error, because the damaged record
+// may have superseded an intact record.
 func (w *window) fill(opt *Options, seg *segment) error {
 	w.locations = make([]location, windowSize)
 	add := func(r foundRecord) {

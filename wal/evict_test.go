@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/vfs"
 )
 
-// modelLog is a log of two groups, and a map of what it must contain.
+// modelLog is a log with two groups, together with a map of its expected contents.
 type modelLog struct {
 	*Log
 	t     *testing.T
@@ -102,7 +102,7 @@ func TestEvictedEntriesMatchModel(t *testing.T) {
 		case 0:
 			m.TrimBelow(group, trim+(old-trim)/4)
 		case 1:
-			m.last[group] += r.Uint64N(300) // a hole
+			m.last[group] += r.Uint64N(300) // leave a hole in the entry indexes
 		case 2, 3:
 			m.put(group, old)
 		case 4:
@@ -131,7 +131,8 @@ func TestIndexOfCompleteSegmentsIsEvicted(t *testing.T) {
 		m.extend(0, 1000)
 	}
 	for _, when := range []string{"after appending", "after Open"} {
-		// One page crosses the end of each segment, and the last segment has 11 at most.
+		// Two kinds of index pages may stay in memory: one page that crosses the end of each
+		// segment, and at most 11 pages for the last segment.
 		if resident, all := m.residentPages(); resident > len(m.appender.segments)+11 {
 			t.Errorf("%s, %d of %d pages are in memory", when, resident, all)
 		}
@@ -140,8 +141,8 @@ func TestIndexOfCompleteSegmentsIsEvicted(t *testing.T) {
 	}
 }
 
-func TestReplacedEntryIsNotServedWithoutIndexFile(t *testing.T) {
-	for _, damaged := range []int{0, -recordHeader} { // the payload or the header
+func TestSupersededEntryIsNotReadAfterIndexFileIsLost(t *testing.T) {
+	for _, damaged := range []int{0, -recordHeader} { // damage either the payload or the header
 		m := newModelLog(t)
 		m.extend(0, 1000)
 		m.put(0, 300)

@@ -42,8 +42,8 @@ func (k Kind) String() string {
 type Record struct {
 	Group Group
 	Kind  Kind
-	Key   uint8  // of a state
-	Index uint64 // of an entry, from 1; for a trim the first index kept
+	Key   uint8  // key of a state record
+	Index uint64 // index of an entry, starting at 1; in a trim record, the first index that is kept
 	// Head is an optional prefix of the payload. It saves a copy for callers that have the payload
 	// in two parts. Reads return both parts in Payload.
 	Head    []byte
@@ -66,7 +66,7 @@ func (r *Record) whole() []byte {
 	return append(append(make([]byte, 0, r.length()), r.Head...), r.Payload...)
 }
 
-// The layout, little-endian; every header starts at a multiple of 8 bytes.
+// File layout. Numbers are little-endian, and every header starts at a multiple of 8 bytes.
 //
 //	segment   0  magic "PHXWAL\r\n" | 8 version u32 | 12 zero u32
 //	         16  identity of the log, 16 bytes
@@ -103,16 +103,17 @@ const (
 
 	// MaxPayload is the largest payload of an entry in bytes.
 	MaxPayload = 64 << 20
-	// MaxState is the largest payload of a state in bytes: states are written
-	// again in every segment.
+	// MaxState is the maximum payload size of a state, in bytes. It is small because all states are
+	// copied into every new segment.
 	MaxState = 64 << 10
 
 	// flagClosed marks the empty batch that Close writes.
 	flagClosed = 1
-	// flagHead marks a batch that begins with all states and trims.
+	// flagHead marks a batch that begins with copies of all state and trim records.
 	flagHead = 2
-	// flagBlanks means that the bits from blankShift up hold the number of sectors in which the
-	// batch has only zeros. Batches of the first releases do not have it.
+	// flagBlanks means that the batch header records the number of blank (all-zero) sectors in the
+	// batch. The number is stored in the flag bits from blankShift up. Batches written by the first
+	// releases do not have this flag.
 	flagBlanks = 4
 	blankShift = 8
 	maxBlanks  = 1<<(32-blankShift) - 1
@@ -141,7 +142,7 @@ func makeSeeds(id identity, segment uint64) seeds {
 	return seeds{batch: batch, record: crc32.Checksum(b[:], castagnoli)}
 }
 
-// padded is the space that a payload takes in the file.
+// padded returns the space that a payload of n bytes takes in the file, including alignment.
 func padded(n int) int { return (n + align - 1) &^ (align - 1) }
 
 func recordSize(payload int) int { return recordHeader + padded(payload) }
@@ -156,8 +157,8 @@ func encodeSegmentHeader(id identity, segment uint64) []byte {
 	return b
 }
 
-// decodeSegmentHeader returns the identity and number of a segment, or what is
-// wrong with the header.
+// decodeSegmentHeader returns the log identity and the segment number from a segment header. If the
+// header is invalid, the string result describes the problem.
 func decodeSegmentHeader(b []byte) (identity, uint64, string) {
 	var id identity
 	switch {
@@ -177,7 +178,7 @@ func decodeSegmentHeader(b []byte) (identity, uint64, string) {
 // batchHead is a decoded batch header.
 type batchHead struct {
 	seq    uint64
-	length int64 // of the records
+	length int64 // total length of the batch's records, in bytes
 	count  uint32
 	flags  uint32 // the bits from blankShift up are the number of blank sectors
 }
@@ -217,7 +218,7 @@ func decodeBatch(b []byte, s seeds, off int64) (h batchHead, ok bool) {
 
 // recordHead is a decoded record header.
 type recordHead struct {
-	crc    uint32 // of the payload
+	crc    uint32 // checksum of the payload
 	length int
 	group  Group
 	kind   Kind
@@ -257,7 +258,8 @@ func (h recordHead) record(payload []byte) Record {
 	return Record{Group: h.group, Kind: h.kind, Key: h.key, Index: h.index, Payload: payload}
 }
 
-// appendRecord appends an encoded record, whose header lands at offset off.
+// appendRecord encodes a record and appends it to b. The parameter off is the file offset at which
+// the record's header will be written.
 func appendRecord(b []byte, r *Record, s seeds, off int64) []byte {
 	at := len(b)
 	b = append(b, zeros[:recordHeader]...)

@@ -50,8 +50,8 @@ func goldenLog(t testing.TB) []byte {
 	return b
 }
 
-// TestGolden pins the file format, because a change would break existing logs.
-func TestGolden(t *testing.T) {
+// TestFileFormatMatchesGoldenFile pins the file format, because a change would break existing logs.
+func TestFileFormatMatchesGoldenFile(t *testing.T) {
 	var text strings.Builder
 	for off, b := 0, goldenLog(t); off < len(b); off += 16 {
 		if row := b[off : off+16]; !allZero(row) {
@@ -117,7 +117,7 @@ func FuzzSegment(f *testing.F) {
 		if len(b) > 64<<10 {
 			return
 		}
-		if repair && len(b) >= segmentHeader { // get past the checksum of the header
+		if repair && len(b) >= segmentHeader { // fix the header checksum, so that Open reads past the header
 			copy(b, good[:segmentHeader])
 		}
 		fs := vfs.NewMem()
@@ -149,7 +149,7 @@ func FuzzSegment(f *testing.F) {
 	})
 }
 
-func TestPageIndex(t *testing.T) {
+func TestGroupIndexStoresAndTrimsLocations(t *testing.T) {
 	g := newGroupIndex()
 	at := func(i uint64) location { return location{segment: 1, position: uint32(i), length: 1} }
 	for _, i := range []uint64{1000, 1001, 700, 1300, 1002} {
@@ -183,7 +183,7 @@ func TestPageIndex(t *testing.T) {
 	check(1000, 1300, 1000, 1001, 1002, 1300)
 	g.trimBelow(1002)
 	check(1002, 1300, 1002, 1300)
-	g.trimBelow(1001) // lower than before: nothing
+	g.trimBelow(1001) // below the previous trim point, so it has no effect
 	check(1002, 1300, 1002, 1300)
 	g.trimBelow(5000)
 	check(5000, 4999)
@@ -197,7 +197,7 @@ func TestRecordsIncludesDamagedAndSuperseded(t *testing.T) {
 	fs := vfs.NewMem()
 	file, _ := fs.Create("/log/000000000001.wal")
 	b := goldenLog(t)
-	b[segmentHeader+64] ^= 1 // the first payload
+	b[segmentHeader+64] ^= 1 // damage the first payload
 	file.WriteAt(b, 0)
 	var got []string
 	for r, err := range Records(fs, "/log") {
@@ -215,6 +215,6 @@ func TestRecordsIncludesDamagedAndSuperseded(t *testing.T) {
 		t.Fatalf("Records: %q, want %q", got, want)
 	}
 	for range Records(fs, "/log") {
-		break // a consumer may stop
+		break // the iterator must allow the consumer to stop early
 	}
 }

@@ -5,12 +5,12 @@ import (
 	"slices"
 )
 
-// groups is the index of the log: for each group, the locations of its entries, and its states.
+// groups is the log's in-memory index. For each group, it holds the entry locations and the states.
 type groups struct {
 	byID       map[Group]*groupIndex
 	order      []Group // the keys of byID, ascending
 	stateBytes int64
-	call       uint64 // counts calls of admit, and of planned entries at Open
+	call       uint64 // identifies the current validation; incremented for each call of admit, and for each entry validated by Open
 }
 
 // get returns the index of a group, or nil.
@@ -31,8 +31,8 @@ func (x *groups) ensure(id Group) (*groupIndex, error) {
 	return g, nil
 }
 
-// admit checks records against every limit of the index before any of them is added, and
-// returns the bytes that they will take.
+// admit checks records against all limits of the index, before any record is added. It returns the
+// number of bytes that the records will occupy.
 func (x *groups) admit(recs []Record) (bytes int64, err error) {
 	x.call++
 	states := x.stateBytes
@@ -63,7 +63,8 @@ func (x *groups) admit(recs []Record) (bytes int64, err error) {
 	return bytes, nil
 }
 
-// admitRecovered validates a record found by Open, as admit validates new ones.
+// admitRecovered validates a record that Open found on disk, in the way that admit validates new
+// records.
 func (x *groups) admitRecovered(r *Record) error {
 	g, err := x.ensure(r.Group)
 	if err != nil || r.Kind != KindEntry {
@@ -97,7 +98,8 @@ func (x *groups) dropState(id Group, key uint8) {
 	}
 }
 
-// copies calls f with all trims and states, which each new segment begins with.
+// copies calls f with a record for each current trim and state. Every new segment begins with these
+// records.
 func (x *groups) copies(f func(*Record)) {
 	for _, id := range x.order {
 		g := x.byID[id]
@@ -110,7 +112,8 @@ func (x *groups) copies(f func(*Record)) {
 	}
 }
 
-// needs reports whether a segment has an entry that is not durably trimmed.
+// needs reports whether a segment is still needed because it has an entry that is not durably
+// trimmed.
 func (x *groups) needs(seg *segment, durable LSN) bool {
 	for id, newest := range seg.newest {
 		if g := x.byID[id]; newest >= g.trim || g.trimLSN > durable {

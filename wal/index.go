@@ -5,13 +5,14 @@ import (
 	"slices"
 )
 
-// location is the address of the latest record of an entry. The zero value means that there is no
-// entry. Position 0, which is the segment header, means that the position and length are in the
-// segment's index file.
+// location is the disk address of the latest record of an entry. The zero value means that there is
+// no entry. A segment number with position 0 means that the real position and length must be read
+// from the segment's index file. No record can be at position 0, because the segment header is
+// there.
 type location struct {
 	segment  uint32
 	position uint32 // offset in the file divided by 8
-	length   uint32 // of the payload
+	length   uint32 // length of the payload, in bytes
 }
 
 func (p location) offset() int64 { return int64(p.position) * align }
@@ -22,10 +23,11 @@ const (
 	pageBits = 8
 	pageSize = 1 << pageBits
 
-	// maxGap is how far an entry may be from the others of its group. A larger distance is surely a
-	// mistake, and the index in memory would grow with it.
+	// maxGap limits the distance between a new entry's index and the indexes that its group already
+	// holds. A larger gap is surely a mistake, and the in-memory index would grow with the gap.
 	maxGap = 1 << 20
-	// recoverGap is the same limit at Open, where entries between may have been trimmed.
+	// recoverGap replaces maxGap during Open. It is larger because the entries in a gap may have
+	// been trimmed.
 	recoverGap = 1 << 30
 
 	// maxIndex is the largest index of an entry.
@@ -39,9 +41,10 @@ func (s *segment) locationAt(offset int64, length int) location {
 
 // page holds the locations of consecutive entries.
 type page struct {
-	locations *[pageSize]location // nil if all are zero
-	// evictedTo is the segment of the entries whose location is zero in this page, or 0 if those
-	// entries do not exist.
+	locations *[pageSize]location // nil if all locations in the page are zero
+	// evictedTo says what a zero location in this page means. If evictedTo is nonzero, the location
+	// was evicted from memory, and evictedTo is the segment that holds the entry. Otherwise the
+	// entry does not exist.
 	evictedTo uint32
 }
 
@@ -55,19 +58,20 @@ func (p page) get(index uint64) location {
 // groupIndex is the index of one group. It stores entry locations in pages, so that growth copies
 // nothing and trimming frees memory.
 type groupIndex struct {
-	first, last uint64 // of the entries held; first == last+1 when there are none
-	trim        uint64 // entries below it are gone
-	base        uint64 // number of pages[0]: index >> pageBits
+	first, last uint64 // lowest and highest entry index held; first == last+1 if the group has no entries
+	trim        uint64 // entries below this index are trimmed
+	base        uint64 // page number (entry index >> pageBits) of pages[0]
 	pages       []page
 	states      []stateSlot
-	trimLSN     LSN // of the latest trim
+	trimLSN     LSN // LSN of the latest trim record
 
-	// The bounds that the Append call being validated would produce.
+	// While an Append call is being validated, these fields identify the call and hold the first
+	// and last index that the group would have after it.
 	planCall            uint64
 	planFirst, planLast uint64
 }
 
-// stateSlot is the latest payload of one key.
+// stateSlot holds the latest payload of the state with a given key.
 type stateSlot struct {
 	key     uint8
 	payload []byte
@@ -77,7 +81,8 @@ func newGroupIndex() *groupIndex { return &groupIndex{first: 1} }
 
 func (g *groupIndex) empty() bool { return g.first > g.last }
 
-// plan checks whether an entry may be added after those planned in the same call.
+// plan checks whether an entry with the given index may be added. It takes into account the entries
+// that it has already accepted for the same Append call.
 func (g *groupIndex) plan(call, index, gap uint64) error {
 	if g.planCall != call {
 		g.planCall, g.planFirst, g.planLast = call, g.first, g.last
@@ -133,7 +138,8 @@ func (g *groupIndex) set(index uint64, at location) {
 	g.first, g.last = min(g.first, index), max(g.last, index)
 }
 
-// evict frees the page of an entry if all its entries are in one segment, which has an index file.
+// evict frees the index page that contains an entry, if all entries of that page are in the given
+// segment. The segment must have an index file.
 func (g *groupIndex) evict(index uint64, segment uint32) {
 	if index < g.first || index > g.last {
 		return
@@ -168,7 +174,8 @@ func (g *groupIndex) trimBelow(index uint64) {
 	g.first = g.next(index)
 }
 
-// next returns the lowest index at or after index that has an entry. g.last always has one.
+// next returns the index of the first existing entry at or after the given index. The search ends
+// at g.last, where an entry always exists.
 func (g *groupIndex) next(index uint64) uint64 {
 	for index < g.last {
 		p := g.pages[index>>pageBits-g.base]

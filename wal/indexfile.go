@@ -11,7 +11,7 @@ import (
 
 // An index file lists the entries and trims of a complete segment, so that Open need not read the
 // segment. It has no states, because the next segment begins with copies of them. It is written only
-// after those are durable, and is not synced: without a valid one, Open reads the segment.
+// after those copies are durable. It is not synced: if it is invalid, Open reads the segment.
 //
 //	 0  CRC-32C of the rest, started with the segment's seed for records
 //	 4  magic "idx\n"
@@ -29,11 +29,12 @@ func indexName(dir string, number uint64) string {
 	return strings.TrimSuffix(segmentName(dir, number), segmentSuffix) + indexSuffix
 }
 
-// segmentIndex collects the contents of an index file. A nil one collects nothing.
+// segmentIndex collects the contents of an index file. A nil *segmentIndex is valid and collects
+// nothing.
 type segmentIndex struct {
 	firstSeq, lastSeq uint64
 	records           []byte
-	index             uint64 // of the previous record
+	index             uint64 // entry index of the previous record
 	position          uint32
 }
 
@@ -104,7 +105,7 @@ func (x *segmentIndex) each(f func(foundRecord)) error {
 	return nil
 }
 
-// readIndex is decodeIndex for the index file of a segment.
+// readIndex reads the index file of a segment and decodes it with decodeIndex.
 func readIndex(opt *Options, seg *segment) (x *segmentIndex, end int64) {
 	f, err := opt.FS.Open(indexName(opt.Dir, seg.number))
 	if err != nil {
@@ -117,8 +118,8 @@ func readIndex(opt *Options, seg *segment) (x *segmentIndex, end int64) {
 	return decodeIndex(b[:n], seg)
 }
 
-// fromIndex applies the index file of a segment in place of its records. It reports false if there is
-// no valid one.
+// fromIndex recovers a segment from its index file, without reading the segment's records. It
+// returns false if the segment has no valid index file.
 func (r *recovery) fromIndex(seg *segment) (bool, error) {
 	x, end := readIndex(r.opt, seg)
 	if x == nil {
@@ -141,8 +142,9 @@ func (r *recovery) fromIndex(seg *segment) (bool, error) {
 	return true, nil
 }
 
-// requireStates fails if no durable batch follows the last indexed segment, because the states were
-// stored there.
+// requireStates returns an error if the states have been lost. Index files contain no states, so
+// the last segment recovered from an index file must be followed by a durable batch with copies of
+// the states.
 func (r *recovery) requireStates() error {
 	if r.indexed == 0 || r.indexed < r.appender.active().number && r.appender.segment(uint32(r.indexed+1)).durable {
 		return nil
@@ -175,7 +177,8 @@ func (l *Log) writeIndexes() {
 	}
 }
 
-// takeIndex returns a complete segment whose index file is due, or nil.
+// takeIndex returns a complete segment whose index file must now be written, together with the
+// contents of that file. It returns nil if there is no such segment.
 func (a *appender) takeIndex() (*segment, *segmentIndex) {
 	a.indexed = max(a.indexed, a.segments[0].number-1)
 	for a.indexed+1 < a.active().number && a.segment(uint32(a.indexed+2)).durable {
@@ -208,8 +211,8 @@ func (l *Log) removeIndex(number uint64) error {
 	return nil
 }
 
-// staleIndex reports whether a file is the index of a segment that precedes the oldest one. Such a
-// file remains if the segment was removed without Options.Index.
+// staleIndex reports whether a file is the index file of a segment that has already been removed.
+// An index file is left behind if its segment is removed while Options.Index is off.
 func staleIndex(name string, segments []uint64) bool {
 	base, ok := strings.CutSuffix(name, indexSuffix)
 	number, valid := segmentNumber(base + segmentSuffix)

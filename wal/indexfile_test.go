@@ -28,7 +28,8 @@ func countFiles(t *testing.T, fs vfs.FS, suffix string) int {
 	return strings.Count(strings.Join(names, " "), suffix)
 }
 
-// indexedLog returns a closed log of many segments, and their number.
+// indexedLog creates and closes a log with many segments. It returns the file system and the number
+// of segments.
 func indexedLog(t *testing.T, index bool) (*vfs.Mem, int) {
 	fs := vfs.NewMem()
 	opt := indexedOptions(fs)
@@ -44,8 +45,8 @@ func indexedLog(t *testing.T, index bool) (*vfs.Mem, int) {
 	return fs, countFiles(t, fs, ".wal")
 }
 
-// reopen checks all contents of an indexed log, and returns the number of segments whose records
-// Open has read.
+// reopen opens a log created by indexedLog and checks all its contents. It returns the number of
+// segments that Open read in full, instead of using their index files.
 func reopen(t *testing.T, fs vfs.FS) int {
 	t.Helper()
 	read := map[string]bool{}
@@ -126,8 +127,8 @@ func TestDamagedSegmentGetsNoIndex(t *testing.T) {
 	}
 }
 
-// TestLossOfLastSegmentIsReported covers an indexed log, whose states are read only from the last
-// segment. Its loss must not look like a shorter log.
+// TestLossOfLastSegmentIsReported checks that Open reports a lost last segment, instead of treating
+// the log as shorter. With index files, Open reads the states only from the last segment.
 func TestLossOfLastSegmentIsReported(t *testing.T) {
 	for name, lose := range map[string]func(*vfs.Mem, string){
 		"removed": func(fs *vfs.Mem, file string) { fs.Remove(file) },

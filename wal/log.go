@@ -10,8 +10,9 @@ import (
 	"github.com/phxsql/phxsql/vfs"
 )
 
-// LSN counts the records appended since Open, from 1. Records through Log.Durable are durable.
-// Records that Open found are durable and have LSN 0.
+// LSN is a log sequence number. It numbers the records appended since Open, starting at 1. Records
+// up to the LSN that Log.Durable returns are durable. Records that Open found are durable and have
+// LSN 0.
 type LSN uint64
 
 // Options configure a log. FS and Dir are required.
@@ -26,12 +27,12 @@ type Options struct {
 	MaxPending int64
 	// Salvage lets Open succeed although records are damaged: see Log.Damages.
 	Salvage bool
-	// Index makes the log keep an index file for each complete segment, which Open reads instead of
-	// the segment, and which replaces most of the index in memory. Damage to the entries in such a
-	// segment is reported by Read, not by Open.
+	// Index makes the log write an index file for each complete segment. Open then reads the index
+	// file instead of the segment, and most entry locations need not stay in memory. Damage to the
+	// entries in an indexed segment is reported by Read, not by Open.
 	Index bool
-	// Inline makes the log start no goroutine: Sync creates and removes segments, and writes no zeros
-	// ahead of the records. For simulators.
+	// Inline keeps the log from starting a background goroutine, which simulators require. Sync
+	// itself then creates and removes segments, and segments are not filled with zeros in advance.
 	Inline bool
 	// Rand is the source for the identity of a new log; default crypto/rand.
 	Rand io.Reader
@@ -47,7 +48,8 @@ const (
 
 	// maxGroups limits the number of groups of a log.
 	maxGroups = 1 << 16
-	// maxStates limits the bytes of all states together, which are copied to each segment.
+	// maxStates limits the total size of all states, in bytes, because they are copied into each
+	// new segment.
 	maxStates = 64 << 20
 )
 
@@ -62,7 +64,7 @@ type Log struct {
 	syncMu sync.Mutex
 	prep   preparer
 	cache  pageCache
-	work   []*batch // of the running Sync
+	work   []*batch // batches that the running Sync is writing
 
 	evicted locationCache
 
@@ -71,7 +73,7 @@ type Log struct {
 	appender appender
 	damages  []Damage
 	trims    bool // a trim was appended since removeOld ran
-	keepAll  bool // removing a segment has failed
+	keepAll  bool // removing a segment has failed, so no more segments are removed
 	failed   error
 	closed   bool
 }
@@ -99,7 +101,7 @@ func (l *Log) Append(recs ...Record) (LSN, error) {
 	return l.appender.appended, nil
 }
 
-// usable returns why the log cannot be used; the caller holds mu.
+// usable returns an error if the log has failed or is closed. The caller holds mu.
 func (l *Log) usable() error {
 	if l.failed != nil {
 		return l.failed
@@ -122,8 +124,8 @@ func (l *Log) State(group Group, key uint8) ([]byte, bool) {
 	return append([]byte{}, p...), p != nil
 }
 
-// Bounds returns the lowest and highest index that the log holds for a group;
-// there may be holes between them. first is last+1 when it holds none.
+// Bounds returns the lowest and highest entry index that the log holds for a group. There may be
+// holes between them. If the group has no entries, first is last+1.
 func (l *Log) Bounds(group Group) (first, last uint64) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -133,8 +135,8 @@ func (l *Log) Bounds(group Group) (first, last uint64) {
 	return 1, 0
 }
 
-// Trimmed returns the lowest index of a group that TrimBelow has not removed, 0 if it has removed
-// nothing. If the first entry of the group is above it, entries are lost.
+// Trimmed returns a group's trim point: the lowest index that TrimBelow has not removed, or 0 if
+// nothing was trimmed. If the group's first entry is above the trim point, entries have been lost.
 func (l *Log) Trimmed(group Group) uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -161,9 +163,10 @@ func (l *Log) Durable() LSN {
 // Identity returns the random ID generated when the log was created, as 32 hexadecimal digits.
 func (l *Log) Identity() string { return l.appender.id.String() }
 
-// TrimBelow removes the entries of a group below index, at once for Read and durably with the next
-// Sync. A lower index than before has no effect. Disk space is freed in whole
-// segments, oldest first, when no group needs anything in them.
+// TrimBelow removes the entries of a group below the given index. The removal is visible to Read at
+// once, and becomes durable with the next Sync. An index lower than in an earlier call has no
+// effect. Disk space is freed in whole segments, oldest first, when no group needs anything in
+// them.
 func (l *Log) TrimBelow(group Group, index uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -56,8 +56,8 @@ func wantEntry(t testing.TB, l *wal.Log, group uint32, index uint64, payload str
 	}
 }
 
-// TestLongPayloads checks that payloads that are not copied into a batch can be read from memory,
-// from the file and after reopening, at any position in the batch.
+// TestLongPayloads covers large payloads, which a batch refers to instead of copying them. At any
+// position in the batch, they must be readable from memory, from the file, and after reopening.
 func TestLongPayloads(t *testing.T) {
 	long := func(c string, n int) string { return strings.Repeat(c, n) }
 	for name, opt := range map[string]wal.Options{
@@ -112,7 +112,7 @@ func wantBounds(t testing.TB, l *wal.Log, group uint32, first, last uint64) {
 	}
 }
 
-func TestAppendSyncReopen(t *testing.T) {
+func TestSyncedRecordsSurviveReopen(t *testing.T) {
 	for _, fs := range []struct {
 		name string
 		fs   vfs.FS
@@ -150,7 +150,7 @@ func TestAppendSyncReopen(t *testing.T) {
 	}
 }
 
-func TestReadBeforeSync(t *testing.T) {
+func TestRecordsAreReadableBeforeSync(t *testing.T) {
 	l := open(t, wal.Options{FS: vfs.NewMem(), Inline: true, SegmentSize: 8 << 10})
 	for i := uint64(1); i < 100; i++ {
 		if _, err := l.Append(entry(1, i, fmt.Sprint("value ", i))); err != nil {
@@ -163,7 +163,7 @@ func TestReadBeforeSync(t *testing.T) {
 	}
 }
 
-func TestRollKeepsStatesAndTrimsSegments(t *testing.T) {
+func TestStatesSurviveRemovalOfTrimmedSegments(t *testing.T) {
 	fs := vfs.NewMem()
 	opt := wal.Options{FS: fs, Inline: true, SegmentSize: 8 << 10}
 	l := open(t, opt)
@@ -231,9 +231,9 @@ func TestOpenFailsWhileLocked(t *testing.T) {
 	}
 }
 
-// TestFirstWriteToAPageIsComplete guards against partial first writes to a page, which make the
+// TestFirstWriteToAPageCoversTheWholePage guards against partial first writes to a page, which make the
 // kernel read the page from disk.
-func TestFirstWriteToAPageIsComplete(t *testing.T) {
+func TestFirstWriteToAPageCoversTheWholePage(t *testing.T) {
 	page := int64(os.Getpagesize())
 	size := 10*page + 1000
 	var mu sync.Mutex

@@ -97,7 +97,7 @@ func (l *Log) nextFile() (number uint64, filled float64) {
 	return l.appender.nextFile()
 }
 
-// abandon closes what a failed open has opened.
+// abandon closes the files that Open had opened before it failed.
 func (l *Log) abandon() {
 	for _, s := range l.appender.segments {
 		if s.file != nil {
@@ -141,7 +141,7 @@ func segmentNumbers(names []string) []uint64 {
 	return numbers
 }
 
-// create creates a new log, which exists as soon as its first segment does.
+// create creates a new log. The log exists as soon as its first segment exists.
 func (l *Log) create() error {
 	var id identity
 	if _, err := io.ReadFull(l.opt.Rand, id[:]); err != nil {
@@ -162,8 +162,8 @@ func (l *Log) create() error {
 	return nil
 }
 
-// ReadIdentity returns the identity of the log in a directory without opening
-// it, or ErrNoLog.
+// ReadIdentity returns the identity of the log in a directory, without opening the log. It returns
+// ErrNoLog if the directory has no log.
 func ReadIdentity(fs vfs.FS, dir string) (string, error) {
 	names, err := fs.List(dir)
 	if err != nil {
@@ -174,7 +174,7 @@ func ReadIdentity(fs vfs.FS, dir string) (string, error) {
 		return "", fmt.Errorf("read log identity: %s: %w", dir, ErrNoLog)
 	}
 	var first error
-	for _, n := range numbers { // any segment will do
+	for _, n := range numbers { // every segment header contains the identity
 		f, id, err := openSegment(fs, dir, n, false)
 		if f != nil {
 			f.Close()

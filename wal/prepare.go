@@ -18,20 +18,20 @@ import (
 // journal commit is cheap relative to the data.
 type preparer struct {
 	files
-	kick  chan struct{} // there may be work
+	kick  chan struct{} // wakes the goroutine when there may be work
 	stop  chan struct{} // nil when there is no goroutine
 	done  chan struct{}
 	once  sync.Once
-	seen  int64 // bytes of the log at the last kick; guarded by Log.syncMu
-	syncs int64 // syncs since then; guarded by Log.syncMu
+	seen  int64 // byte position of the log when the goroutine was last woken; guarded by Log.syncMu
+	syncs int64 // number of syncs since the goroutine was last woken; guarded by Log.syncMu
 	bulk  atomic.Bool
 
-	mu     sync.Mutex // held during each step
+	mu     sync.Mutex // held during each call of step
 	file   vfs.File   // the spare segment, or nil
 	number uint64
-	taken  uint64 // the last number handed out; never created again
+	taken  uint64 // number of the last segment returned by take; that segment is never created again
 	size   int64
-	zeroed int64 // up to this offset
+	zeroed int64 // the spare segment is zero-filled up to this offset
 	warned bool
 }
 
@@ -42,13 +42,14 @@ type files struct {
 	id          identity
 	segmentSize int64
 	log         *slog.Logger
-	fail        func(error) error // records an error as final
+	fail        func(error) error // marks the log as permanently failed
 }
 
 // bulkSync is the number of bytes per sync at which zero-filling no longer pays off.
 const bulkSync = 48 << 10
 
-// take returns the file of a segment: the spare one if it is prepared, or a new one.
+// take returns the file for the segment with the given number. It uses the spare file if that file
+// was prepared for the segment, and otherwise creates a new file.
 func (p *preparer) take(number uint64) (vfs.File, int64, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -62,7 +63,7 @@ func (p *preparer) take(number uint64) (vfs.File, int64, error) {
 	return f, size, nil
 }
 
-// adopt makes a segment that was unused at Open the spare one.
+// adopt takes an unused segment that Open found, and uses it as the spare segment.
 func (p *preparer) adopt(seg *segment) {
 	p.file, p.number, p.size, p.zeroed = seg.file, seg.number, seg.size, segmentHeader
 }
@@ -120,8 +121,8 @@ func createSegment(fs vfs.FS, id identity, name string, number uint64, size int6
 	return f, fs.Rename(temp, name)
 }
 
-// synced notes that the log was synced through a position. It wakes the goroutine if there is enough
-// work for it, or if atOnce is set. The caller holds Log.syncMu.
+// synced records that the log was synced up to the byte position end. It wakes the preparer's
+// goroutine if enough work has accumulated, or if atOnce is set. The caller holds Log.syncMu.
 func (p *preparer) synced(end int64, atOnce bool) {
 	p.syncs++
 	if end-p.seen < zeroChunk/2 && !atOnce {
@@ -135,9 +136,9 @@ func (p *preparer) synced(end int64, atOnce bool) {
 	}
 }
 
-// start starts the goroutine that prepares segments. next returns the number of the next segment
-// and the filled fraction of the one before it. after is called at the end of each round of
-// preparation.
+// start starts the goroutine that prepares segments. The callback next returns the number of the
+// next segment, and how full the preceding segment is. The callback after runs at the end of each
+// round of preparation.
 func (p *preparer) start(position int64, next func() (uint64, float64), after func()) {
 	p.seen = position
 	p.kick, p.stop, p.done = make(chan struct{}, 1), make(chan struct{}), make(chan struct{})
@@ -172,7 +173,7 @@ func (p *preparer) end() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if p.file != nil {
-			p.file.Close() // synced or without content: nothing can be lost
+			p.file.Close() // the file is synced or empty, so no data can be lost
 			p.file = nil
 		}
 	})
@@ -218,8 +219,9 @@ func (p *preparer) zero() error {
 	return nil
 }
 
-// first creates the first segment of a new log. If fill is set, it is filled with zeros at once: there
-// is no earlier segment during which that could be done step by step.
+// first creates the first segment of a new log. If fill is set, the whole segment is filled with
+// zeros immediately. Later segments are filled gradually while their predecessor is in use, but the
+// first segment has no predecessor.
 func (p *preparer) first(id identity, fill bool) (vfs.File, int64, error) {
 	p.setIdentity(id)
 	err := p.makeSpare(1)

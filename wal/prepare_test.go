@@ -6,9 +6,9 @@ import (
 	"github.com/phxsql/phxsql/vfs"
 )
 
-// TestFirstSyncAfterOpenIsSizedCorrectly checks that a small first sync is not classified as large,
+// TestSmallFirstSyncAfterOpenIsNotCountedAsLarge checks that a small first sync is not classified as large,
 // which would disable zero-filling.
-func TestFirstSyncAfterOpenIsSizedCorrectly(t *testing.T) {
+func TestSmallFirstSyncAfterOpenIsNotCountedAsLarge(t *testing.T) {
 	fs := vfs.NewMem()
 	for run, size := range []int{100, 100, 2 * zeroChunk} {
 		l, err := Open(Options{FS: fs, Dir: "/log", SegmentSize: 4 * zeroChunk})

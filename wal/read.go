@@ -9,8 +9,9 @@ import (
 
 const refetchHint = "fetch this entry from another member and append it again; check the disk"
 
-// Read returns the payload of the latest record of an entry, synced or not. The caller may keep it. A
-// record that does not match its checksum is a *CorruptError.
+// Read returns the payload of the latest record of an entry, whether or not it is synced. The
+// caller may keep the payload. If the record does not match its checksum, Read returns a
+// *CorruptError.
 func (l *Log) Read(group Group, index uint64) ([]byte, error) {
 	seg, at, payload, err := l.find(group, index)
 	if err != nil {
@@ -32,8 +33,8 @@ func (l *Log) Read(group Group, index uint64) ([]byte, error) {
 	return payload, nil
 }
 
-// find returns the payload of an entry if it is in memory, otherwise its location and its segment, which
-// the caller must release.
+// find returns the payload of an entry if it is still in memory. Otherwise find returns the entry's
+// segment and location, and the caller must release the segment.
 func (l *Log) find(group Group, index uint64) (*segment, location, []byte, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -60,7 +61,8 @@ func (l *Log) find(group Group, index uint64) (*segment, location, []byte, error
 	return seg, at, nil, nil
 }
 
-// read reads the record of an entry from the file, which is in dir, and checks all of it.
+// read reads an entry's record from the segment file, and verifies its header and payload. The
+// parameter dir is the directory of the file.
 func (s *segment) read(dir string, group Group, index uint64, at location) ([]byte, error) {
 	off := at.offset()
 	buf := make([]byte, recordHeader+int(at.length))

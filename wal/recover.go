@@ -9,12 +9,13 @@ import (
 // again until the entry or state is rewritten or trimmed.
 type Damage struct {
 	CorruptError
-	Length int64 // bytes
+	Length int64 // length of the damaged range, in bytes
 	// Known reports that the extent of the damage is known: only the payload of Record is damaged,
-	// or, if Record.Kind is 0, only a segment header. Until such an entry is appended again, Read
-	// returns the CorruptError; such a state is missing. If Known is false, any record may be
-	// missing, including the latest version of an entry or state for which an older version is
-	// still found.
+	// or, if Record.Kind is 0, only a segment header. For a damaged entry, Read returns the
+	// CorruptError until the entry is appended again. A damaged state is treated as missing.
+	//
+	// If Known is false, any record may be missing. The log may then return an outdated version of
+	// an entry or state, because the latest version is lost.
 	Known  bool
 	Record Record
 }
@@ -26,7 +27,7 @@ func (l *Log) Damages() []Damage {
 	return append([]Damage(nil), l.damages...)
 }
 
-// recovery is the state of reading a log at Open.
+// recovery holds the state that Open needs while it reads an existing log.
 type recovery struct {
 	opt      *Options
 	groups   *groups
@@ -34,24 +35,25 @@ type recovery struct {
 	prep     *preparer
 	damages  []Damage
 	expect   uint64 // sequence number of the next batch; 0 if not known
-	bytes    int64  // read so far, for progress
-	indexed  uint64 // the last segment whose index file was read instead; 0 if none
+	bytes    int64  // bytes read so far, for progress messages
+	indexed  uint64 // number of the last segment that was recovered from its index file; 0 if there is no such segment
 
-	// The last batch read is not applied yet: whether its flaws are damage or a torn write depends on
-	// whether a valid batch follows.
+	// The most recently read batch, which is not applied yet. If a valid batch follows it, its
+	// flaws are damage; otherwise they may be a torn write.
 	last    *foundBatch
 	lastSeg *segment
-	// The newest batch that was applied, in lastSeg.
+	// The start and end offsets, in lastSeg, of the newest applied batch.
 	lastOff, lastEnd int64
 
-	// The end of the batches of the segment read last.
+	// The most recently read segment, and the offset at which its batches end.
 	tailSeg *segment
 	tail    int64
 
-	scan scanner // its buffer is reused
+	scan scanner // kept so that all segments share one read buffer
 }
 
-// scanner returns a scanner for a segment. The previous one must not be used any more.
+// scanner returns a scanner for a segment. Each call invalidates the scanner that the previous call
+// returned.
 func (r *recovery) scanner(seg *segment) (*scanner, error) {
 	s, err := newScanner(seg.file, seg.seeds)
 	if err != nil {
@@ -65,7 +67,8 @@ func (r *recovery) scanner(seg *segment) (*scanner, error) {
 // progressStep is the number of bytes between two progress messages of Open.
 const progressStep = 1 << 30
 
-// recover reads an existing log and returns the damage that still matters.
+// recover reads an existing log. It returns the damage that later records have not replaced or
+// trimmed.
 func (r *recovery) recover(numbers []uint64) ([]Damage, error) {
 	if err := r.openSegments(numbers); err != nil {
 		return nil, err
@@ -171,7 +174,8 @@ func (r *recovery) segment(seg *segment) error {
 	return nil
 }
 
-// batch processes the next batch. Its existence proves that the one before was synced.
+// batch processes the next batch. The existence of this batch proves that the previous batch was
+// synced.
 func (r *recovery) batch(seg *segment, b *foundBatch) error {
 	if err := r.accept(); err != nil {
 		return err
@@ -190,8 +194,8 @@ func (r *recovery) batch(seg *segment, b *foundBatch) error {
 	return nil
 }
 
-// missing notes that batches are missing before b: at the end of the previous segment, or anywhere if
-// files of different ages were mixed.
+// missing records that batches are missing before batch b. Either the end of the previous segment
+// was lost, or the directory mixes segment files from different points in time.
 func (r *recovery) missing(seg *segment, b *foundBatch) error {
 	at, off := seg, b.off
 	if r.tailSeg != nil && r.tailSeg != seg && b.off == segmentHeader {
@@ -210,7 +214,8 @@ func (r *recovery) missing(seg *segment, b *foundBatch) error {
 	return nil
 }
 
-// accept applies the last batch read. Its flaws are damage.
+// accept applies the most recently read batch. It treats any flaws in that batch as damage, not as
+// a torn write.
 func (r *recovery) accept() error {
 	b, seg := r.last, r.lastSeg
 	if b == nil {
@@ -240,7 +245,7 @@ func (r *recovery) applyDamaged(seg *segment, f flaw) {
 }
 
 func (r *recovery) damage(seg *segment, f flaw) {
-	seg.index = nil // every Open must read the segment and report this
+	seg.index = nil // write no index file, so that every Open reads the segment and reports the damage
 	d := Damage{
 		CorruptError: CorruptError{File: segmentName(r.opt.Dir, seg.number), Offset: f.off, Cause: f.cause, Err: f.err},
 		Length:       f.end - f.off, Known: f.known,
@@ -252,8 +257,8 @@ func (r *recovery) damage(seg *segment, f flaw) {
 	r.opt.Logger.Warn("log is damaged", "file", d.File, "offset", d.Offset, "cause", d.Cause)
 }
 
-// index applies the records of a batch, including damaged ones, in append order, so that an older
-// record never replaces a newer, damaged one.
+// index adds the records of a batch, including damaged records, to the in-memory index. It keeps
+// the append order, so that an older record never replaces a newer, damaged record.
 func (r *recovery) index(seg *segment, b *foundBatch) {
 	flaws := b.flaws
 	for _, rec := range b.records {
@@ -279,7 +284,8 @@ func (r *recovery) apply(seg *segment, f foundRecord) {
 	seg.used = true
 }
 
-// finish prepares the end of the log for appending. Before it, Open has changed nothing on the disk.
+// finish prepares the end of the log for appending. It is the first step of recovery that writes to
+// the disk.
 func (r *recovery) finish() error {
 	active := 0
 	for i, s := range r.appender.segments {
@@ -300,8 +306,8 @@ func (r *recovery) finish() error {
 	return r.useSpare(r.appender.resume(active, r.expect))
 }
 
-// classifyLastBatch decides whether the flaws of the last batch are a torn write, which is
-// truncated, or damage.
+// classifyLastBatch decides whether the flaws of the last batch are damage or a torn write. A torn
+// batch is truncated.
 func (r *recovery) classifyLastBatch() error {
 	b, seg := r.last, r.lastSeg
 	if b == nil {
@@ -328,8 +334,8 @@ func (r *recovery) classifyLastBatch() error {
 	return r.accept()
 }
 
-// classifyTail checks the bytes after the last batch. If they are not zero and no sector is
-// missing, they are a damaged batch, not a torn one.
+// classifyTail checks any nonzero bytes after the last valid batch. A torn write would have left a
+// sector unwritten. If no sector is unwritten, the bytes are therefore a damaged batch.
 func (r *recovery) classifyTail() error {
 	for _, seg := range r.appender.segments {
 		if seg.number < r.lastNumber() || seg.size-seg.end < batchHeader {
@@ -367,8 +373,8 @@ func (r *recovery) classifyTail() error {
 		}
 		r.index(seg, &b)
 		r.expect = max(r.expect, 1) + 1
-		// Continue in the next segment. The damaged bytes stay for inspection, and each Open reports
-		// them.
+		// Mark the segment as full, so that appending continues in the next segment. The damaged
+		// bytes stay for inspection, and each Open reports them.
 		seg.end, seg.used, seg.durable = s.size, true, true
 	}
 	return nil
@@ -386,10 +392,11 @@ func (r *recovery) cut(seg *segment, off int64, cause string) {
 	r.opt.Logger.Info("torn tail of the log cut", "file", segmentName(r.opt.Dir, seg.number), "offset", off, "cause", cause)
 }
 
-// rewrite writes the last batch of a segment again, byte for byte; the caller syncs. Its first sync may
-// have failed. The kernel then treats its pages as clean although the disk does not have them: reads
-// return them, but no sync writes them unless they are written again. Unreadable parts were reported
-// as damage before.
+// rewrite writes the last batch of a segment again, byte for byte; the caller must then sync the
+// file. This is needed because the batch's original sync may have failed. The kernel then treats
+// the pages as clean although the disk does not have them: reads return them, but no sync writes
+// them unless they are written again. Unreadable parts of the batch have already been reported as
+// damage.
 func rewrite(seg *segment, from, end int64) error {
 	if end <= from {
 		return nil
@@ -408,10 +415,13 @@ func rewrite(seg *segment, from, end int64) error {
 	return nil
 }
 
-// cleanTail fills the space after the last batch of a segment with zeros, so that a record of a truncated
-// batch cannot reappear, and syncs the segment, which may only be in the page cache. Unless the log was
-// closed cleanly, it writes zeros for the length of a batch even where it reads zeros: these may come
-// from an earlier attempt whose sync failed.
+// cleanTail fills the space after the last batch of a segment with zeros, so that no record of a
+// truncated batch can reappear. It then syncs the segment, whose data may be only in the page
+// cache.
+//
+// Unless the log was closed cleanly, cleanTail overwrites the length of one batch even if that
+// range already reads as zeros. An earlier attempt may have written those zeros and failed to sync
+// them.
 func (r *recovery) cleanTail(seg *segment, clean bool) error {
 	s, err := r.scanner(seg)
 	if err != nil {
@@ -434,8 +444,9 @@ func (r *recovery) cleanTail(seg *segment, clean bool) error {
 	return seg.file.Sync()
 }
 
-// useSpare processes the unused segments after the active one. The first becomes the spare segment.
-// Others are removed, the last one first, so that no gap can appear.
+// useSpare processes the unused segments after the active segment. The first unused segment becomes
+// the spare segment. The rest are removed from last to first, so that the segment numbers never
+// have a gap.
 func (r *recovery) useSpare(rest []*segment) error {
 	for len(rest) > 1 {
 		s := rest[len(rest)-1]
@@ -454,7 +465,7 @@ func (r *recovery) useSpare(rest []*segment) error {
 	return nil
 }
 
-// unresolvedDamage returns the damage that still matters.
+// unresolvedDamage returns the damage that later records have not replaced or trimmed.
 func (r *recovery) unresolvedDamage() []Damage {
 	var list []Damage
 	for _, d := range r.damages {
@@ -473,11 +484,11 @@ func (r *recovery) resolved(d Damage) bool {
 	}
 	switch d.Record.Kind {
 	case KindState:
-		return g.state(d.Record.Key) != nil // the older ones were dropped
+		return g.state(d.Record.Key) != nil // older versions were dropped, so an existing state is newer than the damage
 	case KindTrim:
 		return g.trim >= d.Record.Index
 	case 0:
-		return false // a segment header
+		return false // the damage is in a segment header, which no record can replace
 	}
 	at, ok := g.get(d.Record.Index)
 	return d.Record.Index < g.trim || ok && (segmentName(r.opt.Dir, uint64(at.segment)) != d.File || at.offset() != d.Offset)

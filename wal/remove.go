@@ -20,8 +20,9 @@ func (l *Log) afterSync() {
 	l.prep.synced(end, trims)
 }
 
-// removeOld removes the oldest segments that are not needed. After an error it removes none until the
-// next Open, because a gap in the numbers would count as damage.
+// removeOld removes the oldest segments that are no longer needed. After a removal fails, it
+// removes no more segments until the next Open, because a gap in the segment numbers would count as
+// damage.
 func (l *Log) removeOld() {
 	for {
 		l.mu.Lock()
@@ -43,9 +44,9 @@ func (l *Log) removeOld() {
 			return
 		}
 		if l.opt.Index {
-			_ = l.removeIndex(seg.number) // otherwise the next Open removes it
+			_ = l.removeIndex(seg.number) // if this fails, the next Open removes the index file
 		}
-		// Each removal is durable before the next one.
+		// Make each removal durable before removing the next segment.
 		if err := l.fs.SyncDir(l.opt.Dir); err != nil {
 			_ = l.fail(fmt.Errorf("sync directory after removing segment %d: %w", seg.number, err))
 			return
@@ -66,7 +67,7 @@ func (l *Log) dropCached() {
 func (l *Log) segmentsToDrop() (segs []*segment) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	newest := uint64(0) // earlier segments are complete on disk
+	newest := uint64(0) // newest segment with a synced batch; earlier segments are complete on disk
 	for _, s := range slices.Backward(l.appender.segments) {
 		if s.durable {
 			newest = s.number

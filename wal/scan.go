@@ -22,14 +22,14 @@ type foundRecord struct {
 type flaw struct {
 	off, end int64
 	cause    string
-	head     recordHead // of the damaged record
-	known    bool       // head is valid, only the payload is damaged
+	head     recordHead // header of the damaged record
+	known    bool       // the record header is valid, and only the payload is damaged
 	lost     bool       // the file is too short
 	err      error      // the I/O error, if any
 }
 
-// foundBatch is a batch with a valid header, or, if headless, a range where the header of a batch is
-// damaged.
+// foundBatch is a batch that the scanner found. If its header is damaged, the field headless is
+// set, and the foundBatch covers the range up to the next valid batch.
 type foundBatch struct {
 	off, end int64
 	head     batchHead
@@ -52,7 +52,8 @@ type scanner struct {
 // scanWindow is how much is read at a time.
 const scanWindow = 1 << 20
 
-// readBlock is the unit that counts as unreadable if the device cannot read a part of it.
+// readBlock is the granularity of read errors: if the device cannot read part of a block, the whole
+// block counts as unreadable.
 const readBlock = 4096
 
 // newScanner returns a scanner for a segment whose header was checked.
@@ -64,8 +65,8 @@ func newScanner(f vfs.File, s seeds) (*scanner, error) {
 	return &scanner{f: f, seeds: s, size: size &^ (align - 1)}, nil
 }
 
-// bytes returns n bytes at off, which lie within the file, valid until the next
-// call.
+// bytes returns n bytes at offset off. The range must lie within the file. The result is valid only
+// until the next call.
 func (s *scanner) bytes(off int64, n int) ([]byte, error) {
 	if off >= s.at && off+int64(n) <= s.at+int64(len(s.buf)) {
 		return s.buf[off-s.at:][:n], nil
@@ -87,9 +88,9 @@ func (s *scanner) bytes(off int64, n int) ([]byte, error) {
 	return s.buf[:n], nil
 }
 
-// readAround fills the window block by block. Blocks that the device cannot read
-// are filled with ones: no checksum will match, and they do not look like a
-// sector that was never written.
+// readAround fills the scanner's buffer block by block, after a read error. Unreadable blocks are
+// filled with 0xff bytes, so that they match no checksum and do not look like sectors that were
+// never written.
 func (s *scanner) readAround(err error) {
 	s.unreadable = err
 	for at := 0; at < len(s.buf); at += readBlock {
@@ -103,8 +104,8 @@ func (s *scanner) readAround(err error) {
 	}
 }
 
-// batches calls yield for each batch and returns the end of the last one. A headless one is only
-// reported if a valid batch follows.
+// batches calls yield for each batch, and returns the offset at which the last batch ends. A batch
+// with a damaged header is reported only if a valid batch follows it.
 func (s *scanner) batches(yield func(foundBatch) error) (end int64, err error) {
 	off := int64(segmentHeader)
 	for off+batchHeader <= s.size {
@@ -129,7 +130,7 @@ func (s *scanner) batches(yield func(foundBatch) error) (end int64, err error) {
 	return off, nil
 }
 
-// batch reads the batch at off; ok is false if none is there.
+// batch reads the batch at offset off. ok is false if no batch begins there.
 func (s *scanner) batch(off int64) (b foundBatch, ok bool, err error) {
 	p, err := s.bytes(off, batchHeader)
 	if err != nil {
@@ -156,7 +157,8 @@ func (s *scanner) batch(off int64) (b foundBatch, ok bool, err error) {
 	return b, true, err
 }
 
-// salvage collects the valid records between off and end, where the header of a batch is damaged.
+// salvage collects the valid records of a batch whose header is damaged. It searches the offsets
+// from off to end.
 func (s *scanner) salvage(off, end int64) (foundBatch, error) {
 	b := foundBatch{off: off, end: end, headless: true}
 	b.flaws = append(b.flaws, flaw{off: off, end: off + batchHeader, cause: "batch header does not match its checksum", err: s.unreadable})
@@ -200,8 +202,8 @@ func (s *scanner) records(b *foundBatch, off int64) error {
 	return nil
 }
 
-// record reads the record header at off; ok is false if there is none whose
-// record ends by end.
+// record reads the record header at offset off. ok is false if there is no valid header, or if the
+// record would extend past the offset end.
 func (s *scanner) record(off, end int64) (h recordHead, ok bool, err error) {
 	if end-off < recordHeader {
 		return h, false, nil
@@ -214,7 +216,8 @@ func (s *scanner) record(off, end int64) (h recordHead, ok bool, err error) {
 	return h, ok && int64(recordSize(h.length)) <= end-off, nil
 }
 
-// payload checks the payload of a record and returns the cause if it is damaged.
+// payload verifies the payload of a record. If the payload is damaged, it returns a description of
+// the damage.
 func (s *scanner) payload(r *foundRecord) (cause string, err error) {
 	p, err := s.bytes(r.off+recordHeader, padded(r.head.length))
 	if err != nil {
@@ -261,8 +264,8 @@ func (s *scanner) findBatch(off int64) (int64, error) {
 	return -1, nil
 }
 
-// findRecord returns the offset of the first record header at or after off whose
-// record ends by end, or end.
+// findRecord returns the offset of the first valid record that lies entirely between the offsets
+// off and end. If there is no such record, it returns the offset end.
 func (s *scanner) findRecord(off, end int64) (int64, error) {
 	for ; off+recordHeader <= end; off += align {
 		if _, ok, err := s.record(off, end); err != nil || ok {
@@ -272,9 +275,10 @@ func (s *scanner) findRecord(off, end int64) (int64, error) {
 	return end, nil
 }
 
-// torn reports whether an incomplete write explains the flaws of the last batch. Such a write
-// misses whole sectors, which still hold zeros, so the batch has more blank sectors than its header
-// states. If the batch was written completely and damaged later, the number matches.
+// torn reports whether an incomplete write explains the flaws of the last batch. An incomplete
+// write misses whole sectors, which still hold zeros, so the batch has more blank (all-zero)
+// sectors than its header states. If the batch was written completely and damaged later, the number
+// of blank sectors matches the header.
 func (s *scanner) torn(b *foundBatch) (bool, error) {
 	blanks, counted := b.head.blanks()
 	for _, f := range b.flaws {
@@ -302,8 +306,9 @@ func (s *scanner) torn(b *foundBatch) (bool, error) {
 	return c.total() > blanks, nil
 }
 
-// lostSector reports whether a sector in the range from off to end reads as zeros, like one that an
-// unfinished write did not reach. Only the parts of sectors within the batch, from lo to hi, count.
+// lostSector reports whether any sector between the offsets off and end reads as zeros, as it would
+// if an unfinished write had not reached it. Only bytes within the batch, which spans the offsets
+// lo to hi, are checked.
 func (s *scanner) lostSector(off, end, lo, hi int64) (bool, error) {
 	for sector := off / vfs.SectorSize; sector*vfs.SectorSize < min(end, hi); sector++ {
 		a, z := max(sector*vfs.SectorSize, lo), min((sector+1)*vfs.SectorSize, hi)
@@ -318,8 +323,8 @@ func (s *scanner) lostSector(off, end, lo, hi int64) (bool, error) {
 	return false, nil
 }
 
-// dirtyEnd returns an offset after which the file has only zeros, or off if it has only zeros from
-// off on.
+// dirtyEnd searches the file for nonzero bytes, starting at offset off. It returns an offset after
+// which the file has only zeros, which is off itself if no nonzero byte is found.
 func (s *scanner) dirtyEnd(off int64) (int64, error) {
 	end := off
 	for off < s.size {

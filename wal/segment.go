@@ -15,15 +15,15 @@ import (
 type segment struct {
 	number   uint64
 	seeds    seeds
-	capacity int64 // records are added up to this offset
-	end      int64 // where the next batch goes, after those in memory
-	used     bool  // it has records other than the copies at its head
+	capacity int64 // records may be added up to this offset
+	end      int64 // offset of the next batch, after all batches that are still in memory
+	used     bool  // the segment has records besides its initial copies of states and trims
 	newest   map[Group]uint64
 	index    *segmentIndex // nil if no index file is to be written
 
 	file    vfs.File // nil until Sync needs it
-	size    int64    // of the file
-	durable bool     // a batch in it was synced
+	size    int64    // size of the file, in bytes
+	durable bool     // at least one batch of the segment was synced
 	users   atomic.Int32
 }
 
@@ -31,13 +31,13 @@ func newSegment(id identity, number uint64) *segment {
 	return &segment{number: number, seeds: makeSeeds(id, number), end: segmentHeader, newest: make(map[Group]uint64)}
 }
 
-// attach sets the file of the segment, which owns it from now on.
+// attach gives the segment its file. The segment owns the file from then on.
 func (s *segment) attach(f vfs.File, size int64) {
 	s.file, s.size = f, size
 	s.users.Store(1)
 }
 
-// release ends a use of the file; the last one closes it.
+// release drops a reference to the segment's file, and closes the file when no reference remains.
 func (s *segment) release() {
 	if s.users.Add(-1) == 0 {
 		s.file.Close() // the file is synced or being removed, so no data can be lost
@@ -54,7 +54,8 @@ func segmentName(dir string, number uint64) string {
 	return filepath.Join(dir, fmt.Sprintf("%012d%s", number, segmentSuffix))
 }
 
-// segmentNumber is the reverse of segmentName, for a name without directory.
+// segmentNumber parses the segment number from a file name that has no directory part. It is the
+// inverse of segmentName.
 func segmentNumber(name string) (uint64, bool) {
 	digits, ok := strings.CutSuffix(name, segmentSuffix)
 	if !ok || len(digits) != 12 {

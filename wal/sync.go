@@ -32,7 +32,8 @@ func (l *Log) Sync() (LSN, error) {
 	return l.Durable(), nil
 }
 
-// takeBatches seals and returns the pending batches, or nothing if target is durable already.
+// takeBatches seals and returns the pending batches. It returns no batches if the records up to the
+// target LSN are already durable.
 func (l *Log) takeBatches(target LSN) ([]*batch, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -137,8 +138,8 @@ func (l *Log) Close() error {
 	return err
 }
 
-// markClosed writes an empty batch. A valid batch proves that those before it were synced, so damage
-// to them is never mistaken for a torn write.
+// markClosed writes an empty batch at the end of the log. A valid batch proves that all earlier
+// batches were synced, so damage to those batches is never mistaken for a torn write.
 func (l *Log) markClosed() error {
 	l.mu.Lock()
 	if err := l.usable(); err != nil {
