@@ -1,21 +1,21 @@
 /*
- * Agreement: one value per instance for ever.
+ * Agreement: each instance has one chosen value, forever.
  *
- * A model of package paxos for spin: phase 1 once for all instances, phase 2
- * accepted in order, the durable promise, the chosen notice that counts at
- * exactly one ballot, crash and restart, and membership as a barrier behind which
- * phase 1 runs again. Leases are not here: agreement must not need them. They are
- * in lease.pml. README.md maps the steps to functions and says what is
- * left out.
+ * This is a spin model of package paxos. It covers phase 1, run once for all instances; phase
+ * 2, accepted in order; the durable promise; the chosen notice, which applies to exactly one
+ * ballot; crash and restart; and membership changes, after which phase 1 runs again. Leases
+ * are omitted, because agreement must not depend on them; see lease.pml. README.md maps the
+ * steps to functions and lists what is omitted.
  *
- * A message, once sent, may arrive at any time, many times, or never: so messages
- * are not in channels but in arrays that say what was ever said under a ballot.
- * Each step is one turn of one member together with the sync that it waits for.
+ * A message, once sent, may arrive at any time, many times, or never. Messages are therefore
+ * not kept in channels, but in arrays that record everything sent under each ballot. Each step
+ * is one event loop iteration of one member, together with the sync that it waits for.
  *
- * With DAMAGE a crash may find a record of the log unreadable. A member that may have
- * lost a vote or a promise by that is gone; what is known to be chosen is asked for.
+ * With DAMAGE, a member may find a log record unreadable after a crash. If it may have lost a
+ * vote or a promise, it stops permanently. If it knows that the entry is chosen, it requests
+ * the entry from another member.
  *
- * Sizes and planted faults come with -D; model_test.go has the runs.
+ * Sizes and injected faults are set with -D; model_test.go lists the runs.
  */
 
 #ifndef N
@@ -25,7 +25,7 @@
 #define BALLOTS 3      /* ballots are 1..BALLOTS */
 #endif
 #ifndef OWNERS
-#define OWNERS 20      /* bit b is the proposer that owns ballot b: 0 the odd ones, 1 the even ones */
+#define OWNERS 20      /* bit b selects the owner of ballot b: proposer 0 owns odd ballots, proposer 1 even ballots */
 #endif
 #ifndef INSTANCES
 #define INSTANCES 2    /* instances are 1..INSTANCES */
@@ -35,20 +35,22 @@
 #endif
 
 #define OWNER(b)   ((OWNERS >> (b)) & 1)
-/* A proposer takes its next ballot: to skip one is to make the world smaller. */
+/* A proposer must use its next ballot. Forbidding skipped ballots keeps the state space
+ * small. */
 #define SKIPS(p, b) (((b) > 1 && promised[p] < (b) - 1 && OWNER((b) - 1) == p) || ((b) > 2 && promised[p] < (b) - 2 && OWNER((b) - 2) == p))
-#define I(n, i)    ((n) * INSTANCES + (i) - 1)       /* place of instance i of member n */
-#define M(b, i)    (((b) - 1) * INSTANCES + (i) - 1) /* place of instance i of ballot b */
-#define A(b, n)    (((b) - 1) * N + (n))             /* place of member n of ballot b */
+#define I(n, i)    ((n) * INSTANCES + (i) - 1)       /* array index for instance i of member n */
+#define M(b, i)    (((b) - 1) * INSTANCES + (i) - 1) /* array index for instance i of ballot b */
+#define A(b, n)    (((b) - 1) * N + (n))             /* array index for member n under ballot b */
 #define BIT(n)     (1 << (n))
 
-/* Values: a ballot stands for what its owner proposes first under it. */
+/* Values. A new value is represented by the number of the ballot under which it is first
+ * proposed. */
 #define NOOP   14
 #define CHANGE 15      /* the membership that replaces OLD by NEW */
 
 #ifdef MEMBERSHIP
-#define OLD 7          /* 0, 1, 2: a majority is two */
-#define NEW 11         /* 0, 1, 3: a majority is two, and need not meet one of OLD */
+#define OLD 7          /* members 0, 1, 2; a majority is two */
+#define NEW 11         /* members 0, 1, 3; a majority is two, and need not overlap a majority of OLD */
 #else
 #define OLD (BIT(N) - 1)
 #define NEW OLD
@@ -68,10 +70,10 @@ byte accBallot[N * INSTANCES];
 byte accValue[N * INSTANCES];
 
 #ifdef DAMAGE
-byte mark[N];          /* everything through here is chosen, on disk for good */
-bit  rotten[N * INSTANCES];              /* chosen, and unreadable here */
-bit  gone[N];          /* lost what it may have promised or voted for: it runs no more */
-byte wasBallot[N * INSTANCES];           /* the record before the newest, for a planted fault */
+byte mark[N];          /* durable chosen mark: all instances through this one are chosen */
+bit  rotten[N * INSTANCES];              /* the entry is chosen, but this member's copy is unreadable */
+bit  gone[N];          /* the member may have lost a promise or a vote, and has stopped permanently */
+byte wasBallot[N * INSTANCES];           /* the previous record of the entry, for an injected fault */
 byte wasValue[N * INSTANCES];
 #define RUNS(n)        (!gone[n])
 #define READABLE(n, i) (!rotten[I(n, i)])
@@ -81,32 +83,32 @@ byte wasValue[N * INSTANCES];
 #endif
 
 /* In memory. */
-byte chosen[N];        /* on disk lazily: a restart may know less */
-byte config[N];        /* members, as of chosen */
-byte follows[N];       /* the ballot followed */
-byte held[N];          /* all through here is accepted under follows, or chosen */
-byte heard[N];         /* all through here is chosen, in the words of a leader */
+byte chosen[N];        /* last instance known to be chosen; written lazily, so a restart may lower it */
+byte config[N];        /* the membership in effect after the last chosen instance */
+byte follows[N];       /* the ballot that the member follows */
+byte held[N];          /* all instances through this one are chosen, or accepted under the followed ballot */
+byte heard[N];         /* a leader has announced that all instances through this one are chosen */
 byte phase[N];
-byte leads[N];         /* ballot led */
-byte try[N];           /* ballot of the attempt */
-byte first[N];         /* phase 1 of the attempt begins here */
-byte yes[N];           /* who promised */
+byte leads[N];         /* the ballot under which the member leads */
+byte try[N];           /* the ballot of the member's current phase 1 */
+byte first[N];         /* the first instance that this phase 1 covers */
+byte yes[N];           /* the set of members that have promised */
 byte fndBallot[2 * INSTANCES];
 byte fndValue[2 * INSTANCES];
 
-/* Said under a ballot. */
+/* Messages sent under each ballot. */
 byte asked[BALLOTS + 1];                 /* prepare: first instance; 0: not sent */
-bit  won[BALLOTS + 1];                   /* its owner leads or has led with it */
+bit  won[BALLOTS + 1];                   /* the ballot's owner leads or has led under it */
 byte said[BALLOTS * INSTANCES];          /* accept: value at an instance; 0: none */
-byte notice[BALLOTS + 1];                /* chosen through */
-byte acked[BALLOTS * N];                 /* accepted: durable through */
+byte notice[BALLOTS + 1];                /* notice: last instance announced as chosen */
+byte acked[BALLOTS * N];                 /* accepted: last instance acknowledged as durable */
 
-/* The judge's. */
+/* State of the checker, not of the protocol. */
 byte decided[INSTANCES + 1];
 byte crashes;
 
-/* declare is learnChosen for the next instance: here agreement is judged. v is
- * pasted as text, so chosen moves last. */
+/* declare models learnChosen for the next instance, and asserts agreement. The argument v
+ * is substituted as text and may depend on chosen[n], so chosen[n] is incremented last. */
 inline declare(n, v) {
 	assert(decided[chosen[n] + 1] == 0 || decided[chosen[n] + 1] == v);
 	decided[chosen[n] + 1] = v;
@@ -122,7 +124,7 @@ inline declare(n, v) {
 	chosen[n]++
 }
 
-/* forget clears what phase 1 found, so that equal states look equal. */
+/* forget clears the results of phase 1, so that spin sees equivalent states as identical. */
 inline forget(n) {
 	if
 	:: n < 2 ->
@@ -137,7 +139,8 @@ inline stepDown(n) {
 	forget(n)
 }
 
-/* countChosen applies a notice: only what is held at the followed ballot counts. */
+/* countChosen applies a leader's notice. Only entries accepted under the followed ballot
+ * become chosen. */
 inline countChosen(n) {
 	do
 #ifdef FAULT_COMMIT_BY_INDEX
@@ -154,7 +157,8 @@ inline countChosen(n) {
 	fi
 }
 
-/* merge keeps the entry of the highest ballot. */
+/* merge adds member n's promise to the results of phase 1, keeping the entry with the
+ * highest ballot for each instance. */
 inline merge(p, n) {
 	for (k : 1 .. INSTANCES) {
 		if
@@ -170,7 +174,8 @@ inline merge(p, n) {
 	}
 }
 
-/* adopt ends phase 1: what was found is proposed again, up to a membership. */
+/* adopt ends phase 1. The leader proposes again the entries that it found, up to the first
+ * membership change. */
 inline adopt(p, b) {
 	top = 0; lost = 0;
 	for (k : 1 .. INSTANCES) {
@@ -184,7 +189,7 @@ inline adopt(p, b) {
 	if
 	:: lost -> stepDown(p)
 	:: else ->
-		assert(!won[b]); /* or one ballot could speak for two values */
+		assert(!won[b]); /* otherwise one ballot could propose two values for an instance */
 		won[b] = 1; leads[p] = b; follows[p] = b; held[p] = chosen[p]; acked[A(b, p)] = chosen[p];
 		phase[p] = LEADING; try[p] = 0; yes[p] = 0;
 		for (k : 1 .. INSTANCES) {
@@ -220,7 +225,8 @@ inline remember(n, i) { skip }
 #endif
 
 #ifdef DAMAGE
-/* spoil makes the record of an entry unreadable, and judges what is lost by that. */
+/* spoil makes the record of an entry unreadable. The member stops permanently unless it
+ * knows that the entry is chosen. */
 inline spoil(n, i) {
 	d_step {
 #ifdef FAULT_OLDER_RECORD
@@ -246,7 +252,7 @@ inline mend(n, m, i) {
 }
 #endif
 
-/* follow takes the owner of a ballot for the leader. */
+/* follow makes member n accept the owner of ballot b as its leader. */
 inline follow(n, b) {
 	if
 	:: n != OWNER(b) && phase[n] != FOLLOWING -> stepDown(n)
@@ -260,21 +266,22 @@ inline follow(n, b) {
 	acked[A(b, n)] = held[n]
 }
 
-/* drained says that everything proposed under b is chosen; free, that a next
- * instance may be proposed. */
+/* DRAINED means that everything proposed under ballot b is chosen. EMPTY means that
+ * instance i is the next instance that may be proposed. */
 #define DRAINED(p, b)  (chosen[p] == INSTANCES || said[M(b, chosen[p] + 1)] == 0)
 #define EMPTY(b, i)    (said[M(b, i)] == 0 && (i) > chosen[OWNER(b)] && ((i) == 1 || said[M(b, (i) - 1)] != 0))
 
 #define BARRIER(b, i)  ((i) > 1 && said[M(b, (i) - 1)] == CHANGE && chosen[OWNER(b)] < (i) - 1)
 
-/* The instance that n accepts next under b: a new ballot begins behind what is chosen. */
+/* NEXT is the instance that member n accepts next under ballot b. A new ballot starts
+ * after the last chosen instance. */
 #define NEXT(n, b)  ((follows[n] == b -> held[n] : chosen[n]) + 1)
 
 /* Member n as an acceptor and learner of ballot b. */
 proctype Acceptor(byte n; byte b) {
 	byte k, top; bit lost;
 end:	do
-	/* Phase 1b. The promise reaches its candidate at once, or counts no more. */
+	/* Phase 1b. The promise reaches its candidate either immediately or too late to count. */
 	:: d_step { RUNS(n) && asked[b] != 0 && chosen[n] < asked[b] && (config[OWNER(b)] & BIT(n)) &&
 	            (promised[n] < b || (promised[n] == b && try[OWNER(b)] == b && !(yes[OWNER(b)] & BIT(n)))) ->
 		promised[n] = b;
@@ -298,12 +305,13 @@ end:	do
 		fi;
 		k = 0; top = 0; lost = 0
 	   }
-	/* A heartbeat tells the leader what is chosen here. */
+	/* The response to a heartbeat tells the leader which instances this member knows to be
+	 * chosen. */
 	:: d_step { RUNS(n) && won[b] && promised[n] <= b && follows[n] != b && n != OWNER(b) && chosen[n] > 0 ->
 		follow(n, b);
 		k = 0
 	   }
-	/* Phase 2b, in order. */
+	/* Phase 2b. Instances are accepted in order. */
 	:: d_step { RUNS(n) && won[b] && promised[n] <= b && NEXT(n, b) <= INSTANCES && said[M(b, NEXT(n, b))] != 0 ->
 		if
 		:: follows[n] != b -> follow(n, b)
@@ -317,7 +325,8 @@ end:	do
 		countChosen(n);
 		k = 0
 	   }
-	/* A notice: everything through here is chosen, under this ballot. */
+	/* The leader's notice says that all instances through notice[b] are chosen, under this
+	 * ballot. */
 	:: d_step { RUNS(n) && won[b] && promised[n] <= b && n != OWNER(b) && heard[n] < notice[b] ->
 		if
 		:: follows[n] != b -> follow(n, b)
@@ -330,7 +339,7 @@ end:	do
 	od
 }
 
-/* Member n hears from member m what is chosen. */
+/* Member n learns chosen entries from member m. */
 proctype Learner(byte n; byte m) {
 	byte k;
 end:	do
@@ -358,7 +367,7 @@ end:	do
 		k = 0
 	   }
 #ifdef DAMAGE
-	/* What is unreadable is asked for, and appended anew. */
+	/* The member fetches an unreadable entry from another member, and appends it again. */
 	:: d_step { RUNS(n) && RUNS(m) && INSTANCES >= 1 && rotten[I(n, 1)] && chosen[m] >= 1 && READABLE(m, 1) -> mend(n, m, 1) }
 #if INSTANCES > 1
 	:: d_step { RUNS(n) && RUNS(m) && rotten[I(n, 2)] && chosen[m] >= 2 && READABLE(m, 2) -> mend(n, m, 2) }
@@ -372,7 +381,7 @@ end:	do
 	od
 }
 
-/* A member loses its memory. */
+/* A member crashes and loses its in-memory state. */
 proctype Crash(byte n) {
 	byte k;
 end:	do
@@ -394,7 +403,7 @@ end:	do
 #endif
 		fi;
 #ifdef DAMAGE
-		/* A bit may have flipped: in a record of an entry, or in the promise. */
+		/* A bit may have flipped on disk, either in the record of an entry or in the promise. */
 		mark[n] = chosen[n];
 		if
 		:: true
@@ -419,8 +428,8 @@ end:	do
 proctype Proposer(byte p; byte b) {
 	byte k; byte set;
 end:	do
-	/* Phase 1a: as a candidate, again with a higher ballot, as one who stepped
-	 * down, or as a leader who raises. */
+	/* Phase 1a. The member starts as a candidate, retries with a higher ballot, starts again
+	 * after stepping down, or raises its ballot while it leads. */
 	:: d_step { RUNS(p) && promised[p] < b && !SKIPS(p, b) && try[p] < b && phase[p] != RAISING && (config[p] & BIT(p)) && chosen[p] < INSTANCES ->
 		stepDown(p);
 		phase[p] = PREPARING; try[p] = b; first[p] = chosen[p] + 1; asked[b] = chosen[p] + 1;
@@ -442,10 +451,10 @@ end:	do
 	:: d_step { phase[p] == LEADING && leads[p] == b && EMPTY(b, 3) && !BARRIER(b, 3) -> said[M(b, 3)] = b }
 #endif
 #ifdef MEMBERSHIP
-	/* A membership waits until all before it is chosen. */
+	/* A membership is proposed only when all earlier instances are chosen. */
 	:: d_step { phase[p] == LEADING && leads[p] == b && p == 0 && config[p] == OLD && chosen[p] < INSTANCES && DRAINED(p, b) -> said[M(b, chosen[p] + 1)] = CHANGE }
 #endif
-	/* A majority holds the next instance. */
+	/* The next instance is chosen if a majority has acknowledged it. */
 	:: d_step { phase[p] == LEADING && leads[p] == b && chosen[p] < INSTANCES && said[M(b, chosen[p] + 1)] != 0 ->
 		set = 0;
 		for (k : 0 .. N - 1) {
@@ -456,7 +465,8 @@ end:	do
 		}
 		if
 		:: MAJORITY(set, config[p]) ->
-			/* In memory since it was proposed; on disk when learned, as elsewhere. */
+			/* The leader has had the value in memory since it proposed it. Like any member, it writes
+			 * the value to disk when it learns that the value is chosen. */
 			remember(p, chosen[p] + 1);
 			accBallot[I(p, chosen[p] + 1)] = b;
 			accValue[I(p, chosen[p] + 1)] = said[M(b, chosen[p] + 1)];

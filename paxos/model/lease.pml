@@ -1,19 +1,19 @@
 /*
- * Leases: at most one member at a time holds one.
+ * Leases: at most one member holds a lease at any time.
  *
- * A model of package paxos for spin: leases granted by a majority and renewed,
- * clocks that run at different rates, promises refused while a lease runs,
- * restarts that forget a grant and wait, hand-over by consent, the raise of a
- * leader's own ballot, and a membership that is chosen meanwhile. What is agreed
- * on is not here but in agreement.pml; of the log, only the one membership.
- * README.md maps the steps to functions and says what is left out.
+ * This is a spin model of package paxos. It covers leases that a majority grants and renews;
+ * clocks that run at different rates; promises that are refused during a lease; restarts,
+ * after which a member has forgotten its grants and waits; leadership transfer by consent; a
+ * leader that raises its own ballot; and a concurrent membership change. That change is the
+ * only log entry in this model; agreement.pml covers agreement on values. README.md maps the
+ * steps to functions and lists what is omitted.
  *
- * Time is a global tick that every clock sees as SLOW or FAST units, freely at
- * each tick: rates differ by a factor of two, which is a clock error of one third. A
- * grantor waits for LEASE units of its own clock; the holder counts on
- * LEASE * (1 - e) / (1 + e) = HELD units of its own since it sent what was granted.
+ * Time advances in global ticks. At each tick, each clock advances by either SLOW or FAST
+ * units. The rates thus differ by a factor of two, which is a clock error e of one third. A
+ * grantor waits for LEASE units of its own clock. The holder relies on LEASE * (1 - e) / (1 +
+ * e) = HELD units of its own clock, counted from when it sent the heartbeat that was granted.
  *
- * Sizes and planted faults come with -D; model_test.go has the runs.
+ * Sizes and injected faults are set with -D; model_test.go lists the runs.
  */
 
 #ifndef N
@@ -23,7 +23,7 @@
 #define BALLOTS 3      
 #endif
 #ifndef OWNERS
-#define OWNERS 20      /* bit b is the proposer that owns ballot b: 0 the odd ones, 1 the even ones */
+#define OWNERS 20      /* bit b selects the owner of ballot b: proposer 0 owns odd ballots, proposer 1 even ballots */
 #endif
 #ifndef CRASHES
 #define CRASHES 1
@@ -33,7 +33,7 @@
 #endif
 
 #ifdef SAME_RATE
-#define SLOW  1        /* a smaller world: all clocks tick alike, a lease ends at the next tick */
+#define SLOW  1        /* a smaller state space: all clocks run at one rate, and a lease ends at the next tick */
 #define FAST  1
 #define LEASE 1
 #define HELD  1
@@ -49,14 +49,15 @@
 #endif
 
 #define OWNER(b)  ((OWNERS >> (b)) & 1)
-/* A proposer takes its next ballot: to skip one is to make the world smaller. */
+/* A proposer must use its next ballot. Forbidding skipped ballots keeps the state space
+ * small. */
 #define SKIPS(p, b) (((b) > 1 && promised[p] < (b) - 1 && OWNER((b) - 1) == p) || ((b) > 2 && promised[p] < (b) - 2 && OWNER((b) - 2) == p))
 #define BIT(n)    (1 << (n))
 #define P(p, n)   ((p) * N + (n))
 
 #ifdef MEMBERSHIP
-#define OLD 7          /* 0, 1, 2 */
-#define NEW 11         /* 0, 1, 3: a majority of these need not meet one of those */
+#define OLD 7          /* members 0, 1, 2 */
+#define NEW 11         /* members 0, 1, 3; a majority of NEW need not overlap a majority of OLD */
 #else
 #define OLD (BIT(N) - 1)
 #define NEW OLD
@@ -72,33 +73,33 @@
 
 /* On disk. */
 byte promised[N];
-byte member[N];        /* ballot at which the membership was accepted; 0: it was not */
+byte member[N];        /* ballot at which the member accepted the new membership; 0 if it has not */
 
-/* In memory. Timers count down in the member's own units. */
+/* In memory. Timers count down in units of the member's own clock. */
 byte barred[N];
 byte leaseOf[N];       /* newest ballot that was granted a lease */
 byte leaseLeft[N];
-bit  knows[N];         /* the membership is chosen; those who do not propose would only refuse more if they knew */
+bit  knows[N];         /* the member knows that the new membership is chosen. Only proposers learn this; knowing it would only make other members refuse more often. */
 
-/* Of the proposers, 0 and 1. */
+/* State of the proposers, which are members 0 and 1. */
 byte phase[2];
 byte leads[2];
 byte try[2];
 byte yes[2];
-byte found[2];         /* highest ballot at which a promiser accepted the membership */
-bit  final[2];         /* no membership is open: the term has begun, a lease may be held */
+byte found[2];         /* highest ballot at which a promising member accepted the new membership */
+bit  final[2];         /* no membership change from phase 1 is pending, so the term has begun and the lease may be used */
 bit  open[2];          /* a membership is proposed and not known to be chosen */
-byte age[2 * N];       /* own units since the newest granted message was sent; HELD: none counts */
+byte age[2 * N];       /* time on the proposer's clock since it sent the newest granted heartbeat; HELD means no valid grant */
 
-/* Said. */
+/* Messages sent. */
 bit  asked[BALLOTS + 1];                 /* prepare b was sent */
-byte consent[BALLOTS + 1];               /* with it: the renounced ballot */
-byte helloOf[2 * N];   /* ballot of the newest heartbeat to a member; it may arrive often */
-byte hello[2 * N];     /* own units since it was sent */
-byte renounced[2];     /* hand-over to a proposer: the ballot that the other one gave up */
+byte consent[BALLOTS + 1];               /* sent with prepare b: the ballot that the previous leader gave up */
+byte helloOf[2 * N];   /* ballot of the newest heartbeat to a member; the heartbeat may arrive many times */
+byte hello[2 * N];     /* time on the proposer's clock since it sent that heartbeat */
+byte renounced[2];     /* handover to a proposer: the ballot that the other proposer gave up */
 bit  spoke[BALLOTS + 1];                 /* the membership was proposed under b */
-byte accepted[BALLOTS + 1];              /* who accepted it under b */
-bit  told[BALLOTS + 1];                  /* under b it was said to be chosen */
+byte accepted[BALLOTS + 1];              /* the members that accepted the membership under b */
+bit  told[BALLOTS + 1];                  /* the membership was announced as chosen under b */
 
 byte crashes, handovers;
 
@@ -183,11 +184,12 @@ inline adopt(p, b) {
 #define REFUSES(n, b)  (leaseLeft[n] > 0 && OWNER(leaseOf[n]) != OWNER(b) && !GAVEUP(n, b))
 #endif
 
-/* Member n and ballot b of its owner. */
+/* Member n as an acceptor of ballot b. */
 proctype Acceptor(byte n; byte b) {
 	byte k;
 end:	do
-	/* Phase 1b: refused while another's lease runs, or this member is barred. */
+	/* Phase 1b. The member refuses while another member's lease is valid, and while it waits
+	 * after a restart (barred). */
 	:: d_step { asked[b] && promised[n] < b && barred[n] == 0 && !REFUSES(n, b) && (CONFIG(OWNER(b)) & BIT(n)) &&
 	            (!knows[n] || knows[OWNER(b)]) &&
 	            (n >= 2 || n == OWNER(b) || !RUNS(n % 2)) ->
@@ -208,8 +210,9 @@ end:	do
 		fi;
 		k = 0
 	   }
-	/* A heartbeat grants the lease anew. The answer counts at once, from when the
-	 * heartbeat was sent, or never. */
+	/* On a heartbeat, the member grants the lease again. Its response reaches the leader
+	 * either immediately or never. The leader counts the lease from when it sent the
+	 * heartbeat. */
 	:: d_step { n != OWNER(b) && helloOf[P(OWNER(b), n)] == b && promised[n] <= b ->
 		yield(n, b);
 		promised[n] = b;
@@ -230,7 +233,8 @@ end:	do
 		accepted[b] = accepted[b] | BIT(n);
 		k = 0
 	   }
-	/* It is chosen: what was accepted at this very ballot counts. */
+	/* The member learns that the membership is chosen, but only if it accepted the membership
+	 * under this same ballot. */
 	:: d_step { n < 2 && told[b] && promised[n] <= b && member[n] == b && !knows[n] && n != OWNER(b) ->
 		learn(n);
 		k = 0
@@ -257,7 +261,7 @@ end:	do
 }
 #endif
 
-/* Member n forgets what is in memory. */
+/* Member n crashes and loses its in-memory state. */
 proctype Crash(byte n) {
 	byte k;
 end:	do
@@ -286,7 +290,7 @@ end:	do
 proctype Proposer(byte p; byte b) {
 	byte k;
 end:	do
-	/* Phase 1a, as a candidate, and as one to whom leadership was handed over. */
+	/* Phase 1a, either as an ordinary candidate or as the successor in a leadership transfer. */
 	:: d_step { promised[p] < b && !SKIPS(p, b) && try[p] < b && phase[p] < LEADING &&
 	            (CONFIG(p) & BIT(p)) && leaseLeft[p] == 0 && barred[p] == 0 ->
 		stepDown(p);
@@ -303,7 +307,7 @@ end:	do
 		phase[p] = PREPARING; try[p] = b; asked[b] = 1; consent[b] = renounced[p];
 		k = 0
 	   }
-	/* A leader raises its ballot; leadership and lease go on. */
+	/* A leader raises its ballot, and keeps its leadership and its lease. */
 	:: d_step { promised[p] < b && !SKIPS(p, b) && try[p] < b && phase[p] >= LEADING ->
 		phase[p] = RAISING; try[p] = b; yes[p] = 0; found[p] = 0; asked[b] = 1
 	   }
@@ -321,7 +325,7 @@ end:	do
 		k = 0
 	   }
 #endif
-	/* Leadership is renounced in favour of the other. */
+	/* The leader transfers leadership to the other proposer. */
 	:: d_step { phase[p] >= LEADING && leads[p] == b && handovers < HANDOVERS ->
 		handovers++;
 		stepDown(p);
@@ -360,7 +364,7 @@ inline pass(n, by) {
 			grow(age[P(n, k)], by);
 			grow(hello[P(n, k)], by);
 			if
-			:: hello[P(n, k)] == HELD -> helloOf[P(n, k)] = 0 /* too late to count: lost */
+			:: hello[P(n, k)] == HELD -> helloOf[P(n, k)] = 0 /* too old to extend the lease, so treat it as lost */
 			:: else
 			fi
 		}

@@ -1,60 +1,63 @@
 /*
- * Read index: a read on any member sees everything that was answered to anybody
- * before it began.
+ * Read index: a read on any member sees every value that was returned to any proposer or
+ * reader before the read began.
  *
- * A model of package paxos for spin. It stands on the two others and takes for granted
- * what they show: what is chosen stays chosen, a leader under a higher ballot ends what
- * lower ones can get chosen, and at most one member holds a lease. Here are the questions
- * of a member to the leader, the turns in which it answers, their clock, late and doubled
- * messages, and restarts of who asks. README.md maps the steps to functions.
+ * This is a spin model of package paxos. It assumes what the other two models verify: a chosen
+ * value stays chosen; once a leader has a higher ballot, lower ballots can get nothing more
+ * chosen; and at most one member holds a lease. It covers a member's queries to the leader,
+ * the event loop iterations (turns) in which the leader responds, the clock reading of each
+ * turn, late and duplicated messages, and restarts of the querying member. README.md maps the
+ * steps to functions.
  *
- * Members 0 and 1 lead by turns, member 2 asks. The log is a count of chosen instances.
+ * Members 0 and 1 take turns as the leader, and member 2 sends the queries. The log is modeled
+ * as a count of chosen instances.
  *
- * Sizes and planted faults come with -D; model_test.go has the runs.
+ * Sizes and injected faults are set with -D; model_test.go lists the runs.
  */
 
 #ifndef TERMS
-#define TERMS 3        /* leaderships, each under a higher ballot */
+#define TERMS 3        /* number of terms, each under a higher ballot */
 #endif
 #ifndef LOG
-#define LOG 3          /* instances */
+#define LOG 3          /* number of instances */
 #endif
 #ifndef ASKS
-#define ASKS 2         /* questions */
+#define ASKS 2         /* number of queries */
 #endif
 #ifndef RESTARTS
-#define RESTARTS 1     /* of the member that asks */
+#define RESTARTS 1     /* number of restarts of the querying member */
 #endif
 
 #define READER 2
 
-byte term;             /* newest leadership: a majority has promised */
-byte chosen;           /* chosen through, known or not */
-byte lease;            /* the leadership whose lease runs, 0 for none: by lease.pml there is one at most */
-byte leads[2];         /* leadership of a member, as far as it knows; it may be over */
-byte start[2];         /* it knows all from before its term when it knows through here */
-byte own[2];           /* chosen through, when its term ended: its own proposals are chosen through here */
-byte known[3];         /* known to be chosen; at the reader also applied */
+byte term;             /* newest term for which a majority has promised */
+byte chosen;           /* last chosen instance, whether or not any member knows it */
+byte lease;            /* the term whose lease is valid, or 0; lease.pml shows that there is at most one */
+byte leads[2];         /* the term in which a member believes that it leads; that term may have ended */
+byte start[2];         /* a leader that knows this instance knows all instances from before its term */
+byte own[2];           /* last chosen instance when the member's term ended; its proposals are chosen through here */
+byte known[3];         /* last instance that a member knows to be chosen; the reader has also applied it */
 byte answered;         /* the newest instance that any proposer or reader was told of */
 
-/* A turn of a leader: it takes what has come, reads the clock, answers. */
+/* In one turn, a leader takes the queries that have arrived, reads the clock, and
+ * responds. */
 bit  turning[2];
-byte taken[2];         /* set of questions */
-bit  held[2];          /* the lease runs, at the reading of the clock */
+byte taken[2];         /* the set of queries taken in this turn */
+bit  held[2];          /* the lease was valid when the clock was read */
 
-/* Questions. */
-byte asked;            /* set: sent, may arrive at any time and often */
-byte life[ASKS];       /* of the reader that asked */
-byte floor[ASKS];      /* answered when it was asked: what the read must see */
+/* Queries. */
+byte asked;            /* the set of sent queries; each may arrive at any time, and many times */
+byte life[ASKS];       /* the reader's restart count when it sent the query */
+byte floor[ASKS];      /* the value of answered when the query was sent; the read must see this instance */
 byte reply[ASKS * 2];  /* 1 + the index that leader p answered; 0: none */
-byte waits;            /* set: no answer taken yet */
+byte waits;            /* the set of queries that still wait for a response */
 byte index[ASKS];      /* 1 + the index of the answer that was taken; 0: none */
 byte lives;
 
 #define BIT(n)   (1 << (n))
 #define IN(s, n) (((s) >> (n)) & 1)
 #define R(q, p)  ((q) * 2 + (p))
-#define LAST(p)  (leads[p] == term -> chosen : own[p]) /* newest instance that it may learn of without stepping down */
+#define LAST(p)  (leads[p] == term -> chosen : own[p]) /* newest instance that leader p can learn without stepping down */
 
 #ifdef FAULT_READ_WITHOUT_LEASE
 #define MAY(p)   (leads[p] != 0 && known[p] >= start[p])
@@ -69,8 +72,8 @@ byte lives;
 /* Member p as a leader. */
 proctype Leader(byte p) {
 end:	do
-	/* It is elected when no other's lease runs, and proposes a no-op behind what it
-	 * has found. */
+	/* The member is elected when no other member's lease is valid. It proposes a no-op after
+	 * the entries that it has found. */
 	:: d_step { term < TERMS && (lease == 0 || lease == leads[p]) && chosen < LOG && !turning[p] ->
 		if
 		:: term != 0 && leads[1 - p] == term -> own[1 - p] = chosen
@@ -78,7 +81,7 @@ end:	do
 		fi;
 		term++; leads[p] = term; start[p] = chosen + 1; lease = 0
 	   }
-	/* A majority grants the lease; it ends at any time. */
+	/* A majority grants the lease. The lease may end at any time. */
 	:: d_step { leads[p] == term && term != 0 && lease == 0 -> lease = term }
 	:: d_step { lease != 0 && leads[p] == lease -> lease = 0 }
 	/* A majority has the next instance; the leader learns of it, at once or later, and
@@ -91,7 +94,7 @@ end:	do
 		:: else
 		fi
 	   }
-	/* It hears of the other's leadership. */
+	/* The member learns that the other member has begun a newer term. */
 	:: d_step { leads[p] != 0 && leads[p] < term && !turning[p] -> leads[p] = 0; start[p] = 0; own[p] = 0 }
 	:: d_step { leads[p] == 0 && known[p] < chosen -> known[p]++ }
 	/* A turn begins. Between its steps any time may pass. */
@@ -117,7 +120,7 @@ end:	do
 	od
 }
 
-/* Question q of the reader. */
+/* Query q of the reader. */
 proctype Question(byte q) {
 	byte k;
 end:	do
@@ -125,13 +128,13 @@ end:	do
 		asked = asked | BIT(q); waits = waits | BIT(q);
 		floor[q] = answered; life[q] = lives
 	   }
-	/* An answer counts once, for the question whose token it has. */
+	/* A response is used once, and only for the query whose token it carries. */
 	:: d_step { IN(waits, q) && life[q] == lives && reply[R(q, 0)] != 0 -> index[q] = reply[R(q, 0)]; waits = waits & ~BIT(q) }
 	:: d_step { IN(waits, q) && life[q] == lives && reply[R(q, 1)] != 0 -> index[q] = reply[R(q, 1)]; waits = waits & ~BIT(q) }
 #ifdef FAULT_READ_ANY_TOKEN
 	:: d_step { q > 0 && IN(waits, q) && life[q] == lives && reply[R(0, 0)] != 0 -> index[q] = reply[R(0, 0)]; waits = waits & ~BIT(q) }
 #endif
-	/* The read, when all through the index is applied here. */
+	/* The read runs once the reader has applied all instances through the index. */
 #ifdef FAULT_READ_UNAPPLIED
 	:: d_step { index[q] != 0 && life[q] == lives ->
 #else
@@ -147,7 +150,8 @@ end:	do
 	od
 }
 
-/* The reader learns, and starts again: what it asked for before is nobody's. */
+/* The reader learns chosen instances, and may restart. A restart abandons its pending
+ * queries. */
 proctype Reader() {
 end:	do
 	:: d_step { known[READER] < chosen -> known[READER]++ }
