@@ -53,9 +53,9 @@ type chosenCall struct {
 // group is one group of a node: its replicated log, and the applier that feeds the state machine.
 //
 // Three kinds of goroutines use it. Proposers queue values. The event loop of package host reports
-// which values are chosen (by calling chosen, then advanced). The applier reads the log in order, applies it
-// and returns results to the proposers. If only one proposer is waiting, it applies its value
-// itself, which saves two goroutine switches.
+// which values are chosen, by calling the methods chosen and advanced. The applier reads the log in
+// order, applies the values and returns results to the proposers. If only one proposer is waiting,
+// that proposer applies its value itself, which saves two goroutine switches.
 type group struct {
 	node        *Node
 	opt         Group

@@ -78,8 +78,9 @@ func (n *Node) Barrier(ctx context.Context, id paxos.Group) error {
 	if err != nil {
 		return fmt.Errorf("barrier: %w", err)
 	}
-	// While the lease is valid, every acknowledged value was either acknowledged by this leader, or
-	// chosen before its term and known to it since it became Ready.
+	// No message is needed while the lease is valid. Every acknowledged value was either
+	// acknowledged by this leader, or chosen before its term. The leader has known the earlier
+	// values since it became Ready.
 	term := g.log.Leader().Term
 	if !n.LeaseValid(id) {
 		return fmt.Errorf("barrier of group %d: %w", id, ErrNoLease)

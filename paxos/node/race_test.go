@@ -2,5 +2,5 @@
 
 package node
 
-// raced reports that the race detector is on, which makes large values slow.
+// raced is true if the race detector is on, which makes tests with large values slow.
 const raced = true

@@ -195,9 +195,9 @@ func (g *group) restore(s Snapshotter, from paxos.NodeID, o offer) error {
 	if err := s.Restore(n.ctx, o.Through, o.Reference); err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
-	// Update the log first, so that a reader that sees an instance as applied also sees its
-	// membership. Record the state machine's position even if Install fails, so that nothing is
-	// applied twice.
+	// Install the snapshot in the log before publishing the applied instance, so that a reader that
+	// sees an instance as applied also sees its membership. Record the state machine's position
+	// even if Install fails, so that nothing is applied twice.
 	err := g.log.Install(n.ctx, o.Through, o.Members)
 	g.history.begin(o.Through, o.Through, o.Members)
 	g.saved.Store(uint64(o.Through))

@@ -57,7 +57,8 @@ func (n *Node) HandleApp(from paxos.NodeID, payload []byte) {
 	n.durable.set(from, a.Durable)
 }
 
-// durable tracks how far each node's log is durable and chosen, according to its last announcement.
+// durable records, for each node, the instance up to which its log is chosen and durable, according
+// to that node's last announcement.
 type durable struct {
 	mu      sync.Mutex
 	through map[paxos.NodeID]positions
