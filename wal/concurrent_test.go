@@ -108,7 +108,8 @@ func TestTrimRemovesSegmentsInBackground(t *testing.T) {
 	}
 }
 
-// TestLogWithUnusedSegmentsCanBeOpened opens a log that has several prepared, unused segments after its end.
+// TestLogWithUnusedSegmentsCanBeOpened opens a log that has several prepared, unused segments after
+// its end.
 func TestLogWithUnusedSegmentsCanBeOpened(t *testing.T) {
 	fs := vfs.NewMem()
 	opt := wal.Options{FS: fs, Inline: true, SegmentSize: 8 << 10, Dir: "/data/log"}

@@ -28,10 +28,11 @@ func (e *evictable) evict(x *groups, seg *segment) {
 }
 
 const (
-	// windowSize is the number of locations loaded by one read of an index file.
+	// windowSize is the number of consecutive entry locations (a window) that one read of an index
+	// file loads.
 	windowSize = 16 << 10
-	// maxWindows is the number of readers that can advance through the log without evicting each
-	// other's windows. A window takes 192 KiB.
+	// maxWindows is the number of cached windows. That many readers can advance through the log
+	// without evicting each other's windows. A window takes 192 KiB.
 	maxWindows = 32
 )
 

@@ -11,7 +11,8 @@ import (
 
 // An index file lists the entries and trims of a complete segment, so that Open need not read the
 // segment. It has no states, because the next segment begins with copies of them. It is written only
-// after those copies are durable. It is not synced: if it is invalid, Open reads the segment.
+// after those copies are durable, and is not synced. If it is missing or invalid, Open reads the
+// segment.
 //
 //	 0  CRC-32C of the rest, started with the segment's seed for records
 //	 4  magic "idx\n"

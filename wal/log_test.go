@@ -231,8 +231,8 @@ func TestOpenFailsWhileLocked(t *testing.T) {
 	}
 }
 
-// TestFirstWriteToAPageCoversTheWholePage guards against partial first writes to a page, which make the
-// kernel read the page from disk.
+// TestFirstWriteToAPageCoversTheWholePage guards against partial first writes to a page, which make
+// the kernel read the page from disk.
 func TestFirstWriteToAPageCoversTheWholePage(t *testing.T) {
 	page := int64(os.Getpagesize())
 	size := 10*page + 1000

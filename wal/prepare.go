@@ -45,7 +45,8 @@ type files struct {
 	fail        func(error) error // marks the log as permanently failed
 }
 
-// bulkSync is the number of bytes per sync at which zero-filling no longer pays off.
+// bulkSync is the number of bytes per sync from which filling new segments with zeros in advance no
+// longer pays off.
 const bulkSync = 48 << 10
 
 // take returns the file for the segment with the given number. It uses the spare file if that file
@@ -185,7 +186,7 @@ func (p *preparer) step(next func() (uint64, float64)) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	number, filled := next()
-	number = max(number, p.taken+1) // a file was taken, but is not attached to its segment yet
+	number = max(number, p.taken+1) // skip a segment whose file was already taken, but is not yet attached to the segment
 	var err error
 	switch {
 	case p.file == nil || p.number != number:

@@ -6,8 +6,8 @@ import (
 	"github.com/phxsql/phxsql/vfs"
 )
 
-// TestSmallFirstSyncAfterOpenIsNotCountedAsLarge checks that a small first sync is not classified as large,
-// which would disable zero-filling.
+// TestSmallFirstSyncAfterOpenIsNotCountedAsLarge guards against a misclassification that would
+// disable zero-filling of new segments.
 func TestSmallFirstSyncAfterOpenIsNotCountedAsLarge(t *testing.T) {
 	fs := vfs.NewMem()
 	for run, size := range []int{100, 100, 2 * zeroChunk} {

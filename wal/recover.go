@@ -360,7 +360,7 @@ func (r *recovery) classifyTail() error {
 			continue
 		}
 		if _, ok, err := s.batch(seg.end); ok || err != nil {
-			continue // truncated by classifyLastBatch
+			continue // classifyLastBatch has already truncated this tail
 		}
 		b, err := s.salvage(seg.end, s.size)
 		if err != nil {
