@@ -12,7 +12,8 @@
 // is the user and system time of all three processes during the measured interval; memory is the
 // peak of the largest process.
 //
-// Three disk baselines are called floors: one thread that appends and syncs, one thread that overwrites and
+// The benchmark also measures three disk baselines, which it calls floors.
+// They are: one thread that appends and syncs, one thread that overwrites and
 // syncs, and three overwriting threads at once, timed until two are done. The last one models a
 // commit of a cluster whose nodes share a disk.
 //
