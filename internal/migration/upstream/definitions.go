@@ -42,7 +42,7 @@ var tablePartsQueries = []string{
 func readDefinitions(ctx context.Context, s table.Session, selected filter.Filter) (map[definition]bool, error) {
 	all := map[definition]bool{}
 	add := func(d definition) {
-		if !isSystem(d.schema) && selected.Schema(d.schema) && (d.table == "" || selected.Table(d.schema, d.table)) {
+		if !isSystem(selected, d.schema) && selected.Schema(d.schema) && (d.table == "" || selected.Table(d.schema, d.table)) {
 			all[d] = true
 		}
 	}

@@ -34,7 +34,7 @@ func (r *eventReader) tableMap(h binlog.Header, head []byte) error {
 	}
 	schema, name := string(mapped.Schema), string(mapped.Name)
 	m := &r.txn.maps
-	if !isSystem(schema) && r.filter.Table(schema, name) {
+	if !isSystem(r.filter, schema) && r.filter.Table(schema, name) {
 		r.protect(query{}, schema, name)
 		m.events = append(m.events, event...)
 		return nil

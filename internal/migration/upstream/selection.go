@@ -18,8 +18,14 @@ var (
 	errUnknownObjects = errors.New("the names of the objects that the statement changes cannot be read")
 )
 
-// isSystem reports whether a schema is never replicated. It ignores letter case.
-func isSystem(schema string) bool { return importer.IsSystemSchema(strings.ToLower(schema)) }
+// isSystem reports whether a schema is never replicated. It ignores letter case only if the source
+// server does, because a schema such as SYS can otherwise belong to an application.
+func isSystem(f filter.Filter, schema string) bool {
+	if f.IgnoreCase {
+		schema = strings.ToLower(schema)
+	}
+	return importer.IsSystemSchema(schema)
+}
 
 // selection decides which part of one statement is replicated.
 type selection struct {
@@ -30,7 +36,7 @@ type selection struct {
 
 // table reports whether a table or view is replicated.
 func (c selection) table(n ddl.Name) bool {
-	selected := !isSystem(n.Schema) && c.filter.Table(n.Schema, n.Name)
+	selected := !isSystem(c.filter, n.Schema) && c.filter.Table(n.Schema, n.Name)
 	if selected {
 		c.named(n)
 	}
@@ -67,7 +73,7 @@ func (c selection) definition(e *sqltext.Editor) (keep bool, err error) {
 		return c.together(d.Tables()...)
 	default:
 		n := d.Object()
-		keep = !isSystem(n.Schema) && c.filter.Schema(n.Schema)
+		keep = !isSystem(c.filter, n.Schema) && c.filter.Schema(n.Schema)
 		if keep && (d.Kind != ddl.Database || d.Verb == ddl.Drop) {
 			c.named(n)
 		}

@@ -67,6 +67,16 @@ func TestDDLIsReducedToReplicatedObjects(t *testing.T) {
 	}
 }
 
+func TestSystemSchemaInOtherLetterCaseIsReplicatedFromCaseSensitiveSource(t *testing.T) {
+	for _, ignoreCase := range []bool{false, true} {
+		c := selectionOf("TRUNCATE SYS.t")
+		c.filter.IgnoreCase = ignoreCase
+		if replicated := c.table(c.ddl.Table()); replicated == ignoreCase {
+			t.Errorf("the source ignores case: %v; replicated: %v", ignoreCase, replicated)
+		}
+	}
+}
+
 func TestDMLIsOmittedOnlyIfItsSingleTargetIsExcluded(t *testing.T) {
 	for text, want := range map[string]bool{
 		"INSERT INTO mysql.rds_heartbeat2(id, value) VALUES (1, 2) ON DUPLICATE KEY UPDATE value = 2": true,
