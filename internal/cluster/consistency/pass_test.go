@@ -35,7 +35,7 @@ func TestPassRemarkListsSkippedAndAdvisory(t *testing.T) {
 		t.Errorf("skipped: %q", p.res.Skipped)
 	}
 	p.res.Advice = []string{"a grant differs"}
-	if got := p.remark(); !strings.Contains(got, p.res.Skipped[0]) || !strings.Contains(got, "a grant differs (hint: GRANT it on the master") {
+	if got := p.remark(); !strings.Contains(got, p.res.Skipped[0]) || !strings.Contains(got, "a grant differs (hint: GRANT the privilege on the master") {
 		t.Errorf("remark: %q", got)
 	}
 }

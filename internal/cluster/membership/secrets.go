@@ -156,7 +156,7 @@ func (k *Keys) switchSecrets(to fingerprints, files *identity.Secret) {
 
 func (k *Keys) setProblem(err error) {
 	var p api.Problem
-	if e, ok := err.(*api.Error); ok { //nolint:errorlint // next returns nothing else
+	if e, ok := err.(*api.Error); ok { //nolint:errorlint // nextRotationStep returns nothing else
 		p = e.Problem
 	}
 	k.mu.Lock()

@@ -8,11 +8,13 @@ import (
 	"strings"
 )
 
+// formerAlarms are alarms as earlier releases word them. A drill can run those releases.
+var formerAlarms = []string{"transactions taken back that may have been acknowledged"}
+
 // alarms are the log messages with which an agent reports a violated guarantee. The agent may have
 // repaired the damage itself, so the final state does not always show it.
 var alarms = []string{
 	"rolled back transactions that may have been acknowledged",
-	"transactions taken back that may have been acknowledged", // the same alarm in earlier releases
 	"the server holds transactions that the log does not",
 	"this node's rows differ",
 	"rows taken from the master", // a consistency check repaired the rows, but they should never have differed
@@ -65,10 +67,11 @@ func findAlarms(path string, explained func(alarm string) bool) ([]string, error
 			found = append(found, line)
 		}
 	}
+	all := slices.Concat(alarms, formerAlarms)
 	lines := bufio.NewScanner(f)
 	lines.Buffer(nil, maxAlarmLine)
 	for lines.Scan() {
-		for _, a := range alarms {
+		for _, a := range all {
 			if strings.Contains(lines.Text(), a) && !explained(a) {
 				note(a, lines.Text())
 			}
