@@ -77,8 +77,8 @@ func renderAudit(w io.Writer, res api.AuditResult) {
 
 const (
 	auditProgressEvery = 5 * time.Second
-	// auditResumable is how long a consistency check usually runs before it has stored a position
-	// from which it can resume.
+	// auditResumable is the usual time that a consistency check needs to store its first
+	// checkpoint. An interrupted check can resume from that checkpoint.
 	auditResumable = 15 * time.Second
 )
 
@@ -87,7 +87,7 @@ func showAuditProgress(ctx context.Context, c *api.Client, io stdio) {
 	for retry.Sleep(ctx, auditProgressEvery) == nil {
 		status, err := c.Status(ctx)
 		if err != nil {
-			continue // the request that runs the check reports a lost connection
+			continue // ignore the error; the request that runs the check reports a lost connection
 		}
 		for _, m := range status.Members {
 			if m.Alive && m.Audit != nil {

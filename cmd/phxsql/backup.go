@@ -212,7 +212,7 @@ func checkBackups(ctx context.Context, io stdio, store archive.Store, keys archi
 	return nil
 }
 
-// checkArchive reads the backups of one cluster and returns everything that is wrong with them.
+// checkArchive reads the backups of one cluster, and returns the defects that it finds.
 func checkArchive(ctx context.Context, io stdio, a *archive.Archive, keys archive.Keys) ([]error, error) {
 	printer := progressPrinter{w: io.err, at: time.Now()}
 	v, err := a.Check(ctx, keys, func(done, total int64) {

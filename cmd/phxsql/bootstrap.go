@@ -32,8 +32,8 @@ type origin struct {
 	log *slog.Logger
 }
 
-// Check refuses to create a cluster if the backup target holds backups of an earlier cluster. When
-// all disks are lost, the target is the only evidence that a cluster existed.
+// Check refuses to create a cluster if the backup target holds backups of an earlier cluster. If
+// all disks have been lost, those backups are the only evidence of the earlier cluster.
 func (o origin) Check(ctx context.Context) error {
 	if !o.cfg.Bootstrap.Create {
 		return hint.Add(errors.New("all hosts are empty, and bootstrap.create is false"), "attach the members' disks, or set it to true to start over")
@@ -98,7 +98,7 @@ func (o origin) Fill(ctx context.Context, cfg config.Config) error {
 	if err != nil {
 		return err
 	}
-	at, _ := b.RestoreTime() // validated with the configuration
+	at, _ := b.RestoreTime() // the time was validated when the configuration was loaded
 	res, err := restore.Run(ctx, restore.Options{
 		Store: store, Cluster: b.RestoreCluster, Moment: archive.Moment{At: at}, Keys: keys,
 		Config: cfg, Group: datadir.LogGroup, Install: in, Logger: o.log,

@@ -63,7 +63,7 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 		faults = slices.Concat(faults, config.CheckListed(&c), checkCreation(c))
 	}
 	for _, f := range config.Ineffective(&c, os.Environ()) {
-		if running { // the node starts despite the fault, so it must not block a restart or an upgrade
+		if running { // only warn: the node can start despite this fault, so the fault must not block a restart or an upgrade
 			fmt.Fprintln(out, "warning:", f)
 		} else {
 			faults = append(faults, f)
@@ -76,7 +76,7 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 	}
 	noEngine := false
 	errs := []error{checkMachine(), c.CheckEngine(ctx)}
-	if running { // checked only before a restart, because an operator downgrades MySQL by starting the node manually
+	if running { // check the MySQL series only before a restart, so that an operator can still downgrade MySQL by starting the node manually
 		errs = append(errs, c.CheckSeries(ctx))
 	}
 	for _, err := range errs {
@@ -103,13 +103,14 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 }
 
 // checkBinding returns a fault if the data directory belongs to a member with a different peer
-// address, so that the node would refuse to use the directory.
+// address. The node would refuse to start with such a directory.
 func checkBinding(c config.Config) config.Faults {
-	// The other checks report an unreadable directory and a missing address.
+	// Ignore an unreadable directory or a missing address here, because other checks report those
+	// errors.
 	binding, _ := membership.ReadBinding(c.Node.DataDir)
 	at, err := c.Advertised()
 	if err != nil || binding.Peer == "" || binding.Peer == at.Peer { // avoids a scan of the log in the usual case
-		return nil //nolint:nilerr // another check reports it
+		return nil //nolint:nilerr // another check reports the error
 	}
 	if blank, _ := datadir.Blank(c.Node.DataDir); blank {
 		return nil

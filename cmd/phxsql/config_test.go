@@ -21,8 +21,8 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// A misspelled key in engine.options must be rejected, or a rolling restart would take the node
-// down. The ports of a running node must not be reported as in use.
+// 'config check' must reject a misspelled key in engine.options, because a rolling restart would
+// otherwise take the node down. It must not report the ports of a running node as being in use.
 func TestConfigCheckValidatesOptionsWithMysqld(t *testing.T) {
 	mysqltest.Engine(t)
 	dir := t.TempDir()
@@ -33,7 +33,7 @@ func TestConfigCheckValidatesOptionsWithMysqld(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close() //nolint:errcheck // a listener of the test
+	defer l.Close() //nolint:errcheck // only the test uses this listener
 	file := filepath.Join(dir, "node.toml")
 	write := func(options string) {
 		t.Helper()

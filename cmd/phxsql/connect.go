@@ -89,8 +89,9 @@ func apiCommandOn[T any](t *target, cmd *cobra.Command, out io.Writer,
 	return cmd
 }
 
-// operatorName returns USER@HOST of the user of this command, for the history. The name is not
-// authenticated: the caller's credentials alone authorize a request.
+// operatorName returns the user who runs this command, as USER@HOST, to be recorded in the
+// cluster's history. The name is not authenticated; only the caller's credentials authorize a
+// request.
 func operatorName() string {
 	name := os.Getenv("USER")
 	if u, err := user.Current(); err == nil {
@@ -111,7 +112,7 @@ func ownerOf(err error) string {
 	for path := pe.Path; ; path = filepath.Dir(path) {
 		fi, err := os.Stat(path)
 		if err != nil && path != filepath.Dir(path) {
-			continue // this user lacks search permission on the parent directory
+			continue // try the parent directory, because the current user may lack permission to search it
 		}
 		if err != nil {
 			return ""
@@ -154,8 +155,9 @@ func (t *target) open() (*api.Client, error) {
 	return c, nil
 }
 
-// configs returns one or more node configurations. Environment variables describe a single node, so
-// they are not applied to a directory with several configuration files.
+// configs loads one or more node configurations. If they come from a directory with several
+// configuration files, environment variables are not applied, because the variables describe only a
+// single node.
 func (t *target) configs() ([]config.Config, error) {
 	files, err := t.files()
 	if err != nil {
@@ -207,7 +209,7 @@ func (t *target) files() ([]string, error) {
 	if c := os.Getenv(config.FileVariable); c != "" {
 		return expand(c)
 	}
-	_, cwdErr := os.Stat(".") // after runuser, the new user may have no access to the working directory
+	_, cwdErr := os.Stat(".") // the working directory may be inaccessible if the command was started with runuser
 	for _, c := range defaultConfigs {
 		if cwdErr != nil && !filepath.IsAbs(c) {
 			continue
@@ -224,7 +226,8 @@ func (t *target) files() ([]string, error) {
 	return nil, hint.Usage("no node configuration was found", "specify one with --config, or set "+config.FileVariable)
 }
 
-// expand returns path if it is a file, or the node*.toml files in it if it is a directory.
+// expand lists the configuration files at path. For a directory, it returns the node*.toml files in
+// the directory. For a file, it returns the file itself.
 func expand(path string) ([]string, error) {
 	fi, err := os.Stat(path)
 	if err != nil {

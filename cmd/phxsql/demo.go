@@ -181,7 +181,8 @@ func printDemoNodes(w io.Writer, l demo.Layout, st api.Status) (master, other in
 	return master, other
 }
 
-// displayName returns the name under which the user can run this program again.
+// displayName returns the program name to show in example commands, so that the user can run them
+// as printed.
 func displayName(arg0 string) string {
 	if strings.ContainsRune(arg0, '/') {
 		return relative(arg0)

@@ -66,8 +66,8 @@ command changes nothing.`,
 	})
 }
 
-// diskCopyCommand adds the shared flags and the run function to cmd. The command calls change to
-// modify the data directory of a stopped node.
+// diskCopyCommand sets up cmd as a command that modifies the data directory of a stopped node. It
+// adds the shared flags, and a run function that calls the function change.
 func diskCopyCommand(io stdio, cmd *cobra.Command, from *string, change func(config.Config) (diskcopy.Result, error)) *cobra.Command {
 	var path string
 	var output format

@@ -19,8 +19,8 @@ const (
 	chineseDocs = "docs/zh-CN"
 )
 
-// notCommands are prefixes of text in the manual that looks like a command, but is a name or an
-// identifier.
+// notCommands lists prefixes that the test must not parse as commands. In the manual, text with
+// these prefixes is a name or an identifier.
 var notCommands = []string{"phxsql alias ", "phxsql cluster secret ", "phxsql node "}
 
 func TestDocumentedCommandsParse(t *testing.T) {
@@ -142,8 +142,8 @@ var (
 	wrapper = regexp.MustCompile(`^(\w+=.*|sudo|runuser|ssh|podman|docker|watch|time)$`)
 )
 
-// snippets extracts possible commands from a page: every line of a shell block, the lines with a "$
-// " prompt in other code blocks, and all inline code.
+// snippets extracts possible commands from a page: every line of a shell block, the lines that
+// begin with a "$" prompt in other code blocks, and all inline code.
 func snippets(page string) []snippet {
 	var list []snippet
 	for _, block := range codeBlock.FindAllStringSubmatch(page, -1) {
@@ -196,8 +196,9 @@ func invocations(line string) [][]string {
 	return list
 }
 
-// programIndex returns the index of the word that runs the phxsql program in a shell command, or
-// -1. The word "phxsql" can also name the system user or the service.
+// programIndex returns the index of the word that runs the phxsql program in a shell command, or -1
+// if there is no such word. It skips the word "phxsql" where that names the system user or the
+// service.
 func programIndex(words []string) int {
 	for i, word := range words {
 		if program.MatchString(word) && (i == 0 || !slices.Contains([]string{"-u", "--name", "exec"}, words[i-1])) {
@@ -233,7 +234,8 @@ func checkInvocation(args []string, complete bool) error {
 	return cmd.ValidateArgs(operands)
 }
 
-// checkFlags sets the flags whose values are not placeholders, and returns the other arguments.
+// checkFlags parses the flags of a command line, and skips flag values that are placeholders. It
+// returns the arguments that are not flags.
 func checkFlags(cmd *cobra.Command, args []string, complete bool) (operands []string, err error) {
 	cmd.InitDefaultHelpFlag() // also merges the inherited flags
 	for i := 0; i < len(args); i++ {

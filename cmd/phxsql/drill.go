@@ -85,8 +85,8 @@ could not be run or checked.`
 	return cmd
 }
 
-// drillExit handles an error that carries no exit code: it prints the error, and returns the exit
-// code exitNotRun in its place.
+// drillExit assigns an exit code to a drill's error. If the error has no exit code yet, drillExit
+// prints the error and returns the exit code exitNotRun.
 func drillExit(io stdio, err error) error {
 	var exit *exitError
 	if err == nil || errors.As(err, &exit) {
@@ -330,7 +330,7 @@ func runOnTarget(ctx context.Context, o drillOptions, io stdio) error {
 		return hint.Usage("nothing was done: the cluster of "+o.target+" was not started by the drill",
 			"to allow faults in that cluster, add --break-this-cluster")
 	}
-	o.loopback = true // no network namespaces
+	o.loopback = true // an existing cluster needs no network namespaces
 	p, err := o.plan(io)
 	if err != nil {
 		return err

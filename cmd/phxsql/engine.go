@@ -91,7 +91,7 @@ func (o *engineOptions) localNode() *config.Config {
 }
 
 // seriesOptions returns the options for finding or downloading a MySQL series, such as 8.4. The
-// series may be empty. The options print the download progress to standard error.
+// series may be empty. With these options, a download prints its progress to standard error.
 func seriesOptions(node *config.Config, series string, io stdio) (install.Options, error) {
 	if install.Series(series) != series {
 		return install.Options{}, hint.Usage(fmt.Sprintf("--series is %q", series), "specify a series such as 8.4 or 9.7")
@@ -111,7 +111,7 @@ func (o *engineOptions) fetch(ctx context.Context, io stdio) error {
 		return hint.Usage("--sha256 requires --tarball", "")
 	}
 	tarball := install.Tarball{Reader: io.in, SHA256: o.sha256}
-	if o.tarball != "" && o.tarball != "-" { // before switching users: the service user may be unable to open the file
+	if o.tarball != "" && o.tarball != "-" { // open the file before switching to the service user, who may lack permission to read it
 		file, err := install.OpenTarball(ctx, o.tarball, o.sha256)
 		if err != nil {
 			return err
@@ -182,8 +182,8 @@ func findEngine(ctx context.Context, node *config.Config) (install.Install, erro
 }
 
 // execProgram replaces this process with another program, which then receives the signals and owns
-// the terminal. If io is not the process's standard streams, as in tests, it runs the program as a
-// child and returns its exit code.
+// the terminal. In tests, io holds streams other than the process's standard streams. In that case,
+// execProgram runs the program as a child process and returns the child's exit code.
 func execProgram(cmd *exec.Cmd, name string, io stdio) error {
 	io.out, io.err = unescaped(io.out), unescaped(io.err)
 	if cmd.Err == nil && io.in == os.Stdin && io.out == os.Stdout && io.err == os.Stderr {

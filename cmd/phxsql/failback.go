@@ -27,8 +27,8 @@ that option.`,
 	return cmd
 }
 
-// withFormerSource sets up cmd to call f with a client for the cluster, and with the former source
-// server that --to names.
+// withFormerSource sets up cmd to run the function f. The function receives a client for the
+// cluster, and the server that the cluster was migrated from, which the flag --to names.
 func withFormerSource(cmd *cobra.Command, io stdio, f func(context.Context, *api.Client, *failback.Server) error) *cobra.Command {
 	var t target
 	to := sourceFlags{tls: "preferred"}

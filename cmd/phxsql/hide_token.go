@@ -10,9 +10,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
-// A token on the command line is visible in the process list for the lifetime of the process, and
-// "join" keeps running as the node. The command therefore re-executes itself immediately, and
-// passes the token through a pipe.
+// A token on the command line is visible in the process list for as long as the process runs, and
+// the process of "phxsql join" keeps running as the node. To hide the token, the command
+// immediately re-executes itself, and passes the token through a pipe.
 
 // withoutToken returns the arguments of a join command, with --token replaced by "--token-file" and
 // the given path. The result found is true if the arguments contain exactly one token.
@@ -66,5 +66,6 @@ func hideToken(args []string) error {
 	return fmt.Errorf("hide token: %w", proc.Exec(program, rest, os.Environ()))
 }
 
-// maxPiped is the number of bytes that can be written without blocking to even the smallest pipe.
+// maxPiped is the capacity of the smallest possible pipe, in bytes. A write of up to this size does
+// not block.
 const maxPiped = 4096

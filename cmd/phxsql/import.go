@@ -70,7 +70,8 @@ variable ` + importer.PasswordVariable + `, or from a prompt.`,
 	return cmd
 }
 
-// maxWorkers is the limit of --workers. No server benefits from that many workers.
+// maxWorkers is the highest allowed value of --workers. It is more than any server can benefit
+// from.
 const maxWorkers = 64
 
 func (o *importOptions) run(ctx context.Context, io stdio) (err error) {

@@ -15,8 +15,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// maxReplacement is the maximum size in bytes of a statement that replaces a failed transaction of
-// an import. The statement must fit in one replicated setting.
+// maxReplacement is the maximum size in bytes of a replacement statement, which an operator
+// supplies for a transaction that an import cannot apply. The statement must fit in one replicated
+// setting.
 const maxReplacement = 40 << 10
 
 // importResumeCommands returns the commands that resume a paused import.

@@ -56,7 +56,7 @@ root runs the node as the service user.`,
 
 func (o *joinOptions) run(ctx context.Context, io stdio) error {
 	if program, err := os.Executable(); err == nil && !o.prepare {
-		_ = proc.Relax(program) // may re-execute this command, so it must precede the use of the token; serve reports any error
+		_ = proc.Relax(program) // Relax may re-execute this command, so call it before the token is used up; serve reports any error
 	}
 	cfg, err := o.Prepare(ctx)
 	if err != nil {
@@ -69,13 +69,13 @@ func (o *joinOptions) run(ctx context.Context, io stdio) error {
 	return o.serve(ctx, cfg, io)
 }
 
-// serve runs the node and prints the progress of the join. It stops the node if the cluster refuses
-// it permanently.
+// serve runs the node and prints the progress of the join. It stops the node if the cluster
+// permanently refuses to admit the node.
 func (o *joinOptions) serve(ctx context.Context, cfg config.Config, io stdio) error {
 	self := target{config: o.Config}
 	c, err := self.connect()
 	if err != nil {
-		return serve(ctx, o.Config, cfg, io) // serve reports the error
+		return serve(ctx, o.Config, cfg, io) // run without showing progress; serve reports the same error
 	}
 	defer c.Close()
 	ctx, stop := context.WithCancelCause(ctx)

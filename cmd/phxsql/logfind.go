@@ -127,7 +127,7 @@ func changeLine(c api.LogChange) string {
 		delete(after, v.Column)
 		parts = append(parts, text)
 	}
-	for _, v := range c.After { // columns that are missing from the before image
+	for _, v := range c.After { // add the columns that are in the after image, but not in the before image
 		if _, ok := after[v.Column]; ok {
 			parts = append(parts, singleLine(v.Column)+"=? -> "+valueText(v))
 		}

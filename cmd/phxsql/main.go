@@ -18,7 +18,7 @@ import (
 func main() {
 	clientaddr.Launch()
 	if err := hideToken(os.Args); err != nil {
-		printError(os.Stderr, err) // the token still works, but stays visible in the process list
+		printError(os.Stderr, err) // continue despite the error: the token still works, but stays visible in the process list
 	}
 	stopSignals := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) { // under nohup, SIGHUP must stay ignored

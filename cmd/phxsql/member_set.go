@@ -49,8 +49,8 @@ machines can then be stopped.`,
 	return cmd
 }
 
-// awaitRemovals waits until every member that is not on one of the given hosts has been removed,
-// and returns the remaining members.
+// awaitRemovals waits until the cluster has removed all members whose hosts are not in the given
+// list. It returns the remaining members.
 func awaitRemovals(ctx context.Context, c *api.Client, hosts []string) (api.MembersResult, error) {
 	var left []string
 	for {

@@ -239,8 +239,8 @@ func partitioned() Status {
 	return st
 }
 
-// takenOver returns the status of the test cluster just after a failover to node 1. The last status
-// of node 2 has not expired yet.
+// takenOver returns the status of the test cluster just after a failover to node 1. Node 2, the old
+// master, still counts as alive, because its last announcement is recent.
 func takenOver() Status {
 	st := healthy()
 	st.Members[1].Heard = ms(1200)

@@ -15,8 +15,8 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// writeLog writes a small log with a membership entry, an epoch entry and three values. The second
-// value is written twice, and the third is not known to be chosen.
+// writeLog writes a small log with a membership entry, an epoch entry and three values. The
+// position of the second value is written twice. The third value is not known to be chosen.
 func writeLog(t *testing.T, dataDir string) {
 	t.Helper()
 	l, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: filepath.Join(dataDir, "log")})

@@ -38,7 +38,8 @@ func outputFlag(cmd *cobra.Command, f *format) {
 	}
 }
 
-// print writes v as JSON if the format is JSON. Otherwise it calls the function text.
+// print writes v as JSON if the format is JSON. Otherwise it calls the given function to print the
+// text form.
 func (f format) print(w io.Writer, v any, text func()) error {
 	if f == formatJSON {
 		return printJSON(w, v)
@@ -54,7 +55,8 @@ func printJSON(w io.Writer, v any) error {
 }
 
 // printStream prints each item that the function produce emits. In JSON format, it prints one
-// object per line; otherwise it calls the function text. The output is buffered.
+// object per line. In text format, it prints each item with the given formatting function. The
+// output is buffered.
 func printStream[T any](w io.Writer, f format, text func(io.Writer, T) error, produce func(func(T) error) error) error {
 	buf := bufio.NewWriter(w)
 	enc := json.NewEncoder(buf)

@@ -30,9 +30,9 @@ func (p *passwordSource) flags(cmd *cobra.Command) {
 // maxPassword is the maximum length of a password, in bytes.
 const maxPassword = 1024
 
-// read returns the password, or "" if a password should be generated. White space around a password
-// in a file is removed, because editors often add it. A password that begins or ends with a space
-// must therefore come from a pipe.
+// read returns the password, or "" if a password should be generated. If the password comes from a
+// file, surrounding white space is removed, because editors often add white space. A password that
+// begins or ends with a space must therefore come from a pipe.
 func (p *passwordSource) read(in io.Reader) (string, error) {
 	switch {
 	case p.file != "" && p.stdin:
@@ -82,7 +82,7 @@ func askPassword(ctx context.Context, io stdio, prompt string) (string, error) {
 	}
 	was, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
 	if err != nil {
-		return "", nil //nolint:nilerr // not a terminal
+		return "", nil //nolint:nilerr // standard input is not a terminal
 	}
 	hidden := *was
 	hidden.Lflag &^= unix.ECHO

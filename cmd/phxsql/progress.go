@@ -96,7 +96,7 @@ func showProgress(ctx context.Context, w io.Writer, c *api.Client, id paxos.Node
 	for retry.Sleep(ctx, progressEvery) == nil {
 		st, err := c.Status(ctx)
 		if err != nil {
-			continue // the node is starting or stopping
+			continue // retry, because the node may be starting or stopping
 		}
 		p := progressOf(st, id, role)
 		if p.refused.Name != "" {

@@ -80,13 +80,14 @@ func renderStatus(w io.Writer, st api.Status, notes ...string) {
 	for _, m := range st.Members {
 		if m.Backup != nil && m.Alive {
 			fmt.Fprintf(w, "\n%s\n", backupLine(st, *m.Backup))
-			break // print only one line, although two members may report backups just after the sender has changed
+			break // print only one line; two members may report backups just after another member has taken over writing them
 		}
 	}
 	renderProblems(w, st)
 }
 
-// renderLogExtent prints the period that the responding member's log covers.
+// renderLogExtent prints the period of time covered by the log of the member that returned the
+// status.
 func renderLogExtent(w io.Writer, st api.Status) {
 	for _, m := range st.Members {
 		if l := m.Log; m.ID == st.Self && !l.Since.IsZero() {
@@ -127,8 +128,8 @@ func flowReason(f api.Flow) string {
 	return fmt.Sprintf("the most up-to-date follower is %s behind", shortTime(time.Duration(f.Lag)))
 }
 
-// heldFor lists the binary log readers and the members that prevent the log from being purged. It
-// includes the reason for each member.
+// heldFor lists the binary log readers and the members for which the log is being retained. For
+// each member, it adds the reason, such as replication lag.
 func heldFor(st api.Status, l api.Log) string {
 	var list []string
 	for _, name := range l.RetainedForReaders {
@@ -179,7 +180,7 @@ func row(st api.Status, m api.MemberStatus) []string {
 		strconv.FormatUint(uint64(m.ID), 10), m.DisplayName(), orDash(m.Role), string(m.State), number(m.Epoch), lease(m),
 		number(uint64(m.Log.Chosen)), number(uint64(m.Log.Applied)), lag(m), engineCell(m), orDash(m.RWAddr), orDash(m.ROAddr),
 	}
-	if !m.Alive || m.Master && !st.IsMaster(m) { // its last reported status is stale
+	if !m.Alive || m.Master && !st.IsMaster(m) { // the member's last reported status is stale
 		cells[3] = lastContactText(m)
 		for _, i := range []int{4, 5, 6, 7, 8, 9} {
 			cells[i] = "-"
@@ -282,8 +283,8 @@ func renderProblems(w io.Writer, st api.Status) {
 	}
 }
 
-// impliedByPartition reports whether a problem is only a consequence of the responding node's
-// partition. The partition itself is reported separately.
+// impliedByPartition reports whether a problem arises only because the responding node is
+// partitioned from the other members. The partition itself is reported separately.
 func impliedByPartition(st api.Status, p api.Problem) bool {
 	return st.Partition != nil && (p.Name == "no_master" || p.Name == "no_leader")
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// failoverObstacles maps each cause that makes a failover impossible to an explanation. The
-// explanations avoid the names of roles and states, because scripts search the output for those
-// names to find the rows of the member table.
+// failoverObstacles explains each cause that makes a failover impossible. The explanations must not
+// contain the name of a role or state, because scripts find the rows of the member table by
+// searching the output for those names.
 var failoverObstacles = map[api.Cause]string{
 	api.CauseNoQuorum:    "the remaining members would not be a majority",
 	api.CauseNoCandidate: "no other member is able to take over",

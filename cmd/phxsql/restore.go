@@ -103,7 +103,7 @@ func (o *restoreOptions) run(ctx context.Context, io stdio) (err error) {
 		return err
 	}
 	if loader != nil {
-		defer loader.Close() //nolint:errcheck // the restore has ended by then
+		defer loader.Close() //nolint:errcheck // the restore has already ended when Close runs
 	}
 	_, missing := os.Stat(filepath.Join(o.dir, "node.toml"))
 	creates := o.dir != "" && missing != nil
@@ -225,7 +225,7 @@ func (o *restoreOptions) node() (string, error) {
 	}
 	path := filepath.Join(o.dir, "node.toml")
 	if _, err := os.Stat(path); err == nil {
-		return path, nil // an earlier attempt created the file; its ports and the data directory are checked later
+		return path, nil // reuse the file from an earlier attempt; the ports and the data directory are checked later
 	}
 	set := map[string]string{"node.id": "1", "node.data_dir": `"data"`, "cluster.secret_file": `"cluster.secret"`}
 	if o.basePort != 0 {
@@ -287,9 +287,8 @@ func (o *restoreOptions) loadConfig(path string) (config.Config, error) {
 	return cfg, err
 }
 
-// removeEmptyNode removes the configuration and secret files that --dir has created, unless the
-// restore has left data. Otherwise a server could be started from those files without the restored
-// data.
+// removeEmptyNode cleans up after a restore that has left no data. It removes the configuration and
+// secret files that were created for --dir, so that nobody starts an empty server from those files.
 func (o *restoreOptions) removeEmptyNode() {
 	if err := os.Remove(filepath.Join(o.dir, "data")); err == nil || errors.Is(err, os.ErrNotExist) {
 		os.Remove(filepath.Join(o.dir, "node.toml"))

@@ -38,8 +38,8 @@ func (t *restoreTable) flags(cmd *cobra.Command) {
 	t.password.flags(cmd)
 }
 
-// tempDirName is the subdirectory of --dir that holds the temporary server. A subdirectory left by
-// an interrupted restore is reused.
+// tempDirName is the subdirectory of --dir that holds the temporary server's files. If an
+// interrupted restore has left this subdirectory behind, the next restore reuses it.
 const tempDirName = "phxsql-aside"
 
 // given reports whether any flag for restoring a table or a database is set.
@@ -76,8 +76,8 @@ type restoreTarget interface {
 	Close() error
 }
 
-// loader validates the flags and the cluster, and prepares the restore of a table or a database. It
-// returns nil if a whole cluster is to be restored.
+// loader validates the flags and the target cluster, and prepares the restore of a table or a
+// database. It returns nil if the flags request the restore of a whole cluster.
 func (o *restoreOptions) loader(ctx context.Context, io stdio) (*partialRestore, error) {
 	t := &o.table
 	if !t.given() {

@@ -115,7 +115,7 @@ To try it, run 'phxsql demo'.`,
 	return root
 }
 
-// missingCommands maps commands that users expect, but that do not exist, to hints. For these
+// missingCommands holds hints for commands that users often try, but that do not exist. For these
 // commands, a suggestion based on spelling would be misleading.
 var missingCommands = map[string]string{
 	"phxsql config get":  "did you mean 'phxsql config show'?",

@@ -51,7 +51,7 @@ type secretStatus struct {
 
 type memberSecrets struct {
 	Name    string   `json:"name"`
-	Secrets []string `json:"secrets"` // see api.MemberStatus
+	Secrets []string `json:"secrets"` // fingerprints of the member's cluster secrets; see api.MemberStatus
 }
 
 func secretsIn(st api.Status) secretStatus {

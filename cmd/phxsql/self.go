@@ -14,7 +14,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/systemd"
 )
 
-// configCheckTimeout is how long the executable on disk may take to check the configuration.
+// configCheckTimeout is the timeout for validating the configuration with the executable that is on
+// disk.
 const configCheckTimeout = 30 * time.Second
 
 // self holds the paths of this program and its configuration file. Both are read again at a

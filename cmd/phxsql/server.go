@@ -44,8 +44,8 @@ cluster by itself.`,
 	return cmd
 }
 
-// serve runs a node until ctx ends. If a restart is requested, it does not return: the executable
-// that is then on disk replaces this process.
+// serve runs a node until ctx ends. If a restart is requested, serve does not return, but replaces
+// this process with the executable that is currently on disk.
 func serve(ctx context.Context, path string, cfg config.Config, io stdio) error {
 	events := telemetry.NewEvents(telemetry.DefaultEvents)
 	log, err := telemetry.NewLogger(io.err, telemetry.LogOptions{Level: cfg.Logging.Level, Format: cfg.Logging.Format, Events: events})

@@ -103,8 +103,8 @@ func configHistoryCommand(io stdio) *cobra.Command {
 	}, renderHistory)
 }
 
-// renderChanged returns a function that prints only the settings with the given keys. A mysqld
-// option that is no longer set anywhere is absent from the API's response.
+// renderChanged returns a function that prints only the settings with the given keys. A key can be
+// missing from the API's response, if it names a mysqld option that is no longer set anywhere.
 func renderChanged(keys *[]string) func(io.Writer, api.SettingsResult) error {
 	return func(w io.Writer, res api.SettingsResult) error {
 		all := res.Settings

@@ -52,13 +52,13 @@ func (o *statusOptions) run(ctx context.Context, c *api.Client, w io.Writer) err
 	})
 }
 
-// unreachableQueryTimeout is the timeout for directly querying the members that a partitioned node
-// cannot reach.
+// unreachableQueryTimeout is the timeout for the requests that queryUnreachable sends to other
+// members.
 const unreachableQueryTimeout = 1500 * time.Millisecond
 
-// queryUnreachable handles the status of a partitioned node. It asks each member that the node
-// cannot reach whether that member is serving. This command may still reach those members over the
-// clients' network.
+// queryUnreachable supplements the status of a partitioned node. It directly asks each member that
+// the node cannot reach whether that member is serving. This can succeed because the command may
+// use a different network than the members use among themselves.
 func queryUnreachable(ctx context.Context, st api.Status, ask func(context.Context, string) (api.Status, error)) []string {
 	if st.Partition == nil || len(st.Partition.AdminAddrs) == 0 {
 		return nil

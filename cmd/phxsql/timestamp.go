@@ -19,8 +19,9 @@ var (
 
 const timestampHint = "use '2026-12-18 10:42:07' in this machine's time zone, or add UTC, an offset such as +08:00, or a zone such as Asia/Shanghai"
 
-// parseTimestamp parses a date and time with an optional zone. It refuses a text that does not name
-// exactly one instant, such as a local time in the hour that daylight saving time repeats.
+// parseTimestamp parses a date and time with an optional zone. It rejects text that does not
+// identify exactly one instant. For example, a local time can occur twice when daylight saving time
+// ends.
 func parseTimestamp(text string, local *time.Location) (time.Time, error) {
 	refuse := func(why string) (time.Time, error) {
 		return time.Time{}, hint.Usage(fmt.Sprintf("%q %s", text, why), timestampHint)
@@ -67,8 +68,8 @@ func parseZone(text string) *time.Location {
 	return nil
 }
 
-// instantsAt returns the instants at which clocks in the given zone show the date and time of wall.
-// The parameter wall holds that clock reading as a UTC time.
+// instantsAt returns the instants at which clocks in the given zone show a certain date and time.
+// The parameter wall holds that date and time, labeled as UTC.
 func instantsAt(wall time.Time, zone *time.Location, abbreviation string) []time.Time {
 	var found []time.Time
 	for _, days := range []int{-1, 1} { // try the UTC offsets before and after a possible daylight saving transition

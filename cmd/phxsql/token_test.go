@@ -19,8 +19,8 @@ func (*fakeNode) Bearer(token string) (api.Caller, error) {
 	return api.Caller{Name: "token watcher", Role: api.AccessLook}, nil
 }
 
-// A token replaces the node's configuration and the cluster secret. It permits only what its role
-// allows, and is sent only to nodes of its own cluster.
+// A command can use a token instead of the node's configuration and the cluster secret. The token
+// permits only what its role allows, and is sent only to nodes of the cluster that issued it.
 func TestCommandsAcceptTokenInsteadOfSecret(t *testing.T) {
 	n := &fakeNode{status: healthy()}
 	cfg, err := config.Load(node(t, n))

@@ -52,7 +52,8 @@ nothing and exits with status 1. Transactions that are already reverted are skip
 	return cmd
 }
 
-// undoConflicts returns an error for conflicts that the user has not accepted.
+// undoConflicts returns an error if an undo has conflicting rows, unless the user has allowed a
+// partial undo.
 func undoConflicts(res api.UndoResult, partial bool) error {
 	switch {
 	case res.Changed == 0 || partial:

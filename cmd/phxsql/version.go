@@ -26,9 +26,9 @@ func buildVersion() string {
 	return recordedVersion(bi)
 }
 
-// recordedVersion returns the module version from the build information, or else the commit. 'go
-// install MODULE@VERSION' records only the module version. Like a release version, the result has
-// no leading "v".
+// recordedVersion returns the module version from the build information. If there is no module
+// version, it returns the Git commit. A build by 'go install MODULE@VERSION' records only the
+// module version. Like a release version, the result has no leading "v".
 func recordedVersion(bi *debug.BuildInfo) string {
 	if v, ok := strings.CutPrefix(bi.Main.Version, "v"); ok {
 		return v

@@ -25,7 +25,8 @@ func (o *watchOptions) flags(cmd *cobra.Command, interval time.Duration) {
 	cmd.Flags().DurationVar(&o.interval, "interval", interval, "with --watch: refresh interval")
 }
 
-// clearScreen moves the cursor home and erases what follows.
+// clearScreen is the terminal control sequence that moves the cursor to the top left corner and
+// erases the screen.
 const clearScreen = "\x1b[H\x1b[J"
 
 // show calls render once. With --watch, it calls render repeatedly until ctx ends, and displays any
