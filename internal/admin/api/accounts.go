@@ -8,18 +8,19 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// RotateRequest asks for new passwords of the agents' accounts on all members.
+// RotateRequest asks all members to change the passwords of the MySQL accounts that their agents
+// use.
 type RotateRequest struct {
 	// By is the caller's self-reported identity.
 	By string `json:"by,omitempty"`
 }
 
-// RotateResult is the progress of a rotation.
+// RotateResult reports which members have applied a password rotation.
 type RotateResult struct {
 	At   paxos.Instance `json:"at"` // log position of the rotation
 	Done []paxos.NodeID `json:"done"`
 	// Waiting lists the members that have not applied the rotation yet. A member that is down
-	// applies it when it runs again.
+	// applies the rotation after it restarts.
 	Waiting []paxos.NodeID `json:"waiting"`
 }
 
@@ -46,7 +47,7 @@ type AccountList struct {
 type ResetRequest struct {
 	// Account is the user name, or user@host if several accounts have that user name.
 	Account string `json:"account"`
-	// Password is generated randomly if it is empty.
+	// Password is the new password. If it is empty, a random password is generated.
 	Password string `json:"password,omitempty"`
 	// Admin grants the account the same privileges as the first account, which 'phxsql init'
 	// creates. It also creates the account if it does not exist.
@@ -63,8 +64,8 @@ type ResetResult struct {
 	Account
 	// Password is the new password, if the node generated it. It is returned only once.
 	Password string `json:"password,omitempty"`
-	// Others lists the accounts with the same user name that also have this password on the source
-	// server of an import.
+	// Others is used during an import. It lists the other accounts on the source server that have
+	// the same user name and the same password.
 	Others []Account `json:"others,omitempty"`
 }
 

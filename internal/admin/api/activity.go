@@ -19,7 +19,8 @@ type Load struct {
 	Queries float64 `json:"queries_per_second"`
 	// Connections is the number of client sessions on this member's mysqld.
 	Connections int `json:"connections"`
-	// CommitMS is MemberStatus.Commit in milliseconds; 0 if there were no commits.
+	// CommitMS is the 95th percentile of the master's wait for a quorum, in milliseconds; see
+	// MemberStatus.Commit. It is 0 if there were no commits.
 	CommitMS float64 `json:"commit_ms"`
 }
 
@@ -71,7 +72,8 @@ type Statement struct {
 	System bool `json:"system,omitempty"`
 }
 
-// StatementTotals are sums over the executions that ended in a time range.
+// StatementTotals holds a statement's statistics, summed over all its executions that ended in a
+// time range.
 type StatementTotals struct {
 	Executions   uint64  `json:"executions"`
 	Seconds      float64 `json:"seconds"`
@@ -132,8 +134,8 @@ type ActiveSession struct {
 	BlockedBy []uint32 `json:"blocked_by,omitempty"`
 	// Blocks counts the sessions that wait for this one.
 	Blocks int `json:"blocks,omitempty"`
-	// Suspect marks a transaction that may be blocking other sessions. It is set when so many
-	// sessions wait that their exact blockers are not looked up.
+	// Suspect marks a transaction that may be blocking other sessions. It is set only if too many
+	// sessions are waiting for the node to look up their exact blockers.
 	Suspect bool `json:"suspect,omitempty"`
 	// Progress is the completed fraction of a running ALTER TABLE, from 0 to 1.
 	Progress *float64 `json:"progress,omitempty"`
@@ -155,9 +157,9 @@ func (q *SessionQuery) check() error { //nolint:unparam // implements queryReque
 	return nil
 }
 
-// RangeQuery selects a time range, either by From and To or by Last. The default is the last five
-// minutes. Before a handler receives the query, From and To are filled in and limited to the most
-// recent HistoryLength.
+// RangeQuery selects a time range, either with the fields From and To or with the field Last. The
+// default is the last five minutes. The server fills in From and To before it calls the handler,
+// and clips the range to the period for which data is kept (HistoryLength).
 type RangeQuery struct {
 	TimeRange
 	// Last is the length of the range that ends at To.

@@ -23,8 +23,8 @@ func (r *AuditRequest) logAttrs() []any {
 // AllTables stands for every table in AuditRequest.AcceptMaster.
 const AllTables = "*"
 
-// OutvotedHint returns the operator's options for a table in which the followers agree with each
-// other, but differ from the master.
+// OutvotedHint returns a hint that tells the operator how to resolve a disputed table: a table in
+// which the followers agree with each other, but differ from the master.
 func OutvotedHint(table string) string {
 	return "compare the rows on the read-only ports. To keep the followers' rows, run 'phxsql switchover --to FOLLOWER'; the old master is then repaired. " +
 		"To keep the master's rows, run 'phxsql audit now --accept-master " + table + "'"
@@ -70,9 +70,10 @@ const AdviceHint = "GRANT the privilege on the master, and then REVOKE it if the
 // AuditDivergence describes a member whose rows or accounts differed from the master's.
 type AuditDivergence struct {
 	Node paxos.NodeID `json:"node"`
-	// Repaired is the number of rows that were then repaired from the master.
+	// Repaired is the number of differing rows that were repaired with the master's data.
 	Repaired uint64 `json:"repaired,omitempty"`
-	// Failed is the reason why the differences cannot all be repaired. The member must be rebuilt.
+	// Failed is the reason why some differences cannot be repaired. If it is set, the member must
+	// be rebuilt.
 	Failed string `json:"failed,omitempty"`
 	// Undecided is set if the difference has not been acted on yet. The next consistency check
 	// handles it.
@@ -89,7 +90,8 @@ type AuditDivergence struct {
 	Where string `json:"where"`
 }
 
-// Repaired describes the rows that a member has repaired from the master since its agent started.
+// Repaired summarizes the rows that were repaired on a member, using the master's data, since the
+// member's agent started.
 type Repaired struct {
 	Rows  uint64    `json:"rows"`
 	Table string    `json:"table"` // the most recently repaired table

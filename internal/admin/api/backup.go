@@ -12,7 +12,8 @@ import (
 // Backup is the status of the member that writes backups; see the settings backup.*.
 type Backup struct {
 	Target string `json:"target"`
-	// Unexamined reports that the member has not listed the target yet, so the other fields are unknown.
+	// Unexamined reports that the member has not yet listed the contents of the backup target. The
+	// other fields are not valid until then.
 	Unexamined bool `json:"unexamined,omitempty"`
 	// Timeline is present if backups are written to a timeline other than the first.
 	Timeline *BackupTimeline `json:"timeline,omitempty"`
@@ -37,12 +38,12 @@ type Backup struct {
 	TrialRunning bool         `json:"trying,omitempty"`
 	// TrialProgress is present once a running trial has begun to restore.
 	TrialProgress *RestoreProgress `json:"trial_progress,omitempty"`
-	// Verification is the newest trial restore that was requested from this member.
+	// Verification describes the latest trial restore that this member was asked to run.
 	Verification *BackupVerification `json:"verification,omitempty"`
 }
 
-// BackupTimeline identifies one continuous series of a cluster's backups in a target. A new
-// timeline begins when the cluster's log is no longer a continuation of the archived log.
+// BackupTimeline identifies one continuous series of a cluster's backups in a backup target. A new
+// timeline begins when the cluster's current log cannot be appended to the archived log.
 type BackupTimeline struct {
 	// ID is CLUSTER.NUMBER, which selects the timeline for a restore.
 	ID string `json:"id"`
@@ -51,10 +52,11 @@ type BackupTimeline struct {
 	Reason string    `json:"reason,omitempty"`
 }
 
-// ProblemBackupStopped names the problem of a member that cannot write backups.
+// ProblemBackupStopped is the name of the problem that a member reports if it cannot write backups.
 const ProblemBackupStopped = "backup_stopped"
 
-// BackupVerification is a requested trial restore. It succeeded if it ended without Defect or Error.
+// BackupVerification describes a trial restore that was run on request. The restore succeeded if it
+// has ended and the fields Defect and Error are both empty.
 type BackupVerification struct {
 	Requested time.Time       `json:"requested"`
 	Ended     time.Time       `json:"ended,omitzero"`
@@ -97,7 +99,7 @@ func (s *Status) LatestRestorePoint() time.Time {
 	for _, m := range s.Members {
 		switch b := m.Backup; {
 		case b == nil:
-		case b.Unrestorable != "" && m.Alive: // overrides the report of a member that wrote backups earlier
+		case b.Unrestorable != "" && m.Alive: // a live member's report overrides older reports from members that wrote the backups before
 			return b.At
 		case b.At.After(at):
 			at = b.At

@@ -44,20 +44,21 @@ const (
 type Client struct {
 	addrs   []string
 	http    *http.Client
-	byAddr  map[string]*http.Client // see NewClientWithOverrides
-	timeout time.Duration           // see responseTimeout
+	byAddr  map[string]*http.Client // HTTP clients for the addresses that have their own TLS configuration
+	timeout time.Duration           // how long a node may take to begin its response; see responseTimeout
 	// By identifies the caller in the nodes' action logs. It is not verified.
 	By string
 	// Token, if set, is presented instead of a certificate.
 	Token string
 }
 
-// NewClient returns a client of the members at the given host:port addresses. Each request goes to
-// the first one that is reachable. No connection is opened before the first request.
+// NewClient returns a client for the members at the given host:port addresses. Each request goes to
+// the first reachable address. No connection is opened before the first request.
 func NewClient(addrs []string, t *tls.Config) *Client { return NewClientWithOverrides(addrs, t, nil) }
 
-// NewClientWithOverrides is like NewClient, but takes a map from addresses to TLS configurations.
-// For those addresses, the map overrides t.
+// NewClientWithOverrides is like NewClient, but also takes a map from addresses to TLS
+// configurations. An address in the map uses its own configuration instead of the default
+// configuration t.
 func NewClientWithOverrides(addrs []string, t *tls.Config, own map[string]*tls.Config) *Client {
 	c := &Client{addrs: addrs, timeout: responseTimeout, http: newHTTP(t), byAddr: map[string]*http.Client{}}
 	for addr, t := range own {
@@ -99,8 +100,8 @@ func (c *Client) Close() {
 	}
 }
 
-// Status returns the cluster status. With this method, a Client can replace a node in code that
-// only reads the status.
+// Status returns the cluster status. The method lets code that only reads the status accept either
+// a Client or a local node.
 func (c *Client) Status(ctx context.Context) (Status, error) {
 	return GetStatus.Call(ctx, c)
 }
@@ -288,6 +289,6 @@ func readError(resp *http.Response) error {
 	return body.Error
 }
 
-// maxQuoted is the maximum number of bytes that a record or message quotes from a peer or from the
-// log.
+// maxQuoted is the maximum number of bytes of a peer's response, or of a log entry, that are quoted
+// in a message or log record.
 const maxQuoted = 200

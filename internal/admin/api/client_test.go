@@ -43,7 +43,7 @@ func TestResponseAfterTimeoutIsDiscarded(t *testing.T) {
 func TestClientRetriesOnlyReadsOnAnotherNode(t *testing.T) {
 	t.Parallel()
 	silent := httptest.NewTLSServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body) // otherwise the server does not detect the disconnect
+		_, _ = io.Copy(io.Discard, r.Body) // read the body, because the server detects a disconnect only after that
 		<-r.Context().Done()
 	}))
 	defer silent.Close()

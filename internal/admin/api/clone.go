@@ -20,8 +20,8 @@ const CloneProtocol = "phxsql-copy"
 // cloneWriteTimeout aborts a clone stream on which a write blocks for this long.
 const cloneWriteTimeout = 2 * time.Minute
 
-// BufferedConn returns a connection that reads through r, which may hold bytes that arrived with the
-// HTTP header.
+// BufferedConn wraps c so that reads go through r. This preserves any bytes that r has buffered
+// while reading the HTTP header.
 func BufferedConn(c net.Conn, r *bufio.Reader) net.Conn { return &buffered{c, r} }
 
 type buffered struct {

@@ -18,8 +18,8 @@ type CallerInfo struct {
 }
 
 // ForBrowsers extends a ServerTLS configuration to support browsers, which cannot verify the node's
-// Ed25519 certificate. Browsers are shown the certificate of the client ports instead, and can
-// authenticate only with tokens.
+// Ed25519 certificate. The node instead presents browsers with the certificate of its MySQL client
+// ports. Browsers can authenticate only with tokens.
 func ForBrowsers(cfg, ports *tls.Config) *tls.Config {
 	members := cfg.GetConfigForClient
 	cfg.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {

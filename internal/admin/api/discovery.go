@@ -9,30 +9,31 @@ import (
 
 // DiscoveryQuery asks a node to describe itself for automatic membership; see Discovery.
 type DiscoveryQuery struct {
-	// Known lists the hosts of the caller's cluster, so that a node with an empty disk learns about
-	// them.
+	// Known lists the hosts of the caller's cluster. A node with an empty disk learns from this
+	// list that the cluster exists.
 	Known []string
 }
 
 func (q *DiscoveryQuery) params() []param { return []param{{"known", &q.Known}} }
 func (q *DiscoveryQuery) check() error    { return nil }
 
-// Discovery is the report about itself that a node gives to other nodes, when bootstrap.members
+// Discovery is a node's description of itself. Nodes exchange these reports if bootstrap.members
 // enables automatic membership.
 type Discovery struct {
 	// Host is the node's own host name, as it appears in the member list.
 	Host string `json:"host"`
 	// Boot identifies the node's current process. It changes at each start.
 	Boot string `json:"boot"`
-	// Hosts are the intended members.
+	// Hosts lists the hosts that should be members of the cluster.
 	Hosts []string `json:"hosts"`
-	// Known are the hosts of the members that the node knows of, whether or not they are in Hosts.
+	// Known lists the hosts of all members that the node knows of, including hosts that are not in
+	// Hosts.
 	Known []string `json:"known,omitempty"`
-	// Former is the ID of a cluster that this host was a member of before its disk became empty.
-	// FormerFile is the file that records that membership.
+	// Former is set if this host was a cluster member before it lost its data. It holds that
+	// cluster's ID. FormerFile is the file that records the former membership.
 	Former     string `json:"former,omitempty"`
 	FormerFile string `json:"trace,omitempty"`
-	// Empty is set while the node has no ID, and no trace of any cluster.
+	// Empty is true if the node has no ID, and no record of having belonged to a cluster.
 	Empty bool `json:"empty,omitempty"`
 	// ID is the node's ID, or 0 if the node has not chosen an ID yet. Log is the identity of the
 	// node's log.

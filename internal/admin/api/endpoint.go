@@ -13,21 +13,21 @@ import (
 )
 
 // Route describes one method and path of the API. The server, the client, the OpenAPI document and
-// the console gateway all read it.
+// the console gateway all use this one description.
 type Route struct {
 	Method, Path string
 	// Role is the access level that a caller needs.
 	Role Access
-	// Timeout limits the handler on the node; 0 is no limit.
+	// Timeout is how long the node's handler may run; 0 means no limit.
 	Timeout time.Duration
 	// Summary describes the route in the OpenAPI document.
 	Summary string
 	// LogMessage, if set, is written to the node's log for each valid request.
 	LogMessage string
-	// Console allows the console gateway to forward requests for this route. Routes without it,
-	// such as those that issue tokens, are not available to browsers.
+	// Console allows the console gateway to forward requests for this route. If it is false, as for
+	// the routes that issue tokens, the route is not available to browsers.
 	Console bool
-	// OptionalBody accepts a POST request without a body.
+	// OptionalBody allows a POST request to have no body.
 	OptionalBody bool
 	// EarlyHeader makes a Stream send its HTTP header before the first item is found.
 	EarlyHeader bool
@@ -56,8 +56,8 @@ type Endpoint[Request, Response any] struct{ typedRoute[Request] }
 type Resource[Response any] struct{ Endpoint[None, Response] }
 
 // Stream is a GET route that returns one JSON object per line. Each object has exactly one field.
-// An item is in the field that Route.ItemField names. The last object instead has the field "end",
-// or "error" if the stream failed.
+// For an item of the stream, the field's name is Route.ItemField. In the last object, the field's
+// name is "end", or "error" if the stream failed.
 type Stream[Request, Item any] struct{ typedRoute[Request] }
 
 // None is the empty request type, for routes without parameters.
@@ -75,8 +75,8 @@ type queryRequest[Request any] interface {
 	check() error
 }
 
-// bodyRequest is a pointer to a request that is sent as a JSON body. The request may have two
-// optional methods: params, as in queryRequest, and role, which typedRoute.RoleFor calls.
+// bodyRequest is a pointer to a request that is sent as a JSON body. The request type may also have
+// a params method (see queryRequest) and a role method (see typedRoute.RoleFor).
 type bodyRequest[Request any] interface {
 	*Request
 	check() error
@@ -210,7 +210,7 @@ func (s Stream[Request, Item]) read(body io.Reader, f func(Item) error) error {
 		}
 		switch {
 		case line["error"] != nil:
-			e := &Error{Status: http.StatusInternalServerError} // the HTTP status was sent before the error occurred
+			e := &Error{Status: http.StatusInternalServerError} // the stream's HTTP status was sent before the error occurred, so use a generic status
 			if err := json.Unmarshal(line["error"], e); err != nil {
 				return fmt.Errorf("read response of %s: %w", s.Path, err)
 			}

@@ -17,7 +17,7 @@ type Error struct {
 	// Status is the HTTP status.
 	Status int `json:"-"`
 	Problem
-	// cause is visible to errors.Is and errors.As. It is not sent to the client.
+	// cause is the underlying error, for errors.Is and errors.As. It is not sent to the client.
 	cause error
 }
 

@@ -11,9 +11,9 @@ const maxEventWait = 60 * time.Second
 
 // EventsQuery selects the node's events.
 type EventsQuery struct {
-	// After is the sequence number of the last event that the caller has.
+	// After is the sequence number of the last event that the caller has already received.
 	After uint64
-	// Wait is how long to wait for an event if there is none.
+	// Wait is how long the node waits for a new event if it has no event to return.
 	Wait time.Duration
 }
 

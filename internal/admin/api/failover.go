@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Cause names what a failover would wait for.
+// Cause names the main factor that would delay or prevent a failover.
 type Cause string
 
 // The values of Cause. Programs depend on these strings, and new values may be added.
@@ -27,7 +27,8 @@ const (
 // Estimate is a predicted duration.
 type Estimate struct {
 	Seconds Seconds `json:"seconds"`
-	// Complete is false if a part could not be estimated. Seconds is then a lower bound.
+	// Complete is false if part of the duration could not be estimated. Seconds is then a lower
+	// bound.
 	Complete bool `json:"complete"`
 }
 
@@ -42,7 +43,7 @@ func (e Estimate) String() string {
 	return "unknown"
 }
 
-// RoundedTime formats a duration with the precision of an estimate.
+// RoundedTime formats a duration, rounded to a precision that suits an estimate.
 func RoundedTime(d time.Duration) string {
 	if d < 10*time.Second {
 		return fmt.Sprintf("%.1fs", d.Seconds())
@@ -55,8 +56,8 @@ func RoundedTime(d time.Duration) string {
 type Operation struct {
 	// Kind is the type of statement, such as ALTER TABLE or UPDATE.
 	Kind string `json:"kind"`
-	// Statement is the SQL text, without string literals and comments. It is set only for DDL on
-	// tables, and not for CREATE TABLE.
+	// Statement is the SQL text, without string literals and comments. It is set only for DDL
+	// statements on tables, except CREATE TABLE.
 	Statement string `json:"statement,omitempty"`
 	// Table is the affected table, as schema.name. For a transaction, it is the table with the most
 	// changed rows.
@@ -107,7 +108,8 @@ func (o *Operation) String() string {
 	return what + " (" + strings.Join(facts, ", ") + ")"
 }
 
-// Backlog is what a member must apply before it can accept writes.
+// Backlog describes the chosen transactions that a member must still apply before it could accept
+// writes as the master.
 type Backlog struct {
 	Cause        Cause    `json:"cause"`
 	Transactions uint64   `json:"transactions"`
@@ -145,11 +147,12 @@ func (b *Backlog) String() string {
 
 // Failover estimates how long writes would be unavailable if the master were lost now.
 type Failover struct {
-	// Estimate is the lease duration plus the time that Member needs to apply its backlog. It is
-	// absent if no failover is possible.
+	// Estimate is the lease duration plus the time that the best candidate (see Member) needs to
+	// apply its backlog. It is absent if no failover is possible.
 	Estimate *Estimate `json:"estimate,omitempty"`
 	Cause    Cause     `json:"cause"`
-	// Member is the candidate that would be ready first. Its Backlog has the details.
+	// Member is the candidate that would be ready first. See that member's MemberStatus.Backlog for
+	// details.
 	Member paxos.NodeID `json:"member,omitempty"`
 }
 

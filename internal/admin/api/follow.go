@@ -34,9 +34,9 @@ type FollowStart struct {
 	// Include and Exclude select databases and tables, by patterns such as db or db.table*.
 	Include []string `json:"include,omitempty"`
 	Exclude []string `json:"exclude,omitempty"`
-	// Back means that the source is another cluster that took over from this cluster in an earlier
-	// cut-over. GTIDs is then the source's GTID set at that cut-over, and this cluster must have no
-	// transactions outside the set.
+	// Back is true if replication reverses an earlier cut-over, in which the source cluster took
+	// over from this cluster. GTIDs is then the source's GTID set at that cut-over. This cluster
+	// must have no transactions outside that set.
 	Back bool `json:"back,omitempty"`
 	// By is the caller's self-reported identity.
 	By string `json:"by,omitempty"`
@@ -60,7 +60,8 @@ type FollowStatus struct {
 	Leading bool `json:"leading,omitempty"`
 	// Connected is set while the leader is reading the source's binary log.
 	Connected bool `json:"connected"`
-	// File and Position are the end of the newest transaction that is in the cluster's log.
+	// File and Position give the source's binary log position at the end of the last transaction
+	// that has reached the cluster's log.
 	File     string `json:"file,omitempty"`
 	Position uint64 `json:"position,omitempty"`
 	// Transactions is the number of transactions received since the leader began to replicate.
@@ -71,10 +72,10 @@ type FollowStatus struct {
 	Unapplied uint64 `json:"unapplied,omitempty"`
 	// Paused is the transaction at which the import waits for the operator.
 	Paused *FollowPause `json:"paused,omitempty"`
-	// Notices name the accounts and events that need attention before the cut-over.
+	// Notices name the accounts and scheduled events that need attention before the cut-over.
 	Notices []Problem `json:"notices,omitempty"`
-	// Skipped lists the source's statements that no member can execute, newest last. The import
-	// skips them, so the operator must run them manually if they matter.
+	// Skipped lists the source's statements that the import has skipped because no member can
+	// execute them, newest last. The operator must run them manually if they are needed.
 	Skipped []rowdata.Value `json:"skipped,omitempty"`
 	// SourceGTIDs is the source server's GTID set when it was last queried.
 	SourceGTIDs string `json:"source_gtids,omitempty"`
@@ -90,7 +91,7 @@ type FollowPause struct {
 	// GTID identifies the transaction. If the source does not use GTIDs, it is the GTID that the
 	// cluster assigned.
 	GTID         string          `json:"gtid"`
-	AssignedGTID bool            `json:"numbered,omitempty"` // the source has no GTIDs
+	AssignedGTID bool            `json:"numbered,omitempty"` // true if the cluster assigned the GTID, because the source uses no GTIDs
 	Committed    time.Time       `json:"committed"`          // commit time on the source
 	Since        time.Time       `json:"since"`
 	Reason       rowdata.Message `json:"reason"`
@@ -194,9 +195,9 @@ func (c *FollowCompared) AllDifferences() []RowDifference {
 	return list
 }
 
-// NotCompared is the name of the error that refuses a cut-over while the rows have not been
-// compared yet. The caller should retry later, or list this name in FollowFinish.Accept to skip the
-// comparison.
+// NotCompared is the name of the error that is returned if a cut-over is requested before the rows
+// have been compared. The caller should retry later, or list this name in FollowFinish.Accept to
+// skip the comparison.
 const NotCompared = "not_compared"
 
 // FollowFinish requests the cut-over from the source server.
@@ -225,7 +226,8 @@ type FollowResult struct {
 	GTIDs string `json:"gtids"`
 	// Lost describes what may be missing after a cut-over without the source server.
 	Lost string `json:"lost,omitempty"`
-	// Notices name the accounts and events that differ from the source.
+	// Notices name the accounts and scheduled events that differ between the cluster and the
+	// source.
 	Notices []Problem `json:"notices,omitempty"`
 }
 
@@ -234,8 +236,8 @@ type FollowAbort struct {
 	By string `json:"by,omitempty"`
 }
 
-// maxOthers is the maximum number of addresses in FollowStart.Others. It is larger than any
-// cluster.
+// maxOthers is the maximum number of addresses in FollowStart.Others. No cluster has that many
+// members.
 const maxOthers = 16
 
 // Address returns the source server's address as host:port.

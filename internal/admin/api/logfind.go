@@ -10,7 +10,7 @@ import (
 
 // LogQuery selects the changes that a search of the log returns. An empty field matches everything.
 type LogQuery struct {
-	// From and To bound the commit time, by the masters' clocks.
+	// From and To limit the commit time, as recorded by the master that committed the change.
 	From, To time.Time
 	// GTIDs is a GTID set in MySQL's notation.
 	GTIDs string

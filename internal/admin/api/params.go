@@ -12,8 +12,9 @@ import (
 // param is a query parameter of a request.
 type param struct {
 	name string
-	// field points to a string, []string, uint64, int, time.Time, time.Duration or *time.Duration. Its
-	// zero value stands for an absent parameter. Numbers and durations must not be negative.
+	// field points to the request field that holds the parameter: a string, []string, uint64, int,
+	// time.Time, time.Duration or *time.Duration. A zero value means that the parameter is absent.
+	// Numbers and durations must not be negative.
 	field any
 }
 

@@ -25,7 +25,7 @@ func roundTrip[Request any](t *testing.T, route typedRoute[Request], req Request
 	}
 }
 
-// The expected queries are in the format that earlier releases read.
+// The expected query strings use the format that earlier releases understand.
 func TestQueryParametersRoundTrip(t *testing.T) {
 	roundTrip(t, GetEvents.typedRoute, EventsQuery{After: 7, Wait: 1500 * time.Millisecond}, "after=7&wait=1.5s")
 	roundTrip(t, GetReplica.typedRoute, ReplicaQuery{MaxLag: new(time.Minute)}, "max_lag=1m0s")
@@ -40,7 +40,8 @@ func TestQueryParametersRoundTrip(t *testing.T) {
 		"id=4&key=k&peer=db4%3A1&replace=db2&role=voter")
 }
 
-// Earlier clients send every parameter, even if it is empty or zero.
+// Clients of earlier releases send every parameter, even if it is empty or zero. Such parameters
+// must get their default values.
 func TestEmptyParametersGetDefaults(t *testing.T) {
 	var q SessionQuery
 	if err := ListActiveSessions.Parse(&q, url.Values{"filter": {""}, "limit": {"0"}}); err != nil || q != (SessionQuery{Limit: MaxActiveSessions}) {

@@ -16,7 +16,8 @@ type Partition struct {
 	// Since is when the node last heard from a majority or from the leader, by the node's own
 	// clock. It is absent if the node has had no such contact since it started.
 	Since time.Time `json:"since,omitzero"`
-	// Leader is the unreachable leader that others follow; 0 if this node reaches no majority.
+	// Leader is the leader that other members follow, but that this node cannot reach. It is 0 if
+	// this node cannot reach a majority.
 	Leader paxos.NodeID `json:"leader,omitempty"`
 	// Reachable lists the other voters that this node can reach. OtherVoters is the total number of
 	// other voters.

@@ -5,7 +5,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// PromoteRequest asks to promote an ineligible member when no other member can be the master.
+// PromoteRequest forces the promotion of an ineligible member, that is, a member whose data differs
+// or is unverified. It applies only if no other member can be the master.
 type PromoteRequest struct {
 	Member string `json:"member"` // name, ID or host
 	// AcceptDataLoss confirms the request. Without it, the request is refused with an error that

@@ -33,8 +33,8 @@ type Reader struct {
 // Session returns the identifier of the reader's session, MEMBER:ID, as used on the command line.
 func (r Reader) Session() string { return fmt.Sprintf("%d:%d", r.Server, r.ID) }
 
-// KeptReader is a binary log reader for which the log is retained even while the reader is
-// disconnected. Members exchange this state in their announcements.
+// KeptReader describes a registered binary log reader. The log is retained for such a reader even
+// while it is disconnected. Members exchange this state in their periodic status announcements.
 type KeptReader struct {
 	// Name identifies the reader by its name or its account, as shown in a ReaderList.
 	Name string `json:"name"`
@@ -43,8 +43,8 @@ type KeptReader struct {
 	// Connection is a number that increases with each new connection of the reader. It is 0 if the
 	// reader has never connected.
 	Connection int64 `json:"connection,omitempty"`
-	// Through is the last log instance that was completely sent to the reader. File and Position
-	// are the corresponding binary log position.
+	// Through is the position of the last log entry that was completely sent to the reader. File
+	// and Position are the corresponding binary log position.
 	Through  paxos.Instance `json:"through,omitempty"`
 	File     string         `json:"file,omitempty"`
 	Position uint64         `json:"position,omitempty"`
@@ -56,7 +56,8 @@ type KeptReader struct {
 	// that it has yet to read.
 	Connected bool   `json:"reads,omitempty"`
 	Behind    uint64 `json:"behind,omitempty"`
-	// Lost reports that log entries that the reader still needs have been purged on all members.
+	// Lost is true if the reader cannot continue, because all members have purged log entries that
+	// it still needs.
 	Lost bool `json:"lost,omitempty"`
 }
 

@@ -49,7 +49,8 @@ var (
 	// works on a node that belongs to no cluster yet.
 	GetStatus = resource[Status]("/v1/status", AccessLook, statusTimeout,
 		Route{Summary: "The node's view of the cluster", Console: true})
-	// GetEvents returns the node's events after a sequence number, and can wait for one if there are none.
+	// GetEvents returns the node's events that follow a given sequence number. If there are no such
+	// events, it can wait for the next event.
 	GetEvents = get[EventsQuery, EventsResult]("/v1/events", AccessLook, noTimeout,
 		Route{Summary: "The node's events"})
 	// GetWhy returns the cluster's history as far as the node knows it.
@@ -95,7 +96,8 @@ var (
 	// ListReaders lists the binary log readers on all running members.
 	ListReaders = resource[ReaderList]("/v1/readers", AccessLook, statusTimeout,
 		Route{Summary: "The binary log readers", Console: true})
-	// KeepReader retains the log for a reader while it is disconnected.
+	// KeepReader registers a binary log reader, so that the log is retained even while the reader
+	// is disconnected.
 	KeepReader = post[ReaderRequest, KeptReader]("/v1/readers/keep", AccessOperate, commitTimeout,
 		Route{Summary: "Retain the log for a reader", LogMessage: "log retention for a reader requested"})
 	// ForgetReader reverses KeepReader.
@@ -133,8 +135,9 @@ var (
 	// belongs to a cluster refuses the request.
 	InitCluster = post[InitRequest, InitResult]("/v1/init", AccessMembers, 5*time.Minute,
 		Route{Summary: "Create a cluster", LogMessage: "init requested"})
-	// AddMember admits a new, running node, and returns when it is a learner. The node then obtains the
-	// data and its role automatically. The call can be repeated.
+	// AddMember admits a new, running node, and returns when the node is a learner (a nonvoting
+	// member). The node then obtains the data and its final role automatically. The call can be
+	// repeated.
 	AddMember = post[AddRequest, MembersResult]("/v1/members/add", AccessMembers, changeTimeout,
 		Route{Summary: "Add a member", LogMessage: "member add requested"})
 	// RemoveMember removes a member. If that member is the master, a switchover is performed first.
@@ -151,7 +154,8 @@ var (
 	// members form a quorum. It returns as soon as the member has accepted the request.
 	RestartMember = post[RestartRequest, RestartResult]("/v1/members/restart", AccessOperate, changeTimeout,
 		Route{Summary: "Restart a member", LogMessage: "member restart requested"})
-	// ListEngines returns the release that each member runs, and would run after a restart.
+	// ListEngines returns the MySQL release that each member runs now, and the release that it
+	// would run after a restart.
 	ListEngines = resource[[]MemberEngine]("/v1/members/engines", AccessLook, statusTimeout,
 		Route{Summary: "The MySQL versions of the members"})
 	// AllowSeries permits a member to upgrade its data to a later MySQL series at its next start.
@@ -171,7 +175,7 @@ var (
 	// GetSettings returns the settings as the node knows them.
 	GetSettings = resource[SettingsResult]("/v1/config", AccessLook, noTimeout,
 		Route{Summary: "The cluster-wide settings", Console: true})
-	// GetSettingsHistory returns the latest changes, oldest first.
+	// GetSettingsHistory returns the most recent changes of the settings, oldest first.
 	GetSettingsHistory = resource[SettingsHistory]("/v1/config/history", AccessLook, noTimeout,
 		Route{Summary: "The changes of the settings", Console: true})
 	// ChangeSettings changes cluster-wide settings, and returns when the change is committed to the
@@ -189,8 +193,8 @@ var (
 	// ResetAccount resets the password of a client account. The cluster must have a master.
 	ResetAccount = post[ResetRequest, ResetResult]("/v1/accounts/reset", AccessMembers, commitTimeout,
 		Route{Summary: "Reset the password of an account", LogMessage: "account reset requested"})
-	// RotateAccounts changes the passwords of the agents' accounts, and returns when the running members
-	// have applied them.
+	// RotateAccounts changes the passwords of the agents' accounts, and returns when all running
+	// members use the new passwords.
 	RotateAccounts = post[RotateRequest, RotateResult]("/v1/accounts/rotate", AccessMembers, changeTimeout,
 		Route{Summary: "Rotate the internal passwords", LogMessage: "account rotation requested"})
 	// ListTokens returns the tokens that the node knows of.
@@ -202,7 +206,8 @@ var (
 	// RevokeToken revokes a join token or an admin API token.
 	RevokeToken = post[RevokeRequest, TokenInfo]("/v1/tokens/revoke", AccessMembers, commitTimeout,
 		Route{Summary: "Revoke a token", LogMessage: "token revocation requested"})
-	// Join is authenticated by the join token in its request. A refused request does not use up the token.
+	// Join exchanges a join token for the cluster secret. The token in the request authenticates
+	// the caller. A refused request does not use up the token.
 	Join = post[RedeemRequest, RedeemResult]("/v1/join", AccessOpen, commitTimeout,
 		Route{Summary: "Exchange a join token for the cluster secret"})
 )

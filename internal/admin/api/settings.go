@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Setting is one key that may be set for all members at once.
+// Setting describes one configuration key that can be set cluster-wide.
 type Setting struct {
 	Key string `json:"key"`
 	// Value is the value in effect on the node.
@@ -55,8 +55,8 @@ type SettingsChange struct {
 	By       string            `json:"by,omitempty"`
 	Set      map[string]string `json:"set,omitempty"`
 	Unset    []string          `json:"unset,omitempty"`
-	// Public lists the keys in Set that are user settings rather than internal state. Callers with
-	// the role "look" see the values of these keys only.
+	// Public lists the keys in Set that are user settings rather than internal state. The values of
+	// all other keys are hidden from callers with the role "look".
 	Public []string `json:"-"`
 }
 
@@ -72,7 +72,8 @@ const MaxBy = 200
 // privileges.
 var accountSettings = []string{"init_connect", "mandatory_roles", "activate_all_roles_on_login", "activate_mandatory_roles"}
 
-// role returns AccessMembers if the request changes one of accountSettings.
+// role returns the access level that the request needs. Changing an option in accountSettings
+// requires AccessMembers.
 func (r *SettingsRequest) role() Access {
 	for _, key := range slices.Concat(slices.Collect(maps.Keys(r.Set)), r.Unset) {
 		name, isOption := strings.CutPrefix(strings.ToLower(key), "mysqld.")

@@ -44,7 +44,7 @@ type TokenResult struct {
 	ID      string    `json:"id"`
 	Token   string    `json:"token"`
 	Role    string    `json:"role,omitempty"`   // empty if any role is allowed
-	Name    string    `json:"name,omitempty"`   // see TokenRequest
+	Name    string    `json:"name,omitempty"`   // name of an admin API token; see TokenRequest
 	Expires time.Time `json:"expires,omitzero"` // zero if the token never expires
 }
 
@@ -60,8 +60,8 @@ const (
 type TokenInfo struct {
 	ID      string    `json:"id"`
 	Role    string    `json:"role,omitempty"` // empty if any role is allowed
-	Name    string    `json:"name,omitempty"` // see TokenRequest
-	State   string    `json:"state"`          // see TokenValid
+	Name    string    `json:"name,omitempty"` // name of an admin API token; see TokenRequest
+	State   string    `json:"state"`          // one of the token states, such as TokenValid
 	Created time.Time `json:"made"`
 	By      string    `json:"by,omitempty"`
 	Expires time.Time `json:"expires,omitzero"` // zero if the token never expires
@@ -97,7 +97,7 @@ func (r *RevokeRequest) logAttrs() []any {
 type RedeemRequest struct {
 	Token string `json:"token"`
 	// For describes the node that wants to join. If the cluster would refuse that node, the token
-	// is not used up. For is sent as query parameters, which older releases ignore.
+	// is not used up. This field is sent as query parameters, which older releases ignore.
 	For *AddRequest `json:"-"`
 }
 
@@ -126,6 +126,6 @@ type RedeemResult struct {
 	Secret string `json:"secret"` // content of the cluster's secret file
 }
 
-// TokenRepeated is the name of the error returned when a node that is already admitted presents its
-// used token again.
+// TokenRepeated is the name of an error. It is returned if a node has already been admitted with a
+// token, and presents that token again.
 const TokenRepeated = "token_repeated"

@@ -47,11 +47,11 @@ const (
 	StateWitness   State = "witness"   // votes and keeps the log; has no server
 	StateStarting  State = "starting"  // the agent or its mysqld is starting
 	StateVerifying State = "proving"   // replicates, but serves no reads until its new or repaired data is verified
-	StateFollower  State = "follower"  // replicates
+	StateFollower  State = "follower"  // replicates from the log
 	StatePromoting State = "promoting" // is the leader, and applies its backlog before it serves
 	StateMaster    State = "master"    // accepts writes
 	StateDemoting  State = "demoting"  // is stepping down as master: accepts no clients, but is not a follower yet
-	StateFaulty    State = "faulty"    // cannot serve; see its problems
+	StateFaulty    State = "faulty"    // cannot serve; MemberStatus.Problems says why
 	StateUnknown   State = "unknown"   // the member is not reachable
 )
 
@@ -63,13 +63,14 @@ type Status struct {
 	Self paxos.NodeID `json:"self"`
 	// Time is the time of the response, by the responding node's clock.
 	Time time.Time `json:"time"`
-	// Members are sorted by ID. Other members are described by their latest announcements. A blank
-	// node knows only itself.
+	// Members lists all members, sorted by ID. The status of each remote member comes from its
+	// latest announcement. A node that belongs to no cluster yet lists only itself.
 	Members []MemberStatus `json:"members"`
 	// Partition is present while the node is partitioned. Its information about other members is then
 	// stale.
 	Partition *Partition `json:"cut_off,omitempty"`
-	// Failover is present while there is a master, and Outage while there is none.
+	// Failover is present while the cluster has a master. Outage is present while the cluster has
+	// no master.
 	Failover *Failover `json:"failover,omitempty"`
 	Outage   *Outage   `json:"outage,omitempty"`
 	// ReadOnly is set while the cluster is in read-only mode.
@@ -98,7 +99,7 @@ type MemberStatus struct {
 	// and negative if no message has ever arrived.
 	Heard Seconds `json:"heard_seconds"`
 	State State   `json:"state"`
-	// Master reports that the member's gate is open: it accepts writes.
+	// Master reports that the member is the master and currently accepts writes.
 	Master bool `json:"master"`
 	// Epoch is the latest epoch that the member knows. It increases by one with every new master.
 	Epoch uint64 `json:"epoch"`
@@ -120,8 +121,8 @@ type MemberStatus struct {
 	Commit Seconds `json:"commit_seconds,omitempty"`
 	// Load is the member's current load. Older releases omit it.
 	Load *Load `json:"load,omitempty"`
-	// Flow describes flow control. It is present on a master that is throttling commits or has
-	// throttled them before.
+	// Flow describes flow control. It is present only on the master, once the master has throttled
+	// commits.
 	Flow *Flow `json:"flow,omitempty"`
 	// DiskFree is the free space on the member's data disk; 0 if unknown.
 	DiskFree int64 `json:"disk_free_bytes,omitempty"`
@@ -144,8 +145,8 @@ type MemberStatus struct {
 	AdminAddr string    `json:"admin_addr"`
 	Problems  []Problem `json:"problems"`
 	// CertificateExpires is when the member's current certificate expires. The member renews the
-	// certificate well before then. The time is zero for a release whose certificates do not
-	// expire.
+	// certificate well before then. The field is zero if the member runs a PhxSQL release whose
+	// certificates do not expire.
 	CertificateExpires time.Time `json:"certificate_expires,omitzero"`
 	// SettingsAt is the log position of the latest settings change that the member has applied; 0
 	// if there is none. A release without cluster settings omits it.
@@ -153,8 +154,9 @@ type MemberStatus struct {
 	// AccountsAt is the log position of the latest rotation of internal passwords that the member
 	// has applied; 0 if there was none.
 	AccountsAt paxos.Instance `json:"accounts_at,omitempty"`
-	// Secrets are the fingerprints of the member's cluster secrets. The member authenticates itself
-	// with the first secret, and accepts both secrets from other members.
+	// Secrets are the fingerprints of the member's cluster secrets. There are two during a
+	// rotation. The member authenticates itself with the first secret, and accepts either secret
+	// from other members.
 	Secrets []string `json:"secrets,omitempty"`
 }
 
@@ -174,9 +176,9 @@ type Lease struct {
 
 // Log is a member's position in the replicated log.
 type Log struct {
-	First   paxos.Instance `json:"first"`   // oldest instance kept
-	Chosen  paxos.Instance `json:"chosen"`  // newest instance known to be chosen, and readable here
-	Applied paxos.Instance `json:"applied"` // newest instance up to which mysqld has applied everything
+	First   paxos.Instance `json:"first"`   // position of the oldest retained entry
+	Chosen  paxos.Instance `json:"chosen"`  // position of the newest entry that is known to be chosen, and that this member can read
+	Applied paxos.Instance `json:"applied"` // position through which mysqld has applied all entries
 	Bytes   int64          `json:"bytes"`   // size on disk; 0 if not known
 	// Limit is the effective log.limit in bytes. Since is the commit time of the oldest retained
 	// transaction. Both are absent while they are unknown.
@@ -213,8 +215,8 @@ type Flow struct {
 	Lag Seconds `json:"lag_seconds"`
 	// Rate is the master's write limit in bytes per second; 0 is no limit.
 	Rate int64 `json:"rate"`
-	// For is the member with new data for which commits are throttled. It is 0 if they are
-	// throttled for the follower with the least lag.
+	// For is set if commits are throttled so that a member with new data can catch up, and
+	// identifies that member. It is 0 if commits are throttled for the follower with the least lag.
 	For paxos.NodeID `json:"for,omitempty"`
 	// Waited is the total time for which throttling has delayed commits since the node started.
 	Waited Seconds `json:"waited_seconds"`
@@ -321,14 +323,14 @@ type LogEntry struct {
 	Kind string `json:"kind"`
 	// Bytes is the length of the entry's data.
 	Bytes int `json:"bytes"`
-	// Epoch and Node identify the master that wrote the value.
+	// Epoch and Node identify the master that wrote the entry.
 	Epoch uint64       `json:"epoch,omitempty"`
 	Node  paxos.NodeID `json:"node,omitempty"`
 	// ServerUUID identifies the master, in an entry that begins an epoch.
 	ServerUUID string `json:"server_uuid,omitempty"`
-	// Void reports that the value has no effect, because a deposed master wrote it. Void is omitted
-	// if this cannot be determined, for example if the requested entries do not include the start
-	// of the epoch.
+	// Void reports that the entry has no effect, because a deposed master wrote it. The field is
+	// omitted if the answer is unknown, for example if the requested range does not include the
+	// start of the epoch.
 	Void         *bool    `json:"void,omitempty"`
 	Transactions []LogTxn `json:"transactions,omitempty"`
 	// Last reports that a chunk is the last one of its transaction.

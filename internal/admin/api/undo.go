@@ -9,8 +9,8 @@ import (
 type UndoRequest struct {
 	// GTIDs is a GTID set in MySQL's notation.
 	GTIDs string `json:"gtids"`
-	// Commit applies the undo. Without it, the result is only a preview. If rows conflict and
-	// Partial is not set, applying the undo fails with the error undo_conflict.
+	// Commit applies the undo. If Commit is false, the result is only a preview. If rows conflict
+	// and Partial is not set, applying the undo fails with the error undo_conflict.
 	Commit bool `json:"commit,omitempty"`
 	// Overwrite restores the old values even in rows that later transactions have changed.
 	Overwrite bool `json:"overwrite,omitempty"`
@@ -23,8 +23,8 @@ type UndoRequest struct {
 // UndoResult describes an undo or its preview.
 type UndoResult struct {
 	Committed bool `json:"committed"`
-	// Rows counts the reverted row changes. Changed counts the row changes that conflict with later
-	// changes.
+	// Rows counts the row changes that are reverted. Changed counts the conflicts: row changes
+	// whose rows were modified again later.
 	Rows    int `json:"rows"`
 	Changed int `json:"changed"`
 	// AlreadyReverted is the set of selected transactions that an earlier undo has reverted.
@@ -36,8 +36,8 @@ type UndoResult struct {
 
 // UndoStep is the inverse of one row change.
 type UndoStep struct {
-	// Change is the reverting change. Its Before field is the row as the transaction left it, and
-	// its After field is the original row.
+	// Change is the change that reverts the row. Its Before field is the row as the undone
+	// transaction left it, and its After field is the original row.
 	Change LogChange `json:"change"`
 	// Key names the columns that identify the row, if the table has a key.
 	Key  []string `json:"key,omitempty"`
