@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// requestWithToken sends a request with an empty body. State-changing routes reject that as
-// invalid, so status 400 means that the caller was authorized.
+// requestWithToken sends a request with an empty body. Routes that change state reject an empty
+// body, but only after authorization. Status 400 therefore means that the caller was authorized.
 func requestWithToken(s *Server, route, token string, secure bool) *httptest.ResponseRecorder {
 	method, path, _ := strings.Cut(route, " ")
 	r := httptest.NewRequest(method, path, http.NoBody)
@@ -55,7 +55,8 @@ func TestEachRouteRequiresItsAccessLevel(t *testing.T) {
 	}
 }
 
-// Metrics need no authentication by default. The setting takes effect without a restart.
+// Metrics need no authentication by default. A change of admin.open_metrics takes effect without a
+// restart.
 func TestMetricsCanRequireAuthentication(t *testing.T) {
 	open := true
 	n := &fakeNode{}

@@ -38,7 +38,8 @@ type Action struct {
 
 type actionKey struct{}
 
-// addDetail adds key-value pairs to the request's action log record, if it has one.
+// addDetail adds key-value pairs to the request's record in the action log. It does nothing if the
+// request is not being recorded.
 func addDetail(ctx context.Context, pairs ...any) {
 	a, ok := ctx.Value(actionKey{}).(*Action)
 	if !ok {

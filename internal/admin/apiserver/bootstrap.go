@@ -9,9 +9,9 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// HandleDiscovery serves api.Discover. The caller must have the cluster secret, but needs no member
-// key, because a node with a new disk has no such key. The function report is passed the hosts that
-// the caller knows.
+// HandleDiscovery serves api.Discover. The caller needs the cluster secret, but no member key,
+// because a node with a new disk has no member key yet. The function report builds the response;
+// its argument lists the hosts that the caller knows.
 func HandleDiscovery(report func(known []string) (api.Discovery, error)) Handler {
 	return Handler{api.Discover.Route, func(s *Server, w http.ResponseWriter, r *http.Request) {
 		if !hasCertificate(r) {
@@ -22,9 +22,9 @@ func HandleDiscovery(report func(known []string) (api.Discovery, error)) Handler
 	}}
 }
 
-// NewBootstrap returns the admin server for a node that has no ID yet. The server answers probes
-// and discovery requests. It refuses all other requests, and calls the function waiting to get the
-// reason.
+// NewBootstrap returns the admin server for a node that has no ID yet. The server answers health
+// probes and discovery requests. It refuses all other requests, with the reason that the callback
+// named waiting returns.
 func NewBootstrap(t func() *tls.Config, log *slog.Logger, report func(known []string) api.Discovery, waiting func() api.Problem) *Server {
 	s := &Server{o: Options{TLS: t}, log: log, mux: http.NewServeMux(), bodyTimeout: bodyLimit}
 	s.register([]Handler{

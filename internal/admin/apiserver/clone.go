@@ -39,5 +39,5 @@ func (s *Server) serveClone(w http.ResponseWriter, r *http.Request, dial func(co
 	if _, err := io.WriteString(c, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+api.CloneProtocol+"\r\n\r\n"); err != nil {
 		return
 	}
-	_ = api.Pipe(api.BufferedConn(c, buf.Reader), server, nil) // the recipient reports errors
+	_ = api.Pipe(api.BufferedConn(c, buf.Reader), server, nil) // ignore the error, because the member that receives the clone reports failures
 }

@@ -26,7 +26,7 @@ func Handle[Request, Response any](e api.Endpoint[Request, Response], f func(con
 	return Handler{e.Route, func(s *Server, w http.ResponseWriter, r *http.Request) { call(s, w, r, e, f) }}
 }
 
-// HandleResource is Handle for a route without parameters.
+// HandleResource is like Handle, for a route without parameters.
 func HandleResource[Response any](e api.Resource[Response], f func(context.Context) (Response, error)) Handler {
 	return Handle(e.Endpoint, func(ctx context.Context, _ api.None) (Response, error) { return f(ctx) })
 }
@@ -50,7 +50,7 @@ func call[Request, Response any](s *Server, w http.ResponseWriter, r *http.Reque
 	ctx, attrs := r.Context(), e.LogAttrs(&req)
 	addDetail(ctx, attrs...)
 	if e.LogMessage != "" {
-		//nolint:sloglint // each route has its own constant
+		//nolint:sloglint // the message is a constant of the route
 		s.log.Info(e.LogMessage, append([]any{telemetry.KeyClient, r.RemoteAddr}, attrs...)...)
 	}
 	if c, need := callerOf(ctx), e.RoleFor(&req); c.Role < need {
@@ -70,8 +70,8 @@ func call[Request, Response any](s *Server, w http.ResponseWriter, r *http.Reque
 	writeJSON(w, r, http.StatusOK, res)
 }
 
-// HandleStream serves a stream with f, which calls send for each item. If send returns an error, f
-// stops and returns it.
+// HandleStream returns a Handler that serves a stream by calling f. The function f must call send
+// for each item. If send returns an error, f must stop and return that error.
 func HandleStream[Request, Item any](e api.Stream[Request, Item], f func(ctx context.Context, req Request, send func(Item) error) error) Handler {
 	return Handler{e.Route, func(s *Server, w http.ResponseWriter, r *http.Request) {
 		var req Request

@@ -13,7 +13,7 @@ import (
 // The rate limit for logging refused TLS handshakes.
 const (
 	handshakeWarnInterval = time.Minute // minimum interval between warnings about one client
-	handshakeClients      = 64          // clients that are tracked; the table is reset when it is full
+	handshakeClients      = 64          // maximum number of tracked clients; at this limit, all clients are forgotten
 )
 
 // handshakeLog receives the error log of net/http. It logs a warning if either side refuses the
@@ -23,7 +23,7 @@ type handshakeLog struct {
 	log *slog.Logger
 
 	mu         sync.Mutex
-	lastWarned map[string]time.Time // by the client's host
+	lastWarned map[string]time.Time // time of the last warning, by client host
 }
 
 // handshakePrefix begins net/http's message about a failed handshake.
@@ -45,8 +45,9 @@ func (h *handshakeLog) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// shouldWarn reports whether a warning about the client is due, because none was logged recently.
-// If so, it records the time of the new warning.
+// shouldWarn reports whether a warning about the client should be logged. It returns false if the
+// last warning about that client is recent. When it returns true, it records the time of the new
+// warning.
 func (h *handshakeLog) shouldWarn(client string, now time.Time) bool {
 	host, _, err := net.SplitHostPort(client)
 	if err != nil {

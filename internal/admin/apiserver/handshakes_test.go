@@ -33,8 +33,8 @@ func (l *lockedBuffer) String() string {
 	return l.b.String()
 }
 
-// A client refuses to send its token to a node of another cluster, and gets a hint. The node logs
-// one warning, however often the client retries.
+// A client must refuse to send its token to a node of another cluster, and must return an error
+// with a hint. The node logs only one warning, however often the client retries.
 func TestHandshakeWithOtherClusterIsLoggedOnce(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

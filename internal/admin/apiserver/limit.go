@@ -15,8 +15,8 @@ import (
 // bodyLimit is how long a client may take to send the body of a request.
 const bodyLimit = 10 * time.Second
 
-// withBodyTimeout sets a deadline for receiving each request's body. readJSON clears it once the
-// body has arrived, so that the operation itself may take longer.
+// withBodyTimeout sets a deadline for receiving each request's body. The function readJSON clears
+// the deadline once the body has arrived, so that the operation itself may take longer.
 func withBodyTimeout(next http.Handler, limit time.Duration) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ContentLength != 0 {
@@ -32,7 +32,7 @@ func withBodyTimeout(next http.Handler, limit time.Duration) http.Handler {
 type sharedListener struct {
 	net.Listener
 	mu   sync.Mutex
-	held map[string][]*sharedConn // by address, oldest first
+	held map[string][]*sharedConn // open connections by client address, oldest first
 }
 
 // Accept returns the next connection that the per-address limit permits.
@@ -56,8 +56,8 @@ func (l *sharedListener) Accept() (net.Conn, error) {
 	}
 }
 
-// add registers a new connection. If its address is now above the limit, add returns a connection
-// to close, which may be the new connection itself.
+// add registers a new connection. If the client's address now has too many connections, add returns
+// a connection to close, which may be the new connection itself.
 func (l *sharedListener) add(c *sharedConn) *sharedConn {
 	l.mu.Lock()
 	defer l.mu.Unlock()

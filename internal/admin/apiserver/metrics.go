@@ -22,8 +22,8 @@ type statusMetrics struct {
 var states = []api.State{api.StateBlank, api.StateJoining, api.StateRemoved, api.StateWitness, api.StateStarting, api.StateVerifying,
 	api.StateFollower, api.StatePromoting, api.StateMaster, api.StateDemoting, api.StateFaulty, api.StateUnknown}
 
-// newStatusMetrics returns a separate gatherer, so that these metrics exist even if the node has
-// registered no others.
+// newStatusMetrics returns a gatherer for the status metrics. The gatherer has its own registry, so
+// that the status metrics exist even if the node has registered no other metrics.
 func newStatusMetrics(status func(context.Context) (api.Status, error)) prometheus.Gatherer {
 	m := &statusMetrics{status: status, Descriptions: telemetry.Descriptions{}}
 	for _, d := range []struct {

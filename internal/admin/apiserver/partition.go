@@ -20,7 +20,7 @@ func (s *Server) partition(ctx context.Context) *api.Partition {
 	return st.Partition
 }
 
-// leaderless lists the names of the errors that mean that a node knows of no leader or master.
+// leaderless lists the error names that a node returns when it knows of no leader or master.
 var leaderless = []string{"no_leader", "no_master", "not_master"}
 
 // explainPartition rewords a "no leader" or "no master" error if this node is partitioned. The new
@@ -47,7 +47,8 @@ func HandleWhy(newest func(n int) []events.Event) Handler {
 	}}
 }
 
-// HandleEndSession serves api.EndSession. It calls end only for a member that is alive.
+// HandleEndSession serves api.EndSession. It calls the given function only if the member that runs
+// the session is alive.
 func HandleEndSession(end func(context.Context, api.EndSessionRequest) (api.EndSessionResult, error)) Handler {
 	return Handler{api.EndSession.Route, func(s *Server, w http.ResponseWriter, r *http.Request) {
 		call(s, w, r, api.EndSession, func(ctx context.Context, req api.EndSessionRequest) (api.EndSessionResult, error) {

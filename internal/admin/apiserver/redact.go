@@ -59,8 +59,8 @@ func visibleTo(ctx context.Context, response any) any {
 	return response
 }
 
-// redact removes row data from an addressable value, in place. It copies any data that the value
-// points to before changing that data.
+// redact removes row data from v, which must be addressable. Data that v points to may be shared,
+// so redact copies such data before changing it.
 func redact(v reflect.Value) {
 	if redactByType(v.Addr().Interface()) || v.IsZero() {
 		return
@@ -129,7 +129,7 @@ func redactByType(pointer any) (done bool) {
 		if v.Kind != paxos.Membership.String() && v.Kind != entry.Chunk.String() {
 			v.Detail = ""
 		}
-	case *api.SettingsChange: // internal keys hold state, such as the statement at which an import is paused
+	case *api.SettingsChange: // hide the values of internal keys, which hold state such as the statement at which an import is paused
 		v.Set = maps.Clone(v.Set)
 		for key := range v.Set {
 			if !slices.Contains(v.Public, key) {

@@ -30,14 +30,15 @@ const shutdownTimeout = 2 * time.Second
 
 // Options configure a Server.
 type Options struct {
-	// Status serves api.GetStatus. The health checks, the metrics and some errors are derived from it.
+	// Status serves api.GetStatus. The server also uses the status for health checks, metrics and
+	// some error messages.
 	Status func(context.Context) (api.Status, error)
 	// Handlers serve the routes that the server does not serve itself.
 	Handlers []Handler
 	Events   *telemetry.Events   // may be nil: no events
 	Metrics  prometheus.Gatherer // further metrics; may be nil
-	// OpenMetrics reports whether metrics can be read without authentication. If it is nil, they
-	// can.
+	// OpenMetrics reports whether metrics can be read without authentication. If it is nil, metrics
+	// need no authentication.
 	OpenMetrics func() bool
 	Logger      *slog.Logger
 	// Actions receives the action log, one Action per line; may be nil.
@@ -47,9 +48,9 @@ type Options struct {
 	// TLS is called once for each Serve; see api.ServerTLS. If it is nil, the server uses no TLS and
 	// refuses all routes that require authentication.
 	TLS func() *tls.Config
-	// VerifyCertificate is called for each request with a certificate. It rejects a certificate
-	// that is derived from the cluster secret but whose owner is no longer a member. If it is nil,
-	// this check is skipped.
+	// VerifyCertificate is called for each request with a client certificate. It rejects the
+	// certificates of former members, even though they are derived from the cluster secret. If it
+	// is nil, this check is skipped.
 	VerifyCertificate func(*tls.ConnectionState) error
 	// VerifyToken returns the owner of a token, or an error that explains why the token is refused.
 	// If it is nil, all tokens are refused.
@@ -240,6 +241,6 @@ func readJSON(w http.ResponseWriter, r *http.Request, v any) error {
 	if err != nil {
 		return api.BadRequest("bad_request", fmt.Sprintf("read request: %v", err), "").Because(err)
 	}
-	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // see withBodyTimeout
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // clear the deadline that withBodyTimeout has set
 	return nil
 }

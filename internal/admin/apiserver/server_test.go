@@ -77,9 +77,9 @@ func respondWith[Request, Response any](e api.Endpoint[Request, Response], res R
 	return Handle(e, func(context.Context, Request) (Response, error) { return res, nil })
 }
 
-// newServer returns a server that serves every route. A route is handled by o.Handlers if possible,
-// then by the fake node, and otherwise gets an empty response. The server accepts the name of a
-// role as a token for that role.
+// newServer returns a server that serves every route. It prefers the handlers in o.Handlers, and
+// then the fake node's handlers. All remaining routes return an empty response. The server accepts
+// the name of a role as a token for that role.
 func newServer(n *fakeNode, o Options) *Server {
 	if o.Status == nil {
 		o.Status = n.Status

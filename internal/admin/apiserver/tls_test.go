@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
-// Commands read the secret files each time they run. During a rotation, the files may be ahead of
-// or behind the secret that the nodes use, and the commands must still succeed.
+// Commands read the secret files each time they run. During a rotation of the cluster secret, the
+// files may be newer or older than the secret that the nodes use. The commands must still succeed.
 func TestCommandsWorkDuringSecretRotation(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, first, second string) *identity.Secret {
