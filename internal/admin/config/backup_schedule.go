@@ -27,7 +27,8 @@ func parseTimeOfDay(text string) (timeOfDay, error) {
 	return timeOfDay{t.Hour(), t.Minute(), zone}, nil
 }
 
-// on returns this time of day on the date that is the given number of days after t.
+// on returns the instant at which this time of day occurs, the given number of days after the date
+// of t.
 func (d timeOfDay) on(t time.Time, days int) time.Time {
 	year, month, date := t.In(d.zone).Date()
 	return time.Date(year, month, date+days, d.hour, d.minute, 0, 0, d.zone)

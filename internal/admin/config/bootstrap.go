@@ -13,16 +13,19 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Bootstrap configures automatic membership, with which nodes create and repair their cluster.
+// Bootstrap configures automatic membership, in which the nodes create their cluster and replace
+// lost members without an operator.
 type Bootstrap struct {
-	// Members are the hosts of all members, separated by commas. All use the same ports.
+	// Members lists the hosts of all members, separated by commas. All members must use the same
+	// ports.
 	Members string `toml:"members"`
 	// Create allows the nodes to create a new cluster if none of the hosts has data.
 	Create bool `toml:"create"`
 	// CreateUntil is a deadline in RFC 3339 format. After it, a new cluster can be created only by
 	// restoring a backup. Empty means no deadline.
 	CreateUntil string `toml:"create_until"`
-	// ReportOutdated reports a problem if Members differs from the cluster's hosts.
+	// ReportOutdated makes the node report a problem if Members differs from the hosts of the
+	// cluster's actual members.
 	ReportOutdated bool `toml:"report_outdated"`
 	// User and PasswordFile define the first client account.
 	User         string `toml:"user"`
@@ -39,7 +42,7 @@ type Bootstrap struct {
 // Hosts returns the members as a list.
 func (b Bootstrap) Hosts() []string { return SplitHosts(b.Members) }
 
-// RestoreTime returns RestoreAt, or the zero time if that is empty.
+// RestoreTime parses RestoreAt. It returns the zero time if RestoreAt is empty.
 func (b Bootstrap) RestoreTime() (time.Time, error) {
 	if b.RestoreAt == "" {
 		return time.Time{}, nil

@@ -9,10 +9,10 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
 )
 
-// Some mysqld options determine what a statement stores or returns. If these common options
-// differed between members, a failover would silently change results, so the cluster keeps one
-// value for each. Initially, the value comes from the first master's configuration file. It changes
-// when the files of all members agree on a new value; see WithCommon.
+// Some mysqld options determine what a statement stores or returns. These are called common
+// options, because the cluster keeps one value of each for all members. Otherwise a failover could
+// silently change query results. The initial value comes from the first master's configuration
+// file. The value changes when the files of all members agree on a new value; see WithCommon.
 
 // Common holds the mysqld options that must be the same on all members, by name. Options at their
 // default are omitted. ZoneOption is always present.
@@ -26,16 +26,17 @@ const (
 	zoneKey      = "engine.time_zone"
 )
 
-// fixedAtInit are the common options that are fixed when the data directory is initialized. A
-// member cannot adopt another member's value.
+// fixedAtInit lists the common options that cannot change after the data directory is initialized.
+// For these options, a member cannot adopt the cluster's value.
 var fixedAtInit = map[string]bool{"lower_case_table_names": true, "innodb_page_size": true}
 
 // OptionsFixedAtInit returns the common options that cannot be changed after the data directory is
 // initialized.
 func OptionsFixedAtInit() []string { return slices.Sorted(maps.Keys(fixedAtInit)) }
 
-// Common returns this node's own values of the options that must be the same on all members. The
-// values come from its configuration file and its machine.
+// Common returns this node's local values of the options that must be the same on all members. The
+// values come from the node's configuration file, except that the time zone defaults to the
+// machine's time zone.
 func (c *Config) Common() Common {
 	own := Common{ZoneOption: c.Engine.TimeZone}
 	if own[ZoneOption] == "" {
@@ -130,7 +131,8 @@ func FullKey(key string) string {
 	return key
 }
 
-// option returns the value of an option, however it is spelled in the file.
+// option returns the value of a mysqld option. It accepts any spelling of the option's name in the
+// configuration file.
 func (c *Config) option(want string) string {
 	for name, v := range c.Engine.Options {
 		if full, _ := mysqld.CommonOption(name); full == want {

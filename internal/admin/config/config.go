@@ -15,8 +15,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Config is the configuration of one node. A key whose field has the tag scope:"cluster" can also be
-// set cluster-wide.
+// Config is the configuration of one node. Fields with the tag scope:"cluster" can also be set
+// cluster-wide.
 type Config struct {
 	Node        Node        `toml:"node"`
 	Listen      Addresses   `toml:"listen"`
@@ -43,12 +43,13 @@ type Backup struct {
 	// Target is a directory that all nodes can access, or s3://BUCKET/FOLDER; empty disables
 	// backups.
 	Target string `toml:"target" scope:"cluster"`
-	// PublicKey is the key for which backups are encrypted; "none" does not encrypt.
+	// PublicKey is the public key with which backups are encrypted. The value "none" disables
+	// encryption.
 	PublicKey string `toml:"public_key" scope:"cluster"`
 	// Keep is the period for which point-in-time recovery is possible.
 	Keep Duration `toml:"keep" scope:"cluster"`
-	// KeepDaily, KeepWeekly and KeepMonthly configure long-term retention. For that many days,
-	// weeks and months, the first full backup of each day, week or month is kept.
+	// KeepDaily, KeepWeekly and KeepMonthly configure long-term retention. They are the numbers of
+	// days, weeks and months for which the first full backup of the day, week or month is kept.
 	KeepDaily   int `toml:"keep_daily" scope:"cluster"`
 	KeepWeekly  int `toml:"keep_weekly" scope:"cluster"`
 	KeepMonthly int `toml:"keep_monthly" scope:"cluster"`
@@ -65,7 +66,7 @@ type Backup struct {
 	Interval Duration `toml:"interval" scope:"cluster"`
 	// Verify is the interval between trial restores of the latest backup; 0 disables them.
 	Verify Duration `toml:"verify" scope:"cluster"`
-	// CredentialsFile holds the keys of an object store.
+	// CredentialsFile is the file that holds the access keys for an object store.
 	CredentialsFile string `toml:"credentials_file"`
 }
 
@@ -75,7 +76,8 @@ type Audit struct {
 	// Interval is the time between two passes over all tables, counted from the end of the previous
 	// pass, or from when the node became the master.
 	Interval Duration `toml:"interval" scope:"cluster"`
-	// Rate is the number of rows that each member reads per second; see MaxRate.
+	// Rate is the number of rows per second that each member reads during a check. The rate can
+	// rise up to MaxRate.
 	Rate int `toml:"rate" scope:"cluster"`
 	// VerifyRate is the number of rows per second at which a member's new data is compared with the
 	// master's, before the member serves reads. The value configured on the master applies.
@@ -99,14 +101,15 @@ type Node struct {
 type Addresses struct {
 	RW    string `toml:"rw"`    // MySQL clients; forwards to the master
 	RO    string `toml:"ro"`    // MySQL clients; forwards to the local mysqld
-	Peer  string `toml:"peer"`  // the other members
+	Peer  string `toml:"peer"`  // connections from other members
 	Admin string `toml:"admin"` // the admin API
 }
 
-// Advertise holds the addresses at which others reach the node, where they differ from Listen.
+// Advertise holds the addresses at which clients and other members reach the node. They are needed
+// only if they differ from the listen addresses.
 type Advertise struct {
-	// Host is the host name to advertise for listen addresses whose host is missing or a wildcard.
-	// Empty means the machine's host name.
+	// Host is the host name that the node advertises if a listen address has no host, or has a
+	// wildcard host. Empty means the machine's host name.
 	Host string `toml:"host"`
 	// Each of these addresses replaces both the host and the port of a listen address, for use with
 	// port forwarding.
@@ -140,15 +143,16 @@ type Engine struct {
 	PerformanceSchema mysqld.PerformanceSchema `toml:"performance_schema"`
 	// MaxConnections limits the sessions of the mysqld.
 	MaxConnections int `toml:"max_connections"`
-	// StrictFlush makes mysqld also sync its own files at every commit. Commits are durable through
-	// the replicated log, with or without it.
+	// StrictFlush makes mysqld sync its own files at every commit. It is not needed for durability,
+	// which the replicated log provides.
 	StrictFlush bool `toml:"strict_flush"`
 	// FullTextRebuildLimit is the maximum total size of the tables whose FULLTEXT indexes are
 	// rebuilt after a crash.
 	FullTextRebuildLimit Size `toml:"fulltext_rebuild_limit"`
 	// TimeZone is the system time zone of mysqld. The default is the machine's.
 	TimeZone string `toml:"time_zone" scope:"cluster"`
-	// RunEvents allows the master to run scheduled events. A restore turns it off.
+	// RunEvents allows the master to run scheduled events. Restoring a backup turns this setting
+	// off.
 	RunEvents bool `toml:"run_events" scope:"cluster"`
 	// MaxLogSize is the size at which mysqld's error, slow and general logs are rotated; 0 is never.
 	MaxLogSize Size `toml:"max_log_size"`
@@ -175,8 +179,9 @@ type Copy struct {
 	// cloning increases the master's commit latency, the rate is reduced, to as little as a
 	// sixteenth of this value.
 	Rate Size `toml:"rate" scope:"cluster"`
-	// ReplayRate is the assumed number of log bytes per second that a new member applies, until the
-	// rate has been measured. It determines whether cloning is faster than replaying the log.
+	// ReplayRate is the assumed speed at which a new member applies the log, in bytes per second.
+	// It is used until the real speed has been measured. The node uses the speed to decide whether
+	// cloning is faster than replaying the log.
 	ReplayRate Size `toml:"replay_rate"`
 }
 
@@ -210,7 +215,8 @@ type Proxy struct {
 	// ConnectTimeout is how long a new client waits for a master before it gets
 	// an error.
 	ConnectTimeout Duration `toml:"connect_timeout" scope:"cluster"`
-	// ClientAddresses shows mysqld the addresses of clients, instead of localhost for all.
+	// ClientAddresses passes the real address of each client to mysqld. Otherwise all clients
+	// appear to come from localhost.
 	ClientAddresses bool `toml:"client_addresses" scope:"cluster"`
 	// TrustedProxies is a comma-separated list of networks. Connections from these networks begin
 	// with a PROXY protocol header.
@@ -227,8 +233,8 @@ type Proxy struct {
 	TLSClientCA string `toml:"tls_client_ca"`
 	// Reads is the required freshness of reads on the read-only port: any, fresh, or a duration.
 	Reads string `toml:"reads" scope:"cluster"`
-	// KeepPasswords stores the passwords of logins in encrypted form, so that clients without TLS
-	// can log in to a server that has just started.
+	// KeepPasswords makes the node cache clients' passwords in encrypted form, so that clients
+	// without TLS can log in to a server that has just started.
 	KeepPasswords bool `toml:"keep_passwords"`
 }
 
@@ -273,7 +279,8 @@ type Logging struct {
 	Format string `toml:"format"` // text, json
 }
 
-// Default returns the configuration of an empty file. It lacks Node.ID, which has no default.
+// Default returns the default configuration, which an empty file would produce. Node.ID is not set,
+// because it has no default.
 func Default() Config {
 	return Config{
 		Node:      Node{DataDir: "/var/lib/phxsql"},
@@ -365,8 +372,8 @@ func (c *Config) SocketPath() string {
 func (c *Config) Advertised() (Addresses, error) {
 	var err error
 	host := c.Advertise.Host
-	// With bootstrap.members, a node may listen on an address that is not in the list. It then
-	// advertises the name under which it is listed.
+	// With bootstrap.members, a node may listen on an address that is not in the member list. In
+	// that case, the node advertises the host name under which it appears in the list.
 	hosts, bound := c.Bootstrap.Hosts(), hostOf(c.Listen.Peer)
 	named := slices.Contains(hosts, host) && !slices.Contains(hosts, bound)
 	pick := func(listen, whole string) string {

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// didYouMean suggests the known key that is closest to an unknown one. It prefers a similar key in
-// the same table, and then a key of exactly that name in any table.
+// didYouMean suggests a correction for an unknown key. It first looks for a similar key in the same
+// TOML table, and then for a key with exactly the same name in any table.
 func didYouMean(key, prefix string, names []string) string {
 	best, dist := "", len(key)/3+2
 	for _, n := range names {

@@ -58,8 +58,8 @@ func Ineffective(c *Config, environ []string) Faults {
 	return append(k.faults, Discouraged(values)...)
 }
 
-// Discouraged returns a fault for each discouraged value. Such a value is refused in a new change
-// of settings, but is tolerated if it is already set.
+// Discouraged returns a fault for each discouraged value. A discouraged value cannot be newly set,
+// but is tolerated if it is already in effect.
 func Discouraged(values map[string]string) (faults Faults) {
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		if name, isOption := strings.CutPrefix(key, optionPrefix); isOption {
@@ -75,13 +75,13 @@ func Discouraged(values map[string]string) (faults Faults) {
 	return faults
 }
 
-// otherVariables lists the PHXSQL_ environment variables that are not configuration keys, but that
-// the program or its tests use.
+// otherVariables lists the PHXSQL_ environment variables that the program or its tests use for
+// purposes other than configuration keys.
 var otherVariables = []string{"CONFIG", "ENGINE", "IMPORT_PASSWORD", "DEMO_DIR", "DRILL_CLOCK", "OLD_MYSQLD"}
 
-// ignoredVariables returns a fault for each environment variable that is meant for PhxSQL, but
-// names no configuration section. An unknown key in a known section is already refused during
-// parsing.
+// ignoredVariables returns a fault for each PhxSQL environment variable that is ignored because its
+// name matches no configuration section. An unknown key within a known section is not reported
+// here, because parsing already rejects it.
 func ignoredVariables(environ []string) (faults Faults) {
 	tables, _ := fieldsOf(reflect.ValueOf(new(Config)).Elem())
 	for _, variable := range environ {
@@ -100,8 +100,9 @@ func ignoredVariables(environ []string) (faults Faults) {
 	return faults
 }
 
-// suggestVariable returns a hint with the known variable whose name is closest to the given name.
-// The given name excludes the PHXSQL_ prefix. A name that lacks only its section also matches.
+// suggestVariable returns a hint that names the known environment variable most similar to the
+// given name. The given name excludes the PHXSQL_ prefix. It also finds the right variable if the
+// given name omits the section.
 func suggestVariable(given string) string {
 	best, least := "", len(given)/4+2
 	consider := func(name string, d int) {

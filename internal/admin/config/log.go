@@ -9,13 +9,13 @@ import (
 const DefaultLogKeep Size = 256 << 20
 
 // Period returns how long the log is retained if space allows. If KeepFor is empty, a default
-// period applies, unless Keep is below its default: that setting shows that the operator wants a
-// short log.
+// period applies. However, the default period is not used if Keep is set below DefaultLogKeep,
+// because the operator then evidently wants a short log.
 func (l Log) Period() time.Duration {
 	if l.KeepFor == "" && l.Keep >= DefaultLogKeep {
 		return 24 * time.Hour
 	}
-	d, _ := time.ParseDuration(l.KeepFor) // validated by check
+	d, _ := time.ParseDuration(l.KeepFor) // KeepFor was validated when the configuration was loaded
 	return d
 }
 

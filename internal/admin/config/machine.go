@@ -60,8 +60,9 @@ func (c *Config) checkFiles() Faults {
 	return faults
 }
 
-// CheckStart checks the TLS files and which node the data directory belongs to. It returns faults
-// that CheckMachine does not find, but that would stop the node later in its startup.
+// CheckStart checks that the TLS files are valid, and that the data directory does not belong to
+// another node. CheckMachine does not find these faults, but they would stop the node later during
+// startup.
 func CheckStart(c *Config) Faults {
 	k := &checker{}
 	t := ClientTLSOf(c)

@@ -56,8 +56,8 @@ func TestCheckMachinePassesWithoutSideEffects(t *testing.T) {
 	}
 }
 
-// A node with an invalid second secret would not start, so the check before a restart must detect
-// it.
+// The check before a restart must detect an invalid second cluster secret, because the node would
+// not start with that secret.
 func TestCheckFilesRejectsShortSecondSecret(t *testing.T) {
 	c, _ := machine(t)
 	if err := os.WriteFile(c.Cluster.SecretFile+identity.SecondSuffix, []byte("short"), 0o600); err != nil {

@@ -35,13 +35,13 @@ func (c *Config) recordedSeries() string {
 }
 
 // dataRelease returns the MySQL release that last opened the node's data. It returns "" if the node
-// has no data, or has damaged data that it will replace.
+// has no data, or if the data is damaged and is going to be replaced.
 func (c *Config) dataRelease() string {
 	release, _ := mysqld.OpenedBy(filepath.Dir(c.SocketPath()))
 	return release
 }
 
-// RecordSeries durably sets the series that the node runs from its next start.
+// RecordSeries durably records the MySQL series that the node will run from its next start onward.
 func (c *Config) RecordSeries(series string) error {
 	if c.recordedSeries() == series {
 		return nil
@@ -111,7 +111,7 @@ func (c *Config) RefuseUpgrade(in install.Install) error {
 func (c *Config) CheckSeries(ctx context.Context) error {
 	in, err := c.FindEngine(ctx)
 	if err != nil {
-		return nil //nolint:nilerr // CheckEngine reports it
+		return nil //nolint:nilerr // CheckEngine reports the error
 	}
 	if by := c.dataRelease(); install.NewerSeries(by, in.Version.Release()) {
 		return Faults{{

@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 )
 
-// A running node is detected by its lock file. The configuration check uses this to skip the test
-// for free ports.
+// A running node is detected by its lock file. The configuration check needs to know this, because
+// it must not expect the ports of a running node to be free.
 func TestRunningDetectsLock(t *testing.T) {
 	c := Default()
 	c.Node.DataDir = t.TempDir()

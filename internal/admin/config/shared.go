@@ -133,7 +133,8 @@ func qualify(name string) string {
 	return "did you mean " + strings.Join(keys, " or ") + "?"
 }
 
-// hasKey reports whether there is a key of this full name.
+// hasKey reports whether the struct type t defines the given full configuration key, such as
+// consensus.lease.
 func hasKey(t reflect.Type, prefix, key string) bool {
 	for f := range t.Fields() {
 		name := prefix + f.Tag.Get("toml")

@@ -67,8 +67,9 @@ func TestOverlayReportsAllFaults(t *testing.T) {
 	}
 }
 
-// The cluster's common options override the same options in the file, however the file spells their
-// names. Options that are fixed at initialization, and all other options, keep their local values.
+// The cluster's values of the common options override the values in the file, however the file
+// spells the option names. Other options keep their local values, as do common options that are
+// fixed when the data directory is initialized.
 func TestCommonOptionsOverrideTheFile(t *testing.T) {
 	file := Default()
 	file.Engine.Options = map[string]string{"SQL-mode": "ANSI", "long_query_time": "1", "lower_case_table_names": "1"}

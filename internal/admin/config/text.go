@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// lookalikes are the characters that word processors and web pages substitute for ASCII characters.
-// Each group has a hint for the error message.
+// lookalikes lists the characters that word processors and web pages substitute for ASCII
+// characters. Each group of characters has a hint for the error message.
 var lookalikes = []struct{ chars, hint string }{
 	{"“”„‟«»″", `typographic quotes: use "..."`},
 	{"‘’‚‛′", "typographic quotes: use '...'"},

@@ -11,11 +11,12 @@ import (
 
 // ClientTLS describes how the TLS connections of clients are terminated.
 type ClientTLS struct {
-	// ServerOption names a TLS option that the proxy cannot implement, such as a revocation list.
-	// If ServerOption is set, mysqld terminates TLS, and all fields below except Options are
-	// unused.
+	// ServerOption is the name of a configured TLS option that the proxy cannot implement, such as
+	// a revocation list. If there is such an option, mysqld terminates TLS instead of the proxy,
+	// and the only other field in use is Options.
 	ServerOption string
-	// Cert, Key and ClientCA are the proxy's files. Each may be empty.
+	// Cert, Key and ClientCA are the paths of the proxy's certificate, private key and client CA
+	// file. Each may be empty.
 	Cert, Key, ClientCA string
 	// Versions is the option tls_version; nil if it is not set.
 	Versions *string

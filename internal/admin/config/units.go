@@ -103,7 +103,8 @@ func durationHint(text string) string {
 	return ""
 }
 
-// sizeHint suggests the correct form of a size such as "128M", which mysqld accepts, or "1,5GiB".
+// sizeHint suggests the correct spelling for a size in an unsupported notation, such as mysqld's
+// "128M" or "1,5GiB".
 func sizeHint(text string) string {
 	num := strings.TrimRight(strings.ReplaceAll(strings.ToLower(text), ",", "."), "ib ")
 	for i, unit := range "kmgt" {

@@ -20,8 +20,8 @@ import (
 // MaxNodeID is the largest valid node ID.
 const MaxNodeID paxos.NodeID = 1 << 20
 
-// The limits of consensus.lease. With a lease above the maximum, a failover would take longer than
-// any client waits.
+// The limits of consensus.lease. With a lease above the maximum, clients would time out before a
+// failover completes.
 const (
 	MinLease = 100 * time.Millisecond
 	MaxLease = time.Minute
@@ -65,7 +65,7 @@ func (c *Config) check(bad map[string]bool) Faults {
 		"a certificate and its key must be set together", "set both proxy.tls_cert and proxy.tls_key, or neither")
 	k.add(c.Copy.ReplayRate >= 1<<10, "copy.replay_rate", fmt.Sprintf("is %v, must be at least 1KiB", c.Copy.ReplayRate), "")
 	c.checkShared(k)
-	c.Logging.Level = strings.ToLower(c.Logging.Level) // mysqld and other programs write levels in upper case
+	c.Logging.Level = strings.ToLower(c.Logging.Level) // accept upper case, which mysqld and other programs use for log levels
 	k.oneOf("logging.level", c.Logging.Level, "debug", "info", "warn", "error")
 	k.oneOf("logging.format", c.Logging.Format, "text", "json")
 	return k.faults
@@ -206,8 +206,9 @@ func (c *Config) checkEngine(k *checker) {
 	}
 }
 
-// optionFault returns the reason why a mysqld option must not be set, or "" if it is allowed.
-// Package mysqld lists the options that are reserved because safety depends on them.
+// optionFault returns the reason why a mysqld option must not be set, or "" if the option is
+// allowed. Some options are reserved because safety depends on them; package mysqld lists those
+// options.
 func optionFault(name, value string) (why, remedy string) {
 	if key, ok := dedicatedKeys[name]; ok {
 		return "has a dedicated configuration key", "set " + key
