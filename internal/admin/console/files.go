@@ -24,8 +24,8 @@ import (
 //go:embed static
 var static embed.FS
 
-// policy is the Content-Security-Policy. It allows only the console's own files and requests, and
-// forbids markup that is built from strings.
+// policy is the Content-Security-Policy header. It allows the console to load files and send
+// requests only within its own origin, and forbids building HTML from strings.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
@@ -43,7 +43,7 @@ func Files() http.Handler {
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Referrer-Policy", "no-referrer")
 		h.Set("Cross-Origin-Opener-Policy", "same-origin")
-		h.Set("Cache-Control", "no-cache") // an upgrade changes the files under the same names
+		h.Set("Cache-Control", "no-cache") // make browsers revalidate, because an upgrade changes the files but not their names
 		h.Set("ETag", fmt.Sprintf(`"%x"`, sha256.Sum256(content)))
 		http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(content))
 	})

@@ -20,8 +20,8 @@ type members struct {
 	checked time.Time
 }
 
-// checkEvery is how often an active console refreshes the members' addresses and selects a member
-// again.
+// checkEvery is how often the gateway refreshes the members' addresses and selects a member again,
+// while the console is in use.
 const checkEvery = 5 * time.Second
 
 func (m *members) send(r *http.Request, body any) (*http.Response, error) {
@@ -37,8 +37,8 @@ func (m *members) send(r *http.Request, body any) (*http.Response, error) {
 	return api.Forward(r.Context(), m.client, addrs, r.Method, r.URL, body)
 }
 
-// choose moves the preferred member to the front of the address list. It prefers the first member
-// that reaches a quorum, and otherwise the first member that responds.
+// choose selects a member and moves it to the front of the address list. It selects the first
+// member that can reach a quorum. If no member can, it selects the first member that responds.
 func (m *members) choose(ctx context.Context, addrs []string) {
 	var best string
 	for i := 0; i < len(addrs); i++ {
