@@ -17,8 +17,8 @@ type Buffer struct {
 	ids     map[string]paxos.Instance
 }
 
-// Add records an event and reports whether the Buffer changed. An event that has a log position
-// comes from the replicated log, and replaces the pending copy of the same event.
+// Add records an event and reports whether the Buffer changed. If the event has a log position, it
+// comes from the replicated log, and replaces any pending copy of the same event.
 func (b *Buffer) Add(e Event) bool {
 	if b.ids == nil {
 		b.ids = map[string]paxos.Instance{}

@@ -26,7 +26,7 @@ type Kind string
 const (
 	// MasterStarted: a node became the master of an epoch and began to serve clients.
 	MasterStarted Kind = "began"
-	// FirstCommit: the first transaction of a client in an epoch was chosen.
+	// FirstCommit: the first client transaction of an epoch was chosen.
 	FirstCommit Kind = "first_commit"
 	// MasterEnded: a master reports that it stopped serving clients. If its server hung, Event.Took
 	// is the duration of the hang.
@@ -34,7 +34,8 @@ const (
 	// MasterResumed: a master resumed serving clients in the same epoch. Event.Took is how long it
 	// accepted no writes.
 	MasterResumed Kind = "resumed"
-	// MasterRestarted: a node that was the master when its process exited has restarted.
+	// MasterRestarted: a node has restarted, after its previous process exited while it was the
+	// master.
 	MasterRestarted Kind = "returned"
 	// Discarded: a node rolled back transactions that were never chosen.
 	Discarded Kind = "discarded"
@@ -57,8 +58,8 @@ const (
 	// Repaired: rows on the member Event.Peer differed from the master's, and were replaced with
 	// the master's rows.
 	Repaired Kind = "repaired"
-	// Ineligible: a node's data differs, so it serves no reads and is not promoted. Eligible: it has been
-	// repaired and compared again.
+	// Ineligible: a node's data differs from the master's, so the node serves no reads and is not
+	// promoted. Eligible: the node's data has been repaired and compared again.
 	Ineligible Kind = "ineligible"
 	Eligible   Kind = "eligible"
 	// Promoted: an operator has made an ineligible node the master.
@@ -67,15 +68,14 @@ const (
 	// was repaired. MasterAccepted: an operator has accepted the master's rows as correct.
 	Outvoted       Kind = "outvoted"
 	MasterAccepted Kind = "master_accepted"
-	// ReaderLost: log entries that were retained for a binary log reader were purged before it had
-	// read them.
+	// ReaderLost: log entries were purged before a registered binary log reader had read them.
 	ReaderLost Kind = "reader_lost"
 	// StatementSkipped: a statement from the source server of an import was not applied.
 	StatementSkipped Kind = "left_out"
 	// TrialRestoreRan: a trial restore of the latest backup ran. Reason describes the defect, if any.
 	TrialRestoreRan Kind = "backup_tried"
-	// BackupTimeline: backups began a new timeline, because the cluster's log was no longer a
-	// continuation of the archived log.
+	// BackupTimeline: a new series of backups (a timeline) began, because the cluster's current log
+	// could not be appended to the archived log.
 	BackupTimeline Kind = "backup_timeline"
 	// SessionsMoved: a node's client sessions migrated to the new master of Event.Epoch, or were
 	// closed.
@@ -99,12 +99,12 @@ const (
 	CauseHandedOver     Cause = "handed_over"     // the master transferred leadership for another reason
 	CauseAgentDied      Cause = "agent_died"      // the agent's process exited unexpectedly
 	CauseMachineDown    Cause = "machine_down"    // the machine rebooted
-	CauseSilent         Cause = "silent"          // observed by others: connected, but sending nothing
-	CauseNotRunning     Cause = "not_running"     // observed by others: connection refused
-	CauseUnreachable    Cause = "unreachable"     // observed by others: unreachable
+	CauseSilent         Cause = "silent"          // as seen by other members: the master stayed connected, but sent nothing
+	CauseNotRunning     Cause = "not_running"     // as seen by other members: the master refused connections
+	CauseUnreachable    Cause = "unreachable"     // as seen by other members: the master was unreachable
 	CauseFirst          Cause = "first"           // there was no master before
 	CauseUnknown        Cause = "not_known"       // the new master has seen no earlier leader since its agent started
-	CauseNamedSuccessor Cause = "gave_leadership" // observed by others: the old master named its successor
+	CauseNamedSuccessor Cause = "gave_leadership" // as seen by other members: the old master named its successor
 )
 
 // CauseJoined marks a Rebuilt event in which a new member received its initial data.
@@ -120,16 +120,17 @@ type Phase struct {
 type Discard struct {
 	Count uint64 `json:"count"`
 	// GTIDs is the set of rolled-back transactions, truncated if it is very long. Chosen counts the
-	// other transactions in the same binary log, which are committed in the replicated log.
+	// remaining transactions in the same binary log. Those were kept, because they are committed in
+	// the replicated log.
 	GTIDs  string `json:"gtids"`
 	Chosen uint64 `json:"chosen"`
 	// Through is the last log position that the node knew when it compared its binary log with the
 	// replicated log.
 	Through paxos.Instance `json:"through"`
-	// InEngine counts the rolled-back transactions that the server nevertheless contains; it is
-	// valid if EngineKnown is set. BeforeAck counts the rolled-back transactions that precede the
-	// last acknowledged binary log position; it is valid if AckKnown is set. Both counts are 0 if
-	// no acknowledged transaction was rolled back.
+	// InEngine and BeforeAck are safety checks; both are 0 unless an acknowledged transaction was
+	// rolled back. InEngine counts the rolled-back transactions that the server still contains, and
+	// is valid only if EngineKnown is set. BeforeAck counts the rolled-back transactions that
+	// precede the last acknowledged binary log position, and is valid only if AckKnown is set.
 	InEngine    uint64 `json:"in_engine"`
 	EngineKnown bool   `json:"engine_known"`
 	AckKnown    bool   `json:"ack_known"`
@@ -153,7 +154,7 @@ type Audit struct {
 	Table  string         `json:"table,omitempty"`
 	Range  rowdata.Value  `json:"range,omitempty"`
 	Differ []string       `json:"differ,omitempty"`
-	Nodes  []paxos.NodeID `json:"nodes,omitempty"` // the nodes that responded, or those that differ
+	Nodes  []paxos.NodeID `json:"nodes,omitempty"` // the nodes that took part in the check, or the nodes whose rows differ
 	// PreviousRowsFile is the file on the repaired node that holds the rows as they were before the
 	// repair.
 	PreviousRowsFile string `json:"kept,omitempty"`
@@ -177,18 +178,18 @@ type Event struct {
 	GTID    string        `json:"gtid,omitempty"`
 	Discard *Discard      `json:"discard,omitempty"`
 	Audit   *Audit        `json:"audit,omitempty"`
-	// Sessions is set in SessionsMoved.
+	// Sessions counts the migrated and closed client sessions, in a SessionsMoved event.
 	Sessions *SessionOutcomes `json:"sessions,omitempty"`
 	// LastEpoch is used in MasterStarted events. It is the last epoch in which the previous master
-	// was seen to accept writes. If LastEpoch is set, Took covers the whole outage since then.
-	// Otherwise Took covers only this node's election and promotion.
+	// was seen to accept writes. If LastEpoch is set, the field Took covers the whole outage since
+	// that epoch. Otherwise Took covers only this node's election and promotion.
 	LastEpoch uint64 `json:"last_epoch,omitempty"`
 	// LastAlive is used in MasterRestarted events. It is the last time at which the node's previous
 	// process was known to be running.
 	LastAlive time.Time `json:"alive,omitzero"`
 
-	// Instance is the event's log position; 0 while it is only on its node's disk. It is not part
-	// of the encoded event.
+	// Instance is the event's position in the replicated log. It is 0 while the event is stored
+	// only on the reporting node's disk. It is not part of the encoded event.
 	Instance paxos.Instance `json:"instance,omitempty"`
 }
 
@@ -201,7 +202,8 @@ const (
 	maxList      = 32
 )
 
-// ID identifies the n-th event of one process of a node.
+// ID returns the ID of the n-th event that a node has reported since its start. The parameter boot
+// identifies that start.
 func ID(node paxos.NodeID, boot string, n uint64) string {
 	return strconv.FormatUint(uint64(node), 10) + "-" + display.Clip(boot, 32) + "-" + strconv.FormatUint(n, 10)
 }
@@ -229,7 +231,7 @@ func (e Event) Encode() []byte {
 	return b
 }
 
-// Decode reads the output of Encode, stored at the given instance.
+// Decode parses the output of Encode. The parameter at is the event's log position.
 func Decode(text []byte, at paxos.Instance) (Event, error) {
 	var e Event
 	if len(text) > MaxEventSize {

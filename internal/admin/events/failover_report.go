@@ -18,18 +18,19 @@ type FailoverReport struct {
 	New   paxos.NodeID `json:"new"`
 	// At is when the new master began to serve clients, by its clock.
 	At time.Time `json:"at"`
-	// Cause and Reason say why the master changed. They come from the old master, either at the
-	// time or after its restart. Without such a report, they come from the new master. Reporter is
-	// the node that supplied them, and OutageStart is the start of the outage by that node's clock.
+	// Cause and Reason say why the master changed. They come from the old master if it reported the
+	// change, either immediately or after restarting. Otherwise they come from the new master.
+	// Reporter is the node that supplied them, and OutageStart is the start of the outage by that
+	// node's clock.
 	Cause       Cause        `json:"cause"`
 	Reason      string       `json:"why"`
 	Reporter    paxos.NodeID `json:"by"`
 	OutageStart time.Time    `json:"lost,omitzero"`
 	// Observed describes how the old master's failure appeared to the new master.
 	Observed string `json:"seen,omitempty"`
-	// Took is how long clients had no master, even if that spanned several elections. Phases breaks
-	// this time down into steps. The phases add up to less than Took only if no member observed the
-	// whole outage.
+	// Took is how long clients had no master, which can include several elections. Phases breaks
+	// this time down into steps. The phases normally add up to Took, but can add up to less if no
+	// member observed the whole outage.
 	Took   time.Duration `json:"took_ns"`
 	Phases []Phase       `json:"phases,omitempty"`
 	// FirstCommit is the time from At until the first client transaction was chosen; 0 if there has
@@ -89,7 +90,7 @@ func buildReport(began, previous Event, list []Event, used map[string]bool) Fail
 		Cause: began.Cause, Reason: began.Reason, Reporter: began.Node, Observed: began.Reason, OutageStart: began.At.Add(-began.Took),
 	}
 	used[began.ID] = true
-	var oldReport Event // the old master's own event; an event from the time of the change is preferred to an event from after a restart
+	var oldReport Event // the event in which the old master reports the change; an event recorded at the time is preferred to an event recorded after a restart
 	for _, e := range list {
 		own := e.Epoch == began.Epoch && e.Node == began.Node
 		past := e.Epoch >= previous.Epoch && e.Epoch < began.Epoch && e.Epoch > 0
@@ -120,9 +121,10 @@ func buildReport(began, previous Event, list []Event, used map[string]bool) Fail
 	return a
 }
 
-// afterPreviousMaster corrects which previous master a MasterStarted event names, using the
-// preceding MasterStarted event. A node that did not observe the previous master names the leader
-// of the preceding epoch instead, although that leader may never have accepted writes.
+// afterPreviousMaster corrects the previous master that a MasterStarted event names, by consulting
+// the preceding MasterStarted event. The name can be wrong if the new master did not observe the
+// previous master. It then names the leader of the preceding epoch, which may never have accepted
+// writes.
 func afterPreviousMaster(began, previous Event) Event {
 	if began.LastEpoch >= previous.Epoch || began.Peer == 0 {
 		return began
@@ -136,7 +138,7 @@ func afterPreviousMaster(began, previous Event) Event {
 	return began
 }
 
-// resumed reports whether a master opened its gate again after a MasterEnded event.
+// resumed reports whether a master resumed serving clients after the given MasterEnded event.
 func resumed(ended Event, list []Event) bool {
 	return slices.ContainsFunc(list, func(e Event) bool {
 		return e.Kind == MasterResumed && e.Node == ended.Node && e.Epoch == ended.Epoch && !e.At.Before(ended.At)
@@ -158,7 +160,7 @@ func (a *FailoverReport) useMeasuredOutage(oldReport Event) {
 			a.Phases = a.Phases[1:] // see inferOutage
 		}
 	}
-	if total(a.Phases) > a.Took+aliveInterval { // a re-elected master measures its phases from when another node last led, which can be too early
+	if total(a.Phases) > a.Took+aliveInterval { // trim the phases: a re-elected master measures them from the end of another node's leadership, which can precede the outage
 		a.Phases = lastPhases(a.Phases, a.Took)
 	}
 	if oldReport.Kind == MasterEnded && oldReport.Took > 0 {
@@ -181,9 +183,9 @@ func (a *FailoverReport) inferOutage(oldReport Event) {
 	if gap > a.Took+aliveInterval && a.Old != 0 {
 		a.Took = gap
 	}
-	// A leader that transferred leadership can appear unresponsive to its successor. The first
-	// phase then includes the time for the lease to expire, although no node waited for that. Drop
-	// that phase.
+	// Drop the first phase if it was measured wrongly. A leader that transfers leadership can
+	// appear unresponsive to its successor. The first phase then includes the time for the lease to
+	// expire, although no node waited for the lease.
 	if oldReport.Kind == MasterEnded && len(a.Phases) > 0 && a.Phases[0].Name == phaseDetected && gap < a.Took-a.Phases[0].Took/2 {
 		a.Took, a.Phases = a.Took-a.Phases[0].Took, a.Phases[1:]
 	}
@@ -207,13 +209,13 @@ func total(phases []Phase) (sum time.Duration) {
 
 // The phases that precede the election of the new master.
 const (
-	phaseStalled  = "stalled"  // the old master's server hung while its gate was open
-	phaseEarlier  = "earlier"  // previous elections and promotions, or the drain of a switchover
+	phaseStalled  = "stalled"  // the old master's mysqld hung while the node still admitted clients
+	phaseEarlier  = "earlier"  // earlier elections and promotions, or the wait for open transactions in a switchover
 	phaseDetected = "detected" // the wait until the previous leader's lease expired
 )
 
-// phaseTolerance is the largest part of an outage that the phases may leave unexplained. A larger
-// remainder is reported as phaseEarlier.
+// phaseTolerance is the amount by which an outage may exceed the sum of its phases. A larger
+// difference is reported as an additional phase, phaseEarlier.
 const phaseTolerance = 10 * time.Millisecond
 
 // aliveInterval is the precision of Event.LastAlive. It is also the tolerated skew between two
