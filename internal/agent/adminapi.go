@@ -111,7 +111,7 @@ func (a *Agent) newAdminServer() *apiserver.Server {
 			}}
 		so.Metrics = prometheus.Gatherers{a.opt.Registry, own.gatherer()}
 	}
-	// The file stays open until the process exits, so that a stalled disk cannot block the
+	// The action log is never closed, because closing a file on a stalled disk could block the
 	// shutdown.
 	if actions, err := telemetry.OpenFile(filepath.Join(a.cfg.Node.DataDir, "actions.log")); err != nil {
 		a.log.Error("actions are not recorded", telemetry.KeyError, err)
@@ -121,8 +121,8 @@ func (a *Agent) newAdminServer() *apiserver.Server {
 	return apiserver.New(so)
 }
 
-// adminTLS returns the TLS configuration of the admin port. The configuration also supports
-// browsers, unless mysqld rather than the proxy terminates the TLS connections of clients.
+// adminTLS returns the TLS configuration of the admin port. Browsers are supported only if the
+// proxy, rather than mysqld, terminates the TLS connections of MySQL clients.
 func adminTLS(a *Agent) *tls.Config {
 	cfg := api.ServerTLS(a.creds)
 	if a.frontend.ports == nil {

@@ -41,7 +41,7 @@ import (
 )
 
 // ErrRestart is returned by Run when the node has shut down cleanly because a restart was
-// requested. The caller starts it again.
+// requested. The caller must then start the node again.
 var ErrRestart = errors.New("the node must be restarted")
 
 // Options holds what a node needs in addition to its configuration.
@@ -62,13 +62,13 @@ type Options struct {
 	// Password reads bootstrap.password_file. It is required with bootstrap.members.
 	Password func() (string, error)
 
-	// started, if not nil, is sent the Agent once the node is running. Trial restores use this
+	// started, if not nil, receives the Agent once the node is running. Trial restores use this
 	// channel.
 	started chan<- *Agent
 }
 
-// Agent is one running node. It holds the components that other components or the admin API need;
-// lifecycle.go runs them.
+// Agent is one running node. It holds the components that are needed by other components or by the
+// admin API. The code in lifecycle.go starts and stops the components.
 type Agent struct {
 	cfg           config.Config
 	opt           Options

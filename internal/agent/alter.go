@@ -9,7 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
-// newAlterFollower builds the component that executes the master's long ALTER TABLE statements.
+// newAlterFollower builds the component that executes a long ALTER TABLE on this follower while the
+// master is still executing the same statement.
 func newAlterFollower(ctx context.Context, a *Agent) (*alter.Follower, error) {
 	return alter.NewFollower(ctx, alter.Options{
 		Dir: a.cfg.Node.DataDir, Server: a.db.Server, Executed: a.db.allExecuted, Logged: a.journal.Executed, ServerUUID: a.db.ServerUUID,

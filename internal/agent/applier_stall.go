@@ -24,8 +24,8 @@ type applierStall struct {
 	lastCheck time.Time
 }
 
-// due reports whether it is time to check what blocks replication. executed is the server's current
-// GTID set.
+// due reports whether the applier has been stalled for so long that its lock waits should be
+// checked. The parameter executed is the server's current GTID set.
 func (h *applierStall) due(executed *gtid.Set, now time.Time) bool {
 	if h.executed == nil || !h.executed.Equal(executed) {
 		h.executed, h.since = executed, now
@@ -38,8 +38,8 @@ func (h *applierStall) due(executed *gtid.Set, now time.Time) bool {
 	return true
 }
 
-// resolveStall kills client sessions that wait for locks while replication is also waiting, once
-// the stall has lasted for stallTimeout.
+// resolveStall breaks a deadlock between replication and clients. If replication has been waiting
+// for stallTimeout, it kills the client sessions that are also waiting for locks.
 func (d *localServer) resolveStall(ctx context.Context, executed *gtid.Set) error {
 	if !d.stall.due(executed, time.Now()) {
 		return nil

@@ -39,7 +39,7 @@ func (a *Agent) AuditNow(ctx context.Context, req api.AuditRequest) (api.AuditRe
 	return a.auditor.Now(ctx, req)
 }
 
-// serves reports whether this node is the serving master.
+// serves reports whether this node is the master and is serving clients.
 func (a *Agent) serves() bool {
 	s := a.loop.Last()
 	return s != nil && s.State() == api.StateMaster

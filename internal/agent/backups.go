@@ -14,11 +14,12 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callBackupNow asks the backup sender for a full backup: api.BackupRequest -> api.BackupResult.
+// callBackupNow asks the member that writes backups to start a full backup: api.BackupRequest ->
+// api.BackupResult.
 const callBackupNow = "backup_now"
 
-// callVerifyBackup asks the backup sender for a test restore. It uses the same types as
-// callBackupNow.
+// callVerifyBackup asks the member that writes backups to start a trial restore. It uses the same
+// types as callBackupNow.
 const callVerifyBackup = "verify_backup"
 
 // backups connects package backup to this node. It also elects the backup sender, which is the
@@ -46,7 +47,8 @@ func buildBackups(a *Agent) {
 	peers.Handle(a.peers, callVerifyBackup, a.backups.onVerify)
 }
 
-// elected reports whether this node is elected as the backup sender.
+// elected reports whether this node is elected as the backup sender, the member that writes
+// backups.
 func (b *backups) elected() bool {
 	now := time.Now()
 	var all []backup.Candidate
@@ -68,8 +70,9 @@ func (b *backups) elected() bool {
 	return backup.Elect(all) == b.a.cfg.Node.ID
 }
 
-// named reports whether the setting backup.member names this node. Each member announces this
-// result for itself, so the members elect a single sender even if their configuration files differ.
+// named reports whether the setting backup.member names this node. Each member evaluates the
+// setting for itself and announces the result. The members therefore agree on who writes the
+// backups, even if their configuration files differ.
 func (b *backups) named() bool {
 	member := b.a.settings.Now().Backup.Member
 	return member != "" && (member == b.a.cfg.DisplayName() || member == strconv.FormatUint(uint64(b.a.cfg.Node.ID), 10))
@@ -103,9 +106,10 @@ func (b *backups) usedByOthers(target string) bool {
 	})
 }
 
-// repaired returns the log position through which the local server has performed all row repairs.
-// On a follower, that is the position of its replication source, which pauses at a repair notice
-// until the repair is done. The master never needs repairs, because its rows are authoritative.
+// repaired returns the log position through which the local server has performed all row repairs
+// that consistency checks have requested. On a follower, it returns the position of the replication
+// source, because the source pauses at each repair request until the repair is done. The master
+// never needs repairs, because its rows are authoritative.
 func (b *backups) repaired() paxos.Instance {
 	if b.a.serves() {
 		return b.a.group.Chosen()
@@ -113,8 +117,8 @@ func (b *backups) repaired() paxos.Instance {
 	return b.a.source.Stats().Through
 }
 
-// archived returns the position through which the log can be trimmed without a gap in the backups:
-// the highest position that any member is known to have archived.
+// archived returns the highest log position that any member is known to have archived. The log can
+// be trimmed through that position without leaving a gap in the backups.
 func (b *backups) archived() paxos.Instance {
 	if b.a.settings.Now().Backup.Target == "" {
 		return b.a.group.Chosen()
@@ -171,7 +175,7 @@ func (b *backups) onVerify(_ context.Context, _ paxos.NodeID, _ api.BackupReques
 }
 
 // result builds the response to a backup request. It returns an error if this node is no longer the
-// backup sender.
+// member that writes backups.
 func (b *backups) result(accepted bool, err error) (api.BackupResult, error) {
 	if err == nil && !accepted {
 		err = api.Unavailable("no_backup_sender", "another member is now responsible for backups", "try again")

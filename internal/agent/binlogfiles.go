@@ -17,7 +17,8 @@ import (
 // callBeginFile asks the leader to start a new binary log file: beginFileRequest -> peers.Nothing.
 const callBeginFile = "binlog_begin_file"
 
-// beginFileRequest is sent by a member that does not know the binary log's file boundaries.
+// beginFileRequest asks the leader to start a new binary log file. It is sent by a member that does
+// not know where any of the existing files begins.
 type beginFileRequest struct {
 	// Through is the log position that the member's journal has reached. Any binary log file that
 	// starts after this position satisfies the request.
@@ -26,15 +27,15 @@ type beginFileRequest struct {
 
 const (
 	fileCheckInterval = 10 * time.Second
-	// fileStep is the interval between the numbers of binary log files that are started on request.
-	// Changes of master and rotation at 128 MiB create far fewer files, so no member can have used
-	// such a number already.
+	// fileStep is the increment of the file number each time a member requests a new binary log
+	// file. The increment is large so that no member can have used the new number already: changes
+	// of master and rotation at 128 MiB create far fewer files.
 	fileStep = 1_000_000
 )
 
-// ensureFilesKnown asks the leader to start a new binary log file, and repeats the request until
-// this node knows where a file begins. A node lacks that knowledge if its log was trimmed by an
-// older release that did not track files.
+// ensureFilesKnown makes sure that this node knows where a binary log file begins. Until it does,
+// it keeps asking the leader to start a new file. This is needed if the node's log was trimmed by
+// an older release that did not track files.
 func (b *binlogReaders) ensureFilesKnown(ctx context.Context) {
 	for range retry.Every(ctx, fileCheckInterval) {
 		through := b.journal.Through()
@@ -47,7 +48,7 @@ func (b *binlogReaders) ensureFilesKnown(ctx context.Context) {
 	}
 }
 
-// changeSettings is the type of settings.Shared.Change.
+// changeSettings is a function that changes the cluster's settings, such as settings.Shared.Change.
 type changeSettings journal.ChangeFunc
 
 func (change changeSettings) beginFile(ctx context.Context, _ paxos.NodeID, w beginFileRequest) (peers.Nothing, error) {

@@ -128,8 +128,8 @@ func (a *Agent) buildDatabase() error {
 
 func (a *Agent) component(name string) *slog.Logger { return a.log.With(telemetry.KeyComponent, name) }
 
-// buildLog opens the replicated log and the peer transport. It returns the state from which the
-// journal, the index of the log, starts.
+// buildLog opens the replicated log and the peer transport. It returns the initial state for the
+// journal, which indexes the log.
 func (a *Agent) buildLog() (base journal.Base, err error) {
 	a.wal, err = wal.Open(wal.Options{FS: a.canaries.FS(vfs.OS{}),
 		Dir: datadir.LogDir(a.cfg.Node.DataDir), Salvage: true, Index: true, Logger: a.component("wal")})
@@ -173,7 +173,7 @@ func (a *Agent) buildLog() (base journal.Base, err error) {
 	return base, err
 }
 
-// buildPeers builds the components that know the other members.
+// buildPeers builds the components that track and communicate with the other members.
 func (a *Agent) buildPeers() error {
 	binding, err := membership.Bind(a.cfg.Node.DataDir, a.group.Leader().Members, a.cfg.Node.ID, a.advertised.Peer, a.cfg.Bootstrap.Members != "")
 	if err != nil {

@@ -13,14 +13,14 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 )
 
-// addressesKey is the setting that lets mysqld see the real client addresses. It is set when a
-// cluster is created. In a cluster that predates the setting, all clients appear as localhost until
-// an administrator sets it.
+// addressesKey is the setting that lets mysqld see the real client addresses. New clusters enable
+// it automatically. In a cluster that is older than the setting, all clients appear as localhost
+// until an administrator enables it.
 const addressesKey = "proxy.client_addresses"
 
 // dial connects to mysqld on behalf of a client, and passes on the client's address. If the
-// operating system does not allow that, the client appears as localhost, and the problems method
-// reports it.
+// operating system does not allow passing the address, the client appears as localhost, and the
+// node's status reports a problem.
 func (d *frontend) dial(ctx context.Context, client netip.AddrPort) (net.Conn, error) {
 	if d.addresses.Fault() == nil {
 		return d.addresses.Dial(ctx, client)
@@ -44,7 +44,8 @@ func requiresTLS(c *config.Config) bool {
 	return c.Proxy.RequireTLS || required
 }
 
-// problems reports a problem if client addresses are enabled but cannot be passed to mysqld.
+// problems reports a problem if proxy.client_addresses is enabled, but the addresses cannot be
+// passed to mysqld.
 func (d *frontend) problems() []api.Problem {
 	if d.addresses == nil || !d.passAddresses.Load() || d.addresses.Fault() == nil {
 		return nil
@@ -70,8 +71,7 @@ func (d *frontend) mayBeMember(a netip.Addr) bool {
 	return false
 }
 
-// checkAccounts refuses a settings change that enables proxy.client_addresses, if existing accounts
-// could then no longer log in.
+// checkAccounts refuses to enable proxy.client_addresses if that would lock out existing accounts.
 func (d *frontend) checkAccounts(ctx context.Context, set map[string]string) error {
 	if set[addressesKey] != "true" || d.passAddresses.Load() || d.db == nil {
 		return nil

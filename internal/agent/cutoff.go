@@ -27,8 +27,8 @@ func aliveTimeout(leaderless bool) time.Duration {
 // peerReport summarizes another member's last announcement.
 type peerReport struct {
 	age    time.Duration
-	admin  string       // its admin address
-	leader paxos.NodeID // the leader that it follows
+	admin  string       // the member's admin address
+	leader paxos.NodeID // the leader that the member follows
 }
 
 // cutOff returns a description of the partition if this node reaches too few members to know the
@@ -46,8 +46,8 @@ func cutOff(a *Agent, ms paxos.Members, now time.Time) *api.Partition {
 }
 
 // detectCutOff describes the partition that isolates this node. It returns nil if the node has
-// recent announcements from a majority of the voters and from their leader. The parameter
-// leaderless means that this node knows of no leader.
+// recent announcements from a majority of the voters, and from the leader that those voters follow.
+// The parameter leaderless is true if this node knows of no leader.
 func detectCutOff(ms paxos.Members, self paxos.NodeID, leaderless bool, now time.Time, reports map[paxos.NodeID]peerReport) *api.Partition {
 	c := &api.Partition{Reachable: []paxos.NodeID{}, AdminAddrs: []string{}}
 	var ages []time.Duration // age of each voter's last announcement
@@ -92,8 +92,8 @@ func detectCutOff(ms paxos.Members, self paxos.NodeID, leaderless bool, now time
 	return c
 }
 
-// unreachableLeader returns the ID of a leader that the reachable members follow, but that this
-// node cannot reach. It returns 0 if there is no such leader, or if this node has a leader itself.
+// unreachableLeader returns the ID of a leader that other members follow, but that this node cannot
+// reach. It returns 0 if there is no such leader, or if this node itself follows a leader.
 func unreachableLeader(heard []paxos.NodeID, self paxos.NodeID, leaderless bool, reports map[paxos.NodeID]peerReport) paxos.NodeID {
 	if !leaderless {
 		return 0
@@ -106,8 +106,8 @@ func unreachableLeader(heard []paxos.NodeID, self paxos.NodeID, leaderless bool,
 	return 0
 }
 
-// noMaster returns the problem to report when this node knows of no member that accepts writes. It
-// gives few details if the node is cut off or is not a member.
+// noMaster returns the problem to report when this node knows of no member that accepts writes. If
+// the node is partitioned or is not a member, the problem omits the details of the outage.
 func noMaster(st api.Status) api.Problem {
 	p := api.Problem{Name: "no_master", Reason: "no member is known to accept writes",
 		Hint: "query another member: add --addr HOST:3309 to the command"}
@@ -130,9 +130,9 @@ func noMaster(st api.Status) api.Problem {
 	return p
 }
 
-// clarifyNoLeader rewords the no_leader problem that a member reports, if this node knows of a
-// master. In that case the cluster does have a leader, and the fault is in the network between the
-// reporting member and the master.
+// clarifyNoLeader rewords other members' no_leader problems if this node knows of a master. The
+// cluster then has a leader, so the real fault is in the network between the reporting member and
+// the master.
 func clarifyNoLeader(members []api.MemberStatus) {
 	i := slices.IndexFunc(members, func(m api.MemberStatus) bool { return m.Master })
 	if i < 0 {

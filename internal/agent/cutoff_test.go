@@ -11,7 +11,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A partitioned node must not report the other members, or a master, from stale announcements.
+// A partitioned node must not use stale announcements to report other members as alive, or as the
+// master.
 func TestPartitionIsDetectedWhenMajorityIsUnreachable(t *testing.T) {
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	const never = -time.Second

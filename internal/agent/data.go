@@ -57,7 +57,7 @@ func (k roleGuard) Keep() (release func(), ok bool) {
 	if s == nil || s.View.Stopping || !s.Whole() || !k.db.role.TryLock() {
 		return nil, false
 	}
-	if k.db.fenced.Load() { // changing an account would clear super_read_only, and so let a client write to the fenced server
+	if k.db.fenced.Load() { // refuse on a fenced (read-only) master: changing an account would clear super_read_only, and so let clients write
 		k.db.role.Unlock()
 		return nil, false
 	}

@@ -41,9 +41,9 @@ func (a *Agent) engineRelease() string {
 	return a.install.Version.Release()
 }
 
-// checkAndRecordSeries refuses to start a member if the installed MySQL series is later than the
-// member is allowed to run. Otherwise it records the series. A node that belongs to no cluster may
-// run any series, because it has no data to protect.
+// checkAndRecordSeries checks the installed MySQL series at startup. It returns an error if the
+// series is later than the member is allowed to run, and otherwise records the series. A node that
+// belongs to no cluster may run any series, because it has no data to protect.
 func checkAndRecordSeries(a *Agent) error {
 	switch {
 	case a.witness():

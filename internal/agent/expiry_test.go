@@ -21,7 +21,7 @@ import (
 func tlsHandshake(client, server *tls.Config) error {
 	a, b := net.Pipe()
 	defer a.Close()
-	_ = a.SetDeadline(time.Now().Add(time.Minute)) // after a refusal, both sides may be writing
+	_ = a.SetDeadline(time.Now().Add(time.Minute)) // set a deadline, because both sides can block in a write after a refused handshake
 	failed := make(chan error, 1)
 	go func() {
 		defer b.Close()
@@ -34,7 +34,7 @@ func tlsHandshake(client, server *tls.Config) error {
 }
 
 // The test simulates ten years without a restart, and checks every kind of TLS connection once per
-// quarter. It creates each TLS configuration only once, as a node, its mysqld and its clients do.
+// quarter. Each TLS configuration is created only once, as in a real node, mysqld or client.
 func TestCertificatesLastForTenYears(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		check := func(err error) {

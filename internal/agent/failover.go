@@ -10,7 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/decide"
 )
 
-// newBacklogMonitor builds the component that measures what a failover would wait for.
+// newBacklogMonitor builds the component that measures this member's unapplied transactions, which
+// would delay a failover.
 func newBacklogMonitor(a *Agent) *backlog.Monitor {
 	state := func() backlog.State {
 		s := a.loop.Last()

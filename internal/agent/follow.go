@@ -19,7 +19,7 @@ import (
 func newReplicator(a *Agent) *upstream.Replicator {
 	o := upstreamNode{self: a.cfg.Node.ID, advertised: a.advertised, loop: a.loop, group: a.group, peers: a.peers}
 	started := time.Now()
-	lag := func() time.Duration { return min(o.last().Lag, time.Since(started)) } // an unknown lag is reported as infinite, so cap it
+	lag := func() time.Duration { return min(o.last().Lag, time.Since(started)) } // cap the lag at the uptime, because an unknown lag is reported as infinite
 	f := upstream.New(upstream.Options{
 		Self: a.cfg.Node.ID, Dir: a.cfg.Node.DataDir, UUID: deriveUUID(a.secret, "follower"), Log: a.intake, Journal: a.journal.Journal,
 		Peers: a.peers, Secret: a.secret, Server: a.db,
@@ -31,7 +31,8 @@ func newReplicator(a *Agent) *upstream.Replicator {
 	return f
 }
 
-// upstreamNode exposes this node's state to the replication from an external source server.
+// upstreamNode exposes this node's state to package upstream, which replicates from an external
+// source server.
 type upstreamNode struct {
 	self       paxos.NodeID
 	advertised config.Addresses
@@ -66,9 +67,9 @@ func (n upstreamNode) unfit() string {
 	return "it is starting or stopping"
 }
 
-// checkMembersSupportImport rejects an import unless every member is known to support imports. A
-// member without that support could become the master during the import. A member that is down
-// counts as unsupported, because it may run an older release.
+// checkMembersSupportImport rejects an import unless every member is known to support imports,
+// because any member could become the master during the import. A member that is down also causes a
+// rejection, because it may run an older release.
 func (n upstreamNode) checkMembersSupportImport(filtered bool) error {
 	for _, m := range n.group.Leader().Members.List {
 		if an, up := n.peers.Alive(m.ID); m.ID != n.self && (!up || !an.Follows || filtered && !an.Filters) {

@@ -16,8 +16,8 @@ func newForkKeeper(a *Agent) (*diskcopy.ForkGuard, error) {
 	})
 }
 
-// config returns the backup configuration. It clears the target if this cluster is a fork (a copy
-// of another cluster) that must not write to that target.
+// config returns the backup configuration. If this cluster is a fork (a copy of another cluster)
+// and must not write to the configured backup target, the returned target is empty.
 func (b *backups) config() config.Backup {
 	c := b.a.settings.Now().Backup
 	if !b.a.fork.Allows(c.Target) {
@@ -26,9 +26,9 @@ func (b *backups) config() config.Backup {
 	return c
 }
 
-// sends reports whether this node writes the backups: it must be the elected sender, and must have
-// finished joining. While a node joins a forked cluster, it temporarily has the settings of the
-// original cluster.
+// sends reports whether this node writes the backups. The node must have been elected for that
+// task, and must have finished joining. A joining node is excluded because, in a forked cluster, it
+// temporarily has the settings of the original cluster.
 func (b *backups) sends() bool {
 	_, joining := b.a.pendingJoin.Get()
 	return !joining && b.elected()

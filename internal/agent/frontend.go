@@ -45,7 +45,7 @@ type frontend struct {
 	passwords     *sharedPasswords
 	addresses     *clientaddr.Addresses
 	connLog       *connectionLog
-	passAddresses atomic.Bool // the cluster setting that lets mysqld see client addresses
+	passAddresses atomic.Bool // value of the setting proxy.client_addresses, which lets mysqld see client addresses
 }
 
 // open initializes the parts that must exist before mysqld starts.
@@ -93,8 +93,9 @@ func (d *frontend) configureServer(c *mysqld.Config) {
 const tlsDir = "tls"
 
 // openTLS decides whether the proxy or mysqld terminates the TLS connections of clients. Normally
-// the proxy terminates them, using mysqld's TLS options. If the proxy does not support one of those
-// options, such as a certificate revocation list, it passes TLS through to mysqld.
+// the proxy terminates the connections, and applies mysqld's TLS options. If the proxy does not
+// support one of those options, such as a certificate revocation list, it passes TLS through to
+// mysqld.
 func (d *frontend) openTLS(advertised config.Addresses, witness bool) error {
 	dir := filepath.Dir(d.cfg.SocketPath())
 	t := config.ClientTLSOf(d.cfg)
@@ -140,8 +141,8 @@ func (d *frontend) openTLS(advertised config.Addresses, witness bool) error {
 	return nil
 }
 
-// secondSecret returns a source of client port certificates that is derived from the cluster's
-// second secret. It returns nil if there is no second secret.
+// secondSecret returns an issuer of client port certificates, derived from the second cluster
+// secret that exists during a rotation. It returns nil if there is no second secret.
 func secondSecret(s *identity.Secret) *pki.Source {
 	if s.Second() == nil {
 		return nil
@@ -178,8 +179,8 @@ func parseTLSVersions(list string) (lowest, highest uint16) {
 	return lowest, highest
 }
 
-// withdrawAuthority removes the ca.pem that publishAuthority wrote, because mysqld does not
-// generate its own certificates while that file exists.
+// withdrawAuthority removes the cluster's CA certificate, ca.pem, from mysqld's data directory.
+// While that file exists, mysqld does not generate its own certificates.
 func withdrawAuthority(dir string) error {
 	path := filepath.Join(dir, "data", "ca.pem")
 	if b, err := os.ReadFile(path); err == nil && pki.IsAuthority(b) {
@@ -207,7 +208,8 @@ func (d *frontend) security() proxy.Security {
 	return d.ports
 }
 
-// peer implements proxy.Options.Peer.
+// peer returns the proxy header version that the member at addr understands, and whether that
+// member passes TLS through to mysqld. It implements proxy.Options.Peer.
 func (d *frontend) peer(addr string) (v header.Version, passesTLS bool) {
 	switch _, an := d.memberAt(addr); {
 	case an == nil:

@@ -29,8 +29,9 @@ func testFrontend(t *testing.T, options map[string]string) *frontend {
 	return &frontend{cfg: &c, secret: secret, log: slog.New(slog.DiscardHandler)}
 }
 
-// Client TLS options apply to the proxy and are removed from mysqld's options. If the proxy does
-// not support one of the options, all of them apply only to mysqld.
+// TLS options for clients normally apply to the proxy, and are removed from mysqld's options. If
+// the proxy does not support one of the options, mysqld keeps all the options and terminates TLS
+// itself.
 func TestTLSTerminationDependsOnOptions(t *testing.T) {
 	d := testFrontend(t, map[string]string{"require-secure-transport": "ON", "tls_version": "TLSv1.3", "max_allowed_packet": "1G"})
 	if err := d.openTLS(config.Addresses{RW: "db1:3306"}, false); err != nil {
@@ -62,8 +63,8 @@ func TestTLSTerminationDependsOnOptions(t *testing.T) {
 	}
 }
 
-// The proxy honors MySQL's require_secure_transport, both from the file and from the cluster
-// settings, which override the file.
+// The proxy honors MySQL's require_secure_transport, whether it is set in the configuration file or
+// in the cluster settings. The cluster settings override the file.
 func TestRequireSecureTransportOption(t *testing.T) {
 	const key = "engine.options.require_secure_transport"
 	for _, c := range []struct {
@@ -100,7 +101,8 @@ func TestRequireSecureTransportOption(t *testing.T) {
 	}
 }
 
-// A ca.pem that a crash has truncated is rewritten. A file from the user or from mysqld is kept.
+// A ca.pem that a crash has truncated is rewritten. A ca.pem that the user or mysqld has created is
+// kept.
 func TestTruncatedCACertificateIsRewritten(t *testing.T) {
 	d := testFrontend(t, nil)
 	if err := d.openTLS(config.Addresses{}, false); err != nil {

@@ -17,15 +17,15 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// gates implements control.Gate, which admits or blocks clients, on top of the proxy. Only the
-// control loop calls its methods, except for the method named allows.
+// gates implements control.Gate: it makes the proxy admit or block clients. Only the control loop
+// calls its methods, except for gates.allows.
 type gates struct {
 	proxy *proxy.Proxy
 	busy  proxy.Busy
 	// addr finds the read-write port of a member.
 	addr  func(paxos.NodeID) (string, bool)
 	lease func() bool
-	term  func() paxos.Ballot // the term in which this node leads, or zero
+	term  func() paxos.Ballot // returns the term in which this node is the leader, or zero
 	// outside returns the address of the source server that the cluster replicates from.
 	outside func() (string, bool)
 	serves  func() // called when the local server begins to serve
@@ -33,7 +33,7 @@ type gates struct {
 	open          atomic.Pointer[paxos.Ballot] // the term for which the gate is open; nil if it is closed
 	drained       atomic.Bool
 	undrain       context.CancelFunc
-	cut           chan struct{} // closed when the last disconnection of sessions is done; nil before the first
+	cut           chan struct{} // closed when the latest call of Close has disconnected all sessions; nil before the first call
 	routesOutside bool          // the read-write port forwards to an external server
 }
 
@@ -54,8 +54,8 @@ func (g *gates) Open(term paxos.Ballot) {
 	g.open.Store(&term)
 }
 
-// Close closes the gate. From that moment, no data from the local server reaches a client. The
-// connections are closed in the background.
+// Close stops admitting clients. From that moment, no data from the local server reaches a client.
+// The existing connections are closed in the background.
 func (g *gates) Close(reason string) {
 	g.Pause(reason)
 	before, done := g.cut, make(chan struct{})
@@ -133,7 +133,7 @@ func (g *gates) RouteTo(r decide.Route) {
 		g.proxy.SetRoute(proxy.None("the master has not announced its address"))
 	default:
 		g.proxy.SetRoute(proxy.None("no master is known"))
-		if wasOutside { // close the existing sessions, which would get only read-only errors from the source server
+		if wasOutside { // close the sessions that were forwarded to the import's source server, because that server is now read-only
 			go g.proxy.Cut("the cluster is taking over from its source server")
 		}
 	}

@@ -68,12 +68,13 @@ type inbound struct {
 	*peers.Peers
 }
 
-// start starts all components. Their goroutines run concurrently, so the order below guarantees
-// only that earlier synchronous calls have finished.
+// start starts all components. Their goroutines run concurrently, so a component can rely only on
+// the synchronous calls above it having finished, not on the progress of other goroutines.
 func (a *Agent) start() {
 	t := a.tasks
 
-	// Connect to the other nodes. The handlers of all peer calls have been registered by build.
+	// Connect to the other nodes. This is safe because build has already registered the handlers of
+	// all peer calls.
 	a.roster.Connect()
 	if err := a.transport.Start(inbound{a.host, a.peers}); err != nil {
 		t.cancel(err)
@@ -85,8 +86,8 @@ func (a *Agent) start() {
 	t.startCritical(func(ctx context.Context) error { return a.source.Serve(ctx, a.sourceLn) })
 
 	// Restore the state of the previous run. If the local data is known to differ from the
-	// cluster's, the control loop must learn that before its first decision. Otherwise it could
-	// serve the wrong data.
+	// cluster's data, tell the control loop before it makes its first decision. Otherwise the node
+	// could serve the wrong data.
 	t.start(a.events.Run, a.backlog.Run, func(ctx context.Context) { a.keyless.Run(ctx, a.db.Tables, a.log) })
 	if e, open := a.events.Verdict(); open {
 		a.loop.RowsDiffer(e.Reason)
@@ -144,9 +145,9 @@ func (a *Agent) start() {
 }
 
 // shutdown is the graceful part of stopping a node, during which all components still run. The
-// control loop transfers leadership and shuts mysqld down. On the master, the switchover takes care
-// of the client sessions. On any other node, each session is first closed at a point where the
-// client loses nothing.
+// control loop transfers leadership and shuts mysqld down. On the master, the switchover migrates
+// or closes the client sessions. On any other node, shutdown first closes each session at a point
+// where its client loses no work.
 func (a *Agent) shutdown() {
 	a.stopping.Store(true)
 	if s := a.loop.Last(); s != nil && s.View.Gate != decide.GateOpen {
@@ -158,9 +159,8 @@ func (a *Agent) shutdown() {
 	a.tasks.cancel(control.ErrStopped)
 }
 
-// close stops all components, each before the components that it depends on. It is always called:
-// after a graceful shutdown, after a failure, and even if build has created only some of the
-// components.
+// close stops all components, in reverse order of their dependencies. It is always called: after a
+// graceful shutdown, after a failure, and even if only some of the components have been built.
 func (a *Agent) close() {
 	a.tasks.cancel(control.ErrStopped)
 
@@ -193,7 +193,7 @@ func (a *Agent) close() {
 	if a.transport != nil {
 		_ = a.transport.Close()
 	}
-	a.listeners.close() // needed for listeners that no component owns yet
+	a.listeners.close() // closes any listeners that no component has taken over yet
 	if a.host != nil {
 		a.host.Close()
 	}

@@ -43,9 +43,9 @@ func (a *Agent) witness() bool {
 	return ok && m.Role == paxos.Witness
 }
 
-// arriving reports whether this node is replicating, but is not a full member yet: its data is
-// unverified, or it does not have its requested role. The master throttles commits so that such a
-// node can catch up; see package flowcontrol.
+// arriving reports whether this node is replicating, but is not a full member yet, because its data
+// is unverified or it does not have its requested role. The master throttles commits to let the
+// node catch up; see package flowcontrol.
 func (a *Agent) arriving(s *control.Snapshot) bool {
 	w := a.pendingJoin.Role()
 	v := &s.View
@@ -94,7 +94,7 @@ func (n localNode) HasClients(ctx context.Context) (bool, error) { return n.db.A
 
 // CreateUser creates the first account of a new cluster. It also enables proxy.client_addresses, so
 // that mysqld sees the real addresses of clients. The setting stays off if the operating system
-// does not allow it, as in a restricted container.
+// does not allow passing the addresses, as in a restricted container.
 func (n localNode) CreateUser(ctx context.Context, name, password string) error {
 	_, err := n.settings.Change(ctx, func(*journal.Settings) (entry.Change, error) {
 		if n.frontend.addresses != nil && n.frontend.addresses.Fault() != nil {

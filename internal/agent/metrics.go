@@ -21,7 +21,7 @@ const countersTimeout = time.Second
 // nodeMetrics collects the metrics that are not part of the node's status: disks, clients and
 // statements.
 type nodeMetrics struct {
-	disks    map[string]string // label -> directory
+	disks    map[string]string // directory of each disk, by metric label
 	clients  func() proxy.Stats
 	readers  func() []api.KeptReader
 	source   func() relay.SourceStats

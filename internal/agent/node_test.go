@@ -162,7 +162,8 @@ func TestNode(t *testing.T) {
 	}
 	findsRows(t, n, db)
 	undoesTransactions(t, ctx, n, db)
-	// Rotate to passwords derived from the cluster's secret, which is replaced below.
+	// Rotate the internal passwords now, so that they derive from the cluster secret that the test
+	// replaces below.
 	if res, err := api.RotateAccounts.Call(ctx, n.client, api.RotateRequest{}); err != nil || len(res.Done) != 1 {
 		t.Errorf("rotation: %+v, %v", res, err)
 	}
@@ -195,8 +196,9 @@ func TestNode(t *testing.T) {
 }
 
 // plantGrants simulates a server that crashed during DROP PROCEDURE or DROP FUNCTION: the routine
-// is gone, but its grants remain. It also creates grants that must be kept: DROP DATABASE
-// legitimately leaves grants behind, even if a routine of the same name was dropped earlier.
+// is gone, but its grants remain. It also creates grants that the cleanup must keep. DROP DATABASE
+// leaves those grants behind by design, and they must survive even if a routine of the same name
+// was dropped earlier.
 func plantGrants(t *testing.T, ctx context.Context, cfg config.Config, db *sql.DB) {
 	t.Helper()
 	for _, q := range []string{

@@ -28,9 +28,9 @@ type orderWatcher struct {
 
 func newOrderWatcher(a *Agent) orderWatcher { return orderWatcher{a.loop, a.journal, a.source, a.db} }
 
-// Run watches the server until ctx is canceled. It reads the log only if the server still lacks a
-// transaction that was chosen one interval ago. It reports a skipped transaction only after finding
-// the same gap twice.
+// Run watches the server for skipped transactions until ctx is canceled. It reads the log only if
+// the server still lacks a transaction that was already chosen at the previous check. It reports a
+// transaction as skipped only if two checks find the same gap.
 func (w orderWatcher) Run(ctx context.Context) {
 	var earlier, checked *gtid.Set
 	var suspicion string
@@ -57,12 +57,12 @@ func (w orderWatcher) Run(ctx context.Context) {
 	}
 }
 
-// expediteAfter is how long a promotion waits for its backlog before scanExpediter speeds up the
-// applier, by hiding indexes of low selectivity.
+// expediteAfter is how long a promotion may spend applying its backlog before scanExpediter
+// intervenes. The expediter then speeds up the applier by hiding indexes of low selectivity.
 const expediteAfter = 300 * time.Millisecond
 
-// scanExpediter speeds up a promotion whose backlog changes tables without a key. It hides indexes
-// of low selectivity, so that the applier finds rows through a better index.
+// scanExpediter speeds up a promotion if the pending transactions change tables that have no key.
+// It hides indexes of low selectivity, so that the applier finds rows through a better index.
 type scanExpediter struct {
 	loop   *control.Control
 	source *relay.Source

@@ -23,8 +23,8 @@ import (
 )
 
 // The password cache (see authcache.Cache) is the same on all members. Each member sends its new
-// records to the other members, and also polls them periodically. The cache is stored in a file
-// encrypted with the cluster's secret, so that clients can still log in after all members have
+// records to the other members, and also polls those members periodically. The cache is stored in a
+// file encrypted with the cluster's secret, so that clients can still log in after all members have
 // restarted.
 
 // callPasswords exchanges cached passwords: passwordsMessage -> passwordsMessage.

@@ -12,7 +12,8 @@ import (
 )
 
 // preparedCheck holds the state of the check that compares the server's prepared XA transactions
-// with the log. The check is due after each start of the server, and after each term as master.
+// with the log. The check must run after each start of the server, and each time the node stops
+// being the master.
 type preparedCheck struct {
 	log  *journal.Journal // set before the server first starts; nil if there is nothing to compare with
 	done atomic.Bool
@@ -22,10 +23,12 @@ type preparedCheck struct {
 	since    time.Time // time of the applier's last progress, or of the last check
 }
 
-// blockedAfter is how long the applier may make no progress before its lock waits are examined.
+// blockedAfter is how long the applier may be stalled before the node checks which locks the
+// applier waits for.
 const blockedAfter = time.Second
 
-// unblockReplication evicts prepared XA transactions whose locks the applier waits for.
+// unblockReplication checks whether the applier is waiting for a lock that a prepared XA
+// transaction holds. If so, it evicts the prepared transactions to release their locks.
 func (d *localServer) unblockReplication(ctx context.Context, executed *gtid.Set) error {
 	x := &d.xa
 	if x.executed == nil || !x.executed.Equal(executed) {
@@ -40,7 +43,7 @@ func (d *localServer) unblockReplication(ctx context.Context, executed *gtid.Set
 		return err
 	}
 	if err = d.EvictPrepared(ctx); errors.Is(err, sqladmin.ErrBusy) {
-		d.alters.Cancel() // local changes are not possible while a concurrent ALTER TABLE runs
+		d.alters.Cancel() // cancel the concurrent ALTER TABLE, which prevents the eviction while it runs
 		return nil
 	}
 	return err
@@ -72,8 +75,8 @@ func (d *localServer) reconcilePreparedLater(ctx context.Context) error {
 		return nil
 	}
 	defer d.role.Unlock()
-	// Stopping the applier waits for its running transactions, so the applier is not stopped if no
-	// XA transaction is prepared.
+	// Do not stop the applier unless an XA transaction is prepared, because stopping has to wait
+	// for the applier's running transactions.
 	executed, err := d.executed(ctx)
 	if err != nil || !d.xa.log.Contains(executed) {
 		return err

@@ -28,7 +28,7 @@ func newProgress(j journalAdapter, db *localServer, others *peers.Peers) *progre
 	return p
 }
 
-// onApplied responds when the local server has applied the log through an instance.
+// onApplied responds once the local server has applied the log through the requested position.
 func (p *progress) onApplied(ctx context.Context, _ paxos.NodeID, req appliedRequest) (peers.Nothing, error) {
 	if err := p.journal.Wait(ctx, req.Through); err != nil {
 		return peers.Nothing{}, err
@@ -36,7 +36,7 @@ func (p *progress) onApplied(ctx context.Context, _ paxos.NodeID, req appliedReq
 	return peers.Nothing{}, p.db.WaitExecuted(ctx, p.journal.Executed())
 }
 
-// await returns when a member's server has applied the log through an instance.
+// await waits until the given member's server has applied the log through the given position.
 func (p *progress) await(ctx context.Context, who paxos.NodeID, through paxos.Instance) error {
 	return p.peers.Call(ctx, who, callApplied, appliedRequest{through}, nil)
 }

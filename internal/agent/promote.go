@@ -27,8 +27,9 @@ func (s *switchovers) Promote(ctx context.Context, req api.PromoteRequest) (res 
 }
 
 func (s *switchovers) onPromote(ctx context.Context, _ paxos.NodeID, req api.PromoteRequest) (api.PromoteResult, error) {
-	// The promotion fills the gap that a skipped transaction left in the GTID set. Record the data
-	// loss first: if the promotion then failed, nothing else would reveal the loss.
+	// Record the data loss before the promotion. The promotion fills the gap that a skipped
+	// transaction has left in the GTID set. If the promotion failed after that step, no other
+	// evidence of the loss would remain.
 	if last := s.loop.Last(); req.AcceptDataLoss && last != nil && last.Skipped != "" {
 		if err := s.auditor.Eligibility.Distrust(ctx, last.Skipped); err != nil {
 			return api.PromoteResult{}, err

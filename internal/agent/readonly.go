@@ -17,7 +17,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callReadOnly asks the leader to change the mode: api.ReadOnlyRequest -> api.ReadOnlyResult.
+// callReadOnly asks the leader to turn read-only mode on or off: api.ReadOnlyRequest ->
+// api.ReadOnlyResult.
 const callReadOnly = "read_only"
 
 const (

@@ -24,9 +24,9 @@ type readyView struct {
 	unconnected []paxos.NodeID
 }
 
-// reason returns why the node is not ready, or "" if it is ready. A member that is down does not
-// make the other members unready, because they would then be taken out of service despite having a
-// quorum.
+// reason returns why the node is not ready, or "" if it is ready. The node stays ready if another
+// member is down. Otherwise all remaining members would be taken out of service, although they have
+// a quorum.
 func (v readyView) reason() string {
 	switch {
 	case v.stopping:
@@ -51,8 +51,8 @@ func (v readyView) reason() string {
 	return ""
 }
 
-// readyProbe serves api.GetReadiness. It detects a dead process immediately from the state of the
-// peer connections, and detects a network partition from the lease.
+// readyProbe serves api.GetReadiness. It uses the peer connections to detect a dead process
+// immediately, and the lease to detect a network partition.
 type readyProbe struct{ a *Agent }
 
 // NotReady serves api.GetReadiness.

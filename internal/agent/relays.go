@@ -36,7 +36,7 @@ const (
 	tailServerID   = 1<<32 - 3
 )
 
-// sourceUser is the one account that the local server replicates with.
+// sourceUser is the only account with which the local server can replicate from its node.
 const sourceUser = "phxsql_source"
 
 // relays holds the components that carry transactions between the server and the log.
@@ -67,13 +67,13 @@ func (j journalAdapter) Wait(ctx context.Context, through paxos.Instance) error 
 	return j.WaitThrough(ctx, through)
 }
 
-// Run keeps the journal current until ctx is canceled or the log cannot be read.
+// Run adds newly chosen entries to the journal, until ctx is canceled or the log cannot be read.
 func (j journalAdapter) Run(ctx context.Context) error {
 	return fmt.Errorf("the log cannot be read: %w", j.Follow(ctx))
 }
 
-// buildRelays builds the journal, the replication source for the local server, and the tail. The
-// source listens on a private loopback port.
+// buildRelays builds the journal, the replication source for the local server, and the tail, which
+// reads the master's binary log. The source listens on a private loopback port.
 func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 	snapshot, err := a.bases.ReadSnapshot()
 	if err != nil {
@@ -154,10 +154,10 @@ func deriveUUID(secret *identity.Secret, use string) gtid.UUID {
 	return u
 }
 
-// caughtUp returns a log position that covers every entry that was chosen when this node started.
-// The second result is false until such a position is known. The position comes from a leader that
-// knows all chosen entries. That leader must also be the master, or be replicating from an external
-// source server.
+// caughtUp returns the log position that this node must reach to have caught up. The position
+// covers all entries that were chosen before the node started. The second result is false until the
+// position is known. The position comes from a leader that knows all chosen entries, and that is
+// either the master or replicating from an external source server.
 func (a *Agent) caughtUp() (paxos.Instance, bool) {
 	v := a.group.Leader()
 	if v.Leader == a.cfg.Node.ID {
@@ -168,8 +168,8 @@ func (a *Agent) caughtUp() (paxos.Instance, bool) {
 	return max(an.Member.Log.Chosen, a.rebuild.Through()), ok && (an.Member.Master || reads)
 }
 
-// sourceRefused is called when the node's replication source refuses the local server. It tells the
-// control loop why the server cannot replicate from the log.
+// sourceRefused is called when the node refuses a replication request from its own mysqld. It tells
+// the control loop why mysqld cannot replicate from the log.
 func (a *Agent) sourceRefused(err error) {
 	if _, ok := errors.AsType[*journal.TrimmedError](err); ok {
 		go a.loop.Refused(err.Error())

@@ -17,8 +17,9 @@ type droppedRoutines func(ctx context.Context, executed *gtid.Set) ([]queryevent
 
 // finishDrops completes DROP PROCEDURE, DROP FUNCTION and DROP LIBRARY statements that were
 // interrupted in an earlier run of this server or of its clone donor; see queryevent.Routine. It
-// runs once per server process. Replication must be stopped and no client may have written yet,
-// because newly created objects would be mistaken for leftovers. The caller holds d.role.
+// runs once per server process. It must run while replication is stopped and before any client has
+// written, because it would mistake newly created objects for remnants of a DROP. The caller holds
+// d.role.
 func (d *localServer) finishDrops(ctx context.Context) error {
 	if d.dropsFinished.Load() || d.dropped == nil {
 		return nil
@@ -56,7 +57,7 @@ func (d *localServer) removeLeftoverGrants(ctx context.Context) error {
 // log contains all of the server's transactions, and then briefly stops the applier. The caller
 // does not hold d.role.
 func (d *localServer) finishDropsLater(ctx context.Context) error {
-	if d.dropsFinished.Load() || d.dropped == nil || d.Alters.Holding() || !d.role.TryLock() { // a role change in progress does the cleanup itself
+	if d.dropsFinished.Load() || d.dropped == nil || d.Alters.Holding() || !d.role.TryLock() { // skip the cleanup during a role change, which calls finishDrops itself
 		return nil
 	}
 	defer d.role.Unlock()

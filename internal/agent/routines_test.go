@@ -68,10 +68,10 @@ func TestReplicaFinishesInterruptedDrops(t *testing.T) {
 	holdsCommitsLate(t, ctx, d)
 }
 
-// holdsCommitsLate promotes a replica, and checks the order of the steps. The server must start to
-// listen for semi-sync acknowledgments only after the tail is attached, and must accept no writes
-// before then. If it listened earlier, it could keep polling the connections of previous tails for
-// a second.
+// holdsCommitsLate promotes a replica, and checks the order of the steps. The tail (the node's
+// semi-sync replica) must be attached before the server listens for semi-sync acknowledgments or
+// accepts writes. A server that listened earlier could spend a second polling the connections of
+// previous tails.
 func holdsCommitsLate(t *testing.T, ctx context.Context, d *localServer) {
 	t.Helper()
 	if err := errors.Join(d.StopReplica(ctx), d.OwnPrepared(ctx)); err != nil {
@@ -108,7 +108,7 @@ func holdsCommitsLate(t *testing.T, ctx context.Context, d *localServer) {
 	}
 }
 
-// keepGrant creates leftover grants on routines that do not exist.
+// keepGrant creates grants on routines that do not exist, as an interrupted DROP would leave them.
 func keepGrant(t *testing.T, ctx context.Context, s *mysqld.Server) {
 	t.Helper()
 	session, end, err := s.Session(ctx)

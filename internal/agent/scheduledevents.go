@@ -25,8 +25,9 @@ type scheduledEvents struct {
 	disabled func(ctx context.Context) (func(schema, name string) bool, error)
 	// allowed returns engine.run_events and a channel that is closed when the settings change.
 	allowed func() (bool, <-chan struct{})
-	// offAsOnSource reports whether the event scheduler stays off because it was off on the source
-	// server of an import. The status of each event is still restored.
+	// offAsOnSource reports whether the event scheduler must stay off, because it was off on the
+	// server that the cluster was imported from. The ENABLE or DISABLE status of each event is
+	// restored anyway.
 	offAsOnSource func() bool
 
 	mu      sync.Mutex
@@ -116,8 +117,9 @@ func (d *localServer) pauseEvents(ctx context.Context) error {
 	return errEventsPaused
 }
 
-// eventsAllowed returns the function for the field scheduledEvents.allowed. The function reads the
-// setting directly from the journal, because the node's resolved settings lag behind the journal.
+// eventsAllowed returns a function that reads the setting engine.run_events, for use as
+// scheduledEvents.allowed. The function reads directly from the journal, because the node's own
+// copy of the settings is updated later.
 func eventsAllowed(j *journal.Journal, fromFile bool) func() (bool, <-chan struct{}) {
 	return func() (bool, <-chan struct{}) {
 		s, changed := j.Settings()
@@ -136,7 +138,7 @@ func (d *localServer) enableEvents(ctx context.Context) error {
 	return d.Server.Events.Enable(ctx, disabled)
 }
 
-// DisableEvents prevents further events from starting.
+// DisableEvents prevents further scheduled events from starting.
 func (d *localServer) DisableEvents(ctx context.Context) error {
 	d.events.stop()
 	return d.Server.Events.Disable(ctx)
@@ -154,8 +156,8 @@ func (e *scheduledEvents) stop() {
 	}
 }
 
-// report records the result of the latest attempt to enable the events, and returns the result of
-// the attempt before.
+// report records the result of the latest attempt to enable the scheduled events, and returns the
+// previous attempt's result.
 func (e *scheduledEvents) report(err error) (was error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -25,20 +25,21 @@ type localServer struct {
 	*mysqld.Server
 	log    *slog.Logger
 	events scheduledEvents
-	// retries reports whether a replication error only requires restarting the applier; see
-	// upstream.Replicator.Retries. It is set before the server first starts.
+	// retries reports whether restarting the applier is enough to recover from a replication error;
+	// see upstream.Replicator.Retries. The field is set before the server first starts.
 	retries func(executed *gtid.Set, errno int, message string) bool
 	errant  *errant.Keeper  // nil if there is no log to compare with
 	alters  *alter.Follower // set before the server first starts
-	source  sqladmin.Source // the node's own log, served as a binary log; guarded by role
+	source  sqladmin.Source // the replication source that serves the node's log as a binary log; guarded by the role mutex
 	uuid    atomic.Pointer[gtid.UUID]
 
 	process atomic.Pointer[serverProcess] // the running process; nil during a deliberate restart, whose exit must not be reported
 	owned   atomic.Bool                   // set once the server has taken over its prepared XA transactions; see OwnPrepared
-	// fenced is true from the moment Fence is called until the server gets another role. It changes
-	// only while the role mutex is held.
+	// fenced is true from the moment Fence makes the master read-only until the server gets another
+	// role. It changes only while the role mutex is held.
 	fenced atomic.Bool
-	// dropsFinished is set once interrupted drops of routines are complete; see finishDrops.
+	// dropsFinished is set once any interrupted DROP statements for stored routines have been
+	// completed; see finishDrops.
 	dropsFinished atomic.Bool
 	dropped       droppedRoutines // set before the server first starts
 	xa            preparedCheck
@@ -135,7 +136,7 @@ func (d *localServer) lastReason() string {
 
 // OwnPrepared makes the server take over the XA transactions that replication has prepared. This
 // happens once, before the server becomes the master, and may restart the server. OwnPrepared first
-// completes any interrupted drops of routines.
+// completes any interrupted DROP statements for stored routines; see finishDrops.
 func (d *localServer) OwnPrepared(ctx context.Context) error {
 	d.role.Lock()
 	err := errors.Join(d.finishDrops(ctx), d.reconcilePrepared(ctx))
@@ -160,8 +161,8 @@ func (d *localServer) OwnPrepared(ctx context.Context) error {
 // restarting reports whether OwnPrepared is restarting the server.
 func (d *localServer) restarting() bool { return d.process.Load() == nil }
 
-// Stop shuts the server down. It first gives a concurrent ALTER TABLE one second to roll back;
-// after that, Shutdown kills the server.
+// Stop shuts the server down. A concurrent ALTER TABLE gets one second to roll back. If the
+// rollback takes longer, the server is killed.
 func (d *localServer) Stop(ctx context.Context) error {
 	select {
 	case <-d.alters.Cancel():
@@ -181,10 +182,10 @@ func (d *localServer) Kill(report func(error)) {
 	}()
 }
 
-// releaseCommits stops commits from waiting for the semi-sync acknowledgment, so that a read-only
-// master can run as a replica. It also rotates the binary log, so that the tail need not read the
-// old contents when this node next becomes the master. Errors are ignored, because StartReplica
-// repeats the first step, and the tail works without the rotation.
+// releaseCommits lets a read-only master run as a replica, by making commits stop waiting for the
+// semi-sync acknowledgment. It also rotates the binary log, so that the old contents need not be
+// read when this node next becomes the master. Errors are ignored, because StartReplica releases
+// the commits again, and the rotation is only an optimization.
 func (d *localServer) releaseCommits(ctx context.Context) {
 	if d.Binlog.ReleaseCommits(ctx) == nil {
 		_ = d.Binlog.Rotate(ctx)
@@ -225,9 +226,10 @@ func (d *localServer) StopReplica(ctx context.Context) error {
 	return d.Server.Replica.Stop(ctx, false)
 }
 
-// MakeWritable makes each commit wait until it is chosen in the log, and then clears read-only
-// mode. It verifies twice that commits do wait. The tail must already be attached, and no client is
-// admitted before MakeWritable returns.
+// MakeWritable configures semi-sync replication so that each commit waits until it is chosen in the
+// log, and then clears read-only mode. It verifies the configuration before and after clearing the
+// mode. The tail (the node's semi-sync replica) must already be attached. No client is admitted
+// before MakeWritable returns.
 func (d *localServer) MakeWritable(ctx context.Context) error {
 	d.role.Lock()
 	defer d.role.Unlock()
@@ -261,9 +263,9 @@ func (d *localServer) Fence(ctx context.Context) error {
 	return d.Binlog.SetReadOnly(ctx, true)
 }
 
-// MakeReadOnly makes the server read-only. It first kills the remaining client sessions, because
-// setting super_read_only would wait for them. Their sockets are already closed. A session that is
-// waiting in its commit is not interrupted.
+// MakeReadOnly makes the server read-only. It first kills the remaining client sessions, whose
+// sockets are already closed, because setting super_read_only would wait for those sessions. A
+// session that is waiting in its commit is not interrupted.
 func (d *localServer) MakeReadOnly(ctx context.Context) error {
 	d.events.stop()
 	d.role.Lock()
@@ -346,8 +348,8 @@ func (d *localServer) WaitExecuted(ctx context.Context, set *gtid.Set) error {
 	return d.Replica.WaitForExecuted(ctx, set.String())
 }
 
-// AwaitExecuted waits until the server has executed a GTID set, on behalf of a read. Unlike
-// WaitExecuted, it kills no sessions.
+// AwaitExecuted waits until the server has executed a GTID set that a client's read needs to see.
+// Unlike WaitExecuted, it kills no sessions.
 func (d *localServer) AwaitExecuted(ctx context.Context, set string) error {
 	if set == "" {
 		return nil

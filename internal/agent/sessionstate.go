@@ -36,7 +36,8 @@ func newPrograms(a *Agent) *programs.Catalog {
 	return c
 }
 
-// trackerSettings returns the session trackers that engine.options enables for clients.
+// trackerSettings returns the session state tracking (session_track_*) settings that engine.options
+// configures for clients.
 func trackerSettings(options map[string]string) (t state.TrackerSettings) {
 	for name, value := range options {
 		t.Set(mysqld.NormalizeOption(name), value)

@@ -12,7 +12,8 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 )
 
-// buildSettings builds the cluster settings, and the registry of node keys that is stored in them.
+// buildSettings builds the cluster settings, and the registry of the nodes' public keys, which is
+// stored in those settings.
 func (a *Agent) buildSettings() (err error) {
 	a.settings = settings.New(settings.Options{
 		Self: a.cfg.Node.ID, File: &a.cfg, Own: a.commonOptions, Journal: a.journal.Journal, Group: a.group, Peers: a.peers, Server: a.db.Server,
@@ -35,7 +36,7 @@ func (a *Agent) buildSettings() (err error) {
 func (a *Agent) followSettings(ctx context.Context) {
 	loop := a.loop
 	if a.witness() {
-		loop = nil // a witness has no server whose options could change
+		loop = nil // a witness has no mysqld, so its control loop need not be told about changed options
 	}
 	a.settings.Run(ctx, loop, a.applySettings)
 }

@@ -45,14 +45,14 @@ func fullTextProblems(tables []error) []api.Problem {
 	}}
 }
 
-// minObservedLag is the smallest observed lag that lagOf takes into account. It is longer than the
-// interval at which the server's GTID set is polled.
+// minObservedLag is the threshold below which lagOf ignores the lag that the agent has measured
+// itself. It is longer than the interval at which the agent polls the server's GTID set.
 const minObservedLag = 2 * time.Second
 
-// lagOf returns the age of the oldest transaction that a server has not applied. MySQL reports no
-// lag while its applier is waiting, for example for disk space, so the lag that the agent has
-// observed is also considered. The observed lag is ignored if it is unknown, or below
-// minObservedLag.
+// lagOf returns the age of the oldest transaction that a server has not applied. It combines the
+// lag that MySQL reports with the lag that the agent has observed. The observed lag is needed
+// because MySQL reports no lag while its applier is waiting, for example for disk space. The
+// observed lag is ignored if it is unknown, or below minObservedLag.
 func lagOf(reported, observed time.Duration) time.Duration {
 	if observed < minObservedLag || observed == math.MaxInt64 {
 		return reported
@@ -113,7 +113,7 @@ func (a *Agent) member() api.MemberStatus {
 	}
 	m.Log = api.Log{First: a.group.First(), Chosen: a.group.Chosen(), Applied: s.Applied, Bytes: a.wal.Size(), Durable: a.retention.Held()}
 	if m.Engine.GTIDExecuted != "" && a.arriving(s) {
-		m.Log.Applied = max(m.Log.Applied, a.journal.Held(s.Seen.Executed)) // s.Applied alone is too low until the whole initial backlog is applied
+		m.Log.Applied = max(m.Log.Applied, a.journal.Held(s.Seen.Executed)) // derive the position from the GTID set, because s.Applied is too low until the whole initial backlog is applied
 	}
 	if master, alive := a.peers.Alive(a.peers.Master()); alive {
 		backlog.AddUnfetched(&m, master.Member)
@@ -196,8 +196,8 @@ func (a *Agent) Status(context.Context) (api.Status, error) {
 	return st, nil
 }
 
-// memberStatus returns what is known about one member. isCutOff means that this node reaches no
-// majority.
+// memberStatus returns what is known about one member. The parameter isCutOff is true if this node
+// cannot reach a majority.
 func (a *Agent) memberStatus(m paxos.Member, now time.Time, isCutOff bool) api.MemberStatus {
 	if m.ID == a.cfg.Node.ID {
 		return a.member()

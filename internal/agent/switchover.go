@@ -64,8 +64,8 @@ func (s *switchovers) onSwitchover(ctx context.Context, _ paxos.NodeID, req swit
 	}
 }
 
-// retriable reports whether a failed switchover is worth retrying. It is if the target's data only
-// has to be compared or repaired first.
+// retriable reports whether a failed switchover is worth retrying. A retry can succeed if the
+// switchover failed only because the target's data must first be compared or repaired.
 func (s *switchovers) retriable(refusal *api.Error) bool {
 	return refusal.Name == consistency.UnverifiedName || refusal.Name == "target_lost" && slices.ContainsFunc(s.members(), func(m api.MemberStatus) bool {
 		an, alive := s.peers.Alive(m.ID)
@@ -78,7 +78,8 @@ func (s *switchovers) serves() bool {
 	return last != nil && last.State() == api.StateMaster
 }
 
-// objection implements control.Options.Objection.
+// objection returns a problem if a member must not become the master yet, because an altered table
+// has not been compared on that member. It implements control.Options.Objection.
 func (s *switchovers) objection(to paxos.NodeID) decide.Problem {
 	if refusal := s.auditor.Unverified(to); refusal != nil {
 		return decide.Problem{Name: refusal.Name, Reason: refusal.Reason, Hint: refusal.Hint}

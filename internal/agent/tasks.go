@@ -9,8 +9,8 @@ import (
 // returns when its context is canceled.
 type tasks struct {
 	ctx context.Context
-	// cancel stops all components. Only the first cause is kept, so the errors with which components
-	// return afterward are ignored.
+	// cancel stops all components. Only the cause of the first call is kept, so any errors that
+	// components return afterward are ignored.
 	cancel context.CancelCauseFunc
 	wg     sync.WaitGroup
 }
@@ -23,7 +23,8 @@ func newTasks(ctx context.Context) *tasks {
 	return t
 }
 
-// start runs each component in its own goroutine. tasks.wait waits for these components.
+// start runs each component in its own goroutine. The method wait blocks until these components
+// have returned.
 func (t *tasks) start(components ...func(context.Context)) {
 	for _, run := range components {
 		t.wg.Go(func() { run(t.ctx) })
@@ -49,5 +50,5 @@ func (t *tasks) startDetached(components ...func(context.Context)) {
 	}
 }
 
-// wait returns when the components have returned.
+// wait blocks until all components have returned, except for those started by startDetached.
 func (t *tasks) wait() { t.wg.Wait() }

@@ -20,8 +20,8 @@ const (
 	// trialServeLimit is how long a restored node may take to commit its first write.
 	trialServeLimit = 10 * time.Minute
 	trialPoll       = 200 * time.Millisecond
-	// trialWrites limits the attempts to write. Several are allowed, because a node on a busy
-	// machine can lose its lease.
+	// trialWrites is the maximum number of attempts to commit the test write. Retries are needed
+	// because a node on a busy machine can lose its lease.
 	trialWrites = 5
 )
 
@@ -61,7 +61,7 @@ func awaitTrialWrite(ctx context.Context, node *Agent) error {
 func trialWrite(ctx context.Context, node *Agent) error {
 	name := "trial_" + strings.ToLower(rand.Text()[:16])
 	c := mysql.NewConfig()
-	c.User, c.Passwd = name, rand.Text()+"a1!" // satisfies password policies
+	c.User, c.Passwd = name, rand.Text()+"a1!" // the suffix satisfies password policies
 	c.Net, c.Addr, c.TLSConfig, c.Logger = "tcp", node.listeners.rw.Addr().String(), "preferred", &mysql.NopLogger{}
 	if err := node.db.Accounts.Create(ctx, c.User, c.Passwd); err != nil {
 		return err

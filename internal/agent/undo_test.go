@@ -102,8 +102,8 @@ func (u *undoTester) everyType(table string) {
 	if after := u.checksum(table); after != before {
 		u.Errorf("%s is not what it was: %s, %s", table, before, after)
 	}
-	// Preview an undo of the undo. It must find no conflicts, which shows that every column type is
-	// compared correctly.
+	// Preview an undo of the transaction that the first undo has committed. The preview must find
+	// no conflicts, which shows that every column type is compared correctly.
 	back := u.last(table)
 	u.undo(api.UndoRequest{GTIDs: back}, count, 0)
 }
