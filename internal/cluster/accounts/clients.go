@@ -19,8 +19,9 @@ import (
 // api.ResetResult.
 const callReset = "accounts_reset"
 
-// CallResetOfSource replaces callReset while the cluster replicates from a source server. It is
-// sent to the leader, where package upstream handles it.
+// CallResetOfSource is the peer call that resets a password while the cluster replicates from a
+// source server. It is used instead of callReset, and is sent to the leader, where package upstream
+// handles it.
 const CallResetOfSource = "accounts_reset_of_source"
 
 // Accounts lists the accounts of clients in this node's server.

@@ -8,16 +8,17 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// grantsRetryDelay is how long the master waits before it retries a failed grant. A grant can keep
-// failing, because a client may hold a lock indefinitely.
+// grantsRetryDelay is how long the master waits before it retries a failed GRANT. The delay is long
+// because a client's lock can make the statement fail indefinitely.
 const grantsRetryDelay = 10 * time.Second
 
-// granter runs on the master, and grants privileges that client accounts should have but that
-// mysqld does not grant itself. It gives administrators created by an earlier release the
-// privileges of this release. It also expands grants on schema patterns to cover new schemas.
+// granter runs on the master, and grants missing privileges to client accounts in two cases.
+// Administrator accounts that an earlier release created get the privileges that this release gives
+// administrators. Accounts with a grant on a schema pattern get a matching grant on each new
+// schema.
 type granter struct {
-	renewed bool           // the administrators have been updated since this node became the master
-	through paxos.Instance // the log position at which no grant was missing
+	renewed bool           // true once the administrators' privileges have been updated since this node became the master
+	through paxos.Instance // log position of the last check that left no grant missing
 	pause   time.Time
 }
 

@@ -18,21 +18,22 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Revocations implements proxy.Revocations. A grant on a schema pattern is expanded into a grant on
-// each matching schema, and MySQL's REVOKE on the pattern does not remove those expansions.
-// Revocations tracks such REVOKE statements in order to remove the expansions. It sees each
-// statement before the commit is acknowledged, and therefore before the server responds. It is safe
-// for concurrent use.
+// Revocations completes REVOKE statements on schema patterns. The node expands each grant on a
+// schema pattern into a grant on every matching schema. MySQL's REVOKE on the pattern does not
+// remove these per-schema grants, so Revocations removes them. It sees each REVOKE before the
+// commit is acknowledged, and therefore before the server responds to the client. It implements
+// proxy.Revocations, and is safe for concurrent use.
 type Revocations struct {
 	accounts      *account.Clients
 	awaitExecuted func(ctx context.Context, gtids string) error
-	// lock is held while the per-schema expansions of pattern grants are changed. This prevents an
-	// expansion from being added after the REVOKE of its pattern has completed.
+	// lock is held while grants on schema patterns are expanded into per-schema grants, or while
+	// the per-schema grants are revoked. This prevents a per-schema grant from being added after
+	// the REVOKE of its pattern has completed.
 	lock chan struct{}
 
 	any     atomic.Bool // true while the pending map has entries
 	mu      sync.Mutex
-	pending map[uint32]*revocation // by connection ID
+	pending map[uint32]*revocation // REVOKE statements that are not completed yet, by connection ID
 }
 
 // revocation holds the pending REVOKE statements of one connection. It is immutable.
@@ -42,8 +43,8 @@ type revocation struct {
 	missed []rewrite.PatternRevoke
 }
 
-// keepRevocations is how long a REVOKE statement is remembered if no client response waits for it,
-// for example because a scheduled event ran it.
+// keepRevocations is how long a REVOKE statement is remembered if the proxy never asks to complete
+// it. That happens, for example, if a scheduled event ran the statement.
 const keepRevocations = time.Minute
 
 // NewRevocations returns the Revocations of a server.
@@ -51,10 +52,10 @@ func NewRevocations(accounts *account.Clients, awaitExecuted func(ctx context.Co
 	return &Revocations{accounts: accounts, awaitExecuted: awaitExecuted, lock: make(chan struct{}, 1), pending: map[uint32]*revocation{}}
 }
 
-// Watch returns the proposer for a new epoch. The proposer looks for REVOKE statements in each log
-// value, and then passes the value to next.
+// Watch wraps the proposer of a new epoch. The wrapper looks for REVOKE statements in each log
+// value, and then passes the value on to the wrapped proposer.
 func (r *Revocations) Watch(next relay.Proposer) relay.Proposer {
-	r.forget(func(uint32, *revocation) bool { return true }) // the sessions of the previous epoch have ended
+	r.forget(func(uint32, *revocation) bool { return true }) // forget all pending statements, because the sessions of the previous epoch have ended
 	return &watcher{revocations: r, next: next}
 }
 
@@ -133,9 +134,9 @@ func (r *Revocations) Complete(ctx context.Context, connection uint32) error {
 	return nil
 }
 
-// grantPatterns updates the per-schema expansions of all pattern grants. It first waits until the
-// server has committed the pending REVOKE statements, because a statement reaches the log before
-// the server commits it.
+// grantPatterns expands all grants on schema patterns into grants on the matching schemas. It first
+// waits until the server has committed the pending REVOKE statements, because a statement reaches
+// the log before the server commits it.
 func (r *Revocations) grantPatterns(ctx context.Context) error {
 	r.mu.Lock()
 	pending := slices.Collect(maps.Values(r.pending))

@@ -24,7 +24,8 @@ import (
 // log order, even if the node was down, or started its log from another node's snapshot. A rotation
 // that is interrupted at any point is simply repeated.
 
-// RotationKey is the settings key of the rotation nonce.
+// RotationKey is the setting that holds the random nonce from which the nodes derive their current
+// passwords.
 const RotationKey journal.Key[string] = "accounts.rotation"
 
 // callRotate asks the leader for a rotation: api.RotateRequest -> api.RotateResult.
@@ -35,8 +36,8 @@ const (
 	// oldPasswordGrace is how long the server accepts both the old and the new passwords. It is
 	// long enough for any login that started with an old password to finish.
 	oldPasswordGrace = 5 * time.Second
-	stepTimeout      = 5 * time.Second  // for one step on a node
-	rotateTimeout    = 60 * time.Second // for the live members to complete a rotation
+	stepTimeout      = 5 * time.Second  // timeout for one step of a rotation on a node
+	rotateTimeout    = 60 * time.Second // timeout for all live members to complete a rotation
 )
 
 // Rotated returns the log position of the last rotation that this node has completed.
@@ -80,8 +81,8 @@ func (a *Keeper) Run(ctx context.Context) {
 	}
 }
 
-// rotate sets new passwords for the agent's accounts and for replication from this agent. The old
-// passwords are still accepted.
+// rotate sets new passwords for the agent's accounts, and for the account with which mysqld
+// replicates from the agent. The old passwords remain valid for the time being.
 func (a *Keeper) rotate(ctx context.Context, secret, source string) error {
 	if err := a.o.Agents.Rotate(ctx, secret); err != nil {
 		return err
