@@ -151,7 +151,7 @@ func TestMemoryUseIsBoundedInWorstCase(t *testing.T) {
 	heap := func() uint64 {
 		var m runtime.MemStats
 		runtime.GC()
-		runtime.GC() // a second collection frees the interned texts that the first found unused
+		runtime.GC() // collect twice: the first collection finds the unused interned texts, and the second frees them
 		runtime.ReadMemStats(&m)
 		return m.HeapAlloc
 	}

@@ -20,8 +20,8 @@ func finest(all []resolution, from, now time.Time) int {
 	return len(all) - 1
 }
 
-// slots returns how many time steps are kept. Two extra steps are needed because a range of the
-// full length can start and end in the middle of a step.
+// slots returns how many time steps are kept. It adds two steps, because a query for the whole
+// retention period can start and end in the middle of a step.
 func (r resolution) slots() int { return int(r.length/r.step) + 2 }
 
 // series holds one value per time step, oldest first. Its length is at most resolution.slots.
@@ -32,8 +32,8 @@ type slot[T any] struct {
 	Value T         `json:"value"`
 }
 
-// current returns the value of the time step that contains now. If the clock was set back, it drops
-// the values of later steps.
+// current returns the value of the time step that contains the given time. If the clock was set
+// back, it drops the values of later steps.
 func (s *series[T]) current(r resolution, now time.Time) *T {
 	start := now.Truncate(r.step)
 	for len(*s) > 0 && (*s)[len(*s)-1].Start.After(start) {
@@ -57,7 +57,8 @@ func (s series[T]) within(r resolution, span api.TimeRange) series[T] {
 var loadResolutions = []resolution{{sampleEvery, 5 * time.Minute}, {10 * time.Second, time.Hour},
 	{time.Minute, 6 * time.Hour}, {4 * time.Minute, api.HistoryLength}}
 
-// meanLoad is a member's load in one step, and the number of samples in it.
+// meanLoad holds a member's load during one time step, and the number of samples taken in that
+// step.
 type meanLoad struct {
 	api.MemberLoad
 	Samples int `json:"samples"`
@@ -84,8 +85,8 @@ func (h *history) add(now time.Time, members []api.MemberLoad) {
 	}
 }
 
-// extend fills in older time steps from another member's history. It adds only steps that precede
-// the start of h.
+// extend fills in older time steps from another member's history. It adds only the steps that
+// precede the oldest step in this history.
 func (h *history) extend(other *history, now time.Time) {
 	for i, r := range loadResolutions {
 		first := now

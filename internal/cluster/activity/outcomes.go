@@ -10,11 +10,13 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-// reportAfter lists the delays after a change of master at which a node reports the outcome of its
-// client sessions. Idle sessions may migrate late.
+// reportAfter lists when a node reports how many of its client sessions have migrated or were
+// closed, as delays after a change of master. There are several reports, because idle sessions may
+// migrate late.
 var reportAfter = []time.Duration{2 * time.Second, 30 * time.Second, 10 * time.Minute}
 
-// sessionOutcomes turns the proxy's counters into a few events for each change of master.
+// sessionOutcomes reports how many client sessions migrated or were closed at each change of
+// master. It summarizes the proxy's counters in a few events.
 type sessionOutcomes struct {
 	epoch    uint64
 	since    time.Time
@@ -22,7 +24,8 @@ type sessionOutcomes struct {
 	reported proxy.PortStats
 }
 
-// observe returns an event if one is due.
+// observe reads the proxy's counters, and returns an event if it is time to report the session
+// outcomes.
 func (o *sessionOutcomes) observe(now time.Time, members []api.MemberStatus, stats proxy.PortStats) (events.Event, bool) {
 	i := slices.IndexFunc(members, func(m api.MemberStatus) bool { return m.Master })
 	if i < 0 {
@@ -32,7 +35,7 @@ func (o *sessionOutcomes) observe(now time.Time, members []api.MemberStatus, sta
 		o.epoch, o.since, o.reports = members[i].Epoch, now, 0
 	}
 	if o.reports == len(reportAfter) {
-		o.reported = stats // so long after the change of master, new counts are no longer attributed to it
+		o.reported = stats // discard the new counts, because the last change of master is too long ago to have caused them
 		return events.Event{}, false
 	}
 	if now.Sub(o.since) < reportAfter[o.reports]-sampleEvery/2 {

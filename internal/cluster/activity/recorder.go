@@ -1,9 +1,11 @@
-// Package activity records the load of the cluster and the statements that cause it, in a fixed amount
-// of memory, and finds the sessions that run or block others.
+// Package activity records the load of the cluster and the statements that cause the load, in a
+// fixed amount of memory. It also lists the sessions that are running statements or blocking other
+// sessions.
 //
-// Each member announces its own load and records that of all members, so any member can show the
-// history, and one that restarts gets it back from the others. Statement statistics stay on the member
-// that ran the statements. Nothing here needs a quorum or is written to disk.
+// Each member announces its own load, and records the load of all members. Any member can therefore
+// show the history, and a restarted member fetches the history from the other members. Statement
+// statistics stay on the member that ran the statements. Nothing here needs a quorum or is written
+// to disk.
 package activity
 
 import (
@@ -29,7 +31,8 @@ const (
 	// sampleEvery is the interval at which the load is sampled. digestsEvery is the interval at
 	// which the statement digests are sampled.
 	sampleEvery, digestsEvery = 2 * time.Second, 10 * time.Second
-	// resetEvery limits how often a full digest table is emptied.
+	// resetEvery is the minimum interval between two resets of the server's statement digest table,
+	// which is emptied when it overflows.
 	resetEvery = time.Minute
 	// callTimeout is how long a member may take to respond, so that a hung member does not fail the
 	// whole request.
@@ -85,7 +88,7 @@ func New(o Options) *Recorder {
 // Load returns this member's latest load, or nil before the first measurement.
 func (r *Recorder) Load() *api.Load { return r.load.Load() }
 
-// Run records until ctx ends.
+// Run samples the load and the statement statistics until ctx ends.
 func (r *Recorder) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -94,7 +97,7 @@ func (r *Recorder) Run(ctx context.Context) {
 		wg.Go(func() {
 			for range retry.Every(ctx, digestsEvery) {
 				r.digestsMu.Lock()
-				_ = r.sampleDigests(ctx) // TopSQL reports a persistent error
+				_ = r.sampleDigests(ctx) // ignore the error; if it persists, TopSQL reports it
 				r.digestsMu.Unlock()
 			}
 		})
@@ -131,8 +134,8 @@ func (r *Recorder) addLoad(now time.Time, members []api.MemberStatus) {
 	r.history.add(now.Add(sampleEvery/2), loads) // add half an interval, because a tick can arrive just before its time step begins
 }
 
-// fetchHistory fetches the load history that predates this node's start from the other members, as
-// soon as one of them is reachable.
+// fetchHistory asks the other members for the load history from before this node started. It waits
+// until one of those members is reachable.
 func (r *Recorder) fetchHistory(ctx context.Context) {
 	for range retry.Every(ctx, sampleEvery) {
 		st, err := r.o.Status(ctx)
@@ -167,7 +170,7 @@ func (r *Recorder) sampleDigests(ctx context.Context) error {
 	}
 	r.sampled = now
 	// A periodic sample is taken at the start of a time step, but describes the previous step.
-	// Subtract a second to record it there.
+	// Subtract a second so that the sample is recorded in the previous step.
 	if full := r.statements.add(now.Add(-time.Second), digests); full && now.Sub(r.reset) > resetEvery {
 		r.reset = now
 		return r.o.Server.ResetDigests(ctx)
@@ -181,8 +184,8 @@ type topAnswer struct {
 	Incomplete []string             `json:"incomplete"`
 }
 
-// startSlack is a tolerance for marking results as incomplete. A result counts as complete if the
-// member started no later than this after the beginning of the requested range.
+// startSlack is how long after the beginning of a requested time range a member may have started,
+// without its statistics being marked as incomplete.
 const startSlack = time.Minute
 
 func (r *Recorder) ownTop(ctx context.Context, _ paxos.NodeID, q topQuery) (a topAnswer, err error) {

@@ -49,7 +49,7 @@ func (c *contended) start(statements ...string) (id uint32) {
 func (c *contended) await(waiting int) (list api.ActiveSessions) {
 	c.t.Helper()
 	testenv.EventuallyNil(c.t, "waiting sessions", func() (err error) {
-		if time.Since(c.read) < 150*time.Millisecond { // MySQL does not refresh INNODB_TRX if it is read more often than this
+		if time.Since(c.read) < 150*time.Millisecond { // wait, because MySQL does not refresh INNODB_TRX if the table is read too often
 			return fmt.Errorf("%+v", list)
 		}
 		list, err = c.cache.read(c.t.Context())

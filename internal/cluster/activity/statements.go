@@ -41,10 +41,12 @@ func sum(a, b api.StatementTotals) api.StatementTotals {
 	}
 }
 
-// others returns the aggregate entry that counts statement s if s is not listed individually.
+// others returns the aggregate entry under which statement s is counted when it is not listed
+// individually.
 func others(s api.Statement) api.Statement { return api.Statement{System: s.System} }
 
-// trimmed returns the same sums with at most n individual statements, and the rest aggregated.
+// trimmed returns totals that list at most n statements individually. The remaining statements are
+// merged into aggregate entries, so the overall sums do not change.
 func (t totals) trimmed(n int) totals {
 	if len(t) <= n {
 		return t
@@ -68,7 +70,7 @@ type digestKey struct{ schema, digest string }
 // server.
 type statements struct {
 	last  map[digestKey]sqladmin.Digest
-	steps [3]series[totals] // for each of statementResolutions
+	steps [3]series[totals] // one series for each element of statementResolutions
 }
 
 // add records how the digests have changed since the last call. It returns true if the server's
@@ -124,7 +126,8 @@ func difference(d, before sqladmin.Digest) api.StatementTotals {
 	}
 }
 
-// topQuery asks a member for its statements. The range consists of whole steps.
+// topQuery asks a member for its statement statistics in a time range. The range consists of whole
+// time steps.
 type topQuery struct {
 	api.TimeRange
 	Step time.Duration `json:"step_ns"`
@@ -135,7 +138,8 @@ func newTopQuery(span api.TimeRange, now time.Time) topQuery {
 	return topQuery{api.TimeRange{From: span.From.Truncate(step), To: span.To.Add(step - 1).Truncate(step)}, step}
 }
 
-// read returns the statements of a range, or false if no resolution can answer the query.
+// read returns the statement statistics for a time range. It returns false if no series has the
+// time step that the query requests.
 func (s *statements) read(q topQuery, member paxos.NodeID) ([]api.StatementStats, bool) {
 	i := slices.IndexFunc(statementResolutions, func(r resolution) bool { return r.step == q.Step })
 	if i < 0 || q.To.Before(q.From) || !q.From.Equal(q.From.Truncate(q.Step)) || q.To.Sub(q.From) > 2*statementResolutions[i].length {
