@@ -17,8 +17,8 @@ const (
 	// pollInterval is the interval at which the master polls for running ALTER TABLE statements. A
 	// statement is announced if it appears in two consecutive polls.
 	pollInterval = 250 * time.Millisecond
-	// repeatEvery is the interval at which the master repeats the notice of a running statement, so
-	// that restarted followers also receive it.
+	// repeatEvery is the interval at which the master repeats its notice about a running statement,
+	// so that restarted followers also receive the notice.
 	repeatEvery = 5 * time.Second
 )
 
@@ -30,8 +30,8 @@ type Announcer struct {
 	Active func() bool
 	// Place appends a notice of kind entry.Alter to the log, and returns when it is chosen.
 	Place func(ctx context.Context, text []byte) error
-	// Refuses, if not nil, can veto a statement. It returns an error if followers must not start
-	// the statement until the master has committed it to the log.
+	// Refuses, if not nil, can prevent a statement from being announced. It returns an error if
+	// followers must wait for the master to commit the statement before they start it.
 	Refuses func(ctx context.Context, l sqladmin.TableLock, text string) error
 	Logger  *slog.Logger
 
@@ -66,8 +66,8 @@ func (a *Announcer) Run(ctx context.Context) {
 func (a *Announcer) poll(ctx context.Context) error {
 	locks, err := a.Server.Locks(ctx)
 	if c := a.current; c != nil && (!a.Active() || err == nil && !stillHeld(locks, c.lock)) {
-		// Announce that the statement has ended. If this notice is lost, followers still roll back,
-		// because the earlier notice is no longer repeated.
+		// Announce that the statement has ended. Followers roll back even if this notice is lost,
+		// because they time out once the master stops repeating its earlier notice.
 		a.current = nil
 		return a.place(ctx, notice{ID: c.notice.ID, Ended: true})
 	}
@@ -112,8 +112,8 @@ func stillHeld(locks []sqladmin.TableLock, l sqladmin.TableLock) bool {
 	})
 }
 
-// choose selects the statement that owns the given locks as the statement to announce, provided
-// that followers can execute it.
+// choose selects the statement to announce next: the statement that holds the given locks. It
+// selects nothing if followers cannot execute that statement.
 func (a *Announcer) choose(ctx context.Context, owned []sqladmin.TableLock) error {
 	statement, undescribed := a.Server.Describe(ctx, owned[0])
 	locks, err := a.Server.Locks(ctx)

@@ -17,13 +17,13 @@ import (
 )
 
 const (
-	// slowPoll is the interval at which a running statement is checked. fastPoll applies in the
-	// phases in which replication waits for the agent.
+	// slowPoll is the normal interval at which a running statement is checked. fastPoll is used
+	// instead while replication is waiting for the agent.
 	slowPoll = 100 * time.Millisecond
 	fastPoll = 10 * time.Millisecond
 )
 
-// errUnreleased means that the statement committed on this follower before the agent allowed it to.
+// errUnreleased means that the statement committed on this follower without the agent's permission.
 // The member must then be rebuilt; see invariant 4 of the package comment.
 var errUnreleased = errors.New("the statement has committed without being released")
 
@@ -41,7 +41,7 @@ type attempt struct {
 	// Guarded by f.mu.
 	lastNotice time.Time // when the last notice arrived
 	barrier    *gtid.Set // the transactions that the server must execute before the statement may commit
-	chosen     gtid.GTID // the master's transaction; zero until it is in the log
+	chosen     gtid.GTID // GTID under which the master committed the statement; zero until that transaction is in the log
 }
 
 func newAttempt(f *Follower, n notice, p plan, start *gtid.Set) *attempt {
@@ -59,8 +59,8 @@ func (a *attempt) choose(g gtid.GTID, before *gtid.Set) {
 	}
 }
 
-// observe returns a view in which only the fields that depend on the log are set. It also returns
-// the GTID of the master's transaction.
+// observe returns the statement's current state, with only the fields that depend on the log filled
+// in. It also returns the GTID of the master's transaction.
 func (a *attempt) observe(executed *gtid.Set) (view, gtid.GTID) {
 	a.f.mu.Lock()
 	defer a.f.mu.Unlock()
@@ -105,9 +105,9 @@ func (a *attempt) cause(err error) error {
 	return err
 }
 
-// prepare waits until the server has executed all transactions before the notice, and allocates the
-// marker GTID under which the statement will commit. After a crash, the server may already have
-// committed this statement, so prepare also ensures that it does not run twice.
+// prepare waits until the server has executed all transactions that precede the master's notice. It
+// then allocates the marker: the local GTID under which the statement will commit. It also ensures
+// that the statement does not run twice, because the server may have committed it before a crash.
 func (a *attempt) prepare() (gtid.GTID, error) {
 	for interval := fastPoll; ; interval = min(2*interval, slowPoll) {
 		executed, err := a.f.o.Executed(a.ctx)
@@ -124,15 +124,15 @@ func (a *attempt) prepare() (gtid.GTID, error) {
 	}
 }
 
-// hold starts the statement as soon as the server permits. The statement is held back before its
-// commit.
+// hold starts the statement as soon as the server permits. The statement then does its work, but is
+// prevented from committing.
 func (a *attempt) hold(src sqladmin.Source) (*sqladmin.HeldAlter, error) {
 	for interval := time.Duration(0); ; interval = slowPoll {
 		if err := a.pause(interval); err != nil {
 			return nil, err
 		}
 		held, err := a.f.o.Server.Alters.Hold(a.ctx, a.notice.Schema, a.notice.Table, src)
-		if errors.Is(err, sqladmin.ErrNotReplicating) { // the replication source keeps reading briefly after a promotion
+		if errors.Is(err, sqladmin.ErrNotReplicating) { // this node may have been promoted; its replication source still delivers notices briefly afterward
 			return nil, errCanceled
 		}
 		if !errors.Is(err, sqladmin.ErrBusy) {

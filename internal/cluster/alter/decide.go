@@ -11,11 +11,11 @@ const (
 	// replication.
 	blockLimit = 2 * time.Second
 	// commitLimit is how long the ALTER TABLE and replication may both wait for locks, after the
-	// ALTER TABLE has been allowed to commit. A prepared XA transaction can cause a deadlock
-	// between the two.
+	// ALTER TABLE has been allowed to commit. The limit breaks deadlocks, which a prepared XA
+	// transaction can cause.
 	commitLimit = 5 * time.Second
-	// silenceLimit is how long a follower keeps running a statement after the master has stopped
-	// repeating its notice.
+	// silenceLimit is how long a follower keeps running a statement without a new notice from the
+	// master, which normally repeats its notice periodically.
 	silenceLimit = 6 * repeatEvery
 )
 
@@ -71,8 +71,8 @@ func next(v view) (step, error) {
 	case v.blocked > blockLimit && (!v.commutes || !v.inOrder):
 		return 0, errBlocks
 	case v.blocked > blockLimit+v.running-v.blocked:
-		// Blocking replication has now caused as much lag as rolling back and rerunning the
-		// statement would cause.
+		// Give up. The statement has blocked replication for so long that the lag equals the cost
+		// of rolling the statement back and running it again.
 		return 0, errAhead
 	}
 	return keepWaiting, nil

@@ -18,15 +18,16 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// recentStatements is how many statements from the log are remembered. They are used to recognize a
-// late notice, which follows its statement in the log.
+// recentStatements is how many statements from the log are remembered. A follower uses them to
+// recognize a late notice: a notice that enters the log after the statement that it announces.
 const recentStatements = 256
 
 // Options configures a Follower.
 type Options struct {
 	Dir    string // the node's data directory
 	Server *mysqld.Server
-	// Executed returns the server's gtid_executed, and Logged the transactions in the log.
+	// Executed returns the server's gtid_executed. Logged returns the GTID set of the transactions
+	// in the log.
 	Executed func(ctx context.Context) (*gtid.Set, error)
 	Logged   func() *gtid.Set
 	// ServerUUID returns the server's own UUID.
@@ -45,7 +46,7 @@ type Follower struct {
 	markers *markers
 
 	mu       sync.Mutex
-	through  paxos.Instance // position of the newest notice or epoch; entries before it are replays and are ignored
+	through  paxos.Instance // log position of the newest notice or epoch; earlier entries have been seen before, and are ignored
 	current  *attempt       // the running attempt, or nil
 	pending  *attempt       // the attempt that starts when the running attempt ends
 	finished string         // the ID of a finished statement, which must not be attempted again
@@ -93,8 +94,8 @@ func (f *Follower) Notice(at paxos.Instance, text []byte, given *gtid.Set) {
 	f.startPending()
 }
 
-// newest returns the most recent attempt, which is the only attempt that a statement in the log can
-// match. The caller holds f.mu.
+// newest returns the most recent attempt. Only that attempt can correspond to a statement that
+// arrives in the log. The caller holds f.mu.
 func (f *Follower) newest() *attempt {
 	if f.pending != nil {
 		return f.pending
@@ -102,8 +103,8 @@ func (f *Follower) newest() *attempt {
 	return f.current
 }
 
-// abandon cancels the announced statement, unless the master's transaction for it is already
-// chosen. The caller holds f.mu.
+// abandon cancels the announced statement, unless the master has already committed the statement to
+// the log. The caller holds f.mu.
 func (f *Follower) abandon(reason error) {
 	f.dropPending(reason)
 	if f.current != nil && f.current.chosen == (gtid.GTID{}) {
@@ -228,9 +229,9 @@ func (f *Follower) Settle(ctx context.Context) (end func(), err error) {
 	return end, nil
 }
 
-// Unsettled reports whether the server's data is unsafe to copy. It is unsafe if a copy could
-// contain a marker GTID that the recipient cannot interpret. The marker may already exist, or may
-// be created by a running statement.
+// Unsettled reports whether the server's data is currently unsafe to clone. A clone is unsafe if it
+// could contain a marker (the local GTID of a concurrent ALTER TABLE) that the recipient cannot
+// interpret. Both existing markers and the marker of a running statement count.
 func (f *Follower) Unsettled(ctx context.Context) bool {
 	if f.o.Server.Alters.Holding() {
 		return true

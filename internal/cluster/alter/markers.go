@@ -17,7 +17,8 @@ const (
 	// was allowed to commit, the file maps the master's GTID to the follower's marker GTID.
 	markersFile = "alter.json"
 	// keptMarkers limits the number of GTID pairs in markersFile. A pair is needed only until the
-	// server has made the master's GTID durable. Committing any later marker has that effect.
+	// master's GTID is durable on the local server. The commit of any later marker makes that GTID
+	// durable.
 	keptMarkers = 16
 )
 
@@ -66,7 +67,8 @@ func (m *markers) allocate(server gtid.UUID, used *gtid.Set) (gtid.GTID, error) 
 	})
 }
 
-// record durably pairs a statement with its marker.
+// record durably stores a pair of GTIDs: the master's GTID of a statement, and the follower's
+// marker GTID.
 func (m *markers) record(statement, marker gtid.GTID) error {
 	return m.update(func(of map[gtid.GTID]gtid.GTID) { of[statement] = marker })
 }
@@ -89,14 +91,16 @@ func (m *markers) update(change func(map[gtid.GTID]gtid.GTID)) error {
 	return nil
 }
 
-// pairs returns the markers by the GTIDs of their statements. The map is never modified.
+// pairs returns a map from the master's GTID of each statement to the follower's marker GTID. The
+// map is never modified.
 func (m *markers) pairs() map[gtid.GTID]gtid.GTID {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.of
 }
 
-// ahead reports whether a server has committed a statement, but lacks the master's GTID for it.
+// ahead reports whether the server has committed a statement under its marker GTID, but has not yet
+// received the master's GTID for that statement.
 func (m *markers) ahead(executed *gtid.Set) bool {
 	for statement, marker := range m.pairs() {
 		if executed.Contains(marker) && !executed.Contains(statement) {

@@ -9,7 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/entry"
 )
 
-// noticeFormat must be incremented for any change that a follower must not ignore.
+// noticeFormat is the version of the notice format. It must be incremented for any change that
+// older followers cannot safely ignore.
 const noticeFormat = 1
 
 // notice is the master's announcement of an ALTER TABLE statement. It is stored in a log value of
@@ -23,7 +24,8 @@ type notice struct {
 
 	Schema string `json:"schema,omitempty"`
 	Table  string `json:"table,omitempty"`
-	// InPlace means that the statement was seen between the two exclusive locks of an in-place ALTER.
+	// InPlace means that the statement uses the in-place algorithm. The master observed it between
+	// the two exclusive locks that this algorithm takes.
 	InPlace bool `json:"in_place,omitempty"`
 	// BlocksWrites means that the table's rows cannot change until the statement ends.
 	BlocksWrites bool                  `json:"blocks_writes,omitempty"`

@@ -10,21 +10,22 @@ import (
 )
 
 var (
-	// errNotAlter is the result for other statements that lock a table like ALTER TABLE does.
+	// errNotAlter is returned for a statement that takes the same locks as ALTER TABLE, but is of
+	// another type.
 	errNotAlter = errors.New("not an ALTER TABLE, CREATE INDEX or DROP INDEX statement")
 	// errOtherTable is returned if the locked table is not the table being altered, but is related
 	// to that table by a foreign key.
 	errOtherTable = errors.New("the statement does not name the locked table")
 )
 
-// plan is how a follower executes a statement.
+// plan describes how a follower executes an announced statement.
 type plan struct {
-	// passPreparation means that the statement also needs an exclusive lock before it starts its
-	// work.
+	// passPreparation means that the statement needs an exclusive lock before it starts its work,
+	// in addition to the exclusive lock for its commit.
 	passPreparation bool
-	// commutes means that the statement may commit before row changes that precede it in the log. A
-	// follower needs this if it finishes the statement before the master does, because the
-	// statement's waiting lock request then blocks those row changes.
+	// commutes means that the statement may commit before row changes that precede it in the log.
+	// This matters if a follower finishes the statement before the master does. The statement then
+	// waits for its exclusive lock, and that request blocks the row changes.
 	commutes bool
 }
 
@@ -53,9 +54,9 @@ func planOf(n notice) (plan, error) {
 	}
 	p := plan{passPreparation: n.InPlace}
 	if n.BlocksWrites {
-		// The statement blocks writes to its table, so concurrent transactions change only other
-		// tables. With foreign key checks on, the statement cannot change values that those tables
-		// refer to.
+		// The statement blocks writes to its own table, so concurrent transactions change only
+		// other tables. Their order does not matter if foreign key checks are on, because the
+		// statement then cannot change values that the other tables refer to.
 		p.commutes = n.Statement.ForeignKeyChecks && !has("foreign", "references", "constraint", "rename")
 	} else {
 		p.commutes = !slices.ContainsFunc(d.Clauses, func(c ddl.Clause) bool { return !keepsRows(c) })
@@ -69,15 +70,16 @@ func sameName(written, locked string) bool {
 	return written == locked || strings.ToLower(written) == locked
 }
 
-// mayBeInstant reports whether the choice between the instant and the in-place algorithm depends on
-// the table's physical state, such as its number of row versions, which can differ between members.
+// mayBeInstant reports whether MySQL might execute the statement with ALGORITHM=INSTANT instead of
+// in place. MySQL's choice depends on the table's physical state, such as its number of row
+// versions, and so can differ between members.
 func mayBeInstant(d ddl.Statement) bool {
 	return d.Has(ddl.AddColumn, ddl.DropColumn) && !d.Has(ddl.AddIndex, ddl.AddSearchIndex, ddl.AddUniqueKey, ddl.AddPrimaryKey) &&
 		!slices.ContainsFunc(d.Clauses, func(c ddl.Clause) bool { return rebuilds(c) || c.Op == ddl.Algorithm && c.Name == "inplace" })
 }
 
-// keepsRows reports whether an ALTER TABLE clause leaves both the format of rows and the
-// constraints on rows unchanged.
+// keepsRows reports whether an ALTER TABLE clause changes neither the row format nor any
+// constraint.
 func keepsRows(c ddl.Clause) bool {
 	switch c.Op {
 	case ddl.AddIndex:
