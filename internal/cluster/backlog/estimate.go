@@ -15,19 +15,19 @@ const fewTransactions = 100
 // minMeasured is the minimum number of applied transactions needed to calculate a rate.
 const minMeasured = 3
 
-// observation is what was measured at one time, while the server had a backlog.
+// observation is one measurement of the server's backlog.
 type observation struct {
 	at       time.Time
 	executed uint64 // the number of transactions that the server has executed
 	pending  uint64
-	// current is the oldest pending transaction, if it is long or stalls the applier. The fields
-	// completed and total give its progress in work units. If the server reports no progress, total
-	// is zero.
+	// current is the oldest pending transaction. It is set only if that transaction is long-running
+	// or has stalled the applier. The fields completed and total give the transaction's progress in
+	// work units. If the server reports no progress, total is zero.
 	current          *transaction
 	completed, total uint64
-	began            time.Time      // when the current transaction began, if it started running before it became pending
-	queued           []*transaction // the other long transactions
-	scanned          bool           // the whole log was scanned, so the list of queued transactions is complete
+	began            time.Time      // start time of the current transaction, if it started before the master committed it, like a concurrent ALTER TABLE
+	queued           []*transaction // the pending long transactions other than the current transaction
+	scanned          bool           // true if the whole log was scanned, so that the list of queued transactions is complete
 	lock             string         // what the applier waits for, if anything
 	lockDelay        api.Estimate   // how long a promotion would wait for that lock
 }
@@ -35,15 +35,16 @@ type observation struct {
 // estimator turns consecutive observations into estimates. It does no I/O.
 type estimator struct {
 	small     meter
-	smallRate float64 // small transactions applied per second; kept for later backlogs
+	smallRate float64 // small transactions applied per second; remembered for use with later backlogs
 
 	current gtid.GTID
 	since   time.Time // when the current transaction was first seen running
 	work    meter
 }
 
-// idle records that there is no backlog, and resets the running measurements. Without a backlog,
-// throughput reflects the master's write rate rather than the applier's capacity.
+// idle records that there is no backlog, and resets the running measurements. The applier's speed
+// cannot be measured without a backlog, because its throughput then only reflects the master's
+// write rate.
 func (e *estimator) idle() { *e = estimator{smallRate: e.smallRate} }
 
 func (e *estimator) estimate(o observation) *api.Backlog {
@@ -53,7 +54,7 @@ func (e *estimator) estimate(o observation) *api.Backlog {
 	var left api.Estimate
 	if o.current != nil {
 		op, left = e.follow(o)
-		if live && !left.Complete { // the current transaction is one of many slow transactions, which the measured rate already covers
+		if live && !left.Complete { // do not estimate the current transaction separately: it is one of many slow transactions, which the measured rate covers
 			b.Operation, o.current = &op, nil
 		}
 	}
@@ -65,8 +66,8 @@ func (e *estimator) estimate(o observation) *api.Backlog {
 	if rate > 0 {
 		b.Remaining = known(timeFor(small, rate))
 	}
-	// Report the longest part of the backlog as the cause. If the current transaction's time cannot
-	// be estimated, report that transaction instead.
+	// Report the part of the backlog that takes longest as the cause of the delay. If the time for
+	// the current transaction cannot be estimated, report that transaction as the cause instead.
 	longest := b.Remaining.Seconds
 	if o.current != nil {
 		b.Remaining = sum(b.Remaining, left)
@@ -135,7 +136,7 @@ func (e *estimator) follow(o observation) (api.Operation, api.Estimate) {
 		}
 		return op, known(left)
 	}
-	return op, api.Estimate{Complete: o.lock != "" && elapsed == 0} // the estimate is complete only for a short transaction that a lock has kept from starting
+	return op, api.Estimate{Complete: o.lock != "" && elapsed == 0} // the remaining time is unknown, unless the transaction is short and has only been waiting for a lock
 }
 
 // progress returns the completed fraction. It returns nil if work has not begun or has exceeded its

@@ -72,7 +72,8 @@ func TestEstimateWhenServerReportsNoProgress(t *testing.T) {
 	}
 }
 
-// Single-row changes of a large table without a key are small, but each takes seconds.
+// In a large table without a key, a transaction that changes one row is small, but takes seconds to
+// apply. Such transactions must be estimated from the measured apply rate.
 func TestSlowSmallTransactionsAreEstimatedByTheirRate(t *testing.T) {
 	var e estimator
 	var b *api.Backlog

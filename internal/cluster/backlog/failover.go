@@ -8,11 +8,12 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// NoticeableLag is the lag threshold for a member that reports no backlog. At or above it, the
-// member is assumed to have a backlog of unknown cause. MySQL rounds the lag to whole seconds.
+// NoticeableLag is the replication lag at which a member is assumed to have a backlog of unknown
+// cause, even though it reports no backlog. MySQL rounds the lag to whole seconds.
 const NoticeableLag = 2 * time.Second
 
-// Of returns the backlog of a member, or nil if it is negligible. Older releases report only their lag.
+// Of returns the backlog of a member, or nil if the backlog is negligible. A member that runs an
+// older release reports no backlog, so its replication lag is used instead.
 func Of(m api.MemberStatus) *api.Backlog {
 	switch {
 	case m.LagTransactions == 0:
@@ -33,9 +34,9 @@ type Cluster struct {
 	Paused  bool
 }
 
-// Failover estimates the outage that would follow the loss of the master. The estimate uses the
-// fastest candidate. A slower candidate may win the election, but it then transfers leadership to a
-// candidate that has applied its backlog.
+// Failover estimates the outage that would follow the loss of the master. The estimate assumes that
+// the candidate that can apply its backlog fastest becomes the master. A slower candidate may win
+// the election, but then transfers leadership to a candidate that has applied its backlog.
 func Failover(c Cluster) *api.Failover {
 	votes, lagging := 0, false
 	var best *api.Failover
@@ -63,16 +64,16 @@ func Failover(c Cluster) *api.Failover {
 	case best == nil:
 		return &api.Failover{Cause: api.CauseNoCandidate}
 	}
-	if lagging { // a member with a backlog may be elected first
+	if lagging { // allow time for a lagging member to be elected first, and then to transfer leadership
 		best.Estimate.Seconds = max(best.Estimate.Seconds, api.Seconds(decide.CatchUpTimeout))
 	}
 	best.Estimate.Seconds += api.Seconds(c.Lease)
 	return best
 }
 
-// faster reports whether estimate a is better than estimate b. A complete estimate beats an
-// incomplete estimate, because it is an upper bound on the outage. Otherwise the shorter estimate
-// wins.
+// faster reports whether the first estimate is better than the second. A complete estimate is
+// better than an incomplete estimate, because only a complete estimate is an upper bound on the
+// outage. Otherwise the shorter estimate is better.
 func faster(a, b api.Estimate) bool {
 	if a.Complete != b.Complete {
 		return a.Complete

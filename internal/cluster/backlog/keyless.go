@@ -13,18 +13,19 @@ import (
 )
 
 const (
-	// largeTable is the minimum number of rows for a table without a key to be reported.
+	// largeTable is the reporting threshold, in rows, for tables without a key. Smaller tables are
+	// not reported.
 	largeTable = 10_000
 	maxNamed   = 10
-	// keylessPeriod is the minimum pause between two queries for tables without a key. Slow queries
-	// lengthen the pause to keylessDuty times the duration of the faster of the last two queries,
-	// up to maxKeylessPause.
+	// keylessPeriod is the minimum pause between two queries for tables without a key. If the
+	// queries are slow, the pause grows to keylessDuty times the query duration, up to
+	// maxKeylessPause. The query duration is the shorter of the last two measurements.
 	keylessPeriod   = 5 * time.Second
 	keylessDuty     = 500
 	maxKeylessPause = time.Minute
 )
 
-// Keyless caches the list of large tables without a usable key. The zero value is ready.
+// Keyless caches the list of large tables without a usable key. The zero value is ready to use.
 type Keyless struct {
 	tables atomic.Pointer[api.KeylessTables]
 }
@@ -32,7 +33,8 @@ type Keyless struct {
 // Tables returns the latest list, or nil if it is empty.
 func (k *Keyless) Tables() *api.KeylessTables { return k.tables.Load() }
 
-// Run refreshes the list until ctx ends. While the server does not answer, the list is kept.
+// Run refreshes the list of tables without a key until ctx ends. If the server does not respond,
+// the previous list is kept.
 func (k *Keyless) Run(ctx context.Context, server *sqladmin.Tables, log *slog.Logger) {
 	var due time.Time
 	var before time.Duration

@@ -13,8 +13,8 @@ type sample struct {
 	value uint64
 }
 
-// note adds a sample of the counter. If the counter has decreased, it now counts different work, so
-// a new measurement starts.
+// note adds a sample of the counter. If the counter has decreased, note starts a new measurement,
+// because the counter must have been reset for other work.
 func (m *meter) note(value uint64, now time.Time) {
 	if n := len(m.samples); n > 0 && value < m.samples[n-1].value {
 		m.samples = nil
@@ -48,7 +48,8 @@ func (m *meter) growth() uint64 {
 // maxEstimate caps each estimate, so that sums of estimates cannot overflow api.Seconds.
 const maxEstimate = 30 * 24 * time.Hour
 
-// timeFor returns how long some work takes at a positive rate.
+// timeFor returns how long the given amount of work takes at the given rate, which must be
+// positive.
 func timeFor(work uint64, rate float64) time.Duration {
 	return time.Duration(min(float64(work)/rate, maxEstimate.Seconds()) * float64(time.Second))
 }

@@ -21,14 +21,16 @@ const (
 	period = time.Second
 	// scanBudget limits the time spent reading the log in each period.
 	scanBudget = 500 * time.Millisecond
-	// staleAfter is the age at which a report is withdrawn, as when the server hangs.
+	// staleAfter is the age at which a measurement is no longer reported. Measurements become that
+	// old if the server hangs, for example.
 	staleAfter = 10 * time.Second
 )
 
 // State is what the control loop knows about the local server.
 type State struct {
 	Replicating bool
-	// Lagging reports a backlog that is old enough to be examined.
+	// Lagging is true if the server has had a backlog for long enough that the backlog should be
+	// measured.
 	Lagging  bool
 	Executed *gtid.Set
 	Pending  uint64
@@ -56,21 +58,22 @@ type Report struct {
 }
 
 // Monitor measures the backlog of the local server. While there is no backlog, it neither queries
-// the server nor reads the log. Report is safe for concurrent use; Run owns the other fields.
+// the server nor reads the log. The Report method is safe for concurrent use. All state other than
+// the latest report is used only by Run.
 type Monitor struct {
 	o      Options
 	report atomic.Pointer[Report]
 
 	estimator  estimator
 	scanner    *scanner     // nil while there is no backlog
-	executed   uint64       // the number of transactions at the previous measurement
+	executed   uint64       // number of transactions that the server had executed at the previous measurement
 	stalled    *transaction // a small transaction that has occupied the applier for a whole measurement period
 	alter      *queryevent.Execution
 	alterSince time.Time
 	alterRan   bool // the concurrent ALTER TABLE has reported progress, so its next lock wait is for its final lock
 }
 
-// NewMonitor returns a monitor that reports nothing until it runs.
+// NewMonitor returns a Monitor. It reports nothing until Run is called.
 func NewMonitor(o Options) *Monitor { return &Monitor{o: o} }
 
 // Report returns the latest measurement.
@@ -174,8 +177,9 @@ func (m *Monitor) readLog(ctx context.Context, s State) (o observation, err erro
 	ctx, cancel := context.WithTimeout(ctx, scanBudget)
 	defer cancel()
 	o = observation{executed: s.Executed.Count(), pending: s.Pending}
-	// A backlog is measured only after it has existed for a while. So if a newly measured backlog
-	// has few transactions, its first transaction must be slow.
+	// The applier counts as stalled if it has made no progress, or if a new backlog has only a few
+	// transactions. A backlog is first measured after it has existed for a while, so a short
+	// backlog at that point means that its first transaction is slow.
 	stalled := o.executed == m.executed || m.scanner == nil && o.pending <= fewTransactions
 	m.executed = o.executed
 	if m.scanner == nil {
@@ -207,7 +211,8 @@ func (m *Monitor) oldest(ctx context.Context, executed *gtid.Set) (*transaction,
 	return s.oldest(ctx, executed)
 }
 
-// readProgress finds out how far the current transaction is, and whether the applier is blocked.
+// readProgress queries the progress of the current transaction, and whether the applier is waiting
+// for a lock.
 func (m *Monitor) readProgress(ctx context.Context, o *observation, appliers []sqladmin.Applier) (err error) {
 	if o.current.cause == api.CauseStatement {
 		for _, a := range appliers {
@@ -230,7 +235,7 @@ func (m *Monitor) readProgress(ctx context.Context, o *observation, appliers []s
 	}
 	holder, err := m.o.Replica.LockHolder(ctx, appliers[i].Session)
 	o.lock, o.lockDelay = metadataLock(holder)+heldBy(holder), known(sqladmin.LockTolerance)
-	if m.alter != nil { // a promotion kills client sessions, but not the ALTER TABLE
+	if m.alter != nil { // the delay is unknown, because a promotion kills client sessions that hold locks, but not a concurrent ALTER TABLE
 		o.lock, o.lockDelay = metadataLock(holder)+" while an ALTER TABLE runs", api.Estimate{}
 	}
 	return err

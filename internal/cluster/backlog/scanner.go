@@ -11,10 +11,11 @@ import (
 )
 
 // maxLong limits the number of long transactions that a scanner remembers. At the limit, the
-// scanner pauses until the applier has executed some of them.
+// scanner pauses until the applier has executed some of those transactions.
 const maxLong = 1000
 
-// scanner reads ahead of the applier and finds the long transactions. It reads the log only once.
+// scanner reads the log ahead of the applier, to find pending transactions that will take long to
+// apply. It reads each log entry only once.
 type scanner struct {
 	inspector
 	log    journal.Log
@@ -73,7 +74,7 @@ func (s *scanner) read(ctx context.Context, executed *gtid.Set, first bool, limi
 	return true, nil
 }
 
-// isNext reports whether everything before the transaction has been executed.
+// isNext reports whether the server has executed all transactions that precede this transaction.
 func (t *transaction) isNext(executed *gtid.Set) bool {
 	return t.previous == gtid.GTID{} || executed.Contains(t.previous)
 }

@@ -18,11 +18,13 @@ const (
 	// headSize is how many bytes of a transaction are read to classify it. A statement that is
 	// longer than this is reported without details.
 	headSize = 128 << 10
-	// sampleSize is how much of a transaction is decoded. The rows of the rest are extrapolated.
+	// sampleSize is how many bytes of a transaction are decoded to count its rows. For a larger
+	// transaction, the row count is extrapolated.
 	sampleSize = 64 << 20
-	// A transaction counts as long in two cases. Either it is larger than largeSize, or it took at
-	// least longTime on the master. The second case applies only to statements, and to transactions
-	// larger than smallSize: a smaller transaction spends most of its time waiting for its client.
+	// A transaction counts as long if it is larger than largeSize. It also counts as long if it
+	// took at least longTime on the master, and is either a statement or larger than smallSize. The
+	// duration of a smaller transaction is ignored, because most of that time is spent waiting for
+	// the client.
 	largeSize = 8 << 20
 	smallSize = 1 << 20
 	longTime  = 2 * time.Second
@@ -31,19 +33,21 @@ const (
 	maxMasterTime = 72 * time.Hour
 )
 
-// transaction is a pending transaction that is estimated individually.
+// transaction is a pending transaction whose duration is estimated individually, rather than from
+// the average apply rate.
 type transaction struct {
 	gtid gtid.GTID
 	// previous is the pending transaction that precedes this transaction, if any. Transactions
 	// commit in order.
 	previous gtid.GTID
 	cause    api.Cause
-	long     bool // false if it is examined only because the applier has stalled on it
+	long     bool // false for a short transaction, which is examined only because the applier has stalled on it
 	op       api.Operation
 	changes  uint64 // the number of row changes that the applier makes for this transaction
 }
 
-// inspector describes transactions. It reuses its buffer.
+// inspector reads the events of transactions and summarizes them. It reuses one buffer for all
+// transactions.
 type inspector struct{ buffer []byte }
 
 // inspect describes a long transaction, and returns nil for a short transaction. If the parameter
@@ -106,7 +110,7 @@ func (in *inspector) countRows(n int, rest io.Reader, size uint64) (op api.Opera
 			return api.Operation{Kind: "transaction"}, 0 // return a generic description, because the server may accept events that this code cannot decode
 		}
 		read += uint64(n)
-		n, _ = io.ReadFull(rest, in.buffer) // after a read error, the sample is smaller
+		n, _ = io.ReadFull(rest, in.buffer) // ignore a read error, which only makes the sample smaller
 	}
 	scale := float64(size) / float64(read)
 	op = api.Operation{Kind: "transaction", Rows: uint64(float64(c.total) * scale)}

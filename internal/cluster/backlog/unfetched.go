@@ -5,13 +5,13 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-// fetchingGap is how many log entries a member must be missing to count as still fetching the log.
-// It is larger than the number of entries in flight to a member that keeps up.
+// fetchingGap is the threshold at which a member counts as still fetching the log, as a number of
+// missing log entries. A member that keeps up has fewer entries in flight than this.
 const fetchingGap = 1000
 
-// AddUnfetched corrects the status of a member that is still fetching the log. The lag that such a
-// member reports omits the entries that it has not fetched yet. Its remaining time is unknown until
-// it has fetched them.
+// AddUnfetched corrects the status of a member that is still fetching the log. The lag that the
+// member reports is too low, because it omits the entries that have not been fetched yet. The time
+// to apply the backlog is unknown until those entries arrive.
 func AddUnfetched(m *api.MemberStatus, master api.MemberStatus) {
 	if m.Engine.GTIDExecuted == "" || master.Log.Chosen < m.Log.Chosen+fetchingGap {
 		return
