@@ -37,7 +37,8 @@ const (
 
 // Origin provides the content of a new cluster.
 type Origin interface {
-	// Check returns an error if a cluster must not be created now. It is retried later.
+	// Check returns an error if a cluster must not be created now. After an error, Check is called
+	// again later.
 	Check(ctx context.Context) error
 	// Fill writes the initial data, if there is any, into the data directory of the first node.
 	Fill(ctx context.Context, cfg config.Config) error
@@ -45,7 +46,7 @@ type Origin interface {
 
 // Await returns the node ID for a node that is configured with bootstrap.members. If the data
 // directory has no ID yet, Await waits until the node can join or create a cluster, and prepares
-// the directory accordingly. It calls the function listening once the admin port accepts requests.
+// the directory accordingly. It calls the given callback once the admin port accepts requests.
 func Await(ctx context.Context, cfg config.Config, origin Origin, log *slog.Logger, listening func()) (paxos.NodeID, error) {
 	id, err := datadir.Settle(cfg.Node.DataDir)
 	if err != nil || id != 0 {
@@ -87,7 +88,8 @@ type waiter struct {
 	self api.Discovery
 }
 
-// learn records hosts on which a cluster has members, and returns this node's report.
+// learn records that an existing cluster has members on the given hosts. It returns this node's
+// discovery report.
 func (w *waiter) learn(hosts []string) api.Discovery {
 	var former string
 	if w.cfg.Bootstrap.RestoreFrom == "" { // setting restore_from means that the operator wants a new cluster, so a former membership is ignored
@@ -175,8 +177,8 @@ func (w *waiter) report(p api.Problem, failures error) {
 	w.log.Warn("waiting for a cluster", args...)
 }
 
-// prepare records a plan in the data directory. After a crash, datadir.Settle discards an
-// incomplete plan, so that it is decided again.
+// prepare records in the data directory how the node will join or create a cluster. If a crash
+// interrupts this, datadir.Settle discards the incomplete record, and the node decides again.
 func (w *waiter) prepare(ctx context.Context, p Plan) error {
 	cfg := w.cfg
 	cfg.Node.ID = p.ID

@@ -13,7 +13,7 @@ import (
 // different times, so the responses are not a consistent snapshot.
 type reports map[string]api.Discovery
 
-// leaders returns the reports of leaders, in the order of hosts.
+// leaders returns the reports that come from leaders, in the order of the given host list.
 func (rs reports) leaders(hosts []string) []api.Discovery {
 	var list []api.Discovery
 	for _, h := range hosts {
@@ -58,9 +58,9 @@ func plan(self api.Discovery, before, now reports) (Plan, api.Problem) {
 	return Plan{ID: newID(leader.Leader, slices.Index(leader.Hosts, self.Host)), Cluster: leader.Cluster}, api.Problem{}
 }
 
-// obstacle returns the reason why this node must not create a cluster, if there is one. Every host
-// must report itself empty in two consecutive surveys, from the same process. That proves that all
-// hosts were empty at the same instant, between the surveys.
+// obstacle returns the reason why this node must not create a cluster, if there is one. Creation
+// requires every host to report that it is empty in two consecutive surveys, without restarting in
+// between. This proves that all hosts were empty at the same instant.
 func obstacle(self api.Discovery, before, now reports) api.Problem {
 	var used, silent, differing, changed []string
 	var former api.Discovery
@@ -112,7 +112,7 @@ func obstacle(self api.Discovery, before, now reports) api.Problem {
 const idStep = 100
 
 // newID returns a new node ID for the host at the given index in the host list. The ID is higher
-// than every ID that was used for that index before.
+// than all IDs that hosts at that index have used before.
 func newID(m *api.Membership, index int) paxos.NodeID {
 	used := slices.Concat(m.Retired, m.Registered)
 	for _, member := range m.Members {
@@ -127,9 +127,9 @@ func newID(m *api.Membership, index int) paxos.NodeID {
 	return id
 }
 
-// superseded reports whether a running node must start over with a new ID. That is the case if the
-// cluster still wants a member on this host, but cannot accept the node's current ID: the ID is
-// retired, or belongs to a different log.
+// superseded reports whether a running node must rejoin with a new ID. That is the case if this
+// host should still be a member, but the cluster cannot accept the node's current ID. An ID is
+// unacceptable if it is retired, or was used with a different log.
 func superseded(self api.Discovery, now reports) bool {
 	for _, r := range now.leaders(self.Hosts) {
 		if self.Cluster != "" && r.Cluster != self.Cluster || !slices.Contains(r.Hosts, self.Host) {
@@ -150,7 +150,7 @@ type admission struct {
 	id, replaces paxos.NodeID
 }
 
-// admissions returns the nodes that a leader admits.
+// admissions returns the membership changes with which the leader should admit waiting nodes.
 func admissions(leader api.Discovery, now reports) []admission {
 	var list []admission
 	for _, h := range leader.Hosts {
@@ -165,8 +165,8 @@ func admissions(leader api.Discovery, now reports) []admission {
 	return list
 }
 
-// surplus returns the next member that the leader must remove because it is not on the committed
-// host list, or 0 if there is none. The leader removes itself last.
+// surplus returns the next member that the leader must remove, or 0 if there is none. A member must
+// be removed if it is not on the committed host list. The leader removes itself last.
 func surplus(leader api.Discovery, now reports) paxos.NodeID {
 	for _, h := range leader.Hosts {
 		m, ok := memberOn(leader.Leader, h)

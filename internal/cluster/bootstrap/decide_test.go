@@ -27,7 +27,7 @@ func TestPlanDecidesToCreateJoinOrWait(t *testing.T) {
 	for name, c := range map[string]struct {
 		self    string
 		hosts   []string
-		others  reports // overrides the default reports, which are empty hosts; a zero report means no response
+		others  reports // replaces the default reports, in which all hosts are empty; a zero report means no response
 		want    Plan
 		problem string
 	}{

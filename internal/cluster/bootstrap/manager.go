@@ -26,7 +26,8 @@ import (
 // Keys of settings in the replicated log. They cannot be set in a configuration file, and older
 // releases ignore them.
 const (
-	// HostsKey is the list from 'phxsql member set'. It overrides bootstrap.members.
+	// HostsKey holds the host list that 'phxsql member set' has committed. It overrides
+	// bootstrap.members.
 	HostsKey journal.Key[string] = "members.hosts"
 	// completeKey is set once a majority of the intended members are voters, and the first account
 	// exists.
@@ -40,8 +41,8 @@ const (
 	stepTimeout  = 30 * time.Second
 )
 
-// ErrSuperseded ends a node whose ID can no longer be used. When it is started again, it sets its
-// data aside and joins as a new member.
+// ErrSuperseded is the error with which a node stops if its ID can no longer be used. At its next
+// start, the node moves its old data aside and joins as a new member.
 var ErrSuperseded = errors.New("the cluster no longer accepts this node's ID")
 
 // Options configure a Manager.
@@ -51,8 +52,8 @@ type Options struct {
 	Boot, Log   string // Boot identifies this process, and Log identifies the node's log
 	Credentials *identity.Credentials
 	Group       membership.Group
-	// Leading reports whether this node holds the lease, and Settings includes the changes of all
-	// earlier leaders.
+	// Leading reports whether this node holds the lease and has up-to-date settings, which include
+	// the changes of all earlier leaders.
 	Leading     func() bool
 	Roster      *membership.Roster
 	PendingJoin *membership.PendingJoin
@@ -65,14 +66,14 @@ type Options struct {
 	Password func() (string, error)
 	// Reload, if not nil, reads the configuration that a restart would use.
 	Reload func() (config.Config, error)
-	// Paused reports whether this cluster is a fork of another cluster, and Settings still returns
-	// the original cluster's settings.
+	// Paused reports whether the settings must be ignored for now. That is the case if this cluster
+	// is a fork (a copy of another cluster) that still has the original cluster's settings.
 	Paused func() bool
 	Logger *slog.Logger
 }
 
-// Manager keeps the membership equal to the list of hosts. Without bootstrap.members it does
-// nothing. It is safe for concurrent use.
+// Manager adds and removes members so that the membership matches the configured host list. It does
+// nothing unless bootstrap.members is set. It is safe for concurrent use.
 type Manager struct {
 	o        Options
 	problem  atomic.Pointer[api.Problem]
@@ -96,12 +97,12 @@ func (m *Manager) check() error {
 		"use 'phxsql member add' and 'phxsql member remove'")
 }
 
-// Discovery returns this node's report.
+// Discovery returns the report with which this node describes itself to other nodes.
 func (m *Manager) Discovery() (api.Discovery, error) { return m.report(), m.check() }
 
 func (m *Manager) report() api.Discovery {
 	leading := m.o.Leading()
-	s, _ := m.o.Settings() // read the settings before the members, so that a retired ID that is absent from the members cannot reappear
+	s, _ := m.o.Settings() // read the settings first: an ID that they show as retired, and that the later member list lacks, cannot become a member again
 	view := m.o.Group.Leader()
 	_, joining := m.o.PendingJoin.Get()
 	d := api.Discovery{
@@ -142,7 +143,8 @@ func (m *Manager) onSetHosts(ctx context.Context, _ paxos.NodeID, req api.HostsR
 	return req, m.set(ctx, HostsKey, strings.Join(req.Hosts, ","))
 }
 
-// ReplaceHost updates the committed host list, if there is one, after a member has moved.
+// ReplaceHost replaces a host name in the committed host list, after a member has moved to another
+// host. It does nothing if no list has been committed.
 func (m *Manager) ReplaceHost(ctx context.Context, from, to string) error {
 	s, _ := m.o.Settings()
 	hosts := config.SplitHosts(HostsKey.Get(s))
@@ -186,7 +188,8 @@ func (m *Manager) Problem() (api.Problem, bool) {
 	return api.Problem{}, false
 }
 
-// Risks lists the settings that would make this node act incorrectly after the loss of its disk.
+// Risks returns warnings about unsafe settings: those that would make this node act incorrectly if
+// it lost its disk.
 func (m *Manager) Risks() []api.Problem {
 	if ps := m.risks.Load(); ps != nil {
 		return *ps
@@ -194,8 +197,8 @@ func (m *Manager) Risks() []api.Problem {
 	return nil
 }
 
-// assess records in the trace file that this host is a member of a fully formed cluster. It also
-// updates the list that Risks returns.
+// assess records that this host is a member of a fully formed cluster, in a file outside the data
+// directory (see tracePath). It also updates the warnings that Risks returns.
 func (m *Manager) assess(self api.Discovery) {
 	if time.Since(m.assessed) < assessEvery || m.Forming() || self.Joining {
 		return
@@ -270,8 +273,8 @@ func (m *Manager) step(ctx context.Context, c *api.Client) error {
 	return ErrSuperseded
 }
 
-// tidy removes files that are no longer needed from the data directory, once the node has finished
-// joining.
+// tidy cleans up the data directory once the node has finished joining, by removing files that are
+// no longer needed.
 func (m *Manager) tidy(self api.Discovery) error {
 	if m.tidied || self.Joining {
 		return nil
@@ -313,8 +316,8 @@ func (m *Manager) reconcile(ctx context.Context, c *api.Client, self api.Discove
 	return errors.Join(errs...)
 }
 
-// complete creates the cluster's first account, once. It waits until a majority of the intended
-// members are voters, so that no client write depends on a single disk.
+// complete finishes the setup of a new cluster by creating its first account. It waits until a
+// majority of the intended members are voters, so that no client write depends on a single disk.
 func (m *Manager) complete(ctx context.Context, self api.Discovery) error {
 	state, b := m.o.Node.State().State, m.o.Config.Bootstrap
 	if !m.Forming() || !replicated(self) || state != api.StateMaster && state != api.StateFollower {

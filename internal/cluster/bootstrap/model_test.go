@@ -184,8 +184,8 @@ func (c *modelCluster) remove(id paxos.NodeID) {
 	c.state.Retired = append(c.state.Retired, id)
 }
 
-// lead commits the membership changes that a leader has decided on, unless another change was
-// committed first.
+// lead commits the membership changes that a leader has decided on. It discards them if the
+// membership has changed since the decision.
 func (w *world) lead(n *modelNode, self api.Discovery, now reports) {
 	c := n.disk.cluster
 	if w.leader(c) != n || !slices.Equal(c.state.Members, self.Leader.Members) || !slices.Equal(w.report(n).Hosts, self.Hosts) {
@@ -216,8 +216,8 @@ func (w *world) lead(n *modelNode, self api.Discovery, now reports) {
 	}
 }
 
-// resize models 'phxsql member set', followed by an update of the nodes' configuration after the
-// command has returned.
+// resize models a change of the host list: an operator runs 'phxsql member set', and then updates
+// the nodes' configuration.
 func (w *world) resize(hosts []string) {
 	for _, c := range w.clusters {
 		if w.leader(c) == nil {
@@ -284,8 +284,8 @@ func (w *world) heal() {
 		w.counts["converged"]++
 		for _, h := range w.hosts {
 			if n := w.node(h); !n.member() || n.disk.joining || len(c.state.Members) != len(w.hosts) {
-				// A node that chose to join a cluster that was later lost is not expected to join a
-				// newer cluster.
+				// Exempt a node that had chosen to join an earlier cluster, which has since been
+				// lost. That node is not expected to join the newer cluster.
 				if n.disk.cluster == c || n.disk.cluster == nil && len(c.state.Members) <= len(w.hosts) {
 					w.t.Fatalf("%s has %+v, and the members are %+v", h, n.disk, c.state.Members)
 				}

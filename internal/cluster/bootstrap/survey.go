@@ -44,7 +44,7 @@ func survey(ctx context.Context, c *api.Client, cfg *config.Config, self api.Dis
 	for i, h := range hosts {
 		switch {
 		case errs[i] != nil:
-		case got[i].Host != h: // an outdated DNS entry can lead to another node
+		case got[i].Host != h: // a different node has responded, which an outdated DNS entry can cause
 			errs[i] = fmt.Errorf("ask %s: %s responds", h, got[i].Host)
 		default:
 			rs[h] = got[i]
@@ -56,12 +56,12 @@ func survey(ctx context.Context, c *api.Client, cfg *config.Config, self api.Dis
 // onHost combines another host's name with the port of one of this node's listen addresses. All
 // members use the same ports.
 func onHost(host, listen string) string {
-	_, port, _ := net.SplitHostPort(listen) // validated with the configuration
+	_, port, _ := net.SplitHostPort(listen) // the address was validated when the configuration was loaded
 	return net.JoinHostPort(host, port)
 }
 
 // HostOf returns the host of an address.
 func HostOf(addr string) string {
-	host, _, _ := net.SplitHostPort(addr) // validated when it was configured or admitted
+	host, _, _ := net.SplitHostPort(addr) // the address was validated when it was configured, or when its member was admitted
 	return host
 }

@@ -12,15 +12,16 @@ import (
 )
 
 // tracePath returns the path of the trace file, which records that a host has been a member of a
-// cluster. The file is stored next to the cluster secret, without which a node cannot start. It
-// therefore survives the loss of the data directory.
+// cluster. The file must survive the loss of the data directory. It is therefore stored next to the
+// cluster secret, which any node that can start still has.
 func tracePath(cfg *config.Config, host string) string {
 	return cfg.Cluster.SecretFile + "." + host + ".member"
 }
 
-// readTrace returns the cluster that a host has been a member of, or "".
+// readTrace returns the ID of the cluster that a host has been a member of, or "" if none is
+// recorded.
 func readTrace(cfg *config.Config, host string) string {
-	text, _ := os.ReadFile(tracePath(cfg, host)) // ignore the error: a node that cannot write the file has already reported that as a risk
+	text, _ := os.ReadFile(tracePath(cfg, host)) // treat an error as no record; Risks has already warned if the file cannot be written
 	return strings.TrimSpace(string(text))
 }
 
@@ -58,7 +59,7 @@ func risks(cfg *config.Config, self api.Discovery, committed bool, traceErr erro
 	return ps
 }
 
-// union returns the hosts of some lists, sorted and without repetitions.
+// union merges lists of hosts. The result is sorted and has no duplicates.
 func union(lists ...[]string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(lists...))))
 }
