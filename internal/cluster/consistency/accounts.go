@@ -23,31 +23,33 @@ import (
 //   - Each member's server executes account statements independently, and an upgrade changes
 //     grants locally. Only members that run the same version are therefore compared.
 //   - Account comments are excluded.
-//   - Partial revokes are advisory. The effect of a REVOKE on them depends on the partial revokes
+//   - Partial revokes are advisory. The effect of a REVOKE depends on the partial revokes
 //     of the revoking account, which the binary log does not identify.
 //   - Column grants are advisory. A GRANT of one privilege on both a table and its columns is
 //     written to the binary log without the columns, so the other members lack them.
 //   - Routine grants are advisory. When a routine is created or dropped, MySQL grants and revokes
-//     some privileges in unlogged transactions. What it grants depends on the roles active in the
+//     some privileges in unlogged transactions. These privileges depend on the roles active in the
 //     creator's session, which the other members do not know. No member is authoritative, so the
 //     difference is only reported.
 
-// The names of the rules that select the account data to compare; see the type source.
+// The names of the rules for comparing accounts. A rule selects the data to compare from a system
+// table; see the type source.
 const (
 	accountRule = "accounts/1"
 	revokeRule  = "partial_revokes/1"
-	// nonASCII is the name prefix of the rules that compare rows with non-ASCII characters, which
-	// accountRule and revokeRule omit. These rules are separate so that earlier releases can still
-	// compare the ASCII rows.
+	// nonASCII is the name prefix of the rules for rows that contain non-ASCII characters. The
+	// rules accountRule and revokeRule omit those rows. The rows have separate rules so that
+	// earlier releases can still compare the ASCII rows.
 	nonASCII = "non_ascii_"
 )
 
-// ownHost is the host of the locally managed accounts and of the server's reserved accounts.
+// ownHost is the host part of the accounts that each member manages locally, and of MySQL's
+// reserved accounts.
 const ownHost = "localhost"
 
-// ownUsers are the accounts that each member manages locally: the agents' accounts, and root, which
-// is locked at every start. Adding a user requires a new rule name, because members of the previous
-// release would not exclude it.
+// ownUsers are the accounts that each member manages locally, and that are therefore not compared:
+// the agents' accounts, and root, which is locked at every start. Adding a user to this list
+// requires a new rule name, because members of the previous release would still compare that user.
 var ownUsers = []string{"phxsql_agent", "phxsql_copy", "root"}
 
 type account struct{ user, host string }
@@ -67,8 +69,8 @@ func (a account) reserved() bool {
 const schemaPrivileges = "select_priv insert_priv update_priv delete_priv create_priv drop_priv grant_priv references_priv index_priv alter_priv " +
 	"create_tmp_table_priv lock_tables_priv create_view_priv show_view_priv create_routine_priv alter_routine_priv execute_priv event_priv trigger_priv "
 
-// grantTables lists the compared grant tables, in order. The first two columns of each identify the
-// account.
+// grantTables lists the grant tables that are compared, in order. In each table, the first two
+// columns identify the account.
 var grantTables = []source{
 	{rule: accountRule, Table: Table{"mysql", "user"}, columns: "user host " + schemaPrivileges +
 		"reload_priv shutdown_priv process_priv file_priv show_db_priv super_priv repl_slave_priv repl_client_priv create_user_priv " +
@@ -150,9 +152,9 @@ func beyondASCII(v sql.NullString) bool {
 // revoked.
 const partialRevokes = "Restrictions"
 
-// attributes normalizes an account's attributes. It removes partial revokes, comments, and
-// multi-factor state, which is random on each member while a factor is being registered. An empty
-// object is treated as NULL.
+// attributes normalizes an account's attributes for comparison. It removes partial revokes and
+// comments. It also removes multi-factor authentication state, because each member holds a
+// different random value while a factor is being registered. An empty object is treated as NULL.
 func attributes(v sql.NullString) sql.NullString {
 	var all map[string]any
 	if !v.Valid || json.Unmarshal([]byte(v.String), &all) != nil {
@@ -167,8 +169,8 @@ func attributes(v sql.NullString) sql.NullString {
 	return sql.NullString{String: encoded(all), Valid: true}
 }
 
-// revokeLine converts an account's partial revokes into the line that is compared. It sorts them,
-// because the server writes them in hash table order.
+// revokeLine converts an account's partial revokes into the line that is compared. It sorts the
+// revokes, because the server writes them in hash table order.
 func revokeLine(r row) (Line, bool) {
 	who := account{r.values[0].String, r.values[1].String}
 	var all map[string]any

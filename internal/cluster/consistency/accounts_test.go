@@ -70,7 +70,7 @@ func TestAccountsChunkEncoding(t *testing.T) {
 	}
 }
 
-// differing returns exactly the names that differ, for any input.
+// For any input, the function differing must return exactly the names whose checksums differ.
 func TestDifferingReturnsExactlyTheChangedNames(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		draw := func(what string) map[string]uint64 {

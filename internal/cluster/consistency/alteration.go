@@ -23,7 +23,8 @@ const (
 	// riskExpression means that the statement defines a column by an expression. The stored
 	// expression can differ between members, even if the table is empty.
 	riskExpression
-	// riskKnown means that the table is already known to need a comparison.
+	// riskKnown means that the table is already known to need a comparison, regardless of the
+	// statement.
 	riskKnown
 )
 
@@ -31,12 +32,12 @@ const (
 type alteration struct {
 	table Table
 	risk  risk
-	from  Table // the previous name of the rows after a rename or partition exchange; otherwise zero
+	from  Table // the table that held these rows before a rename or partition exchange; otherwise zero
 }
 
-// foldName normalizes a name by keeping only its ASCII characters, in lowercase. The result depends
-// on neither the client's character set nor lower_case_table_names. Different tables can have the
-// same folded name.
+// foldName normalizes a name by dropping its non-ASCII characters and converting the rest to
+// lowercase. The result does not depend on the client's character set or on lower_case_table_names.
+// Different tables can have the same folded name.
 func foldName(name string, e sqltext.Encoding) string {
 	var b []byte
 	for i := 0; i < len(name); i += e.Width(name[i:]) {

@@ -18,14 +18,14 @@ const (
 	// master in that time, it compares the table, because the old master may not have finished the
 	// comparison.
 	alteredMemory = 10 * time.Minute
-	// maxAltered limits the number of tracked altered tables. Further tables are left to the next
-	// full pass.
+	// maxAltered limits the number of altered tables that are tracked. Any further tables are
+	// compared only in the next full consistency check.
 	maxAltered = 100_000
 )
 
-// alteredTable tracks an altered table until all members are known to have the master's rows in it.
-// Tables with the same folded name (see foldName) share an entry. A later statement on the table
-// replaces the entry.
+// alteredTable is an entry that tracks an altered table until all members are known to match the
+// master in that table. Tables with the same folded name (see foldName) share an entry. A later
+// statement on the table replaces the entry.
 type alteredTable struct {
 	name  Table
 	began time.Time // start time of the oldest statement that altered the table
@@ -41,8 +41,8 @@ type alteredTable struct {
 	status string         // progress of the comparison, for display
 }
 
-// alteredTables lists the tables that must be compared before another member becomes the master.
-// Every member derives it from the log. It is safe for concurrent use.
+// alteredTables lists the altered tables that must be compared before another member becomes the
+// master. Every member derives the list from the log. The type is safe for concurrent use.
 type alteredTables struct {
 	wake notify.Wakeup // wakes the goroutine that compares the tables
 
@@ -63,7 +63,7 @@ func (l *alteredTables) observe(s journal.Statement, now time.Time) {
 		t := alteredTable{name: a.table, ddl: true, risk: a.risk, began: s.Began, after: s.GTID, seen: s.Committed, due: now.Add(alteredAfter)}
 		if from := l.tables[a.from]; from != nil {
 			t.risk, t.began, t.urgent, t.ddl = from.risk, from.began, from.urgent, from.ddl
-			if isGhost(a.from) { // for other tables, the old name stays listed until the master finds that it no longer exists
+			if isGhost(a.from) { // forget gh-ost's old table name immediately; any other old name stays listed until the master finds that the table is gone
 				delete(l.tables, a.from)
 			}
 		} else if isShadow(a.table) && a.risk < riskExpression {
@@ -75,8 +75,8 @@ func (l *alteredTables) observe(s journal.Statement, now time.Time) {
 	}
 }
 
-// retry schedules another comparison of tables in which a member differs and could not be repaired
-// yet.
+// retry schedules another comparison of the given tables. It is used if a member differs in these
+// tables, and could not be repaired yet.
 func (l *alteredTables) retry(tables []Table, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -118,8 +118,8 @@ func (l *alteredTables) forget(t Table) {
 	delete(l.tables, t.folded())
 }
 
-// expire removes the entries that are older than alteredMemory. It is called while this node does
-// not compare tables, as on a follower.
+// expire removes the entries that are older than alteredMemory. It is called only on a node that is
+// not comparing tables, such as a follower.
 func (l *alteredTables) expire(now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -158,7 +158,8 @@ func (l *alteredTables) update(t *alteredTable, f func() (keep bool)) bool {
 	return true
 }
 
-// prioritize marks all tables as urgent, including those added until done is called.
+// prioritize marks all altered tables as urgent. Tables that are added later are also urgent, until
+// the returned function is called.
 func (l *alteredTables) prioritize() (done func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -18,13 +18,14 @@ const (
 	// alteredRetryMax limits the interval between attempts that made no progress.
 	alteredRetryMax = 30 * time.Second
 	// alteredMemberTimeout is how long a comparison waits for a member before it continues without
-	// it.
+	// that member.
 	alteredMemberTimeout = 30 * time.Second
 	// urgentRetry is the interval between attempts while a switchover waits.
 	urgentRetry = 200 * time.Millisecond
 )
 
-// comparison is the master's progress with one alteredTable. Only serveAltered uses it.
+// comparison tracks the master's progress in comparing one altered table. Only serveAltered uses
+// it.
 type comparison struct {
 	tables  []Table
 	pass    *pass          // nil between passes
@@ -35,7 +36,7 @@ type comparison struct {
 	backoff retry.Backoff
 }
 
-// finish ends the pass and reports what it found.
+// finish ends the comparison's current pass, and reports the differences that the pass has found.
 func (c *comparison) finish() {
 	if c.pass != nil {
 		c.pass.verdicts()
@@ -43,7 +44,8 @@ func (c *comparison) finish() {
 	c.pass, c.members, c.stalled = nil, nil, time.Time{}
 }
 
-// comparesAltered reports whether this node's rows are authoritative and can be compared.
+// comparesAltered reports whether this node should compare altered tables now. Its rows must be
+// authoritative, and available for comparison.
 func (a *Auditor) comparesAltered() bool {
 	s := a.o.State()
 	return s.Master && !s.Unproved && a.o.Settings().Enabled && a.o.Readable()
@@ -90,8 +92,9 @@ func (a *Auditor) waitAltered(ctx context.Context, d time.Duration) {
 	}
 }
 
-// resolve looks up the actual tables for the folded names of new entries, and drops the entries
-// that need no comparison. It skips an entry if the server has not committed its statement yet.
+// resolve finds the real tables that new entries refer to, because an entry holds only a normalized
+// name (see foldName). It drops the entries that need no comparison. It postpones an entry if the
+// server has not committed the entry's statement yet.
 func (a *Auditor) resolve(ctx context.Context, due []*alteredTable, running map[*alteredTable]*comparison) error {
 	due = slices.DeleteFunc(slices.Clone(due), func(t *alteredTable) bool { return running[t] != nil })
 	if len(due) == 0 {
@@ -120,7 +123,7 @@ func (a *Auditor) resolve(ctx context.Context, due []*alteredTable, running map[
 	return nil
 }
 
-// tableListing lists all tables by folded name.
+// tableListing lists all tables, indexed by their normalized names; see foldName.
 type tableListing map[Table][]catalogEntry
 
 type catalogEntry struct {
@@ -152,11 +155,11 @@ func readCatalog(ctx context.Context, server Database) (tableListing, error) {
 	return found, nil
 }
 
-// toCompare returns the tables that need a comparison because the DDL recorded in t may have left
-// different rows in them.
+// toCompare returns the tables that must be compared for entry t. These are the tables whose rows
+// may differ between members as a result of the entry's DDL.
 func (c tableListing) toCompare(t *alteredTable) (tables []Table) {
 	for _, e := range c[t.name] {
-		altered := len(c[t.name]) == 1 || !e.created.Before(t.began) // distinguishes tables with the same folded name
+		altered := len(c[t.name]) == 1 || !e.created.Before(t.began) // if several tables have the same folded name, use the creation time to tell which was altered
 		if altered && (t.risk > riskGenerated || e.generated) {
 			tables = append(tables, e.Table)
 		}
@@ -176,7 +179,7 @@ func (a *Auditor) advance(ctx context.Context, t *alteredTable, c *comparison) (
 	})
 	wanted = slices.DeleteFunc(wanted, func(n paxos.NodeID) bool { return !a.alive(n) })
 	c.members = intersect(c.members, wanted)
-	stuck := !c.stalled.IsZero() && time.Since(c.stalled) > alteredMemberTimeout && len(c.members) < len(wanted) // restart the pass, because members outside it may be ready now
+	stuck := !c.stalled.IsZero() && time.Since(c.stalled) > alteredMemberTimeout && len(c.members) < len(wanted) // if true, the pass is restarted, because members that it excludes may be ready by now
 	if len(c.members) == 0 || stuck || !c.pass.leads() {
 		c.finish()
 	}
@@ -213,8 +216,8 @@ func (a *Auditor) advance(ctx context.Context, t *alteredTable, c *comparison) (
 }
 
 // step compares the next chunks. If a member misses the comparison, the step is normally repeated
-// later. The pass instead continues without that member if other members took part, and if
-// skipMissing is set or the member has timed out.
+// later. However, if other members took part, the pass can continue without the missing member. It
+// continues if skipMissing is set, or if the wait for the member has timed out.
 func (c *comparison) step(ctx context.Context, skipMissing bool) (status string, progressed bool) {
 	p := c.pass
 	before, rows := p.position, p.res.Rows

@@ -34,8 +34,9 @@ var otherClauses = []string{
 	"MODIFY plain DOUBLE AS (price / 7) STORED",
 }
 
-// Two copies of a table get the same generated statement under different session settings. If
-// their rows differ afterward, the table must be among those to compare.
+// alteredTablesAreFound runs the same random ALTER TABLE on two copies of a table, with different
+// session settings. If the rows of the copies differ afterward, the table must have been selected
+// for comparison.
 func alteredTablesAreFound(t *testing.T, h testDatabase) {
 	random, conn := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0)), h.client(t)
 	clauses, differed := slices.Concat(harmlessClauses, otherClauses), 0

@@ -15,9 +15,9 @@
 //
 // Invariants:
 //
-//   - The master is never repaired. If followers agree against it and no DDL explains that, no
+//   - The master is never repaired. If followers outvote the master and no DDL is the cause, no
 //     member is repaired or rebuilt for that table until an operator has decided.
-//   - A member is out of service, durably, before a repair changes one of its tables. It returns
+//   - A member durably leaves service before a repair changes one of its tables. It serves again
 //     after a comparison of the whole table in which nothing differed.
 //   - A repair stores the rows that it removes before it commits.
 //   - A chunk selects the same rows on every member, regardless of server settings. If its checksum
@@ -60,8 +60,8 @@ func (t Table) Compare(o Table) int {
 	return cmp.Or(cmp.Compare(t.Schema, o.Schema), cmp.Compare(t.Name, o.Name))
 }
 
-// Cursor is a position in a scan of all tables. It points after a given key of a table. If it has
-// no key, it points before the table's first row.
+// Cursor is a position in a scan of all tables. It points just after a given key of a table. A
+// Cursor without a key points before the table's first row.
 type Cursor struct {
 	Table
 	Key   []string         `json:"key,omitempty"` // names of the key columns whose values are in After
@@ -73,12 +73,13 @@ func descends(key []table.KeyValue) bool {
 	return slices.ContainsFunc(key, func(v table.KeyValue) bool { return v.Descending })
 }
 
-// Chunk is a key range of a table. If Rule is set, the chunk instead consists of the data that the
-// named rule selects from the table, and only servers of version Engine compare it. Key is then a
-// placeholder, except with indexRule.
+// Chunk is the unit of comparison, normally a key range of a table. If the field Rule is set, the
+// chunk instead consists of the data that the named rule selects from the table. Only servers of
+// the MySQL version in the field Engine compare such a chunk. Its Key field is a placeholder,
+// except with indexRule.
 //
-// A Large chunk is read by one query, in a separate round. It is never repaired, because the repair
-// would pause replication for too long.
+// A chunk with Large set is read by one query, in a separate round. It is never repaired, because
+// the repair would pause replication for too long.
 type Chunk struct {
 	Table
 	table.Range
@@ -88,13 +89,15 @@ type Chunk struct {
 	Checksum table.Checksum `json:"checksum,omitempty"`
 }
 
-// extended reports whether the chunk uses fields or rules that earlier releases would misread. Only
-// members that have announced support for them take part in a round with such a chunk.
+// extended reports whether the chunk uses fields or rules that earlier releases would misread. A
+// member takes part in a round with such a chunk only if it has announced support for these
+// extensions.
 func (p Chunk) extended() bool {
 	return p.Rule == indexRule || p.Rule == objectRule || p.Secondary || p.Large || descends(p.After) || descends(p.Through)
 }
 
-// ofTable reports whether the chunk consists of rows or index entries of its table.
+// ofTable reports whether the chunk covers a table's rows or index entries, rather than accounts or
+// object definitions.
 func (p Chunk) ofTable() bool { return p.Rule == "" || p.Rule == indexRule }
 
 func anyLarge(chunks []Chunk) bool {
@@ -175,8 +178,8 @@ type Sum struct {
 }
 
 // same reports whether s matches the master's result. Column expressions are compared only between
-// servers of the same version. Indexes are compared only if both servers searched them for the same
-// rows.
+// servers of the same version. Index checksums are compared only if both servers looked up the same
+// rows in their indexes.
 func (s Sum) same(master Sum) bool {
 	if s.Indexes.Searched != master.Indexes.Searched {
 		s.Indexes, master.Indexes = IndexSum{}, IndexSum{}
@@ -187,7 +190,8 @@ func (s Sum) same(master Sum) bool {
 	return s == master
 }
 
-// keyChanged is the reason for an unknown checksum when the table lacks the chunk's key.
+// keyChanged explains an unknown checksum: the table no longer has the key by which the chunk is
+// defined.
 const keyChanged = "its key has changed"
 
 // Why returns the reason that a chunk's checksum is unknown, or "" if the checksum is known.
@@ -198,15 +202,16 @@ func (s Sum) Why(p Chunk) string {
 	return s.Unknown
 }
 
-// Result is one member's result for a round, with a Sum for each chunk. In a Check round, Named
-// holds the per-object checksums of each chunk with a rule, indexed by the chunk's position in the
-// round and sorted by name. Lists that exceed the size limit are omitted.
+// Result is one member's result for a round, with a Sum for each chunk. In a second comparison
+// (Round.Check), the field Named also holds a checksum for each account or object, for the chunks
+// that have a rule. Named is indexed by the chunk's position in the round, and each of its lists is
+// sorted by name. Lists that exceed the size limit are omitted.
 type Result struct {
 	Node  paxos.NodeID    `json:"node"`
 	Sums  []Sum           `json:"sums"`
 	Named map[int][]Named `json:"named,omitempty"`
-	// Repaired holds, for a repair round, the outcome for each differing chunk, indexed by its
-	// position in the round.
+	// Repaired is set in a repair round. It holds the outcome for each differing chunk, indexed by
+	// the chunk's position in the round.
 	Repaired map[int]Repaired `json:"repaired,omitempty"`
 	// Kept is the path of the file in which the member saved the rows that its repairs overwrote.
 	Kept string `json:"kept,omitempty"`
@@ -214,7 +219,7 @@ type Result struct {
 
 // Repaired is the outcome of repairing a chunk.
 type Repaired struct {
-	Rows uint64 `json:"rows,omitempty"` // rows copied from the master, or deleted because it lacks them
+	Rows uint64 `json:"rows,omitempty"` // number of rows that were copied from the master, or deleted because the master lacks them
 	// Failed is why the chunk cannot be repaired. The member must then be rebuilt.
 	Failed string `json:"failed,omitempty"`
 	// Later is why the repair must be retried, for example after a timeout.

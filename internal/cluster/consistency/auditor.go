@@ -31,16 +31,17 @@ type Database interface {
 type Server interface {
 	Database
 	// Repair pauses replication, and calls f with a session that does not write to the binary log.
-	// f can call promise to store recovery statements, and call it again with an empty list to
-	// clear them. If f returns or the server stops while statements are stored, the server executes
-	// them.
+	// The function f can pass recovery statements to its promise callback, which stores them; an
+	// empty list clears them. The server executes any statements that are still stored when f
+	// returns, or after the server has stopped.
 	Repair(ctx context.Context, f func(s *sql.Conn, promise func(statements []string) error) error) error
 }
 
 // Log is the replicated log.
 type Log interface {
-	// Hold blocks new transactions from entering the log until open is called. It waits until no
-	// transaction is in flight, and returns the GTID set of all transactions in the log.
+	// Hold blocks new transactions from entering the log, until the caller calls the returned
+	// function. It waits until no transaction is in flight, and returns the GTID set of all
+	// transactions in the log.
 	Hold(ctx context.Context) (executed *gtid.Set, open func(), err error)
 	// Place appends a round to the log.
 	Place(ctx context.Context, round []byte) error
@@ -52,12 +53,12 @@ type Membership interface {
 	Members() paxos.Members
 }
 
-// State is the member's state as it affects participation in a round.
+// State holds the facts about a member that determine whether it can take part in a round.
 type State struct {
 	Master bool // the node accepts client writes
-	// Proves is set if this member is the reference against which other members' new data is
-	// verified. That member is the master, or the leader if the cluster replicates from an external
-	// server and has no master.
+	// Proves is true if other members verify their new data against this member's data. That role
+	// belongs to the master. While the cluster replicates from an external server, there is no
+	// master, and the leader has the role.
 	Proves bool
 	// Unproved is set if the member's data is new and has not yet been verified against the
 	// master's.
@@ -76,7 +77,8 @@ type Options struct {
 	Peers      *peers.Peers
 	State      func() State
 	Settings   func() config.Audit
-	// Readable reports whether all members support notices in the log.
+	// Readable reports whether all members run a release that can read consistency check notices in
+	// the log.
 	Readable func() bool
 	// Record publishes an event to all members.
 	Record func(events.Event)
@@ -84,15 +86,16 @@ type Options struct {
 	CommitTime func() time.Duration
 	// Checkpoint is the file in which this member stores the position of the latest pass.
 	Checkpoint string
-	// Findings is the file that lists the tables in which this member differs. It is in the
-	// server's data directory.
+	// Findings is the path of the file that lists the tables in which this member differs from the
+	// master. The file is in the server's data directory.
 	Findings string
 	// Overwritten is the directory for the rows that repairs remove.
 	Overwritten string
-	// Enforce waits until the node has entered or left service according to
-	// Eligibility.Differences. Unlike the other functions, it may block.
+	// Enforce takes the node out of service if Eligibility.Differences reports a difference, or
+	// returns it to service otherwise. It waits for the change, so it is the only function here
+	// that may block.
 	Enforce func(context.Context) error
-	// Rebuild reports a difference that cannot be repaired.
+	// Rebuild requests a rebuild of this member's data, because a difference cannot be repaired.
 	Rebuild func(reason string)
 	Logger  *slog.Logger
 }
@@ -106,7 +109,7 @@ type Auditor struct {
 	Eligibility Eligibility
 
 	o        Options
-	running  context.Context // the node's lifetime
+	running  context.Context // canceled when the node stops
 	rounds   roundTracker
 	requests chan passRequest // buffered
 	stepLock chan struct{}    // semaphore, held during a step of a pass
@@ -152,8 +155,8 @@ func New(ctx context.Context, o Options) *Auditor {
 	return a
 }
 
-// Observe must be called with each statement in the log, before any server commits it. It does not
-// block.
+// Observe tells the Auditor about a statement in the log. It must be called for each statement,
+// before any server commits that statement. It does not block.
 func (a *Auditor) Observe(s journal.Statement) {
 	a.rounds.observe(s.Query)
 	a.altered.observe(s, time.Now())
@@ -162,8 +165,8 @@ func (a *Auditor) Observe(s journal.Statement) {
 	}
 }
 
-// Repaired summarizes the rows that this member has copied from the master, or returns nil if there
-// are none.
+// Repaired summarizes the rows that this member has copied from the master in repairs. It returns
+// nil if no rows were repaired.
 func (a *Auditor) Repaired() *api.Repaired { return a.repaired.Load() }
 
 // Serve runs passes and compares altered tables while this node is the master, until ctx ends.
@@ -203,14 +206,14 @@ func (a *Auditor) Serve(ctx context.Context) {
 	}
 }
 
-// schedule determines when the master starts a pass by itself.
+// schedule determines when the master starts a pass automatically.
 type schedule struct {
-	last   time.Time // the start of the interval
-	resume time.Time // when to look for an interrupted pass to resume; if zero, not before the interval ends
+	last   time.Time // start of the current waiting period between passes
+	resume time.Time // when to look for an interrupted pass to resume; zero means at the end of the waiting period
 }
 
-// restart resets the schedule for a new master, which waits a whole interval before its first pass
-// unless it can resume an interrupted pass.
+// restart resets the schedule when this node becomes the master. A new master waits a whole
+// interval before its first pass, unless it can resume an interrupted pass.
 func (s *schedule) restart(now time.Time) { s.last, s.resume = now, now.Add(resumeAfter) }
 
 // due reports whether a pass is due. If an interrupted pass is to be resumed, it also returns that

@@ -26,9 +26,9 @@ type extent struct {
 	computed string // checksum of the column expressions; see Sum.Computed
 }
 
-// extentOf reads the table definition for a chunk of ordinary rows (one without a rule). If the
-// rows cannot be read, for example because the table is missing, it returns a nonzero Sum, which is
-// the chunk's result.
+// extentOf reads the table definition for a chunk of ordinary rows, that is, a chunk without a
+// rule. If the rows cannot be read, for example because the table is missing, it returns a nonzero
+// Sum. The caller uses that Sum as the chunk's result.
 func extentOf(ctx context.Context, s Session, p Chunk) (extent, Sum, error) {
 	d, err := describe(ctx, s, p.Table)
 	if err != nil {
@@ -59,7 +59,7 @@ func extentIn(d table.Definition, p Chunk) (extent, Sum) {
 	return extent{d, p.Filter(), d.RowChecksum(p.Checksum), shape.Sum32(), expressions(d)}, Sum{}
 }
 
-// having returns a filter for the rows of the chunk that have one of the given checksums.
+// having returns a filter that selects the chunk's rows whose checksum is in the given list.
 func (e extent) having(sums []uint64) table.Filter {
 	var list []string
 	for _, sum := range sums {
@@ -75,7 +75,7 @@ func expressions(d table.Definition) string {
 	var text []byte
 	for _, c := range d.Columns {
 		if c.Expression != "" {
-			text = fmt.Appendf(text, "%q %q\n", c.Name, strings.ReplaceAll(c.Expression, "`", "")) // the quotes depend on sql_quote_show_create
+			text = fmt.Appendf(text, "%q %q\n", c.Name, strings.ReplaceAll(c.Expression, "`", "")) // remove backticks, because quoting depends on sql_quote_show_create
 		}
 	}
 	if text == nil {
@@ -116,9 +116,9 @@ func (r *reader) sum(ctx context.Context, p Chunk) (Sum, error) {
 	return Sum{Shape: e.shape, Computed: e.computed, Rows: rows.Rows, Xor: rows.Xor, Add: rows.Add}, err
 }
 
-// sumAll computes the checksums of chunks, and pauses between them to stay within the given rows
-// per second. If naming is true, it also lists the objects in chunks that have a rule, up to a size
-// limit.
+// sumAll computes the checksums of chunks. It pauses between chunks to stay within the given rate,
+// in rows per second. If the parameter naming is true, the result also lists the individual
+// accounts or objects of each chunk that has a rule, up to a size limit.
 func (r *reader) sumAll(ctx context.Context, chunks []Chunk, rate int, naming bool) (Result, error) {
 	res, budget := Result{}, maxNamesBytes
 	locked := map[Table]bool{}
@@ -153,7 +153,7 @@ func (r *reader) sumAll(ctx context.Context, chunks []Chunk, rate int, naming bo
 			}
 		}
 		pause := time.Duration(sum.Rows)*time.Second/time.Duration(max(rate, 1)) - time.Since(began)
-		if i == len(chunks)-1 || p.Rule != "" { // a chunk with a rule is read whole, and the pause for it is taken after the round
+		if i == len(chunks)-1 || p.Rule != "" { // do not pause after the last chunk or a chunk with a rule; the pause for those chunks follows the round
 			continue
 		}
 		if err := retry.Sleep(ctx, pause); err != nil {

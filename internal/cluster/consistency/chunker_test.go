@@ -45,7 +45,8 @@ func numbers(n int) string {
 		SELECT CAST(a.i * 1000 + b.i AS SIGNED) i FROM n a, n b WHERE a.i < %d) numbers`, n)
 }
 
-// rowsRead returns the number of rows that f has read in the session, including internal tables.
+// rowsRead calls f, and returns the number of rows that the session has read during the call,
+// including rows of internal tables.
 func rowsRead(t *testing.T, conn *sql.Conn, f func()) (n int) {
 	t.Helper()
 	for _, sign := range []int{-1, 1} {
@@ -93,7 +94,7 @@ func earlierFilter(p Chunk) table.Filter {
 	return f
 }
 
-// nextChunk returns the chunk of about size rows at a cursor.
+// nextChunk returns the chunk that starts at a cursor, with approximately the given number of rows.
 func nextChunk(t *testing.T, conn *sql.Conn, at Cursor, size int) Chunk {
 	t.Helper()
 	_, r, err := table.NextChunk(t.Context(), conn, table.Name(at.Table), table.Range{Key: at.Key, After: at.After}, size)
@@ -139,8 +140,8 @@ func TestChunksCoverEachRowOnceAtLinearCost(t *testing.T) {
 		read := rowsRead(t, conn, func() {
 			eachChunk(t, conn, of, true, size, func(_ *table.Chunker, p Chunk, sum Sum) { chunks, covered = append(chunks, p), covered+sum.Rows })
 		})
-		// Allow six reads per row. A row is read to find a chunk bound, to compute its checksum,
-		// from a derived table, and up to twice to count it.
+		// Allow six reads per row. A row is read to find a chunk bound and to compute its checksum.
+		// It is read again from a derived table, and up to twice more to be counted.
 		if covered != rows || len(chunks) < rows/size/2 || read > 6*rows {
 			t.Errorf("(%s: %d chunks cover %d of %d rows, and the server has read %d", shape.columns, len(chunks), covered, rows, read)
 		}
@@ -244,8 +245,8 @@ func largeChunkHasItsOwnRound(t *testing.T, conn *sql.Conn) {
 	}
 }
 
-// roundsFollowTheRate checks that a round can be decoded at any rate, that its chunks grow with the
-// rate, and that long rows fill it sooner.
+// roundsFollowTheRate checks how rounds are sized. A round must be decodable at any comparison
+// rate. Its chunks must grow with the rate, and it must hold fewer rows if the rows are long.
 func roundsFollowTheRate(t *testing.T, conn *sql.Conn) {
 	tablegen.Exec(t, conn, "CREATE TABLE two.wide (i INT PRIMARY KEY) SELECT i, REPEAT('x', 2000) v FROM "+numbers(3), "ANALYZE TABLE two.wide")
 	for _, c := range []struct {
@@ -264,8 +265,9 @@ func roundsFollowTheRate(t *testing.T, conn *sql.Conn) {
 	}
 }
 
-// BenchmarkChecksum reports how much longer it takes to divide a table and compute the checksums of
-// its chunks than to run CHECKSUM TABLE. The table has a million rows like TPC-C's order lines.
+// BenchmarkChecksum measures the time to divide a table into chunks and compute their checksums,
+// relative to the time of CHECKSUM TABLE. The table has a million rows that resemble TPC-C's order
+// lines.
 func BenchmarkChecksum(b *testing.B) {
 	s := mysqltest.Start(b, mysqltest.Options{Params: "interpolateParams=true", Args: []string{"--innodb-buffer-pool-size=256M", "--skip-log-bin"}})
 	s.Exec(b, "CREATE DATABASE s",

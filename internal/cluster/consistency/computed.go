@@ -9,8 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// definitionsOf returns the definitions of a table's columns that have an expression, by column
-// name; see RowSums.Columns.
+// definitionsOf returns the definitions of a table's generated columns and columns with an
+// expression default, by column name; see RowSums.Columns.
 func definitionsOf(ctx context.Context, s Session, t Table) (map[string]string, error) {
 	d, err := describe(ctx, s, t)
 	if err != nil || len(d.Columns) == 0 {
@@ -29,9 +29,9 @@ func definitionsOf(ctx context.Context, s Session, t Table) (map[string]string, 
 	return found, nil
 }
 
-// redefine replaces column expressions with the master's, and reports whether any differed. They
-// can differ because the server embeds some session settings in them: WEEK(d) becomes week(d, 3),
-// for example.
+// redefine replaces the local column expressions with the master's, and reports whether any
+// expression differed. Expressions can differ because the server embeds some session settings in
+// them. For example, WEEK(d) can become week(d, 3).
 func (r *repair) redefine(ctx context.Context, master RowSums) (bool, error) {
 	e, sum, err := extentOf(ctx, r.s, r.chunk)
 	if err != nil || sum != (Sum{}) || e.shape != master.Sum.Shape || (Sum{Computed: e.computed}).same(Sum{Computed: master.Sum.Computed}) {

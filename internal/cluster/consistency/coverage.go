@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// maxSkipped limits how many reasons for skipped data a result lists, because the result must fit
+// maxSkipped limits the length of a result's list of skipped objects, because the result must fit
 // into one message.
 const maxSkipped = 1000
 
@@ -17,8 +17,8 @@ func noResult(node paxos.NodeID, chunks int, err error) Result {
 	return Result{Node: node, Sums: slices.Repeat([]Sum{{Unknown: fmt.Sprintf("no checksums were returned: %v", err)}}, chunks)}
 }
 
-// unknown returns the positions of the chunks to retry. These are the chunks for which a member
-// supports the comparison but returned no checksum.
+// unknown returns the positions of the chunks to retry. A chunk is retried if a member returned no
+// checksum for it, although that member supports the comparison.
 func unknown(chunks []Chunk, results []Result) (at []int) {
 	for i := range chunks {
 		if slices.ContainsFunc(results, func(r Result) bool { return r.Sums[i].Unknown != "" && !r.Sums[i].unsupported() }) {
@@ -28,9 +28,9 @@ func unknown(chunks []Chunk, results []Result) (at []int) {
 	return at
 }
 
-// merge overwrites the results at the given chunk positions with the results of a later round.
-// Checksums from different rounds are not comparable, so the checksums of a member that missed the
-// later round become unknown.
+// merge overwrites the results at the given chunk positions with the results of a later round. If a
+// member missed the later round, its checksums for these chunks become unknown, because checksums
+// from different rounds are not comparable.
 func merge(results, later []Result, at []int) {
 	for n := range results {
 		r, again := &results[n], noResult(results[n].Node, len(at), errNotReached)
@@ -50,8 +50,8 @@ func merge(results, later []Result, at []int) {
 	}
 }
 
-// requireIdle returns an error if a lock or DDL prevented a checksum during the verification of new
-// data. The chunk is then retried instead of skipped.
+// requireIdle applies while a member's new data is being verified. It returns an error if a lock or
+// DDL prevented the computation of a checksum, so that the chunk is retried instead of skipped.
 func (p *pass) requireIdle(chunks []Chunk, results []Result) error {
 	for _, r := range results {
 		if i := slices.IndexFunc(r.Sums, Sum.busy); i >= 0 && p.only != 0 {
@@ -61,8 +61,8 @@ func (p *pass) requireIdle(chunks []Chunk, results []Result) error {
 	return nil
 }
 
-// note records the results of a step's first comparison, or of its second comparison of the chunks
-// that differed.
+// note records the results of one comparison in a step. The parameter second is true for the second
+// comparison, which covers only the chunks that differed in the first.
 func (s *stepResult) note(chunks []Chunk, results []Result, second bool) {
 	var present []paxos.NodeID
 	var most uint64
@@ -110,8 +110,8 @@ func (p *pass) noteGaps(chunks []Chunk, results []Result) {
 	}
 }
 
-// unmatched returns the chunks whose indexes could not be compared, because a member and the master
-// searched the indexes for different rows.
+// unmatched returns the chunks whose indexes could not be compared. That happens if a member's rows
+// differ from the master's, because the two servers then look up different keys.
 func (p *pass) unmatched(chunks []Chunk, results []Result) (found []Chunk) {
 	master := slices.IndexFunc(results, func(r Result) bool { return r.Node == p.a.o.Self })
 	for i, chunk := range chunks {
@@ -142,8 +142,8 @@ func (p *pass) noteMembers(withData []paxos.NodeID) {
 	}
 }
 
-// miss records why rows that should have been compared were not. Its reasons are listed before the
-// reasons that skip records, because summaries show only the first reason.
+// miss records why rows could not be compared. It lists the reason ahead of the less important
+// reasons that pass.skip records, because summaries show only the first reason.
 func (p *pass) miss(why string) {
 	p.res.Incomplete = true
 	if p.missed < maxSkipped && !slices.Contains(p.res.Skipped, why) {
@@ -152,8 +152,8 @@ func (p *pass) miss(why string) {
 	}
 }
 
-// skip records why something was left out of the pass. It is for omissions that are less important
-// than those passed to miss.
+// skip records why an object was left out of the pass. It is for minor omissions; pass.miss records
+// the important omissions.
 func (p *pass) skip(why string) {
 	p.res.Incomplete = true
 	if len(p.res.Skipped) < maxSkipped && !slices.Contains(p.res.Skipped, why) {
@@ -161,8 +161,8 @@ func (p *pass) skip(why string) {
 	}
 }
 
-// count adds to the pass's row count. It counts the master's rows in each chunk that at least one
-// other member also read.
+// count updates the pass's count of compared rows. For each chunk, it adds the master's row count,
+// provided that at least one other member also read the chunk.
 func (p *pass) count(chunks []Chunk, results []Result) {
 	for _, own := range results {
 		if own.Node != p.a.o.Self {

@@ -10,11 +10,12 @@ import (
 )
 
 // definitionRule is the subset of objectRule that earlier releases support. It compares routines
-// and triggers. It omits parameters and SQL modes, and also non-ASCII names and comments written by
-// clients that do not use UTF-8.
+// and triggers, without their parameters and SQL modes. It also omits non-ASCII names and comments
+// if the client that wrote them did not use UTF-8.
 const definitionRule = "definitions/1"
 
-// definitions lists the sources of definitionRule. The first two columns identify an object.
+// definitions lists the system tables that definitionRule compares. In each table, the first two
+// columns identify an object.
 var definitions = []source{
 	{rule: definitionRule, Table: Table{"information_schema", "ROUTINES"}, where: schemaOf("routine_schema"),
 		columns: "routine_schema routine_name routine_type definer security_type sql_data_access is_deterministic routine_comment routine_definition " + clientCharset},
@@ -33,8 +34,8 @@ func schemaOf(column string) func(context.Context, Session) (string, error) {
 // clientCharset is the column that holds the character set in which a definition was written.
 const clientCharset = "character_set_client"
 
-// definitionLine converts a row of definitions into the line that is compared. It returns false if
-// the row is excluded.
+// definitionLine converts a row that defines a routine or trigger into the text that is compared.
+// It returns false if the row is excluded.
 func definitionLine(r row) (Line, bool) {
 	kind, foreign := "trigger", !strings.HasPrefix(r.value(clientCharset), "utf8")
 	if k := r.value("routine_type"); k != "" {

@@ -16,8 +16,8 @@ import (
 // operator has decided. The master stores the dispute. If another member becomes the master, the
 // old master is repaired.
 
-// Problem reports the disputed tables: the tables in which followers match each other but not this
-// member, the master.
+// Problem returns a problem if this member is the master and has disputed tables. A table is
+// disputed if followers match each other, but not the master.
 func (e *Eligibility) Problem() (api.Problem, bool) {
 	list := e.findings.where(disputed)
 	if len(list) == 0 {
@@ -29,8 +29,8 @@ func (e *Eligibility) Problem() (api.Problem, bool) {
 	}, true
 }
 
-// concede ends this member's disputes once another member is the master. The disputed tables then
-// count as differing on this member.
+// concede is called once another member has become the master. It reclassifies the tables that were
+// disputed while this member was the master as tables in which this member is wrong.
 func (e *Eligibility) concede(ctx context.Context) {
 	list := e.findings.where(disputed)
 	if len(list) == 0 {
@@ -48,7 +48,8 @@ func (e *Eligibility) disputes(t Table) bool {
 	return len(e.findings.where(func(f finding) bool { return f.Disputed && f.Table == t })) > 0
 }
 
-// accepts reports whether the operator who started the pass has accepted the master's rows of a table.
+// accepts reports whether the operator who started the pass has declared the master's rows correct
+// for the given table.
 func (p *pass) accepts(t Table) bool {
 	return slices.Contains(p.accept, t.String()) || slices.Contains(p.accept, api.AllTables)
 }
@@ -59,9 +60,9 @@ func (p *pass) explained(t Table) bool {
 	return p.accepts(t) || p.a.altered.explains(t) || slices.Contains(p.yielded, t) || slices.Contains(p.yielded, allTables)
 }
 
-// undisputed returns the differences from the second comparison that may be repaired, because their
-// tables are not disputed. It records new disputes, and makes the pass skip the rest of a disputed
-// table.
+// undisputed filters the differences from the second comparison, and returns the differences that
+// may be repaired. It excludes disputed tables, in which followers match each other but not the
+// master. It records new disputes, and makes the pass skip the rest of a disputed table.
 func (p *pass) undisputed(chunks []Chunk, first, second []Difference) ([]Difference, error) {
 	stopped := map[Table]bool{}
 	for _, d := range second {
@@ -71,7 +72,7 @@ func (p *pass) undisputed(chunks []Chunk, first, second []Difference) ([]Differe
 			continue
 		}
 		if first[i].Outvoted && !d.Outvoted {
-			d = first[i] // a follower has missed the second round
+			d = first[i] // use the first comparison, because a follower has missed the second
 		}
 		if p.a.Eligibility.disputes(chunk.Table) || d.Outvoted && !p.explained(chunk.Table) {
 			stopped[chunk.Table] = true
@@ -89,7 +90,7 @@ func (p *pass) undisputed(chunks []Chunk, first, second []Difference) ([]Differe
 	return slices.DeleteFunc(slices.Clone(second), func(d Difference) bool { return stopped[chunks[d.Chunk].Table] }), nil
 }
 
-// dispute reports a disputed table.
+// dispute reports a table in which followers match each other, but not the master.
 func (p *pass) dispute(chunk Chunk, d *Difference) {
 	a, name, place := p.a, chunk.Table.String(), d.Place(chunk)
 	for _, node := range d.Wrong {
@@ -108,14 +109,16 @@ func (p *pass) dispute(chunk Chunk, d *Difference) {
 	})
 }
 
-// acceptDisputed ends the disputes in which the operator has accepted the master's rows.
+// acceptDisputed clears the disputed state of the tables for which the operator has declared the
+// master's rows correct.
 func (p *pass) acceptDisputed() {
 	if list := p.a.Eligibility.findings.remove(func(f finding) bool { return f.Disputed && p.accepts(f.Table) }); len(list) > 0 {
 		p.a.o.Record(events.Event{Kind: events.MasterAccepted, Reason: "an operator has accepted the master's rows in " + summary(list)})
 	}
 }
 
-// dropResolved ends the disputes over tables that a complete pass has found equal on all members.
+// dropResolved clears the disputed state of the tables that a complete pass has found equal on all
+// members.
 func (p *pass) dropResolved() {
 	for _, node := range p.a.withData() {
 		if p.nodes[node] < p.rounds {

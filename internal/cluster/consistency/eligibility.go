@@ -15,16 +15,16 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callDiffers (differsRequest -> nothing) notifies a member of a confirmed difference. The response
-// means that the member is durably out of service.
+// callDiffers (differsRequest -> nothing) tells a member that its data differs from the master's.
+// The member responds once it has recorded the difference on disk and stopped serving reads.
 const callDiffers = "audit_differs"
 
 type differsRequest struct {
 	Findings []finding `json:"findings"`
 }
 
-// Eligibility keeps a member out of service while its data is known to differ from the master's, and
-// brings it back. It is safe for concurrent use.
+// Eligibility keeps a member out of service while the member's data is known to differ from the
+// master's, and returns the member to service after the repair. It is safe for concurrent use.
 type Eligibility struct {
 	a            *Auditor
 	findings     findings
@@ -32,9 +32,10 @@ type Eligibility struct {
 	recheckWaits atomic.Pointer[string]
 }
 
-// Differences returns why this member's data is known to differ from the master's, or "". The
-// caller sets master if another member is the master. Tables that were disputed while this member
-// was the master then also count as differing. It does not block.
+// Differences describes how this member's data is known to differ from the master's, or returns ""
+// if no difference is known. The parameter master must be true if another member is the master. In
+// that case, tables that were disputed while this member was the master also count as differing.
+// Differences does not block.
 func (e *Eligibility) Differences(master bool) string {
 	list := e.findings.where(func(f finding) bool { return master || differs(f) })
 	if len(list) == 0 {
@@ -43,9 +44,9 @@ func (e *Eligibility) Differences(master bool) string {
 	return "its data differs from the master's in " + summary(list)
 }
 
-// Authoritative records that this member has become the master although its data differed. The
-// differing tables are then compared on all other members, including members that return later. It
-// does not block.
+// Authoritative is called if this member becomes the master although its data differed from the old
+// master's. Its rows now count as correct, so the differing tables are compared on all other
+// members, including members that are down and return later. It does not block.
 func (e *Eligibility) Authoritative() {
 	for _, f := range e.findings.remove(differs) {
 		if e.a.soon.Store(true); f.Table != allTables {
@@ -102,9 +103,9 @@ func (e *Eligibility) onDiffers(ctx context.Context, _ paxos.NodeID, req differs
 	return peers.Nothing{}, e.withdraw(ctx, req.Findings...)
 }
 
-// announce tells members which of their tables differ, so that they go out of service. A member
-// that is not told, because it misses the call or the master runs an earlier release, still goes
-// out of service before it repairs a row.
+// announce tells members which of their tables differ, so that they go out of service. A member may
+// not get this message, because the call fails or the master runs an earlier release. That member
+// still goes out of service before it repairs a row.
 func (p *pass) announce(ctx context.Context, verdicts []Verdict) {
 	for _, v := range verdicts {
 		var req differsRequest
@@ -121,7 +122,7 @@ func (p *pass) announce(ctx context.Context, verdicts []Verdict) {
 	}
 }
 
-// repairing returns a refusal while a member is out of service for a repair.
+// repairing returns an error if the given member is out of service for a repair, and nil otherwise.
 func repairing(members *peers.Peers, node paxos.NodeID) *api.Error {
 	if an, alive := members.Alive(node); !alive || !an.Repairing {
 		return nil
@@ -129,8 +130,8 @@ func repairing(members *peers.Peers, node paxos.NodeID) *api.Error {
 	return api.Refused("target_not_able", fmt.Sprintf("node %d is being repaired", node), "retry when 'phxsql status' no longer reports rows_differ for it")
 }
 
-// awaitRepaired waits, for at most SettleLimit, until the members that a check has repaired are
-// back in service.
+// awaitRepaired waits until the members that were repaired during a check are back in service. It
+// gives up after SettleLimit.
 func awaitRepaired(ctx context.Context, members *peers.Peers, found []api.AuditDivergence) {
 	ctx, cancel := context.WithTimeout(ctx, SettleLimit)
 	defer cancel()

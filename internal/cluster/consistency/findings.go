@@ -13,16 +13,17 @@ import (
 // the differing rows.
 var allTables = Table{}
 
-// maxFindings limits how many differing tables are listed by name. Further tables are recorded as
-// allTables.
+// maxFindings limits how many differing tables are recorded by name. Beyond the limit, the
+// placeholder allTables is recorded, which marks every table as differing.
 const maxFindings = 1000
 
 // finding records a table that differs between members.
 type finding struct {
 	Table
 	Reason string `json:"reason"` // shown in the status, so it must not contain key values of rows
-	// Disputed means that this member was the master, and that followers matched each other but not
-	// this member. If it is false, this member differs from the master.
+	// Disputed means that the difference was found while this member was the master, and that
+	// followers matched each other but not this member. If Disputed is false, this member is a
+	// follower that differs from the master.
 	Disputed bool `json:"disputed,omitempty"`
 	// Explained means that the master's rows are authoritative even if followers match each other
 	// and not the master. It is set if DDL explains the difference, or if an operator has accepted
@@ -39,9 +40,10 @@ func (f finding) name() string {
 	return f.String()
 }
 
-// findings holds the results of checks on this member's data. Its file is in the server's data
-// directory, so it stays with the data that it describes. Changes take effect immediately, and are
-// durable after save. It is safe for concurrent use.
+// findings holds the differences that consistency checks have found in this member's data. The list
+// is stored in the server's data directory, so that it stays with the data that it describes.
+// Changes take effect immediately, and become durable when the save method is called. The type is
+// safe for concurrent use.
 type findings struct {
 	path string // if empty, the findings are kept only in memory
 
@@ -53,7 +55,8 @@ type findings struct {
 	saved  uint64
 }
 
-// load reads the file. If it is unreadable, every table is taken to differ.
+// load reads the findings from their file. If the file is unreadable, all tables are assumed to
+// differ.
 func (f *findings) load(path string) {
 	f.path = path
 	var err error
@@ -85,7 +88,8 @@ func (f *findings) save() error {
 	return nil
 }
 
-// add records a finding, and reports whether it is new. The first reason for a table is kept.
+// add records a finding, and reports whether it is new. If the table already has a finding, the
+// earlier reason is kept.
 func (f *findings) add(n finding) (isNew bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -142,8 +146,9 @@ func (f *findings) where(match func(finding) bool) []finding {
 func differs(f finding) bool  { return !f.Disputed }
 func disputed(f finding) bool { return f.Disputed }
 
-// renamed marks all tables as differing if a statement renames a differing table. The new name
-// cannot be recorded instead, because statements provide only folded names; see foldName.
+// renamed handles statements that rename tables. If a differing table is renamed, it marks all
+// tables as differing. It cannot record just the new name, because only a normalized form of that
+// name is known; see foldName.
 func (f *findings) renamed(list []alteration) {
 	for _, a := range list {
 		if a.from == (Table{}) {

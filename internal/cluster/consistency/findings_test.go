@@ -13,7 +13,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// auditorWith returns an auditor without a server or peers, whose findings are in a file.
+// auditorWith returns an Auditor that has no server or peers, and stores its findings in the given
+// file.
 func auditorWith(path string) *Auditor {
 	a := &Auditor{altered: newAlteredTables(), o: Options{
 		Self: 1, State: func() State { return State{} }, Record: func(events.Event) {}, Enforce: func(context.Context) error { return nil },
@@ -24,7 +25,8 @@ func auditorWith(path string) *Auditor {
 	return a
 }
 
-// A finding survives a restart, and ends only with a recheck during which the table did not differ.
+// A recorded difference survives a restart. It is cleared only after the table has been compared
+// again without any difference.
 func TestFindingsPersistUntilRecheckFindsNoDifference(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "differences.json")
 	found := finding{Table: Table{"s", "T"}, Reason: "rows"}

@@ -92,8 +92,8 @@ func TestRepairOfRandomlyGeneratedTables(t *testing.T) {
 	}, 85, 142, 449)
 }
 
-// A member whose only difference is extra rows is repaired, and both checksum versions preserve
-// JSON types. A member of an older release receives JSON as plain text.
+// With both checksum versions, a repair removes extra rows and preserves the types of JSON values.
+// A member of an older release receives JSON as plain text.
 func TestRepairWithEachChecksumVersion(t *testing.T) {
 	t.Parallel()
 	conn, master := loggingServer(t)

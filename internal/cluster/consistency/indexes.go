@@ -14,23 +14,25 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// indexRule compares the secondary indexes for the rows of a chunk. SQL cannot read the entries of a
-// functional index, so each member computes the key of each row, searches the index for it, and
-// reports which rows it has found. Only the comparison with the master counts: an index need not find
-// a row that was written with another time zone, but it must then miss it on every member.
+// indexRule is the rule that compares the secondary indexes for the rows of a chunk. SQL cannot
+// read the entries of a functional index. Each member therefore computes the key of each row, looks
+// the key up in the index, and reports which rows it has found. A failed lookup is not an error in
+// itself, because the row may have been written in another time zone. The result only has to be the
+// same as on the master.
 //
 // The first chunk of a table also compares layout.details and the stopword configuration.
 //
-// The tokens of a FULLTEXT index cannot be compared. A search does not use the snapshot, and a server
-// tokenizes recent rows again after a restart or a clone. A check compares what determines them: the
-// rows, the parser, and the stopword configuration that InnoDB stored when it created the index.
+// The tokens of a FULLTEXT index cannot be compared. A full-text search does not use the snapshot,
+// and a server tokenizes recent rows again after a restart or a clone. The check instead compares
+// the inputs that determine the tokens: the rows, the parser, and the stopword configuration that
+// InnoDB stored when it created the index.
 const indexRule = "indexes/1"
 
 // IndexSum is one member's result for the indexes of a chunk.
 type IndexSum struct {
-	// Searched is the checksum of the indexes and keys that were searched for. Found is compared
-	// only between members with equal Searched values, so a differing row, which can be repaired,
-	// never counts as a differing index.
+	// Searched is the checksum of the index names and of the keys that were looked up. Found is the
+	// checksum of the lookup results. Found is compared only if Searched is equal on both members.
+	// A differing row, which can be repaired, therefore never counts as a differing index.
 	Searched uint64 `json:"searched,string"`
 	Found    uint64 `json:"found,string"`
 	// Omitted names an index that could not be searched, with the reason.
@@ -41,11 +43,12 @@ type IndexSum struct {
 // each key or would have no defined result.
 var errUnsearchable = errors.New("the server cannot search it for the keys of the rows")
 
-// search holds the keys that one index was searched for, and what was found. Any format will do if
-// it is equal on all correct members.
+// search describes the lookups in one index: the keys that were looked up, and the rows that were
+// found. The format of the two strings is arbitrary, but must be the same on all members with
+// correct data.
 type search struct{ keys, found string }
 
-// prober searches the indexes for the rows of one chunk.
+// prober looks up the rows of one chunk in the table's secondary indexes.
 type prober struct {
 	table.Definition
 	s      Session
@@ -57,14 +60,14 @@ type prober struct {
 	zone       string // the server's default time zone
 }
 
-// sumIndexes computes the checksums of a chunk with indexRule. It returns the same results as
-// sumRule.
+// sumIndexes computes the checksums of a chunk with indexRule: a checksum for the whole chunk, and
+// a checksum for each index.
 func sumIndexes(ctx context.Context, s *reader, p Chunk) (Sum, []Named, error) {
 	e, sum, err := s.extent(ctx, p)
 	if err != nil || sum.Unknown != "" {
 		return sum, nil, err
 	}
-	if sum.Missing { // the corresponding row chunk reports the missing table
+	if sum.Missing { // do not report the missing table here, because the chunk for the table's rows reports it
 		return Sum{}, nil, nil
 	}
 	names := map[string]uint64{}
@@ -75,7 +78,7 @@ func sumIndexes(ctx context.Context, s *reader, p Chunk) (Sum, []Named, error) {
 	return sum, sortedNames(names), err
 }
 
-// sum searches all indexes, and stores the checksum of each index in the map names.
+// sum looks up the chunk's rows in all indexes, and stores each index's checksum in the given map.
 func (p *prober) sum(ctx context.Context, first bool, names map[string]uint64) (sum Sum, err error) {
 	l, err := readLayout(ctx, p.s, p.Definition)
 	if err == nil {
@@ -132,8 +135,9 @@ func (p *prober) describe(ctx context.Context) error {
 		args, func(rows *sql.Rows) error { return rows.Scan(&p.partitions, &p.zone) })
 }
 
-// search searches one index. Keys that may depend on the time zone are computed both in UTC and in
-// the server's default zone. A replica uses that default if the binary log specifies no zone.
+// search looks up the chunk's rows in one index. If the keys may depend on the time zone, they are
+// computed twice: in UTC, and in the server's default zone. The default zone matters because a
+// replica uses it if the binary log specifies no zone.
 func (p *prober) search(ctx context.Context, x index) (search, error) {
 	if x.spatial || slices.ContainsFunc(x.parts, func(k indexPart) bool { return k.multi }) {
 		return p.lookUp(ctx, x)
@@ -145,7 +149,7 @@ func (p *prober) search(ctx context.Context, x index) (search, error) {
 	var all search
 	for _, hint := range hints {
 		r, err := p.probe(ctx, x, hint, p.clustered)
-		if errors.Is(err, errUnsearchable) && len(p.clustered) > 0 { // the index is too long for the optimizer to append the clustered key to it
+		if errors.Is(err, errUnsearchable) && len(p.clustered) > 0 { // retry without the clustered key; the optimizer does not append that key to an index that is too long
 			r, err = p.probe(ctx, x, hint, nil)
 		}
 		if err != nil {
@@ -158,17 +162,18 @@ func (p *prober) search(ctx context.Context, x index) (search, error) {
 
 const useInvisible = "SET_VAR(optimizer_switch = 'use_invisible_indexes=on')"
 
-// partitionsPerRow limits the average number of partitions searched per row. Each search visits
-// every partition, so in a table with more partitions only a sample of the rows is searched for.
+// partitionsPerRow limits the average number of partitions that are searched per row. Each index
+// lookup visits every partition. If a table has more partitions than this limit, only a sample of
+// its rows is looked up.
 const partitionsPerRow = 8
 
-// probe searches a B-tree index for each row of the chunk. The row that is found must also match in
-// the columns listed in identity. If the table has no clustered key, probe instead counts the rows
-// that each distinct key finds.
+// probe looks up each row of the chunk in a B-tree index. A lookup succeeds only if the row that it
+// finds also has the same values in the given identity columns. If the table has no clustered key,
+// probe instead counts the matching rows for each distinct key.
 //
-// InnoDB skips an index entry if the session computes a different key for its row, but only if the
-// row has changed since the snapshot. Such changes vary by member, so no result may depend on these
-// entries.
+// The result must not depend on index entries whose stored key differs from the key that the
+// session computes. InnoDB skips such an entry only if its row has changed since the snapshot, and
+// those changes vary by member.
 func (p *prober) probe(ctx context.Context, x index, hint string, identity []string) (r search, err error) {
 	var selected, hashed, matches, grouped, groups []string
 	filter, parts, counts := p.filter, len(x.parts), len(p.clustered) == 0 && p.whole
@@ -197,8 +202,8 @@ func (p *prober) probe(ctx context.Context, x index, hint string, identity []str
 			parts++
 		}
 	}
-	// The server reads a virtual column from the index instead of recomputing it. For each key,
-	// therefore pick one row and count only the rows identical to it.
+	// For each key, pick one row and count only the rows that are identical to it. This is needed
+	// because the server reads a virtual column from the index instead of recomputing the column.
 	if counts && p.zoned() && slices.ContainsFunc(x.parts, func(k indexPart) bool { return k.column.Virtual }) {
 		alias := column(p.RowChecksum(table.ChecksumCRC32), " = ")
 		grouped = append(grouped, "MIN("+alias+") AS "+alias)
@@ -222,22 +227,24 @@ func (p *prober) probe(ctx context.Context, x index, hint string, identity []str
 	return r, err
 }
 
-// zoned reports whether an expression of the table can depend on the time zone.
+// zoned reports whether the table has a TIMESTAMP column, so that its expressions can depend on the
+// time zone.
 func (p *prober) zoned() bool { return slices.ContainsFunc(p.Columns, isTimestamp) }
 
 func isTimestamp(c table.Column) bool { return c.DataType == "timestamp" }
 
-// searchedAlias is the name of the table in the queries that search an index.
+// searchedAlias is the table alias in the queries that search an index.
 const searchedAlias = "phxsql_searched"
 
-// through returns a FROM clause that reads the table through an index, and the keyword WHERE.
+// through returns a FROM clause that forces the use of the given index, followed by the keyword
+// WHERE.
 func (p *prober) through(x index) string {
 	return " FROM " + p.Name.Quoted() + " " + searchedAlias + " FORCE INDEX (" + sqltext.Name(x.name) + ") WHERE "
 }
 
-// requirePlan runs EXPLAIN, and returns errUnsearchable unless each search in the query uses the
-// index. If parts is positive, each search must also be a lookup of that many key parts, or of a
-// unique key.
+// requirePlan runs EXPLAIN on a query, and returns errUnsearchable unless every lookup uses the
+// given index. If the parameter parts is positive, every lookup must also use that many key parts,
+// or a unique key.
 func (p *prober) requirePlan(ctx context.Context, query string, args []any, x index, parts int) error {
 	plan, err := table.Records[map[string]string](ctx, p.s, "EXPLAIN FORMAT = TRADITIONAL "+query, args...)
 	for _, step := range plan {

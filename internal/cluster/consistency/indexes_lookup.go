@@ -15,9 +15,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// The server searches a SPATIAL or multi-valued index only for constants, so each key needs its own
-// query. The following constants limit the keys that are searched for in one chunk. If the chunk
-// has more keys, a sample is used.
+// The server uses a SPATIAL or multi-valued index only to look up constant values, so each key
+// needs its own query. The following limits bound the number of lookups per chunk. If a chunk has
+// more keys, only a sample is looked up.
 const (
 	maxLookups     = 1000
 	maxLookupBytes = 4 << 20
@@ -26,8 +26,9 @@ const (
 	lookupsPerStatement, lookupBytes = 50, 256 << 10
 )
 
-// keySample counts the rows that meet each search condition. It keeps the conditions with the smallest
-// hashes, so it does not depend on the order of the rows.
+// keySample is a sample of a chunk's index keys, each as a search condition with its number of
+// matching rows. The sample consists of the conditions with the smallest hashes, so it does not
+// depend on the order of the rows.
 type keySample struct {
 	rows  map[string]int
 	limit uint64 // conditions with a larger hash are left out of the sample
@@ -52,8 +53,9 @@ func (s *keySample) add(condition string) {
 	}
 }
 
-// lookUp searches a SPATIAL or multi-valued index. The search for a key must find as many rows as
-// the chunk has with that key. It stops at that number, which keeps the cost linear.
+// lookUp checks a SPATIAL or multi-valued index. For each key, the index must return as many rows
+// as the chunk has with that key. Each lookup stops after that many rows, which keeps the cost
+// linear.
 func (p *prober) lookUp(ctx context.Context, x index) (search, error) {
 	sample, err := p.sample(ctx, x)
 	if err != nil {
@@ -81,7 +83,8 @@ func (p *prober) lookUp(ctx context.Context, x index) (search, error) {
 	return search{strconv.FormatUint(keys, 10), strconv.FormatUint(found, 10)}, nil
 }
 
-// sample reads the keys of the chunk, up to and including the SPATIAL or multi-valued key part.
+// sample reads a sample of the index keys of the chunk's rows. Each key includes the key parts up
+// to and including the SPATIAL or multi-valued part.
 func (p *prober) sample(ctx context.Context, x index) (*keySample, error) {
 	sample := &keySample{rows: map[string]int{}, limit: math.MaxUint64}
 	last := max(0, slices.IndexFunc(x.parts, func(k indexPart) bool { return k.multi }))
@@ -90,7 +93,7 @@ func (p *prober) sample(ctx context.Context, x index) (*keySample, error) {
 		if k.functional() {
 			return nil, errUnsearchable
 		}
-		k.column.Virtual = false // Read omits virtual columns
+		k.column.Virtual = false // clear the flag, because Read would omit a virtual column
 		leading.Columns = append(leading.Columns, k.column)
 	}
 	// Without a clustered key, MySQL 9.7 ends a search at an entry that was written in another time zone.

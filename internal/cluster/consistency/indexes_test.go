@@ -146,8 +146,8 @@ func differingIndexesAreFound(t *testing.T, conn *sql.Conn) {
 	}
 }
 
-// searchesAreLinear checks that a search does not read all rows with its key, even if thousands of
-// rows share that key.
+// searchesAreLinear checks that an index lookup does not read all rows that have the same key, even
+// if thousands of rows share the key.
 func searchesAreLinear(t *testing.T, conn *sql.Conn) {
 	const rows, indexes = 3000, 12
 	for name, key := range map[string]string{"keyed": "PRIMARY KEY (i)", "keyless": "KEY (i)"} {

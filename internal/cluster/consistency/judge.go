@@ -15,15 +15,15 @@ type Difference struct {
 	Wrong []paxos.NodeID // ascending; never the master
 	Right []paxos.NodeID // ascending; the master and the members that match it
 	// Outvoted is set if two or more followers agree with each other but not with the master, and
-	// the master's side does not have more members.
+	// are at least as many as the members that have the master's rows.
 	Outvoted bool
-	// Names lists the objects that differ between a member in Wrong and a member in Right, if both
-	// members reported per-object checksums.
+	// Names lists the accounts or objects that differ. It is set only if a member in Wrong and a
+	// member in Right have both reported a checksum for each object.
 	Names []string
 }
 
-// Judge compares the members' results with the master's. A chunk whose checksum is unknown on the
-// master is never a difference.
+// Judge compares each member's results with the master's, and returns the chunks that differ. It
+// ignores chunks for which the master has no checksum.
 func Judge(chunks int, results []Result, master paxos.NodeID) []Difference {
 	m := slices.IndexFunc(results, func(r Result) bool { return r.Node == master })
 	if m < 0 {
@@ -92,9 +92,10 @@ func (d *Difference) Place(p Chunk) string {
 	return p.String()
 }
 
-// Advise splits the differences that two comparisons found. judged holds the non-advisory
-// differences from the first comparison. advice holds the advisory differences (see Chunk.Advisory)
-// that both comparisons found, as reported by the second.
+// Advise separates advisory differences, which are only reported (see Chunk.Advisory), from all
+// other differences. The result judged holds the non-advisory differences from the first
+// comparison. The result advice holds the advisory differences that both comparisons found, as
+// reported by the second comparison.
 func Advise(chunks []Chunk, first, second []Difference) (judged, advice []Difference) {
 	for _, d := range first {
 		if !chunks[d.Chunk].Advisory() {
@@ -115,18 +116,19 @@ type Verdict struct {
 	Place    string  // location of the first difference, for display
 	Right    []paxos.NodeID
 	Outvoted bool // Difference.Outvoted was set for at least one chunk
-	// Repaired is the number of rows that the member copied from the master. Failed is why it could
-	// not repair all of them, or empty if there was no failure.
+	// Repaired is the number of rows that the member copied from the master. Failed is the reason
+	// why some rows could not be repaired, or empty if there was no failure.
 	Repaired uint64
 	Failed   string
-	Kept     string // the member's file of overwritten rows
+	Kept     string // path of the file in which the member saved the rows that the repair overwrote
 	failedAt time.Time
 	answered bool    // the member took part in a repair
 	deferred []Table // tables whose repair was postponed
 }
 
-// Confirm returns the members that differ in two comparisons of the same chunks at different log
-// positions. A single comparison may have hit a transient fault.
+// Confirm returns the members that differ in both of two comparisons of the same chunks, made at
+// different log positions. Two comparisons are required, because a single comparison may hit a
+// transient fault.
 func Confirm(chunks []Chunk, first, second []Difference) []Verdict {
 	by := map[paxos.NodeID]*Verdict{}
 	for _, d := range second {

@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// layout is the information from SHOW CREATE TABLE that the comparison of indexes needs. Unlike
-// information_schema, that statement prints expressions as valid SQL.
+// layout holds the information from SHOW CREATE TABLE that is needed to compare indexes. SHOW
+// CREATE TABLE is used because, unlike information_schema, it prints expressions as valid SQL.
 type layout struct {
 	indexes  []index // the indexes to search
 	fullText bool
@@ -79,7 +79,8 @@ func readLayout(ctx context.Context, s Session, d table.Definition) (layout, err
 	return l, nil
 }
 
-// parsePart reads `column`, `column`(length), (expression) or (cast(expression as type array)).
+// parsePart parses one key part of an index definition. The forms are `column`, `column`(length),
+// (expression) and (cast(expression as type array)).
 func parsePart(create string, part sqltext.Tokens, d table.Definition) (p indexPart) {
 	if !part.Is(0, "(") {
 		p.column.Name = part.At(0).Value()

@@ -16,16 +16,17 @@ import (
 )
 
 // A query holds a shared metadata lock on its table. DDL waits for that lock, and all later
-// statements on the table wait for the DDL. A check therefore holds the lock only during a query,
-// and kills the query as soon as it causes or suffers a lock wait.
+// statements on the table wait for the DDL. A consistency check therefore holds the lock only
+// during a query. It kills the query as soon as the query waits for a lock, or makes another
+// statement wait.
 
 // lockPoll is the interval at which a running query is checked for lock waits. The query for a
-// normal chunk ends before the first check. lock_wait_timeout cannot replace polling, because its
-// minimum is a full second.
+// normal chunk is so short that it is never checked. Polling is needed because the minimum of
+// lock_wait_timeout is a full second.
 const lockPoll = 50 * time.Millisecond
 
-// The reasons for an unknown checksum that a retry can fix. Members send these exact texts to each
-// other.
+// The temporary reasons for which a checksum can be unknown; a retry may succeed. Members send
+// these exact texts to each other.
 const (
 	tableLocked  = "another statement holds or waits for a lock on the table"
 	tableChanged = "DDL changed the table during the check"
@@ -52,7 +53,7 @@ func unknownSum(refused *mysql.MySQLError) Sum {
 // reader is a session that reads tables without delaying other sessions.
 type reader struct {
 	Session
-	server       Database // the server, for opening extra sessions; nil if it has no other users
+	server       Database // used to open the sessions that watch for lock waits; nil if no other clients use the server
 	id           uint64   // connection ID
 	instrumented bool     // performance_schema.metadata_locks is populated
 	snapshot     bool
@@ -83,8 +84,9 @@ func (r *reader) takeSnapshot(ctx context.Context) error {
 	return table.Exec(ctx, r, "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY", "SAVEPOINT unlocked")
 }
 
-// read calls f, which queries one table, and releases the metadata lock. It returns errLocked if it
-// killed the query; the results of f are then void.
+// read calls f, which queries one table, and then releases the table's metadata lock. If the query
+// had to be killed because of a lock conflict, read returns errLocked, and the results of f are
+// invalid.
 func (r *reader) read(ctx context.Context, t Table, f func() error) error {
 	running, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -110,9 +112,9 @@ func (r *reader) read(ctx context.Context, t Table, f func() error) error {
 	return errors.Join(err, watchErr)
 }
 
-// abort kills the reader's query after its context is canceled. The driver only closes the
-// connection. The server would not notice that, and would hold the lock, until the table scan had
-// finished.
+// abort kills the reader's query after the query's context is canceled. On cancellation, the driver
+// only closes the connection. Without the KILL, the server would hold the lock until the table scan
+// had finished.
 func (r *reader) abort(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), watchLimit)
 	defer cancel()
@@ -181,10 +183,10 @@ func (r *reader) waitsQuery(t Table) (string, []any) {
 		WHERE state = 'Waiting for table metadata lock' AND (id = ? OR INSTR(LOWER(info), LOWER(?))))`, []any{r.id, t.Name}
 }
 
-// isGhost reports whether gh-ost may be about to swap this table for the original: the name is
-// _t_gho, or _t_del when gh-ost reverts a migration. Such a table must not be read. The RENAME
-// TABLE of gh-ost must be waiting for the original table before writers are released, or their
-// writes are lost. Any lock on the ghost table, however brief, can delay that.
+// isGhost reports whether the table belongs to gh-ost, and may be about to replace the original
+// table. Such a table is named _t_gho, or _t_del when gh-ost reverts a migration. It must not be
+// read, because any lock on it, however brief, can delay gh-ost's RENAME TABLE. If the RENAME TABLE
+// is not yet waiting for the original table when gh-ost unblocks writers, their writes are lost.
 func isGhost(t Table) bool { return hasToolSuffix(t, "_gho", "_del") }
 
 // isShadow reports whether a table is the working copy of gh-ost or pt-online-schema-change. These

@@ -84,7 +84,7 @@ func pauseHoldsNoLock(t *testing.T, h testDatabase) {
 	r := h.snapshot(t)
 	run(t, conn, "DELETE FROM paused LIMIT 1")
 	ctx, cancel := context.WithCancel(t.Context())
-	done := background(func() error { // pauses for 900 seconds
+	done := background(func() error { // the rate limit makes this call pause for 900 seconds
 		_, err := r.sumAll(ctx, []Chunk{wholeTable("paused"), wholeTable("paused")}, 1, false)
 		return err
 	})
@@ -149,7 +149,8 @@ func canceledScanEnds(t *testing.T, h testDatabase) {
 		})
 	})
 	awaitSession(t, conn, "id = ? AND state = 'executing'", r.id)
-	// While a statement with an emoji runs, queries of information_schema.processlist fail.
+	// Run a statement that contains an emoji. Queries of information_schema.processlist fail while
+	// such a statement runs.
 	other := h.client(t)
 	run(t, conn, "DO GET_LOCK('emoji', 0)")
 	waiting := background(func() error { return table.Exec(t.Context(), other, "DO GET_LOCK('emoji', 900), '😀'") })
@@ -201,8 +202,8 @@ func lockedTableIsUnknown(t *testing.T, h testDatabase) {
 	}
 }
 
-// swapIsNoticed checks that the master does not send rows from a table that was renamed to the
-// chunk's table name after the snapshot.
+// swapIsNoticed renames another table to the chunk's table name after the snapshot is taken. It
+// checks that the master does not send rows from that other table.
 func swapIsNoticed(t *testing.T, h testDatabase) {
 	conn := h.client(t)
 	run(t, conn, "CREATE TABLE live SELECT 1 v")

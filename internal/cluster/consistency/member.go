@@ -20,10 +20,12 @@ const (
 	// roundArrivalTimeout is how long a member waits for an announced round to arrive in the log.
 	roundArrivalTimeout = 5 * time.Second
 	// holdReplication is how long replication to the local server may be paused at a round's log
-	// position. It is long enough for a server that lags by NearLag to reach that position, because
-	// the server keeps applying what it has received. It is shorter than replica_net_timeout.
+	// position. During the pause, the server keeps applying the transactions that it has already
+	// received. The limit is long enough for a server that lags by NearLag to reach the position,
+	// but shorter than replica_net_timeout.
 	holdReplication = peers.NearLag + 2*time.Second
-	// repairBudget is how long a member repairs in one round. Replication is paused for that time.
+	// repairBudget is how long a member may spend on repairs in one round. Replication is paused
+	// during that time.
 	repairBudget = 2 * time.Second
 	// sumLimit is the timeout for reading the chunks of one round, which a slow disk may exceed.
 	sumLimit = 2 * time.Minute
@@ -134,9 +136,9 @@ func (m *roundTracker) of(id string) *localRound {
 	return nil
 }
 
-// Hold is called when the local replica has been sent exactly the transactions before a round's log
-// position. Replication stays paused until Hold returns, which it does once the snapshot is taken,
-// the rows are repaired, or neither is possible.
+// Hold runs this member's part of a round while replication is paused. It is called when the local
+// server has been sent exactly the transactions that precede the round's log position. It returns
+// once it has taken the snapshot or repaired the rows, or has failed. Replication then resumes.
 func (a *Auditor) Hold(ctx context.Context, text []byte) {
 	r, err := DecodeRound(text)
 	if err != nil {
@@ -145,7 +147,7 @@ func (a *Auditor) Hold(ctx context.Context, text []byte) {
 	}
 	t := a.rounds.of(r.ID)
 	if t == nil || !t.begin() {
-		return // a stale round, or one that this node is not part of
+		return // ignore a stale round, or a round in which this node takes no part
 	}
 	ctx, cancel := context.WithTimeout(ctx, holdReplication)
 	defer cancel()
@@ -179,7 +181,7 @@ func (a *Auditor) runLocalRound(ctx context.Context, t *localRound, r *Round) {
 		if rec := a.recording.Load(); rec != nil && t.err == nil {
 			rec.add(r, certain)
 		}
-		if r.Check || r.Repair { // needless in a first comparison, where a false difference only causes a second comparison
+		if r.Check || r.Repair { // drop checksums that concurrent DDL may have affected; in a first comparison, a false difference is harmless and only causes a second comparison
 			t.res.Sums = certain
 		}
 		if r.Repair && t.err == nil {
@@ -187,7 +189,7 @@ func (a *Auditor) runLocalRound(ctx context.Context, t *localRound, r *Round) {
 		}
 		close(t.done)
 		if r.Repair && t.err == nil {
-			<-t.ctx.Done() // followers read rows from this snapshot until the round ends
+			<-t.ctx.Done() // keep the snapshot open, because followers read rows from it until the round ends
 			t.source.close()
 		}
 	}()
@@ -222,7 +224,8 @@ func (a *Auditor) checkExecuted(ctx context.Context, set *gtid.Set) error {
 	return err
 }
 
-// awaitExecuted waits until the server has executed a set. It does not kill client sessions.
+// awaitExecuted waits until the server has executed the given GTID set. It does not kill client
+// sessions.
 func awaitExecuted(ctx context.Context, s Database, set *gtid.Set) error {
 	for {
 		have, err := s.Executed(ctx)

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// The definitions of schema objects are read from information_schema. Unlike SHOW CREATE, that uses
+// The definitions of schema objects are read from information_schema. Unlike SHOW CREATE, such a query uses
 // the snapshot of the round and locks no table, so concurrent DDL causes no difference. These parts
 // are left out, because they differ between correct members or are compared elsewhere:
 //
@@ -22,8 +22,9 @@ import (
 // objectRule is the rule that compares schema objects; see source.
 const objectRule = "objects/1"
 
-// objects lists the information_schema tables that objectRule compares. The first two columns of
-// each hold the object's schema and name. A schema itself is named by the first column alone.
+// objects lists the information_schema tables that objectRule compares. In each table, the first
+// two columns hold the object's schema and name. If the object is itself a schema, only the first
+// column identifies it.
 var objects = []source{
 	object("schema", "SCHEMATA", "schema_name default_collation_name default_encryption", ""),
 	object("schema", "SCHEMATA_EXTENSIONS", "schema_name options", "t.options <> ''"),
@@ -55,7 +56,8 @@ var objects = []source{
 		columns: "library_schema library_name language library_definition"},
 }
 
-// object returns the source for the rows of an information_schema table that meet a condition.
+// object describes one information_schema table for objectRule. Only the rows that meet the given
+// condition are compared.
 func object(kind, view, columns, condition string) source {
 	schema, _, _ := strings.Cut(columns, " ")
 	return source{rule: objectRule, kind: kind, Table: Table{"information_schema", view}, columns: columns,
@@ -68,8 +70,9 @@ func object(kind, view, columns, condition string) source {
 		}}
 }
 
-// normalized maps some column names to the SQL expressions that are read in their place. An index
-// that sqladmin.SpatialIndexes has hidden counts as visible.
+// normalized maps column names to SQL expressions that are selected instead of the raw columns, to
+// remove harmless differences. For example, an index that sqladmin.SpatialIndexes has hidden counts
+// as visible.
 var normalized = map[string]string{
 	"column_default": "IF(t.extra LIKE '%DEFAULT_GENERATED%' OR t.data_type = 'timestamp', t.column_default IS NULL, t.column_default)",
 	"is_visible": `IF(t.is_visible = 'NO' AND t.index_type = 'SPATIAL' AND EXISTS (SELECT 1 FROM information_schema.tables_extensions x

@@ -26,7 +26,8 @@ const overwrittenHeader = `-- The rows that a repair removed from this member or
 SET NAMES utf8mb4;
 ` + table.Settings + ";\n"
 
-// errNotKept means that rows cannot be repaired because their previous versions cannot be saved.
+// errNotKept means that a repair is refused because the rows that it would overwrite cannot be
+// saved first.
 var errNotKept = errors.New("the rows that it would overwrite cannot be kept")
 
 // overwritten saves the rows that repairs remove, as SQL statements in a file. The same file is
@@ -55,7 +56,7 @@ func (o *overwritten) finish() (path string) {
 	return path
 }
 
-// keep appends statements durably.
+// keep appends SQL statements to the current file, and syncs the file.
 func (o *overwritten) keep(statements []byte) error {
 	o.writing.Lock()
 	defer o.writing.Unlock()

@@ -15,9 +15,11 @@ import (
 
 const (
 	paceEvery = time.Second
-	// paceSteps is the number of increments from the configured rate to audit.max_rate.
+	// paceSteps is the number of increments in which the comparison rate rises from the configured
+	// rate to audit.max_rate.
 	paceSteps = 20
-	// paceIdle is how long no step may run before the rate falls back to the configured rate.
+	// paceIdle is the idle time after which a raised comparison rate falls back to the configured
+	// rate.
 	paceIdle = 3 * roundTime
 	// paceLag is the replication lag at which a check slows down.
 	paceLag = time.Second
@@ -26,9 +28,9 @@ const (
 	firstWork = 100_000
 )
 
-// pacer raises the comparison rate above the configured rate, as far as commits are not slowed
-// down. It also determines how much work the members can do in one round. It is safe for concurrent
-// use.
+// pacer raises the comparison rate above the configured rate, as long as this does not slow down
+// commits. It also determines how much work the members can do in one round. It is safe for
+// concurrent use.
 type pacer struct {
 	mu       sync.Mutex
 	rate     int // rows per second; 0 while the configured rate applies
@@ -43,7 +45,7 @@ type pacer struct {
 func (p *pacer) adapt(now time.Time, commit time.Duration, lagging bool, maxRate int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if commit > 0 && p.rate == 0 { // measure while the rate is not raised, so that a lasting change of the workload becomes the new baseline
+	if commit > 0 && p.rate == 0 { // update the baseline latency only while the rate is not raised; the baseline then follows lasting changes of the workload
 		p.baseline.Learn(commit)
 	}
 	switch {
@@ -66,8 +68,9 @@ func (p *pacer) beginStep() (work int) {
 	return p.work
 }
 
-// endStep adjusts the work limit for later steps according to how long this step took, even if it
-// failed. This keeps rounds short and far from their timeout at any rate.
+// endStep records how long a step took, even if the step failed, and adjusts the work limit for
+// later steps accordingly. At any rate, rounds therefore stay short and finish well before their
+// timeout.
 func (p *pacer) endStep(began, now time.Time, work int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -17,8 +17,9 @@ const (
 	maxReaders = 4
 )
 
-// readersFor returns the number of sessions with which a member reads a round. It uses as many as
-// the round's rate needs, up to half the number of cores. Two sessions are allowed on any machine.
+// readersFor returns the number of sessions that a member uses to read a round's chunks. The number
+// grows with the round's rate, up to half the number of CPU cores. Two sessions are allowed on any
+// machine.
 func readersFor(r *Round) int {
 	if r.Check || r.Repair {
 		return 1
@@ -57,8 +58,8 @@ func openSnapshots(ctx context.Context, server Database, n int) (all readers, en
 	return all, end, nil
 }
 
-// sumAll computes the checksums of a round. Each session reads a share of the chunks at a share of
-// the rate.
+// sumAll computes the checksums of a round. The chunks and the rate limit are divided among the
+// sessions.
 func (all readers) sumAll(ctx context.Context, r *Round) (Result, error) {
 	n := len(all)
 	if n == 1 {

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// roundTime is about how long the snapshots of one round live.
+	// roundTime is the target duration of a round, and therefore of its snapshots.
 	roundTime = 2 * time.Second
 	// passFailures is the number of consecutive failed rounds after which a pass is aborted.
 	passFailures = 20
@@ -35,11 +35,11 @@ type pass struct {
 	a        *Auditor
 	n        uint64
 	leader   paxos.Leadership
-	began    time.Time // start time, moved back by the time that earlier masters spent on the pass
+	began    time.Time // start time of the pass, adjusted to include the time that earlier masters spent on it
 	res      api.AuditResult
-	missed   int                  // number of leading entries in res.Skipped that the method miss added
-	rounds   int                  // rounds that compared chunks
-	nodes    map[paxos.NodeID]int // the number of these rounds that each member took part in
+	missed   int                  // number of entries at the start of res.Skipped that were added by pass.miss
+	rounds   int                  // number of rounds that compared chunks
+	nodes    map[paxos.NodeID]int // number of rounds that each member took part in
 	tables   []Table
 	session  *reader // open during a step
 	found    map[paxos.NodeID]*Verdict
@@ -47,7 +47,7 @@ type pass struct {
 	only     paxos.NodeID // the member whose new data is being verified; 0 means all verified members
 	rechecks paxos.NodeID // the member whose differing table is being compared again; 0 if this is not a recheck
 	accept   []string     // see api.AuditRequest.AcceptMaster
-	yielded  []Table      // differing tables in which the master's rows are authoritative, as reported in the latest round; see ready.Explained
+	yielded  []Table      // tables in which the master's rows are authoritative, according to the members in the latest round; see ready.Explained
 	rate     int          // rows per second that each member reads
 	// noRetry makes a step fail instead of retrying a round. It is set if the caller repeats the
 	// step itself.
@@ -56,7 +56,7 @@ type pass struct {
 	last    stepResult
 }
 
-// position is where a pass continues.
+// position is the point at which the next step of a pass starts.
 type position struct {
 	ruled []Chunk // accounts and definitions, still to be compared
 	next  int     // index of the current table in pass.tables
@@ -75,8 +75,8 @@ func (a *Auditor) newPass(n uint64) *pass {
 	return &pass{a: a, n: n, began: time.Now(), leader: a.o.Membership.Leadership(), nodes: map[paxos.NodeID]int{}, found: map[paxos.NodeID]*Verdict{}}
 }
 
-// runPass goes over all tables once, or over those after a checkpoint. It ends early when leadership
-// changes.
+// runPass compares all tables once. If it is given a checkpoint, it compares only the remaining
+// tables. It ends early if leadership changes.
 func (a *Auditor) runPass(ctx context.Context, from *checkpoint, req api.AuditRequest) outcome {
 	if !a.o.Readable() {
 		return outcome{err: errOldMembers()}
@@ -121,7 +121,8 @@ func (p *pass) remark() string {
 	return strings.Join(parts, "; ")
 }
 
-// Uncompared summarizes the reasons for which data was not compared. There must be at least one.
+// Uncompared summarizes the reasons why data was not compared. The list of reasons must not be
+// empty.
 func Uncompared(reasons []string) string {
 	if len(reasons) == 1 {
 		return "not compared: " + reasons[0]
@@ -129,7 +130,8 @@ func Uncompared(reasons []string) string {
 	return fmt.Sprintf("not compared: %s (and %d more)", reasons[0], len(reasons)-1)
 }
 
-// list determines the tables and rule chunks of a full pass.
+// list determines what a full pass compares: all tables, and the chunks for accounts and object
+// definitions.
 func (p *pass) list(ctx context.Context) error {
 	session, end, err := openReader(ctx, p.a.o.Server)
 	if err != nil {
@@ -180,7 +182,8 @@ func (p *pass) run(ctx context.Context, from *checkpoint) error {
 
 func (p *pass) done() bool { return len(p.ruled) == 0 && p.next == len(p.tables) }
 
-// step compares and repairs the next chunks. Steps of concurrent passes alternate.
+// step compares and repairs the next chunks. If several passes run concurrently, they take turns,
+// one step at a time.
 func (p *pass) step(ctx context.Context) error {
 	select {
 	case p.a.stepLock <- struct{}{}:
@@ -251,8 +254,8 @@ func (p *pass) pause(began time.Time) time.Duration {
 	return min(time.Duration(p.last.rows)*time.Second/time.Duration(max(p.rate, 1)), maxPause) - time.Since(began)
 }
 
-// compareAll compares chunks. If indexes could not be compared because their rows differed, it
-// compares those indexes again after the rows have been repaired.
+// compareAll compares chunks. Indexes cannot be compared while the table's rows differ, so
+// compareAll compares such indexes again after the rows have been repaired.
 func (p *pass) compareAll(ctx context.Context, chunks []Chunk) error {
 	err := p.compare(ctx, chunks)
 	if again := p.last.unmatched; err == nil && len(again) > 0 {
@@ -265,8 +268,8 @@ func (p *pass) compareAll(ctx context.Context, chunks []Chunk) error {
 	return err
 }
 
-// compare compares chunks, and compares those that differ again at a later log position. It then
-// repairs the confirmed differences.
+// compare compares chunks on all members. Chunks that differ are compared a second time, at a later
+// log position. Differences that appear both times are then repaired.
 func (p *pass) compare(ctx context.Context, chunks []Chunk) error {
 	first, err := p.compareOnce(ctx, chunks, false)
 	if err != nil || len(first) == 0 {
@@ -312,8 +315,9 @@ func (p *pass) compare(ctx context.Context, chunks []Chunk) error {
 	return err
 }
 
-// compareOnce compares chunks on all members. Chunks with unknown checksums are retried a few
-// times, because DDL or a lock may be the cause. Those that remain unknown are reported.
+// compareOnce compares chunks on all members. If a checksum cannot be computed, the chunk is
+// retried a few times, because DDL or a lock may be the cause. Chunks that still have no checksum
+// are reported.
 func (p *pass) compareOnce(ctx context.Context, chunks []Chunk, check bool) ([]Difference, error) {
 	results, err := p.roundWithRetries(ctx, Round{Check: check, Chunks: chunks})
 	if err != nil {
@@ -386,7 +390,8 @@ func (p *pass) failed(ctx context.Context, err error) error {
 	return retry.Sleep(ctx, passPause)
 }
 
-// leads reports whether this node's rows have been authoritative since the pass began.
+// leads reports whether this node may continue the pass. The node must have been the leader since
+// the pass began, and its rows must be authoritative.
 func (p *pass) leads() bool {
 	s := p.a.o.State()
 	return p.a.o.Membership.Leadership().Term == p.leader.Term && (s.Master || s.Proves && (p.only != 0 || p.rechecks != 0))

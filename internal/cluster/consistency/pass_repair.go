@@ -77,8 +77,8 @@ func (p *pass) repair(ctx context.Context, verdicts []Verdict) error {
 	return nil
 }
 
-// postpone defers the repair for each member that failed to repair its chunks of the batch in the
-// last round.
+// postpone defers the repair of a batch of chunks. It applies to each member that missed the last
+// repair round, or asked to repair a chunk later.
 func (p *pass) postpone(batch []Chunk, results []Result, by map[paxos.NodeID]*Verdict, why string) {
 	for node, v := range by {
 		at := slices.IndexFunc(results, func(r Result) bool { return r.Node == node })
@@ -100,8 +100,8 @@ func (p Chunk) is(o Chunk) bool {
 		table.FormatBound(p.After) == table.FormatBound(o.After) && table.FormatBound(p.Through) == table.FormatBound(o.Through)
 }
 
-// repaired records the results of a repair round. It returns the chunks that need another round,
-// and the reason why one of those chunks was not repaired.
+// repaired records the results of a repair round. It returns the chunks that need another round. It
+// also returns one example of a reason why a chunk was not repaired.
 func (p *pass) repaired(ctx context.Context, batch []Chunk, results []Result, by map[paxos.NodeID]*Verdict) (again []Chunk, why string, err error) {
 	differ := Judge(len(batch), results, p.a.o.Self)
 	for i, chunk := range batch {
@@ -188,7 +188,8 @@ func (v *Verdict) fail(p Chunk, why string) {
 	}
 }
 
-// add merges a later verdict of the same pass for the same member.
+// add merges another verdict into v. The other verdict is a later result for the same member in the
+// same pass.
 func (v *Verdict) add(o Verdict) {
 	v.Where, v.Outvoted, v.Repaired = append(v.Where, o.Where...), v.Outvoted || o.Outvoted, v.Repaired+o.Repaired
 	v.deferred, v.Kept = append(v.deferred, o.deferred...), cmp.Or(o.Kept, v.Kept)
@@ -206,7 +207,7 @@ func (a *Auditor) repair(ctx context.Context, r *Round, set *gtid.Set) (res Resu
 	if err := a.checkExecuted(ctx, set); err != nil {
 		return res, fmt.Errorf("repair rows: %w", err)
 	}
-	if time.Since(began) > repairBudget { // postpone, because a timeout during the repair would be mistaken for a chunk that is too large
+	if time.Since(began) > repairBudget { // too little time is left, so postpone the repair; a timeout would wrongly suggest that the chunk is too large
 		return allLater(r.Chunks, "it was catching up"), nil
 	}
 	until := time.Now().Add(repairBudget)
@@ -271,8 +272,8 @@ func (p *pass) report(v *Verdict) {
 	p.recordVerdict(v, e)
 }
 
-// recordVerdict writes a verdict to the event history. A member that the event reports as diverged
-// rebuilds its data.
+// recordVerdict writes a member's verdict to the event history. If the event says that the member
+// has diverged, the member rebuilds its data.
 func (p *pass) recordVerdict(v *Verdict, e *events.Audit) {
 	ev := events.Event{Kind: events.Repaired, Peer: v.Node, Cause: events.CauseDiverged, Audit: e}
 	log, hint := p.a.o.Logger.Warn, ""

@@ -8,8 +8,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A pass reports the members whose accounts it could not compare, once per member and reason, and
-// any advisory differences.
+// The remarks of a pass list any advisory differences. They also list the members whose accounts
+// could not be compared, once per member and reason.
 func TestPassRemarkListsSkippedAndAdvisory(t *testing.T) {
 	chunks := []Chunk{
 		{Table: Table{Schema: "mysql", Name: "user"}, Rule: "accounts/1"}, {Table: Table{Schema: "mysql", Name: "db"}, Rule: "accounts/1"},
@@ -40,7 +40,7 @@ func TestPassRemarkListsSkippedAndAdvisory(t *testing.T) {
 	}
 }
 
-// The row count of a pass excludes chunks with a rule.
+// The row count of a pass excludes the chunks that compare accounts and object definitions.
 func TestRowCountExcludesRuleChunks(t *testing.T) {
 	p := pass{a: &Auditor{o: Options{Self: 1}}}
 	p.count([]Chunk{{Rule: "accounts/1"}, {}}, []Result{

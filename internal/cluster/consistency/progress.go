@@ -14,8 +14,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The master sends a checkpoint of its pass to all members, which store it on disk. The next master
-// resumes from the newest one. A checkpoint that is lost only causes rows to be compared again.
+// The master sends a checkpoint of its pass to all members, and each member stores the checkpoint
+// on disk. After a change of master, the pass resumes from the newest checkpoint. Losing a
+// checkpoint is harmless: some rows are just compared again.
 
 const (
 	checkpointEvery = 5 * time.Second
@@ -23,8 +24,8 @@ const (
 	checkpointAge = 24 * time.Hour
 	// checkpointSkipped limits how many reasons for skipped tables a checkpoint stores.
 	checkpointSkipped = 20
-	// resumeAfter is how long a new master waits before it resumes a pass, and resumeRetry how long it
-	// waits after a failure.
+	// resumeAfter is how long a new master waits before it resumes an interrupted pass. resumeRetry
+	// is how long the master waits after a failed attempt.
 	resumeAfter, resumeRetry = 5 * time.Second, time.Minute
 
 	callStore      = "audit_store_checkpoint" // checkpoint -> peers.Nothing
@@ -34,7 +35,7 @@ const (
 // checkpoint is the state of a pass between two steps.
 type checkpoint struct {
 	At     time.Time            `json:"at"`
-	From   *Cursor              `json:"from,omitempty"` // nil: the pass has finished
+	From   *Cursor              `json:"from,omitempty"` // where to resume; nil if the pass has finished
 	Result api.AuditResult      `json:"result"`
 	Rounds int                  `json:"rounds"`
 	Nodes  map[paxos.NodeID]int `json:"nodes"`
@@ -81,9 +82,10 @@ func (a *Auditor) interrupted(ctx context.Context) *checkpoint {
 	return nil
 }
 
-// checkpoint returns the state of the pass, and whether it may be stored. It must not be stored
-// once a member is known to need a rebuild or a further repair. That need is reported only at the
-// end of the pass, so a resumed pass must find the difference again.
+// checkpoint returns the state of the pass, and whether that state may be stored. It must not be
+// stored once the pass has found a member that needs a rebuild or a further repair. Such members
+// are reported only at the end of the pass, so a resumed pass has to start early enough to find the
+// difference again.
 func (p *pass) checkpoint() (checkpoint, bool) {
 	c := checkpoint{At: time.Now(), Rounds: p.rounds, Nodes: p.nodes, Result: api.AuditResult{
 		Rows: p.res.Rows, Incomplete: p.res.Incomplete, Skipped: p.res.Skipped[:min(len(p.res.Skipped), checkpointSkipped)],
@@ -96,7 +98,8 @@ func (p *pass) checkpoint() (checkpoint, bool) {
 	return c, !slices.ContainsFunc(slices.Collect(maps.Values(p.found)), unreported)
 }
 
-// resume continues at a checkpoint. Accounts and definitions are compared again.
+// resume positions the pass at a checkpoint. Accounts and object definitions are compared again
+// regardless of the checkpoint.
 func (p *pass) resume(c *checkpoint) {
 	ruled := p.ruled
 	p.seek(*c.From)
@@ -105,7 +108,8 @@ func (p *pass) resume(c *checkpoint) {
 	maps.Copy(p.nodes, c.Nodes)
 }
 
-// progress describes the pass, given an estimate of all rows.
+// progress returns the progress of the pass. The parameter total is the estimated number of rows in
+// all tables.
 func (p *pass) progress(total int64) *api.AuditProgress {
 	s := &api.AuditProgress{Rows: p.res.Rows, RowsTotal: max(uint64(total), p.res.Rows), Tables: p.next, TablesTotal: len(p.tables)}
 	if p.next < len(p.tables) {
@@ -118,8 +122,9 @@ func (p *pass) progress(total int64) *api.AuditProgress {
 // tableRows is the fixed cost of comparing a table, expressed as a number of rows.
 const tableRows = 1000
 
-// TimeLeft estimates the remaining time of a comparison from its progress so far. It returns 0 at
-// the start, and once the estimated row count has proved too low.
+// TimeLeft estimates the remaining time of a comparison from its progress so far. It returns 0 if
+// it cannot estimate the time: at the start, or once more rows have been compared than were
+// expected.
 func TimeLeft(p api.AuditProgress, elapsed time.Duration) api.Seconds {
 	done := float64(p.Rows) + tableRows*float64(p.Tables)
 	if done == 0 || p.Rows > 0 && p.Rows >= p.RowsTotal {

@@ -19,25 +19,26 @@ import (
 // progress, a new master resumes where the previous master stopped, and the rounds of several nodes
 // interleave.
 //
-// Differing rows are copied from the master. A regular audit that excludes the new data then
+// Differing rows are copied from the master. A regular audit of the other members then
 // follows immediately, to find the member that the wrong rows were cloned from.
 //
 // A cluster that replicates from an external server has no master. The leader then verifies new
 // data, and the regular audit follows once the leader serves as the master.
 
-// proveFailures is the number of times that the master retries a round of one request.
+// proveFailures is how many times the master retries a failed round while it handles one
+// verification request.
 const proveFailures = 3
 
-// proveLimit returns the timeout for one verification request, which covers a round, the second
-// comparison of differing chunks, and their repair. The first request compares all definitions,
-// which can take as long as a large chunk.
+// proveLimit returns the timeout for one verification request. A request consists of a round, a
+// second comparison of any differing chunks, and their repair. The first request gets the same
+// timeout as a large chunk, because it compares all object definitions.
 func proveLimit(from *Cursor) time.Duration { return 2 * roundLimit(from == nil || from.Large) }
 
-// ProveRequest asks the master to verify the next rows.
+// ProveRequest asks the master to compare the next rows of the requesting member with its own rows.
 type ProveRequest struct {
-	From *Cursor `json:"from,omitempty"` // nil: from the beginning
-	// Recheck, if set, requests a recheck of this table instead of the verification of new data;
-	// see recheck.
+	From *Cursor `json:"from,omitempty"` // where to continue; nil starts at the beginning
+	// Recheck, if set, names a table that has differed before. The master then compares that table
+	// again, instead of verifying the member's new data; see the type recheck.
 	Recheck *Table `json:"recheck,omitempty"`
 }
 
@@ -53,11 +54,11 @@ type ProveAnswer struct {
 	// repaired.
 	Differs string   `json:"differs,omitempty"`
 	Skipped []string `json:"skipped,omitempty"` // tables that cannot be compared, with reasons
-	// Missing means that the table to recheck does not exist. Repaired means that rows of that
-	// table differed.
+	// Missing and Repaired answer a request with Recheck set. Missing means that the table does not
+	// exist. Repaired means that rows of the table differed and were repaired.
 	Missing  bool `json:"missing,omitempty"`
 	Repaired bool `json:"repaired,omitempty"`
-	// Extended is set by masters that understand a descending cursor.
+	// Extended is true if the master's release supports cursors over descending keys.
 	Extended bool `json:"extended,omitempty"`
 }
 
@@ -147,7 +148,8 @@ type tableList struct {
 	expires time.Time
 }
 
-// listToVerify prepares a pass for one step of a verification, from a cursor or from the beginning.
+// listToVerify prepares a pass for one step of the verification of new data. The step starts at the
+// given cursor, or at the beginning if the cursor is nil.
 func (p *pass) listToVerify(ctx context.Context, from *Cursor) error {
 	began := time.Now()
 	if recent := p.a.listed.Load(); from != nil && recent != nil && began.Before(recent.expires) {
@@ -163,8 +165,8 @@ func (p *pass) listToVerify(ctx context.Context, from *Cursor) error {
 	return nil
 }
 
-// seek positions a pass at a cursor. If the cursor's table no longer exists, it continues with the
-// next one.
+// seek positions a pass at a cursor. If the cursor's table no longer exists, the pass continues
+// with the next table.
 func (p *pass) seek(from Cursor) {
 	next, found := slices.BinarySearchFunc(p.tables, from.Table, Table.Compare)
 	p.ruled, p.next, p.from = nil, next, Cursor{} // accounts and definitions are compared before all tables, so they are already done

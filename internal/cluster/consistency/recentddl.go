@@ -30,7 +30,8 @@ func (d *recentDDL) add(q queryevent.Query) {
 // changed reports whether a statement may have changed the table.
 func (d *recentDDL) changed(t Table) bool { return d.tracker.Changed(t.Schema, t.Name) }
 
-// discard returns a copy of sums in which the checksums of changed tables are marked as unknown.
+// discard returns a copy of the given checksums. In the copy, a checksum is marked as unknown if
+// DDL has changed its table during the round.
 func (d *recentDDL) discard(chunks []Chunk, sums []Sum) []Sum {
 	sums = slices.Clone(sums)
 	for i := range sums {

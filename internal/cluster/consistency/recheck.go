@@ -23,18 +23,18 @@ import (
 const (
 	recheckPoll     = 50 * time.Millisecond
 	recheckRetryMax = 2 * time.Second
-	// claimGrace is how long a pass's claim on a table outlasts the pause between two steps; see
-	// claims.
+	// claimGrace is the extra time for which a pass keeps its claim on a table, beyond the pause
+	// between two steps. The claim makes rechecks of that table wait; see the type claims.
 	claimGrace = 3 * time.Second
-	// failedReportDelay is how long a full pass delays the report that a member needs a rebuild, in
-	// order to collect the member's further differences.
+	// failedReportDelay is how long a full pass waits before it reports that a member needs a
+	// rebuild. The delay lets the pass collect further differences of that member.
 	failedReportDelay = 30 * time.Second
 )
 
 // recheck tracks this member's progress in comparing a differing table again.
 type recheck struct {
 	finding
-	from *Cursor // nil: the beginning
+	from *Cursor // where to continue; nil starts at the beginning
 }
 
 // serveRechecks requests rechecks of this member's differing tables until ctx ends.
@@ -44,7 +44,7 @@ func (e *Eligibility) serveRechecks(ctx context.Context) {
 	for pause := time.Duration(0); retry.Sleep(ctx, pause) == nil; {
 		pause = recheckPoll
 		e.concede(ctx)
-		if e.findings.save() != nil { // saves the changes made by callers that must not block
+		if e.findings.save() != nil { // write findings to disk on behalf of callers that changed them but must not block
 			pause = recheckRetryMax
 		}
 		list, s := e.findings.where(differs), e.a.o.State()
@@ -73,7 +73,8 @@ func (e *Eligibility) serveRechecks(ctx context.Context) {
 	}
 }
 
-// RecheckWaits returns why the repair of this member makes no progress, or "".
+// RecheckWaits returns the reason why the repair of this member is stalled, or "" if it is not
+// stalled.
 func (e *Eligibility) RecheckWaits() string {
 	if why := e.recheckWaits.Load(); why != nil {
 		return *why
@@ -110,8 +111,8 @@ func (e *Eligibility) recheckStep(ctx context.Context, r *recheck) (done bool, e
 	return ans.Next == nil || r.Table != allTables && ans.Next.Table != r.Table, nil
 }
 
-// rechecked clears a recorded difference after its recheck, unless the table has differed again
-// since the recheck began.
+// rechecked clears a recorded difference after the table has been compared again successfully. The
+// record is kept if a new difference was found during that comparison.
 func (e *Eligibility) rechecked(f finding) {
 	same := func(now finding) bool { return now.Table == f.Table && now.version == f.version }
 	if len(e.findings.remove(same)) == 0 || len(e.findings.where(differs)) > 0 {
@@ -194,7 +195,7 @@ func (p *pass) listToRecheck(ctx context.Context, t Table, from *Cursor) error {
 	return nil
 }
 
-// exists reports whether the master has a table, without listing all of them.
+// exists reports whether the given table exists on the master. It avoids listing all tables.
 func (p *pass) exists(ctx context.Context, t Table) (bool, error) {
 	session, end, err := openReader(ctx, p.a.o.Server)
 	if err != nil {
@@ -205,10 +206,11 @@ func (p *pass) exists(ctx context.Context, t Table) (bool, error) {
 	return len(d.Columns) > 0, err
 }
 
-// claims keeps rechecks on the master from duplicating work: a recheck waits while its table or its
-// member is claimed. A pass that has found differences claims its current table, and the members
-// that it is about to report for a rebuild. A recheck also claims its table, so that members are
-// rechecked one at a time and the first returns to service sooner. It is safe for concurrent use.
+// claims prevents duplicate work on the master. A recheck (the repeated comparison of a table that
+// has differed) waits while another pass has claimed its table or its member. A pass that has found
+// differences claims its current table, and any members that it is about to report for a rebuild. A
+// recheck also claims its table, so that members are rechecked one at a time and the first member
+// returns to service sooner. The type is safe for concurrent use.
 type claims struct {
 	mu      sync.Mutex
 	tables  map[Table]claim
@@ -216,7 +218,7 @@ type claims struct {
 }
 
 type claim struct {
-	by    paxos.NodeID // the member that is rechecked; 0 for another pass
+	by    paxos.NodeID // the member whose recheck holds the claim; 0 if another kind of pass holds it
 	until time.Time
 }
 
@@ -271,8 +273,8 @@ func (p *pass) current() (t Table, within bool) {
 	return p.tables[p.next], p.from.After != nil
 }
 
-// reportFailed reports the members that have been known to need a rebuild for longer than
-// failedReportDelay.
+// reportFailed reports members that need a rebuild, once failedReportDelay has passed since their
+// repair failed.
 func (p *pass) reportFailed(now time.Time) {
 	for node, v := range p.found {
 		if v.Failed != "" && now.Sub(v.failedAt) > failedReportDelay {

@@ -12,12 +12,12 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-// maxRecorded limits the chunks in a Recording, which take a few hundred bytes each. Further chunks
-// are not recorded.
+// maxRecorded limits the number of chunks in a Recording. Each chunk takes a few hundred bytes of
+// memory. Further chunks are not recorded.
 const maxRecorded = 100_000
 
-// Recording holds this member's checksums from the rounds of an audit, so that a server that
-// replays the same log later can be verified against them.
+// Recording holds the checksums that this member computed during a consistency check. They are used
+// to verify another server that later replays the same log, as in a trial restore.
 type Recording struct {
 	mu     sync.Mutex
 	rounds map[string]recorded
@@ -48,13 +48,14 @@ func (r *Recording) Left() int {
 	return len(r.rounds)
 }
 
-// ErrDiffered means that this member's rows differed from the master's. A copy of its data then
-// differs too.
+// ErrDiffered is returned by Record if the consistency check finds that this member's rows differ
+// from the master's. A backup taken from this member would contain the same wrong rows.
 var ErrDiffered = errors.New("rows of this member differed from the master")
 
-// Record runs an audit and returns this member's checksums. If the timeout expires, it returns the
-// checksums recorded so far. A cluster with that much data is nearly always running an audit, so
-// the next recording covers a different part of the data.
+// Record runs a consistency check and returns this member's checksums. If the timeout expires, it
+// returns the checksums recorded so far. Partial recordings still cover different tables over time:
+// in a cluster that large, a check is nearly always in progress, so each recording starts at a
+// different point.
 func (a *Auditor) Record(ctx context.Context, timeout time.Duration) (*Recording, error) {
 	r := &Recording{rounds: map[string]recorded{}}
 	a.recording.Store(r)
@@ -82,10 +83,10 @@ func (a *Auditor) Record(ctx context.Context, timeout time.Duration) (*Recording
 	return r, nil
 }
 
-// Compare verifies a server against the recording. It is called with an encoded round when the
-// server has been sent exactly the transactions before that round. It returns the number of rows
-// read and the first location that differs, or "". Rounds that were not recorded or were already
-// compared are skipped.
+// Compare verifies a server against the checksums recorded for one round. The parameter text is the
+// encoded round. The server must have been sent exactly the transactions that precede that round.
+// Compare returns the number of rows read, and the location of the first difference, or "" if
+// nothing differs. It skips a round that was not recorded or was already compared.
 func (r *Recording) Compare(ctx context.Context, s Database, text []byte, rate int) (rows uint64, differs string, err error) {
 	round, err := DecodeRound(text)
 	if err != nil {

@@ -15,27 +15,28 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// RepairSettings prepares a session to write the master's rows without cascading changes. It is
-// executed after Settings. Lock waits are short, because replication is paused during a repair.
+// RepairSettings is the statement that prepares a session for a repair, so that writing the
+// master's rows triggers no foreign key cascades. It is executed after the statement in the
+// constant Settings. The lock timeouts are short, because replication is paused during a repair.
 const RepairSettings = `SET SESSION foreign_key_checks = OFF, unique_checks = ON, innodb_lock_wait_timeout = 1, lock_wait_timeout = 1,
 	sql_safe_updates = OFF, transaction_isolation = 'READ-COMMITTED'`
 
 // Master provides the master's rows for a round. Chunks are identified by their index in the round.
 type Master interface {
-	// Sums returns the result of SumEach on the master.
+	// Sums returns the master's checksum for each row of a chunk; see SumEach.
 	Sums(ctx context.Context, chunk int) (RowSums, error)
-	// Rows returns the result of Rows on the master.
+	// Rows returns the master's encoded rows that have the given checksums; see the function Rows.
 	Rows(ctx context.Context, chunk int, sums []uint64) ([]byte, error)
 }
 
-// Repair replaces the differing rows in the given chunks with the master's. Both servers must be at
-// the same log position, with no other writers on the local one. Chunks that are not done by the
-// deadline are postponed. An error means that the session is lost and the open transaction is
-// rolled back; the statements last passed to Safeguards.Promise must then be executed. With errLong
-// the result is still valid.
+// Repair replaces the differing rows in the given chunks with the master's rows. Both servers must
+// be at the same log position, and the local server must have no other writers. Chunks that are not
+// done by the deadline are postponed. An error means that the session is lost and the open
+// transaction is rolled back. The caller must then execute the statements last passed to
+// Safeguards.Promise. If the error is errLong, the result is still valid.
 //
-// Rows are compared only by the multiset of their checksums, so it does not matter whether a table
-// has a key, or which.
+// Rows are compared only by their checksums, and by how often each checksum occurs. The repair
+// therefore works with any key, and also for a table without a key.
 func Repair(ctx context.Context, s Session, chunks []Chunk, from Master, until time.Time, guards Safeguards) (Result, error) {
 	res := Result{Sums: make([]Sum, len(chunks)), Repaired: map[int]Repaired{}}
 	var lost error
@@ -156,7 +157,8 @@ func (r *repair) count(sums RowSums) map[uint64]int {
 	return n
 }
 
-// differ returns the row checksums that occur a different number of times here than on the master.
+// differ returns the row checksums for which the local server and the master have different numbers
+// of rows.
 func (r *repair) differ(own map[uint64]int) []uint64 {
 	var list []uint64
 	for s, n := range own {
@@ -208,7 +210,8 @@ func (r *repair) begin() error {
 	return nil
 }
 
-// sumsPerRequest keeps a request for rows within the size limit of a call.
+// sumsPerRequest is the maximum number of row checksums in one request for the master's rows. It
+// keeps the request within the size limit of a peer call.
 const sumsPerRequest = 300_000
 
 // fetch returns the master's rows that have one of the given checksums.
@@ -224,9 +227,10 @@ func (r *repair) fetch(ctx context.Context, sums []uint64) ([]table.Row, error) 
 	return decodeRows(encoded, r.chunk.Checksum, len(r.local.Stored()))
 }
 
-// rewrite replaces the differing rows, normally in one transaction. Some groups of rows require the
-// table to be reopened, which commits. In that case the first transaction writes all rows, and each
-// further transaction corrects the generated columns of one group.
+// rewrite replaces the differing rows, normally in one transaction. Several transactions are needed
+// if the table must be reopened to write a group of rows, because reopening causes a commit. In
+// that case the first transaction writes all rows, and each further transaction corrects the
+// generated columns of one group.
 func (r *repair) rewrite(ctx context.Context, own map[uint64]int, groups []table.Group) (err error) {
 	flush := "FLUSH LOCAL TABLES " + name(r.chunk.Table)
 	defer func() { err = errors.Join(err, table.Group{}.Reopen(ctx, r.s, r.local.Definition, flush)) }()
@@ -271,9 +275,9 @@ func (r *repair) transaction(ctx context.Context, f func() error) error {
 // chunk.
 const removeStep = 50_000
 
-// remove deletes the differing rows, and updates their counts in the map own. If a row merely has
-// the wrong number of identical copies, remove deletes all copies, which is faster. With
-// surplusOnly, it deletes only the extra copies.
+// remove deletes the differing rows, and updates the given map of local row counts. If a table has
+// the wrong number of identical copies of a row, remove normally deletes all copies, because that
+// is faster. If surplusOnly is true, it deletes only the extra copies.
 func (r *repair) remove(ctx context.Context, own map[uint64]int, surplusOnly bool) error {
 	remove := func(sums []uint64, limit string) error {
 		f := r.local.having(sums)
@@ -299,8 +303,9 @@ func (r *repair) remove(ctx context.Context, own map[uint64]int, surplusOnly boo
 	return nil
 }
 
-// insert writes the missing rows, and returns the resulting number of rows with each checksum. It
-// replaces a row with a conflicting unique key, because the master cannot have that row.
+// insert writes the missing rows, and returns the resulting number of rows with each checksum. If a
+// local row conflicts with a new row on a unique key, the local row is replaced, because it cannot
+// exist on the master.
 func (r *repair) insert(ctx context.Context, own map[uint64]int, groups []table.Group) (map[uint64]int, error) {
 	for _, g := range groups {
 		var missing []table.Row

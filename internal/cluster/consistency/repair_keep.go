@@ -30,8 +30,8 @@ const (
 
 // keepRows saves the local rows that the repair will remove. These are the chunk's rows with the
 // given checksums, and any rows outside the chunk whose unique key conflicts with a row from the
-// master. It returns the statement (REPLACE or INSERT) that writes the master's rows without
-// removing any unsaved row.
+// master. It returns the verb (REPLACE or INSERT) with which to write the master's rows, chosen so
+// that no unsaved row can be removed.
 func (r *repair) keepRows(ctx context.Context, sums []uint64, rows []table.Row) (table.Verb, error) {
 	var filters []table.Filter
 	for part := range slices.Chunk(sums, removeStep) {
@@ -67,9 +67,10 @@ func (r *repair) comment(text string) []byte {
 	return []byte("\n-- " + strings.NewReplacer("\n", " ", "\r", " ").Replace(line) + "\n")
 }
 
-// conflicts returns filters for the rows outside the chunk that REPLACE would remove. Such rows
-// cannot be identified for a unique index on a prefix, an expression or a virtual column. In that
-// case it returns INSERT as the verb, so that a conflict makes the repair fail.
+// conflicts returns filters that select the rows outside the chunk that REPLACE would remove. These
+// rows cannot be identified if a unique index covers a prefix, an expression or a virtual column.
+// In that case, the returned verb is INSERT instead of REPLACE, so that a conflict makes the repair
+// fail.
 func (r *repair) conflicts(ctx context.Context, rows []table.Row) (filters []table.Filter, verb table.Verb, err error) {
 	if verb = table.Replace; r.chunk.After == nil && r.chunk.Through == nil {
 		return nil, verb, nil
@@ -101,8 +102,9 @@ func (r *repair) conflicts(ctx context.Context, rows []table.Row) (filters []tab
 	return filters, verb, nil
 }
 
-// matching returns a SQL condition that matches any of the given rows by the given columns. Rows
-// with a NULL in these columns are skipped. If no row remains, it returns "".
+// matching returns a SQL condition that selects rows equal to any of the given rows in the given
+// columns. Given rows with a NULL in these columns are skipped. If all rows are skipped, it returns
+// "".
 func matching(stored []table.Column, columns []int, rows []table.Row) string {
 	var names, tuples []string
 	for _, c := range columns {

@@ -11,8 +11,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// The kept statements restore exactly the rows that a repair has removed, including one in another
-// chunk with a conflicting unique key. Nothing changes unless the safeguards succeed.
+// A repair saves the rows that it removes as SQL statements, which must restore exactly those rows.
+// That includes a row in another chunk that has a conflicting unique key. If a safeguard fails, the
+// repair must change nothing.
 func TestRepairSavesTheRowsThatItRemoves(t *testing.T) {
 	t.Parallel()
 	conn, other := server(t)

@@ -52,9 +52,9 @@ var typeRows = []string{
 		'"text"', ST_GeomFromText('LINESTRING(0 0,1 1)'), TO_VECTOR('[1,2]'))`,
 }
 
-// A repair makes any set of rows match the master's and changes nothing else. It works with or
-// without a key, and despite foreign keys, values that the current SQL mode rejects, and swapped
-// unique keys.
+// A repair makes any set of rows match the master's and changes nothing else. The test covers
+// tables with and without a key, foreign keys, values that the current SQL mode rejects, and unique
+// values that are swapped between rows.
 func TestRepairOnRealServer(t *testing.T) {
 	t.Parallel()
 	conn, other := server(t)
@@ -174,7 +174,8 @@ func repairAll(t *testing.T, conn, other *sql.Conn) ([]Chunk, Result) {
 	return chunks, res
 }
 
-// The repair finds, by trial, the session settings with which the master computed a row's values.
+// Generated values can depend on session settings. A repair must try different settings until it
+// reproduces the master's values.
 func TestRepairOfComputedColumns(t *testing.T) {
 	t.Parallel()
 	conn, other := server(t)
@@ -193,7 +194,7 @@ func TestRepairOfComputedColumns(t *testing.T) {
 			run(t, conn, "ALTER TABLE t ADD "+column)
 		}
 		run(t, conn, "SET div_precision_increment = DEFAULT, time_zone = '+00:00', default_week_format = DEFAULT")
-		run(t, conn, fmt.Sprint("SET sql_quote_show_create = ", schema == "one")) // must not count as a difference
+		run(t, conn, fmt.Sprint("SET sql_quote_show_create = ", schema == "one")) // the different quoting must not count as a difference
 		run(t, conn, "CREATE TABLE quoted (id INT PRIMARY KEY, next INT AS (id + 1))")
 		run(t, conn, "SET sql_quote_show_create = ON")
 	}

@@ -56,7 +56,8 @@ func (p *pass) round(ctx context.Context, r Round) ([]Result, error) {
 	return a.collect(ctx, r, append(others, a.o.Self))
 }
 
-// collect waits for the members' results of a round. The last member is this node.
+// collect waits for the members' results of a round. This node must be last in the given list of
+// members.
 func (a *Auditor) collect(ctx context.Context, r Round, members []paxos.NodeID) ([]Result, error) {
 	results, errs := callEach[Result](ctx, a, members, callResult, request{ID: r.ID})
 	var known, failed []Result
@@ -103,10 +104,10 @@ func (a *Auditor) withData() []paxos.NodeID {
 	return ids
 }
 
-// participants are the other members that expect a round.
+// participants describes the other members that have agreed to take part in a round.
 type participants struct {
 	ready map[paxos.NodeID]ready
-	why   string // why one of the other members does not take part
+	why   string // the reason why a member does not take part, if any member is missing
 }
 
 // extended reports whether all participants can read every kind of chunk.
@@ -131,9 +132,9 @@ func (p participants) toRead(chunks []Chunk) (members []paxos.NodeID, checksum t
 	return members, checksum
 }
 
-// prepareRound announces a round to all members that store data, or to a single member if the
-// parameter only is nonzero. A request without an ID just ends the previous round and queries the
-// members' capabilities.
+// prepareRound announces a round to all members that store data. If the node ID argument is
+// nonzero, it announces the round to that member alone. A request without a round ID just ends the
+// previous round and queries the members' capabilities.
 func (a *Auditor) prepareRound(ctx context.Context, req request, only paxos.NodeID) participants {
 	able := participants{ready: map[paxos.NodeID]ready{}}
 	req.Prove = only != 0
@@ -188,9 +189,9 @@ func (a *Auditor) appendRound(ctx context.Context, own *localRound, r *Round) er
 // request identifies a round in a call to a member.
 type request struct {
 	ID string `json:"id"`
-	// Prove is set if the member's new data is being verified. Otherwise a member with new data
-	// takes no part in rounds, because a clone is not independent evidence that its donor's data is
-	// correct.
+	// Prove is true if the round verifies the member's new data. A member with unverified data
+	// takes part in no other rounds, because a cloned member would merely repeat any errors of its
+	// donor.
 	Prove bool `json:"prove,omitempty"`
 	// Large announces a round with a large chunk.
 	Large bool `json:"large,omitempty"`
@@ -199,12 +200,13 @@ type request struct {
 type ready struct {
 	Able   bool   `json:"able"`
 	Reason string `json:"reason,omitempty"`
-	// Checksum is the newest version that the member supports.
+	// Checksum is the newest checksum version that the member supports.
 	Checksum table.Checksum `json:"checksum,omitempty"`
 	// Extended means that the member can read every kind of chunk; see Chunk.extended.
 	Extended bool `json:"extended,omitempty"`
-	// Explained lists the member's differing tables for which finding.Explained is set. It lets a
-	// repair continue under a new master that does not know what caused the difference.
+	// Explained lists the member's differing tables in which the master's rows are known to be
+	// correct; see finding.Explained. The list lets a repair continue under a new master that does
+	// not know what caused the difference.
 	Explained []Table `json:"explained,omitempty"`
 }
 

@@ -14,16 +14,17 @@ import (
 )
 
 const (
-	// boundsAttempts is how often the master tries to find the bounds of a chunk in a locked table
-	// before it skips the rest of the table.
+	// boundsAttempts is how many times the master tries to find the bounds of a chunk while the
+	// table is locked. After that, the master skips the rest of the table.
 	boundsAttempts = 10
-	// maxChunkRows limits the rows per chunk. At high rates, chunks grow so that MaxChunks chunks
-	// still fill a round.
+	// maxChunkRows limits the number of rows per chunk. A round has at most MaxChunks chunks, so
+	// chunks grow toward this limit at high comparison rates.
 	maxChunkRows = 10 * ChunkRows
-	// Reading a row costs one unit of work, plus one for every rowBytes of its length. If rows are
-	// long, a chunk has fewer than ChunkRows rows, to stay within maxChunkWork.
+	// Reading a row costs one unit of work, plus one unit for every rowBytes bytes of the row. The
+	// work per chunk is limited to maxChunkWork, so a chunk of long rows has fewer than ChunkRows
+	// rows.
 	rowBytes, maxChunkWork = 512, 128 << 10
-	// indexWork is the work of searching one index for a row.
+	// indexWork is the cost, in units of work, of looking up one row in one index.
 	indexWork = 1
 )
 
@@ -39,8 +40,8 @@ type roundBuilder struct {
 	layout layout // empty unless indexes are compared
 }
 
-// build returns the chunks of the next round. When it reaches a large chunk, it sets Cursor.Large
-// and stops. The next call returns that chunk alone.
+// build returns the chunks of the next round. A large chunk needs a round of its own. When build
+// reaches a large chunk, it sets Cursor.Large and stops, and the next call returns only that chunk.
 func (c *roundBuilder) build(ctx context.Context) ([]Chunk, error) {
 	chunks := c.ruled
 	if c.ruled = nil; !c.extended && slices.ContainsFunc(chunks, Chunk.extended) {
@@ -80,7 +81,8 @@ func (c *roundBuilder) build(ctx context.Context) ([]Chunk, error) {
 	return chunks, nil
 }
 
-// chunksPerRange returns the maximum number of chunks that one key range needs.
+// chunksPerRange returns the maximum number of chunks for one key range: a chunk for the rows, and
+// another chunk if indexes are compared.
 func (c *roundBuilder) chunksPerRange() int {
 	if c.indexes {
 		return 2
@@ -111,8 +113,8 @@ func (c *roundBuilder) indexChunk(p Chunk) (Chunk, bool) {
 // roundRows is the number of rows after which a round is full.
 func roundRows(rate int) int { return max(1, rate*int(roundTime/time.Second)) }
 
-// nextChunk returns the chunk at the cursor and an estimate of its rows, which is 0 if the rest of
-// the table is skipped.
+// nextChunk returns the chunk at the cursor, and its estimated number of rows. The number is 0 if
+// the rest of the table is skipped.
 func (c *roundBuilder) nextChunk(ctx context.Context) (chunk Chunk, rows int, err error) {
 	t := c.from.Table
 	if isGhost(t) {

@@ -17,7 +17,8 @@ import (
 
 // Limits on what the master sends for the repair of one chunk.
 const (
-	// maxRowsBytes limits the encoded rows; a larger chunk is split. A single row may reach maxRow.
+	// maxRowsBytes limits the total size of a chunk's encoded rows; a larger chunk is split. As an
+	// exception, a single row may be as large as maxRow.
 	maxRowsBytes = 64 << 20
 	maxRow       = 512 << 20
 	// maxSums limits the number of row checksums.
@@ -55,7 +56,8 @@ func decodeSum(encoded []byte) uint64 {
 	return binary.LittleEndian.Uint64(padded[:])
 }
 
-// SumEach returns the checksum of each row of a chunk, and the same Sum as SumUp.
+// SumEach returns the checksum of each row of a chunk. It also returns the checksum of the whole
+// chunk, as SumUp computes it.
 func SumEach(ctx context.Context, s Session, p Chunk) (RowSums, error) {
 	e, sum, err := extentOf(ctx, s, p)
 	if err != nil || sum != (Sum{}) {
@@ -85,7 +87,7 @@ func SumEach(ctx context.Context, s Session, p Chunk) (RowSums, error) {
 	return out, nil
 }
 
-// errLarge means that the differing rows of a chunk cannot be sent at once.
+// errLarge means that the differing rows of a chunk are too large to send for one repair.
 var errLarge = errors.New("the rows that differ are too large for one step")
 
 // Rows encodes the rows of a chunk that have one of the given checksums. Without jsonTypes, JSON

@@ -14,7 +14,8 @@ type rowsRequest struct {
 	ID    string `json:"id"`
 	Chunk int    `json:"piece"`
 	Sums  []byte `json:"sums,omitempty"` // see encodeSums
-	// JSONTypes is set by releases that read the type information of JSON values.
+	// JSONTypes is true if the requesting member's release can decode JSON values with type
+	// information. Otherwise the master sends them as plain text.
 	JSONTypes bool `json:"json_types,omitempty"`
 	// From is the byte offset in the encoded rows or checksums at which the answer starts. The
 	// master reads the rows from its snapshot when From is 0.
@@ -28,12 +29,13 @@ type rowsAnswer struct {
 	Large bool   `json:"large,omitempty"` // the rows exceed the limit; Data is empty
 }
 
-// answerBytes limits the data in one response. JSON encoding adds a third.
+// answerBytes limits the size of the data in one response. The JSON encoding makes the response a
+// third larger.
 const answerBytes = 2 << 20
 
-// sumsBytes limits the size of the row checksums in the first answer. The remaining checksums are
-// fetched in the same way as rows. The limit is large enough for all 32-bit checksums of a chunk,
-// because older releases expect them in one answer.
+// sumsBytes limits the size of the row checksums in the master's first response. Any remaining
+// checksums are fetched with further requests. The limit is large enough for all 32-bit checksums
+// of a chunk, because older releases expect all checksums in one response.
 const sumsBytes = 4 * maxSums
 
 // repairSource serves the master's snapshot of a repair round to the other members. It is safe for

@@ -17,8 +17,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// noKey is the placeholder key column of a chunk with a rule. A member whose release does not
-// support rules looks for a column of that name, does not find it, and reports an unknown checksum.
+// noKey is the placeholder for the key column in a chunk that has a rule. It makes older releases
+// fail safely: a member that does not support rules looks for a column of this name, finds no such
+// column, and reports an unknown checksum.
 const noKey = "(rule)"
 
 // Limits for chunks with a rule.
@@ -28,9 +29,9 @@ const (
 	maxShownNames = 5         // names shown to the user
 )
 
-// source is a system table from which a rule selects the data to compare. The rule's name
-// identifies that selection, and a member that does not know the name reports an unknown checksum.
-// Any change to a source therefore requires a new rule name.
+// source describes a system table, and the data in it that a rule compares. Members exchange only
+// the rule's name, and report an unknown checksum for a name that they do not know. Any change to a
+// source therefore requires a new rule name.
 type source struct {
 	Table
 	rule    string
@@ -54,8 +55,8 @@ func sourceOf(p Chunk) (source, bool) {
 	return all[i], true
 }
 
-// RuleChunks returns the chunks that compare accounts, grants and definitions with members that run
-// the same server version.
+// RuleChunks returns the chunks that compare accounts, grants and object definitions. Only members
+// that run the same MySQL version as this server compare these chunks.
 func RuleChunks(ctx context.Context, s Session) ([]Chunk, error) {
 	version := ""
 	if err := queryValue(ctx, s, &version, "SELECT VERSION()"); err != nil {
@@ -107,7 +108,8 @@ func (r row) text() string {
 	return text.String()
 }
 
-// read calls f for each line of a source. An error of the server is a *mysql.MySQLError.
+// read queries the system table, and calls f with each row in normalized form. Errors from the
+// server are of type *mysql.MySQLError.
 func (src source) read(ctx context.Context, s Session, f func(Line)) error {
 	where, err := "TRUE", error(nil)
 	if src.where != nil {
@@ -173,19 +175,21 @@ type Named struct {
 	Sum  uint64 `json:"sum,string"` // sum of the line checksums, modulo 2^64
 }
 
-// Prefixes of the reasons for an unknown checksum that a retry cannot fix. Members send these exact
-// texts to each other.
+// The prefixes of the permanent reasons for which a checksum can be unknown; a retry would not
+// help. Members send these exact texts to each other.
 const (
 	unknownRule  = "it knows no rule "
 	otherVersion = "its server has version "
 )
 
-// unsupported reports whether the member's release or MySQL version cannot compare the chunk.
+// unsupported reports whether the checksum is unknown because the member's PhxSQL release or MySQL
+// version cannot compare the chunk.
 func (s Sum) unsupported() bool {
 	return strings.HasPrefix(s.Unknown, unknownRule) || strings.HasPrefix(s.Unknown, otherVersion)
 }
 
-// sumRule computes the checksum of a chunk that has a rule, and of each object in it.
+// sumRule computes the checksum of a chunk that has a rule. It also returns a checksum for each
+// account or object in the chunk.
 func sumRule(ctx context.Context, s *reader, p Chunk) (Sum, []Named, error) {
 	src, ok := sourceOf(p)
 	if !ok && p.Rule != indexRule {
@@ -233,7 +237,8 @@ func sizeOf(names []Named) int {
 	return n
 }
 
-// differing returns the names that differ between two lists sorted by name.
+// differing compares two lists of named checksums, both sorted by name, and returns the names whose
+// entries differ.
 func differing(a, b []Named) []string {
 	sums := map[string]uint64{}
 	for _, n := range a {

@@ -15,8 +15,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// server starts a real server and returns two sessions with binary logging disabled, because no
-// semi-sync replica acknowledges commits here.
+// server starts a real server and returns two sessions. Binary logging is disabled in both, because
+// the test has no semi-sync replica to acknowledge commits.
 func server(t *testing.T) (one, two *sql.Conn) {
 	t.Helper()
 	s := managed.Start(t, mysqld.Config{})
@@ -297,11 +297,11 @@ func rulesUseSnapshot(t *testing.T, conn, other *sql.Conn) {
 	}
 }
 
-// The checksum of a rule chunk is unknown on a member with an older release, different rules, or a
-// different server version.
+// unknownToOthers checks that a member reports an unknown checksum for a chunk with a rule if the
+// member has an older release, different rules, or a different MySQL version.
 func unknownToOthers(t *testing.T, conn *sql.Conn, chunks []Chunk) {
 	for _, p := range chunks {
-		old, err := SumUp(t.Context(), conn, p) // the behavior of releases without rules
+		old, err := SumUp(t.Context(), conn, p) // SumUp ignores the rule, as releases without rules do
 		if !p.extended() && (err != nil || old.Unknown != keyChanged || old.Missing || !strings.Contains(old.Why(p), "release")) {
 			t.Errorf("an older release says of %v: %+v, %v", p.Table, old, err)
 		}

@@ -12,18 +12,19 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// SettleLimit is how long a planned switchover waits for altered tables.
+// SettleLimit is how long a planned switchover waits for altered tables to be compared.
 const SettleLimit = 30 * time.Second
 
-// UnverifiedName is the name of the error that refuses a switchover because of an altered table.
+// UnverifiedName is the name of the error that is returned if a switchover must wait, because an
+// altered table has not been compared yet.
 const UnverifiedName = "altered_table_unverified"
 
 const settlePoll = 10 * time.Millisecond
 
-// Settle waits until the target of a planned switchover is ready: it is not being repaired, and it
-// has the master's values in all altered tables. This matters because the target's values become
-// authoritative. Settle returns the target, or an error at the deadline. Target 0 means any member;
-// if only some members are ready, Settle then chooses one of them.
+// Settle waits until the target of a planned switchover is ready. A target is ready if it is not
+// being repaired, and matches the master in all altered tables. This matters because the target's
+// rows become authoritative. Settle returns the target, or an error at the deadline. A target of 0
+// means any member; if only some members are ready, Settle then chooses a ready member.
 func (a *Auditor) Settle(ctx context.Context, to paxos.NodeID, deadline time.Time) (paxos.NodeID, error) {
 	target, refusal := a.readyTarget(to)
 	if refusal == nil {
@@ -42,8 +43,8 @@ func (a *Auditor) Settle(ctx context.Context, to paxos.NodeID, deadline time.Tim
 	return target, nil
 }
 
-// readyTarget checks once whether the target is ready; see Settle. It does not reject requests that
-// are invalid for other reasons, because the switchover does that.
+// readyTarget checks once whether the target of a switchover is ready; see Settle. It does not
+// validate the request in any other way, because the switchover itself validates it.
 func (a *Auditor) readyTarget(to paxos.NodeID) (paxos.NodeID, *api.Error) {
 	if !a.o.State().Master {
 		return to, nil
@@ -69,8 +70,8 @@ func (a *Auditor) readyTarget(to paxos.NodeID) (paxos.NodeID, *api.Error) {
 	return 0, refusal
 }
 
-// Unverified returns a refusal if a member's values in an altered table may differ from this
-// master's. It does not block, even during a switchover.
+// Unverified returns an error if the given member may differ from this node, the master, in an
+// altered table. It does not block, even during a switchover.
 func (a *Auditor) Unverified(node paxos.NodeID) *api.Error {
 	what := a.altered.unverified(node)
 	if what == "" || !a.o.Settings().Enabled || !a.o.Readable() || a.o.State().Unproved {

@@ -15,14 +15,16 @@ import (
 // Session is one connection to a server.
 type Session = table.Session
 
-// Settings prepares a session so that a chunk selects the same rows on every member.
+// Settings is the statement that prepares a session for a comparison, so that a chunk selects the
+// same rows on every member.
 const Settings = table.Settings + `, transaction_isolation = 'REPEATABLE-READ', information_schema_stats_expiry = 0,
 	show_gipk_in_create_table_and_information_schema = ON, optimizer_switch = DEFAULT, lock_wait_timeout = 5, collation_connection = utf8mb4_bin`
 
 // systemSchemas lists the schemas of the server and the agent.
 var systemSchemas = sqltext.TextList(catalog.SystemSchemas)
 
-// tablesQuery returns the query that lists the compared tables, with additional columns.
+// tablesQuery returns a query that lists the tables to compare. The query selects the schema, the
+// table name, and the given additional columns.
 func tablesQuery(columns string) string {
 	return "SELECT table_schema, table_name, " + columns + ` FROM information_schema.tables
 		WHERE table_type = 'BASE TABLE' AND engine = 'InnoDB' AND table_schema NOT IN (` + systemSchemas + ")"
@@ -38,8 +40,8 @@ func Tables(ctx context.Context, s Session) ([]Table, error) {
 	return list, nil
 }
 
-// estimate returns the server's estimate of the total rows in all compared tables. It does not open
-// the tables, which would lock them.
+// estimate returns the server's estimate of the total rows in all compared tables. It avoids
+// opening the tables, because that would lock them.
 func estimate(ctx context.Context, server Database) (int64, error) {
 	s, end, err := server.Session(ctx)
 	if err != nil {
@@ -54,7 +56,8 @@ func estimate(ctx context.Context, server Database) (int64, error) {
 	return n, nil
 }
 
-// describe returns the definition of a table. It has no columns if the table does not exist.
+// describe returns the definition of a table. If the table does not exist, the definition has no
+// columns.
 func describe(ctx context.Context, s Session, t Table) (table.Definition, error) {
 	d, err := table.Describe(ctx, s, table.Name(t))
 	if errors.Is(err, table.ErrNotFound) {

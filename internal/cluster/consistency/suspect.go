@@ -6,8 +6,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// Suspect schedules tables to be compared by the master soon, and before a planned switchover. It
-// does not block.
+// Suspect marks tables whose rows may differ between members. The master compares these tables
+// soon, and in any case before a planned switchover. Suspect does not block.
 func (a *Auditor) Suspect(names []table.Name) {
 	var tables []Table
 	for _, name := range names {

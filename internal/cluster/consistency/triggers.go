@@ -12,10 +12,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// A repair must not fire triggers, because their effects on the master are already in the log.
-// MySQL cannot bypass triggers, so the repair locks the table, drops them, and recreates them
-// afterward. The statements that recreate them are stored first, for crash recovery; see
-// Server.Repair.
+// A repair must not fire triggers, because the changes that the triggers made on the master are
+// already in the log. MySQL cannot bypass triggers, so the repair locks the table, drops the
+// triggers, and recreates them afterward. For crash recovery, the CREATE TRIGGER statements are
+// stored first; see Server.Repair.
 
 // triggers reads the triggers of the chunk's table, in firing order.
 func (r *repair) triggers(ctx context.Context) (list []catalog.Object, err error) {
@@ -25,8 +25,8 @@ func (r *repair) triggers(ctx context.Context) (list []catalog.Object, err error
 	}
 	for _, e := range entries {
 		t, err := catalog.Read(ctx, r.s, e.ID)
-		// The recovery statements are stored as UTF-8, so they cannot recreate non-ASCII text in
-		// another character set.
+		// Refuse a trigger with non-ASCII text in a character set other than UTF-8. The recovery
+		// statements are stored as UTF-8, so they could not recreate that trigger.
 		if beyondASCII(sql.NullString{String: t.Text, Valid: true}) && !strings.HasPrefix(t.Client, "utf8") {
 			return nil, fmt.Errorf("trigger %s was written in %s: %w", t.Name, t.Client, errStillDiffers)
 		}
