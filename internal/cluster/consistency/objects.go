@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// The definitions of schema objects are read from information_schema. Unlike SHOW CREATE, such a query uses
+// Object definitions are queried from information_schema. Unlike SHOW CREATE, such a query uses
 // the snapshot of the round and locks no table, so concurrent DDL causes no difference. These parts
 // are left out, because they differ between correct members or are compared elsewhere:
 //
