@@ -15,10 +15,11 @@ import (
 // attachTimeout is how long the server may take to accept the tail, its semi-sync replica.
 const attachTimeout = 10 * time.Second
 
-// actionTimeouts bounds the slow actions. An action that times out has failed and is retried.
+// actionTimeouts holds the timeout of each slow action. An action that times out counts as failed
+// and is retried.
 var actionTimeouts = map[decide.Kind]time.Duration{
 	decide.KindInitEngine:    5 * time.Minute,
-	decide.KindStartEngine:   7 * 24 * time.Hour, // a start that makes no progress is aborted separately
+	decide.KindStartEngine:   7 * 24 * time.Hour, // long, because a separate check aborts a start that makes no progress
 	decide.KindStopEngine:    time.Minute,
 	decide.KindStartReplica:  30 * time.Second,
 	decide.KindStopReplica:   time.Minute,
@@ -30,7 +31,7 @@ var actionTimeouts = map[decide.Kind]time.Duration{
 	decide.KindEnableEvents:  10 * time.Second,
 	decide.KindDisableEvents: 10 * time.Second,
 	decide.KindPlaceLog:      time.Minute,
-	decide.KindFetchCopy:     7 * 24 * time.Hour, // a stalled clone is aborted separately
+	decide.KindFetchCopy:     7 * 24 * time.Hour, // long, because a separate check aborts a stalled clone
 	decide.KindAdoptCopy:     10 * time.Minute,
 	decide.KindSetAside:      20 * time.Minute, // this action initializes a data directory and starts a server on it
 }
@@ -45,7 +46,7 @@ func (l *loop) execute(a decide.Action) {
 			l.o.Gate.Close(a.Reason)
 		}
 		l.clients.pause(a.Brief, l.lead.epoch.Own)
-		view := l.view() // take the view before the gate is marked as closed
+		view := l.view() // the report needs the view from before the gate is marked as closed
 		l.report.closes(&view, l.tail.explain(a.Reason), l.health.stalled())
 		l.log.Info("gate closed", telemetry.KeyReason, a.Reason)
 		l.clients.set(decide.GateClosed)
@@ -238,8 +239,9 @@ func (l *loop) slow(a decide.Action) func(context.Context) error {
 	panic(fmt.Sprintf("control: unknown action %s", a))
 }
 
-// attach returns the function that attaches the tail. If the server has not been writable, that
-// function first makes the server take over the XA transactions that replication has prepared.
+// attach returns the function that attaches the tail. Unless the server has already been writable,
+// the function first calls Server.OwnPrepared, so that the server takes over the XA transactions
+// that replication has prepared.
 func (l *loop) attach(epoch uint64) func(context.Context) error {
 	n, clean := l.tail.run, !l.server.view.Dirty
 	return func(ctx context.Context) error {
@@ -265,7 +267,7 @@ func (l *loop) attach(epoch uint64) func(context.Context) error {
 func (l *loop) finished(k decide.Kind, run int, err error) {
 	l.work.end()
 	l.now = time.Now()
-	if run != l.server.run && k != decide.KindDetachTail { // the action's server process has exited
+	if run != l.server.run && k != decide.KindDetachTail { // the server process on which the action ran has exited
 		if k == decide.KindAttachTail && err == nil {
 			l.tail.failed()
 		}
@@ -305,7 +307,7 @@ func (l *loop) succeeded(k decide.Kind) {
 		}
 	case decide.KindDetachTail:
 		if l.tail.view == decide.TailAttached {
-			l.tailGone() // ends the epoch
+			l.tailGone() // the end of the tail also ends the epoch
 		}
 		l.tail.detached()
 	case decide.KindMakeReadOnly:

@@ -9,18 +9,18 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// maxSamples limits the samples that appliedTracker keeps while the server is behind. At the limit,
-// every second sample is dropped and the sampling rate is halved, so the position advances in
-// larger steps.
+// maxSamples limits the number of samples that appliedTracker keeps while the server is behind. At
+// the limit, every second sample is dropped and the sampling rate is halved. The applied position
+// then advances in larger steps.
 const maxSamples = 512
 
 // appliedTracker determines the log position through which the server has applied everything. Under
-// load, the log grows during each poll, so the server never appears to have applied all of it. The
-// tracker therefore keeps earlier end positions of the log as samples, until the server has applied
-// them.
+// load, the log grows during each poll of the server, so the server never appears to have applied
+// the whole log. The tracker therefore records the end of the log from time to time, and keeps each
+// sample until the server has reached that position.
 type appliedTracker struct {
 	through paxos.Instance
-	at      time.Time   // when the position in the field through was the end of the log; zero if unknown
+	at      time.Time   // when the applied position (the field through) was the end of the log; zero if unknown
 	samples []logSample // in log order
 	// stride is the sampling interval, in observations. skipped counts the observations dropped
 	// since the last sample.

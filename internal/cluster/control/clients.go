@@ -12,7 +12,7 @@ type clients struct {
 	drained bool // the gate is draining, and no transaction is open
 	reads   bool
 	route   decide.Route
-	paused  uint64 // the epoch whose sessions are kept while the gate is closed; 0 if there is none
+	paused  uint64 // the epoch whose client sessions stay connected while the gate is closed; 0 if no sessions are kept
 }
 
 func (c *clients) pause(brief bool, epoch uint64) {
@@ -46,8 +46,8 @@ func (r *tailState) attached() bool {
 	return r.ended != r.run
 }
 
-// ends records that the tail of generation n has stopped unexpectedly, and reports whether it was
-// the attached tail.
+// ends records that the tail of generation n has stopped unexpectedly. It returns true if that tail
+// is the currently attached tail.
 func (r *tailState) ends(n int, err error) bool {
 	if n != r.run {
 		return false

@@ -22,13 +22,15 @@ func (c *Control) Done() <-chan struct{} { return c.l.done }
 // Last returns the latest snapshot, or nil before the first iteration.
 func (c *Control) Last() *Snapshot { return c.l.last.Load() }
 
-// Moved returns a channel that signals changes that should be announced to the other members.
+// Moved returns a channel that signals when this node's state has changed in a way that should be
+// announced to the other members.
 func (c *Control) Moved() <-chan struct{} { return c.l.moved }
 
 // Wake makes the loop run an iteration immediately.
 func (c *Control) Wake() { c.l.post(func() {}) }
 
-// Enforce returns when the loop has acted on the current state of Options.Findings.
+// Enforce runs an iteration of the loop, and returns when the loop has acted on the latest results
+// of consistency checks; see Options.Findings.
 func (c *Control) Enforce(ctx context.Context) error { return c.l.ask(ctx, c.l.iterate) }
 
 // Lacks tells the loop that all other members have trimmed the entries that this node's log needs
@@ -59,16 +61,16 @@ func (c *Control) PreferCopy(data int, reason string) {
 	c.l.post(func() { c.l.data.prefer(data, reason) })
 }
 
-// Distrust marks the data of a joining node as unverified: it must be compared with another
-// member's.
+// Distrust marks the data of a joining node as unverified, so that it will be compared with another
+// member's data.
 func (c *Control) Distrust() { c.l.post(func() { c.l.data.distrust() }) }
 
-// Verified tells the loop that the given generation of the data matches the master's, and how that
-// was established.
+// Verified tells the loop that this node's data matches the master's data. The parameter data is
+// the data generation that was verified, and how describes the method.
 func (c *Control) Verified(data int, how string) { c.l.post(func() { c.l.verified(data, how) }) }
 
-// Refuse tells the loop that the given generation of the data has failed verification, and where it
-// differs from the master's.
+// Refuse tells the loop that this node's data has failed verification. The parameter data is the
+// data generation that was compared, and where describes the difference from the master's data.
 func (c *Control) Refuse(data int, where string, master paxos.NodeID) {
 	c.l.post(func() { c.l.refuse(data, where, master) })
 }
@@ -81,7 +83,8 @@ func (c *Control) Unverifiable(reason string) { c.l.post(func() { c.l.data.block
 // other members' rows.
 func (c *Control) RowsDiffer(reason string) { c.l.post(func() { c.l.rowsDiffer(reason) }) }
 
-// Skipped reports that the server has skipped a transaction with row changes. The node stops serving
-// reads and replicating, is not promoted, and is rebuilt from a clone; its old data is kept. This
-// state is not durable: the caller must report the gap again after a restart.
+// Skipped tells the loop that the server has skipped a transaction with row changes. The node then
+// stops replicating and serving reads, and cannot be promoted. It is rebuilt from a clone, and its
+// old data is kept. This state is not durable: the caller must report the skipped transaction again
+// after a restart.
 func (c *Control) Skipped(reason string) { c.l.post(func() { c.l.skipped(reason) }) }

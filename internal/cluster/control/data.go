@@ -18,7 +18,7 @@ type data struct {
 	view   decide.Rebuild
 	needAt time.Time // when view.Need last changed
 
-	generation int // incremented for new data; reports about older generations are ignored
+	generation int // incremented whenever the data is replaced; reports about older generations are ignored
 	// unverified is set if the data is new and has not been compared with another member's yet.
 	// inherited is set if the data was already unverified when this node started.
 	unverified, inherited bool
@@ -29,14 +29,15 @@ type data struct {
 	goal          paxos.Instance // the log position that the server must apply to count as caught up; 0 if not known yet
 
 	cloneReason string // why the server needs a clone of another member
-	// preferred is set if the clone is not required, but only faster than replaying the log.
+	// preferred is set if a clone was chosen because it is faster, although replaying the log would
+	// also work.
 	preferred    bool
-	peersFirst   paxos.Instance // the first position in the other members' logs, if this node needs earlier entries
+	peersFirst   paxos.Instance // the first position in the other members' logs; set if this node needs entries before that position
 	copied       bool           // a complete clone is ready, next to the data directory
 	cloneEnd     paxos.Instance // a log position after all transactions in the clone
-	errantAt     time.Time      // since when the server has had errant transactions
-	differs      bool           // the data differs from the other members'
-	keep         bool           // the replaced data is kept for inspection
+	errantAt     time.Time      // when the server's errant transactions were first seen
+	differs      bool           // the data differs from the other members' data
+	keep         bool           // whether to keep the replaced data for inspection
 	unrepairable string         // an unrepairable difference that a consistency check has found, or empty
 	findings     string         // the differences that are being repaired, or empty
 	accepted     bool           // an operator has chosen this node as the next master; see decide.Rebuild
@@ -68,9 +69,10 @@ func (d *data) distrust() {
 	}
 }
 
-// follow reports whether new data has caught up enough to be compared with another member's. That
-// is the case once the server has applied what the log held at the first call, and its lag is low.
-// Zero lag is not required, because a server under load never catches up completely.
+// follow reports whether new data has caught up enough to be compared with another member's data.
+// The server must have reached the position at which the log ended when follow was first called,
+// and its lag must be low. Zero lag is not required, because a server under load never catches up
+// completely.
 func (d *data) follow(read paxos.Instance, a *appliedTracker, near bool) bool {
 	if d.goal == 0 {
 		d.goal = max(d.cloneEnd, read)
@@ -117,10 +119,11 @@ func (d *data) fallBackToLog() bool {
 	return true
 }
 
-// fetch records that a clone is starting. errant means that the server has errant transactions.
+// fetch records that a clone is starting. The old data will be kept for inspection if it is known
+// to differ, or if the server has errant transactions.
 func (d *data) fetch(errant bool) { d.keep = errant || d.difference() != "" }
 
-// fetched records that the clone is complete. All of its transactions precede the given log
+// fetched records that the clone is complete. All transactions in the clone precede the given log
 // position.
 func (d *data) fetched(at paxos.Instance) { d.copied, d.cloneEnd = true, max(d.cloneEnd, at) }
 

@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A follower's server that stays stalled after its full disk has free space again is restarted,
-// once. A server without a backlog is not restarted.
+// If a follower's server stays stalled after its full disk has regained free space, the server is
+// restarted once. A server without a backlog is not restarted.
 func TestLoopRestartsServerStuckAfterDiskFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, l := newTestLoop(t)

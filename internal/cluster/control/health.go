@@ -19,7 +19,7 @@ const (
 type healthState struct {
 	list []decide.Problem
 
-	silent time.Duration // how long the server has not responded
+	silent time.Duration // how long the server has been unresponsive
 	// idleFrom is the server's CPU time when it was first found unresponsive.
 	idleFrom *time.Duration
 	// startBusy is the server's CPU time at the last check during a restart.
@@ -56,7 +56,8 @@ func (h *healthState) refresh(o *Options, runs bool, passed time.Duration, now t
 	h.updateProbation(now)
 }
 
-// stalled returns how long a hung server has not responded, or zero if it is not hung.
+// stalled returns how long the server has been unresponsive, or zero if the server does not count
+// as hung.
 func (h *healthState) stalled() time.Duration {
 	if !h.has("engine_stalled") {
 		return 0
@@ -121,7 +122,8 @@ func (h *healthState) restartProgressing(o *Options) bool {
 	return n != before
 }
 
-// updateProbation damps flapping: a node that was unable to lead is deprioritized for a while.
+// updateProbation updates this node's probation: a period during which a node that was unable to
+// lead has a lower election priority. Probation prevents flapping.
 func (h *healthState) updateProbation(now time.Time) {
 	if h.begun.IsZero() {
 		h.begun = now

@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/decide"
 )
 
-// canaries reports the problem that a test has set.
+// canaries is a fake health check that reports the problem that the test has set.
 type canaries struct {
 	found atomic.Pointer[decide.Problem]
 }
@@ -49,7 +49,7 @@ func TestIdleServerIsHungSoonerThanBusyServer(t *testing.T) {
 	}
 }
 
-// A server that restarts during a promotion cannot respond. It is hung only if it makes no
+// A server that restarts during a promotion cannot respond. It counts as hung only if it makes no
 // progress.
 func TestRestartingServerIsNotHung(t *testing.T) {
 	used, busy := 10*time.Second, 10*time.Millisecond

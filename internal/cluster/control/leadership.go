@@ -22,7 +22,7 @@ type leadership struct {
 	lapsedAt         time.Time    // when the lease of this term was first found invalid
 	readyAt          paxos.Instance
 	other            paxos.NodeID // the last other member that was known to lead
-	otherAt          time.Time    // when that other member was last seen leading, or first seen to have lost leadership
+	otherAt          time.Time    // when the member in the field other was last seen leading, or was first seen to have lost leadership
 	epochAt          paxos.Instance
 	chosenAt         time.Time // when this node's epoch was read back from the log
 	transferDeadline time.Time
@@ -50,7 +50,7 @@ func (d *leadership) update(ld paxos.Leadership, ready, lease bool, now time.Tim
 	}
 	switch {
 	case d.view.Lease || !self:
-	case had: // the lease has just expired; count from now, because this process may have been paused
+	case had: // the lease has just expired; measure the lapse from now, because this process may have been paused
 		d.lapsedAt = now
 	default:
 		d.view.Lapsed = now.Sub(d.lapsedAt)
@@ -82,13 +82,14 @@ func (d *leadership) readEpoch(read paxos.Instance, newest uint64, node paxos.No
 	return true
 }
 
-// propose records that an epoch has been proposed. The epoch stays in that state while the outcome
-// is unknown.
+// propose records that this node has proposed an epoch. The epoch's state remains EpochProposed
+// until the outcome is known.
 func (d *leadership) propose(number uint64) {
 	d.epoch.State, d.epoch.Own, d.epochAt = decide.EpochProposed, number, 0
 }
 
-// waitsFor reports whether the outcome of an epoch proposed in a term is still unknown.
+// waitsFor reports whether this node is still waiting for the outcome of proposing the given epoch
+// in the given term.
 func (d *leadership) waitsFor(term paxos.Ballot, number uint64) bool {
 	return term == d.term && d.epoch.State == decide.EpochProposed && d.epoch.Own == number
 }
@@ -106,12 +107,12 @@ func (d *leadership) endEpoch() {
 	}
 }
 
-// offer records that a leadership transfer has started, and its deadline.
+// offer records the target and the deadline of a leadership transfer that has just started.
 func (d *leadership) offer(to paxos.NodeID, until time.Time) {
 	d.view.HandingOver, d.transferDeadline = to, until
 }
 
-// hasDeclined reports whether a recent transfer to a member has failed.
+// hasDeclined reports whether a recent leadership transfer to the given member has failed.
 func (d *leadership) hasDeclined(id paxos.NodeID, now time.Time) bool {
 	return now.Before(d.declined[id])
 }

@@ -21,8 +21,8 @@ const (
 	maxRounds  = 16                     // limit on consecutive decisions per iteration; needing more is a bug
 )
 
-// loop obtains decisions and executes them. The goroutine that runs serve owns all fields except
-// inbox, last and moved. Other goroutines access the state through the inbox.
+// loop calls decide.Decide and executes the resulting actions. The goroutine that runs serve owns
+// all fields except inbox, last and moved. Other goroutines access the state through the inbox.
 type loop struct {
 	o   Options
 	log *slog.Logger

@@ -40,7 +40,7 @@ type world struct {
 	replica   bool
 	errno     int    // the MySQL error with which the applier stops
 	unplaced  bool   // RepositionLog finds no log that continues from the server's position
-	lacks     string // GTIDs of the log that the server never executes
+	lacks     string // GTIDs that are in the log, but that the server never executes
 	has       string // GTIDs that the server has executed
 }
 
@@ -56,7 +56,8 @@ func (w *world) did(what string) {
 	w.fast = append(w.fast, what)
 }
 
-// slow records a slow action in the trace, and blocks until the test releases it, if it is held.
+// slow records a slow action in the trace. If the test has put the action on hold, slow blocks
+// until the test releases the action.
 func (w *world) slow(ctx context.Context, what string) error {
 	w.mu.Lock()
 	w.slowTrace = append(w.slowTrace, what)
@@ -213,8 +214,8 @@ func (w *world) WaitExecuted(ctx context.Context, _ *gtid.Set) error {
 	return ctx.Err()
 }
 
-// approach fakes Options.Approach. It returns at once unless the test holds it, and is not recorded
-// in the trace.
+// approach fakes Options.Approach. It returns at once unless the test has put it on hold. The call
+// is not recorded in the trace.
 func (w *world) approach(ctx context.Context, _ paxos.NodeID) bool {
 	w.mu.Lock()
 	hold, err := w.hold["approach"], w.fail["approach"]
@@ -296,8 +297,8 @@ func expect(t *testing.T, w *world, want string) {
 	}
 }
 
-// New data is compared once the server has applied what the log held at the start, even if it
-// always lacks the newest transactions. Data that is far behind is not compared.
+// New data is compared with the master's once the server has applied its initial backlog, even if
+// the server always lacks the newest transactions. Data that is far behind is not compared.
 func TestNewDataIsComparedUnderLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, l := newTestLoop(t)
@@ -349,7 +350,8 @@ func TestSoleVoterIsPromotedWithoutVerification(t *testing.T) {
 	})
 }
 
-// Clients are waiting once a drain has finished, so the loop must not wait for its next tick.
+// The loop closes the gate as soon as a drain has finished. It must not wait for its next tick,
+// because clients are waiting.
 func TestLoopClosesADrainedGateAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, l := newTestLoop(t)

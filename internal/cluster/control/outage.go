@@ -8,8 +8,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Service records the last moment at which a master was known to accept writes. It is zero if no
-// master has been known since this process started.
+// Service records which master last accepted writes, and until when. It is zero if this process has
+// not known any master yet.
 type Service struct {
 	Master paxos.NodeID
 	Epoch  uint64
@@ -20,8 +20,8 @@ type Service struct {
 // outage can span several elections.
 type outage struct {
 	active bool    // no master is known to accept writes now
-	own    Service // the last service that this node observed itself; only this is announced, so that message delays do not accumulate
-	latest Service // the last service that any member observed, since this node may have been partitioned or restarted
+	own    Service // the last time that this node itself saw a master accept writes; only this value is announced, so that message delays do not accumulate
+	latest Service // the last time that any member saw a master accept writes; may be later than own if this node was partitioned or restarted
 	boot   string  // the master's boot ID, if the master is another member
 }
 
@@ -31,11 +31,11 @@ func (o *outage) served(master paxos.NodeID, epoch uint64, now time.Time) {
 	o.latest = o.own
 }
 
-// interrupted records that no master is accepting writes. If this starts a new outage, the outage
-// is backdated by the time for which it went unnoticed.
+// interrupted records that no master is accepting writes. At the beginning of an outage, it moves
+// the start time back by the given duration, during which the outage went unnoticed.
 func (o *outage) interrupted(unnoticed time.Duration, now time.Time) {
 	if !o.active && o.own.Master != 0 {
-		if now.Sub(o.own.Until) < 4*tickSteady { // the outage began just now, unless this process was frozen: the loop wakes on every change
+		if now.Sub(o.own.Until) < 4*tickSteady { // the loop wakes on every change, so the outage began just now; a longer gap means that this process was frozen
 			o.own.Until = now
 		}
 		o.own.Until = o.own.Until.Add(-unnoticed)
@@ -71,8 +71,8 @@ func (o *outage) refresh(opt *Options, lead *leadership, gate decide.Gate, outsi
 		return
 	}
 	// If a master did not announce its demotion, assume that it stopped responding one lease period
-	// before it lost leadership. That holds even if it restarts and announces itself within that
-	// period.
+	// before it lost leadership. Assume the same if the master has restarted and announced itself
+	// again within that period.
 	last, _, _ := opt.Peers.Get(o.own.Master, now)
 	crashed := !o.active && o.boot != "" && last.Boot != o.boot
 	if crashed && lead.view.Leader == o.own.Master && lead.epoch.Newest == o.own.Epoch {
@@ -91,7 +91,8 @@ func (o *outage) refresh(opt *Options, lead *leadership, gate decide.Gate, outsi
 	}
 }
 
-// AnnouncedOutage returns what this node tells the others about an outage, or nil.
+// AnnouncedOutage returns the outage that this node announces to the other members, or nil if there
+// is no outage to announce.
 func (s *Snapshot) AnnouncedOutage(now time.Time) *peers.Outage {
 	if !s.outage.active || s.outage.own.Master == 0 {
 		return nil

@@ -23,14 +23,15 @@ type Consensus interface {
 	Chosen() paxos.Instance
 }
 
-// Journal is the loop's interface to the content of the log, without void entries.
+// Journal is the loop's interface to the content of the log. It omits void entries, which a deposed
+// master added after a newer epoch had begun.
 type Journal interface {
 	// Position returns the log position through which the journal has read, the newest epoch at
 	// that position, and the node that began that epoch.
 	Position() (paxos.Instance, uint64, paxos.NodeID)
 	// Executed returns the set of all transactions in the log that are not void.
 	Executed() *gtid.Set
-	// Wait returns when the journal has read through an instance.
+	// Wait blocks until the journal has read the log through the given position.
 	Wait(ctx context.Context, through paxos.Instance) error
 }
 
@@ -38,13 +39,14 @@ type Journal interface {
 type Server interface {
 	ServerUUID() gtid.UUID
 	// Init initializes the data directory. If unverified is true, the data will come from other
-	// members and must then be compared with theirs.
+	// members, and must be compared with their data afterward.
 	Init(ctx context.Context, unverified bool) error
-	// Start returns when the server responds. Unless Start fails, exited is called once when the
-	// process exits for any reason.
+	// Start starts the server, and returns when the server responds. Unless Start fails, the
+	// callback exited is called once when the process exits for any reason.
 	Start(ctx context.Context, exited func(reason string)) error
 	Stop(ctx context.Context) error
-	// Kill returns immediately. report is called if the kill fails.
+	// Kill kills the server without waiting for it to exit. The callback report is called if the
+	// kill fails.
 	Kill(report func(error))
 	// Crashed returns how long the next start is delayed after a crash.
 	Crashed() time.Duration
@@ -56,12 +58,12 @@ type Server interface {
 	OwnPrepared(ctx context.Context) error
 	MakeWritable(ctx context.Context) error
 	MakeReadOnly(ctx context.Context) error
-	// Fence makes a master read-only; unlike MakeReadOnly, it keeps the clients' sessions.
+	// Fence makes a master read-only. Unlike MakeReadOnly, it does not disconnect the clients.
 	Fence(ctx context.Context) error
 	EnableEvents(ctx context.Context) error
 	DisableEvents(ctx context.Context) error
 	Observe(ctx context.Context) (Observation, error)
-	// WaitExecuted returns when the server has executed the set.
+	// WaitExecuted blocks until the server has executed all transactions in the GTID set.
 	WaitExecuted(ctx context.Context, set *gtid.Set) error
 }
 
@@ -84,20 +86,20 @@ type Restorer interface {
 	// FetchCopy clones another member's data into a directory next to the local data. It returns a
 	// log position after all transactions in the clone.
 	FetchCopy(ctx context.Context) (paxos.Instance, error)
-	// AdoptCopy replaces the data with the clone. keep means that the old data is kept for
+	// AdoptCopy replaces the data with the clone. If keep is true, the old data is kept for
 	// inspection.
 	AdoptCopy(ctx context.Context, keep bool) error
 	// SetAside moves aside a data directory on which the server cannot run, and creates a new one.
 	SetAside(ctx context.Context) error
-	// RepositionLog repositions the log to start after the server's transactions. It reports false if no
-	// member's log continues from there, in which case the server needs a clone.
+	// RepositionLog repositions the log to start after the server's last transaction. It returns
+	// false if no member's log still has the entries that follow. The server then needs a clone.
 	RepositionLog(ctx context.Context) (bool, error)
 	// Restored is called when new data has been verified.
 	Restored()
 }
 
-// Tail is the semi-sync replica of the local server. Attach returns when it is attached; ended is
-// called once if it ends unexpectedly.
+// Tail is the semi-sync replica of the local server. Attach returns once the tail is connected. Its
+// callback, ended, is called once if the tail stops unexpectedly.
 type Tail interface {
 	Attach(ctx context.Context, epoch uint64, ended func(error)) error
 	Detach(ctx context.Context) error
@@ -113,19 +115,19 @@ type Gate interface {
 	// Pause is like Close, but keeps the sessions. It must be followed either by Open in the same
 	// epoch, or by Close.
 	Pause(reason string)
-	// Drain makes each client wait once its transaction ends. done is called when no transaction is
-	// open.
+	// Drain lets each client finish its open transaction, and delays new transactions. The callback
+	// done is called when no transaction is open.
 	Drain(done func())
 	// Drained reports whether all client transactions have ended.
 	Drained() bool
-	// DrainProgress returns when the migration of sessions has last made progress.
+	// DrainProgress returns the time at which the migration of sessions last made progress.
 	DrainProgress() time.Time
 	OpenReads()
 	CloseReads(reason string)
 	RouteTo(r decide.Route)
 }
 
-// Canaries detect stalls on this node.
+// Canaries are the health checks that detect stalls on this node.
 type Canaries interface {
 	// Judge returns the current problems. Its argument is the time since the previous call.
 	Judge(passed time.Duration) []decide.Problem
@@ -142,7 +144,7 @@ type Findings interface {
 	Authoritative()
 }
 
-// Options holds the loop's dependencies. Only the fields documented as such may be nil.
+// Options holds the loop's dependencies. A field may be nil only if its comment says so.
 type Options struct {
 	Self      paxos.NodeID
 	Consensus Consensus
@@ -157,14 +159,14 @@ type Options struct {
 	Reporter  Reporter
 	Logger    *slog.Logger
 
-	// Approach lets a member apply most of its backlog while clients continue to write, and returns
-	// when that is done. It reports false if the member is too far behind. If nil, the step is
-	// skipped.
+	// Approach waits until a member has applied most of its backlog, while clients continue to
+	// write. It returns false if the member is too far behind. If Approach is nil, this step of a
+	// switchover is skipped.
 	Approach func(ctx context.Context, to paxos.NodeID) (near bool)
 	// Objection is called during a planned switchover, once the server is read-only. It returns a
 	// reason to abandon the switchover, or the zero Problem. It must not block. May be nil.
 	Objection func(to paxos.NodeID) decide.Problem
-	// AwaitApplied returns when a member has applied the log through an instance.
+	// AwaitApplied blocks until a member has applied the log through the given position.
 	AwaitApplied func(ctx context.Context, to paxos.NodeID, through paxos.Instance) error
 	// Heard returns a log position that covers everything chosen before the node started, or false
 	// if that position is not known yet. Errant transactions can be detected only after the journal
@@ -184,8 +186,8 @@ type Options struct {
 	Rank func(paxos.NodeID) int
 	// Held reports whether an operator has pinned another member as the master. May be nil.
 	Held func() bool
-	// ReadOnly reports whether the cluster must refuse writes: either the log read so far has put
-	// it in read-only mode, or it has no space for writes. May be nil.
+	// ReadOnly reports whether the cluster must refuse writes. That is the case if the log, as read
+	// so far, puts the cluster in read-only mode, or if the cluster lacks disk space. May be nil.
 	ReadOnly func() bool
 	// Outside returns the state of replication from an external server, as far as the log has been
 	// read. May be nil.
@@ -195,7 +197,7 @@ type Options struct {
 	Expelled func() bool
 
 	// HasData is set if a data directory exists. Unverified is set if the data is new and has not
-	// been compared with another member's. FromLog is set if it is empty and will be filled from
-	// the log.
+	// been compared with another member's data. FromLog is set if the data directory is empty and
+	// will be filled from the log.
 	HasData, Unverified, FromLog bool
 }

@@ -12,7 +12,8 @@ import (
 )
 
 // electionTimeout is how long a forced promotion stays pending while this node is not the leader.
-// The promotion must not take effect much later, when a better member may have returned.
+// The limit keeps the promotion from taking effect much later, when a better candidate may have
+// returned.
 const electionTimeout = 30 * time.Second
 
 const cannotApplyHint = "restart the old master, promote another member, or restore a backup"
@@ -24,9 +25,9 @@ type promotion struct {
 	answer   chan error // capacity 1
 }
 
-// Promote makes this node the master although it is ineligible, provided that no other member can
-// become the master. It returns why the node was ineligible. If confirm is false, it changes
-// nothing and returns a refusal that explains the risk. The promotion continues even if ctx ends.
+// Promote makes this ineligible node the master, provided that no other member can become the
+// master. It returns why the node was ineligible. If confirm is false, Promote changes nothing and
+// returns an error that explains the risk. The promotion continues even if ctx ends.
 func (c *Control) Promote(ctx context.Context, confirm bool) (risk string, err error) {
 	p := &promotion{answer: make(chan error, 1)}
 	if err := c.l.ask(ctx, func() { c.l.promote(p, confirm) }); err != nil {

@@ -69,9 +69,9 @@ func (l *loop) placeLog(ctx context.Context) error {
 	return nil
 }
 
-// checkNewDataCaughtUp detects when new data can be compared with another member's: the server is
-// running on it, has applied what the log held at the first check, has low lag, and has no errant
-// transactions.
+// checkNewDataCaughtUp detects when new data is ready to be compared with another member's data.
+// The server must be running with low lag and without errant transactions. It must also have
+// reached the position at which the log ended during the first check.
 func (l *loop) checkNewDataCaughtUp(read paxos.Instance) {
 	d, s := &l.data, &l.server
 	if !d.unverified || d.followed || s.view.Errant != "" || d.view.Need != decide.NeedNothing || s.view.Replica != decide.ReplicaRunning {

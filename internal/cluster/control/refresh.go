@@ -22,7 +22,7 @@ type members struct {
 	peers   []decide.Peer
 }
 
-// refresh reads the membership. leaderless means that no leader is known.
+// refresh reads the membership. The parameter leaderless is true if no leader is known.
 func (m *members) refresh(o *Options, leaderless bool) {
 	all := o.Consensus.Members()
 	own, ok := all.Find(m.self)
@@ -93,7 +93,7 @@ func (l *loop) refreshLead() {
 func (l *loop) newTerm(ld paxos.Leadership) {
 	l.lead.begin(ld.Term, l.now)
 	l.server.hasApplied(false)
-	// Forget the failures of earlier terms, so that the failed actions are retried before this node
+	// Forget the failures of earlier terms, so that this node retries the failed actions before it
 	// steps down. Otherwise two members with recorded failures would transfer leadership back and
 	// forth.
 	l.work.resetBackoff()
@@ -120,8 +120,8 @@ func (l *loop) refreshEpoch() {
 }
 
 // waitApplied notifies the loop when the server has applied everything before this node's epoch. It
-// suffices to wait for all transactions now in the log: a newer epoch cannot go unnoticed, and
-// values that older masters add after this epoch are void.
+// waits only for the transactions that are in the log now. That is enough, because values that
+// earlier masters add after this epoch are void, and because the loop always detects a newer epoch.
 func (l *loop) waitApplied() {
 	run, term, epoch, need := l.server.run, l.lead.term, l.lead.epoch.Own, l.o.Journal.Executed()
 	if l.server.view.State != decide.EngineRunning || l.lead.epoch.State != decide.EpochChosen || l.server.view.Applied {
@@ -151,7 +151,7 @@ func (o *Options) rank(id paxos.NodeID) int {
 	return o.Rank(id)
 }
 
-// lease is the configured length of leases, or zero if it is not known.
+// lease returns the configured lease duration, or zero if the duration is unknown.
 func (o *Options) lease() time.Duration {
 	if o.Reporter.Lease == nil {
 		return 0

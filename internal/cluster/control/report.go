@@ -22,8 +22,8 @@ type Reporter struct {
 	Commit func(f func(gtid.GTID))
 	// SetMaster records that this node has become, or has ceased to be, the master of an epoch.
 	SetMaster func(epoch uint64, open bool)
-	// Judge determines the outcome of the transactions that an earlier server process left behind.
-	// engine is the server's GTID set, or nil if unknown.
+	// Judge determines which transactions of an earlier server process were committed. The
+	// parameter engine is the server's GTID set, or nil if the set is unknown.
 	Judge func(newest uint64, through paxos.Instance, log, engine *gtid.Set)
 }
 
@@ -33,7 +33,7 @@ type reports struct {
 	time timeline
 
 	before  paxos.NodeID // the master of the epoch that precedes this node's epoch
-	cause   events.Cause // why this node leads
+	cause   events.Cause // why this node became the leader
 	reason  string
 	ended   events.Event // why the gate last closed; zero after it has reopened
 	leaving bool         // the node is shutting down and is transferring leadership
@@ -90,8 +90,9 @@ func (r *reports) elected(given bool, d *leadership, now time.Time) {
 	r.time.mark(markElected, now)
 }
 
-// opened records that the gate has opened, and arranges to record the first commit. The outage is
-// measured from when a master last accepted writes, which may be several elections ago.
+// opened records that the gate has opened, and registers a callback that records the first commit.
+// The reported outage starts when a master last accepted writes, which may be several elections
+// ago.
 func (r *reports) opened(epoch uint64, last Service, now time.Time) {
 	took, phases := r.time.finish(now, epoch)
 	r.setMaster(epoch, true)

@@ -37,8 +37,8 @@ func TestEndCauseExplainsWhyMasterSteppedDown(t *testing.T) {
 	}
 }
 
-// The reported outage includes one lease period if the old master stopped responding, but not if it
-// transferred leadership.
+// If the old master stopped responding, the reported outage includes one lease period. If the old
+// master transferred leadership, the lease period is not included.
 func TestOutageIncludesLeaseOnlyWithoutTransfer(t *testing.T) {
 	const lease, promotion = 900 * time.Millisecond, 50 * time.Millisecond
 	for given, want := range map[bool]time.Duration{true: promotion, false: lease + promotion} {

@@ -9,9 +9,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// rowsDiffer records that this node's rows differ from the master's and cannot be repaired. While
-// the data is unverified, the report is ignored as stale, because verification reports its own
-// result.
+// rowsDiffer records that this node's rows differ from the master's and cannot be repaired. If the
+// node's data is new and still unverified, the report is ignored as stale; the verification of the
+// new data reports its own result.
 func (l *loop) rowsDiffer(reason string) {
 	switch {
 	case l.clients.gate == decide.GateOpen:
@@ -54,9 +54,9 @@ func (l *loop) refreshRowsDiffer() {
 	}
 }
 
-// authoritative reports whether this node's data is the reference for the other members. That is
-// the case if it is the master, or if an operator has made it the leader of a cluster that
-// replicates from another server.
+// authoritative reports whether this node's data is the reference for the other members. The
+// master's data is always the reference. In a cluster that replicates from an external server, the
+// data of a leader that an operator has promoted is the reference too.
 func (l *loop) authoritative() bool {
 	return l.clients.gate == decide.GateOpen || l.data.accepted && l.lead.view.Self && l.outside.view == decide.OutsideFollowed
 }
@@ -102,7 +102,7 @@ func (d *data) distrustRows(reason string) { d.unrepairable = reason }
 // difference.
 func (d *data) auditCloneReason() string { return "a consistency check found that " + d.unrepairable }
 
-// postpone defers the replacement of the data.
+// postpone cancels the replacement of the data for now.
 func (d *data) postpone() { d.cloneReason, d.differs = "", false }
 
 // trustRows records that the data is considered correct from now on.

@@ -25,9 +25,9 @@ const (
 	// maxApplyFailures is how many consecutive times replication must stop on a data difference
 	// before the data is replaced.
 	maxApplyFailures = 5
-	// resumeTimeout is how long a server has to resume once its full disk has free space again.
-	// diskFullWindow is how long afterward a stall is still attributed to the full disk. It is
-	// longer than MySQL's own retry interval.
+	// resumeTimeout is how long a server may take to resume once its full disk has free space
+	// again. diskFullWindow is how long after that moment a stall is still attributed to the full
+	// disk. The window is longer than MySQL's own retry interval.
 	resumeTimeout  = 3 * time.Second
 	diskFullWindow = 90 * time.Second
 )
@@ -39,7 +39,7 @@ type server struct {
 	run         int // generation of the process; results from older generations are dropped
 	waitUntil   time.Time
 	startedAt   time.Time
-	replicaAt   time.Time // when stopped replication may be restarted
+	replicaAt   time.Time // the earliest time at which stopped replication may be restarted
 	replicaFail int
 	applyFails  bool // replication last stopped because of an applier error
 	faults      int  // consecutive crashes that may be due to damaged data
@@ -50,7 +50,7 @@ type server struct {
 	applied      appliedTracker
 	counted      paxos.Instance // the log position through which the backlog is counted
 	movedAt      time.Time      // when the server was last seen to apply a transaction
-	backlogSince time.Time      // since when the server has been replicating with a backlog
+	backlogSince time.Time      // when the replicating server began to have a backlog
 	diskFullAt   time.Time      // when the data disk was last seen full
 	diskFullRun  int            // the process generation when the disk was last seen full
 }
@@ -127,8 +127,8 @@ func (s *server) ended(reason string) {
 	s.view.State, s.view.Reason = decide.EngineStopped, reason
 }
 
-// killedAtStart records the exit of a server that was killed during startup, for which there is no
-// exit callback.
+// killedAtStart records the exit of a server that was killed during startup. The exit callback is
+// not called in that case.
 func (s *server) killedAtStart() {
 	if s.view.State == decide.EngineStopping {
 		s.view.State = decide.EngineStopped
@@ -161,8 +161,8 @@ var harmless = []string{
 	"different lower_case_table_names settings", "innodb_page_size start-up parameter",
 }
 
-// damagedHeader is text that appears with InnoDB's page size error if the page size was read from a
-// damaged file.
+// damagedHeader is the text that accompanies InnoDB's page size error if InnoDB has read the page
+// size from a damaged file.
 const damagedHeader = "space id in fsp header"
 
 // countFault counts an exit that may be due to damaged data.
@@ -230,8 +230,8 @@ func (s *server) endPoll(run int) bool {
 }
 
 // recordProgress records the server's GTID set, and the end of the log as sampled at the same time
-// or later. The parameter errant is true if the log is complete enough to detect errant
-// transactions.
+// or later. The parameter errant enables the check for errant transactions, which requires an
+// up-to-date log.
 func (s *server) recordProgress(o Observation, end logSample, errant bool) {
 	if s.seen.Executed == nil || !s.seen.Executed.Equal(o.Executed) {
 		s.movedAt = end.at
@@ -255,10 +255,10 @@ func (s *server) cannotApply() bool {
 func (s *server) reconcile(o Observation, now time.Time, log *slog.Logger) (differs bool) {
 	e := &s.view
 	if e.Writable && o.ReadOnly {
-		e.Writable = false // an abandoned statement that turns super_read_only on took effect late
+		e.Writable = false // a statement that turns super_read_only on was abandoned, but has taken effect anyway
 	}
 	if e.Fenced && !o.ReadOnly {
-		e.Fenced = false // an abandoned statement that turns super_read_only off took effect late
+		e.Fenced = false // a statement that turns super_read_only off was abandoned, but has taken effect anyway
 	}
 	if e.Replica == decide.ReplicaOff {
 		return false

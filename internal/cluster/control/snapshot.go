@@ -49,8 +49,8 @@ type announcedState struct {
 	leader paxos.NodeID
 	epoch  uint64
 	state  api.State
-	// applied is zero while the server has a backlog, so that catching up changes it and triggers
-	// an announcement.
+	// applied is the server's applied log position, or zero while the server has a backlog. The
+	// value therefore changes when the server catches up, which triggers an announcement.
 	applied paxos.Instance
 }
 
@@ -67,8 +67,8 @@ func (s *Snapshot) announcedState() announcedState {
 // Serves reports whether this node is the master and admits clients.
 func (s *Snapshot) Serves() bool { return s.View.Gate == decide.GateOpen }
 
-// InMode reports whether this node is the serving master, and its server is read-only or writable
-// as specified.
+// InMode reports whether this node is the serving master, and its server is in the given mode:
+// read-only if the parameter is true, and writable otherwise.
 func (s *Snapshot) InMode(readOnly bool) bool {
 	v := &s.View
 	if !s.Serves() || v.ReadOnly != readOnly || v.Busy == decide.KindMakeWritable || v.Busy == decide.KindFence {
@@ -87,7 +87,8 @@ func (s *Snapshot) Repairing() bool {
 	return s.View.Restore.Differs != "" && !s.Unverified && s.Whole() && s.View.Engine.Replica == decide.ReplicaRunning
 }
 
-// Wary reports whether this node is deprioritized as a leader.
+// Wary reports whether this node has a lower election priority, because of unverified data or a
+// health problem.
 func (s *Snapshot) Wary() bool {
 	return s.Unverified || slices.ContainsFunc(s.View.Health, func(p decide.Problem) bool { return p.Wary })
 }

@@ -15,7 +15,7 @@ import (
 // Timeouts of the switchover at shutdown.
 const (
 	DrainLimit = 2 * time.Second // how long open transactions may continue before they are aborted
-	stopGrace  = 2 * time.Second // extra time for the loop to act on the shutdown deadline itself
+	stopGrace  = 2 * time.Second // how long Stop waits beyond the shutdown deadline, so that the loop can act on the deadline first
 )
 
 // ErrStopped is returned for requests to a node that is shutting down.
@@ -37,11 +37,11 @@ type switchover struct {
 	deadline   time.Time
 	drain      time.Duration // how long transactions may stay open once the target has caught up
 	drainUntil time.Time     // zero until the target has caught up
-	drainLimit time.Time     // the limit up to which drainUntil may be extended
+	drainLimit time.Time     // the latest time to which drainUntil may be extended
 	begun      time.Time
 	approach   context.CancelFunc // non-nil while the target is catching up
 	far        bool               // the target did not catch up in time
-	appliedBy  paxos.NodeID       // set to the target once it has applied the whole log
+	appliedBy  paxos.NodeID       // the target's ID once the target has applied the whole log; zero until then
 	answer     chan error         // capacity 1
 }
 
@@ -54,9 +54,9 @@ func (p *requests) accept(target paxos.NodeID) {
 	p.switchover.accepted, p.switchover.target, p.quietAt = true, target, 0
 }
 
-// begin lets the target apply most of its backlog while clients continue to write, so that clients
-// need not wait for the catch-up. A target that has not caught up after half of the timeout counts
-// as too far behind.
+// begin starts the target's catch-up. The target applies most of its backlog while clients continue
+// to write, which shortens the later pause in writes. A target that has not caught up after half of
+// the timeout counts as too far behind.
 func (s *switchover) begin(ctx context.Context, o *Options, loop inbox, now time.Time) {
 	if o.Approach == nil {
 		s.approached(false, now)
@@ -86,7 +86,7 @@ func (p *requests) extendDrain(progress time.Time) {
 	}
 }
 
-// end removes the switchover and returns it.
+// end clears the pending switchover request, and returns that request.
 func (p *requests) end() *switchover {
 	s := p.switchover
 	if s.approach != nil {
@@ -160,7 +160,7 @@ func (c *Control) Switchover(ctx context.Context, to paxos.NodeID, limit, drain 
 	case <-l.done:
 		return ErrStopped
 	case <-ctx.Done():
-		return ctx.Err() // the switchover continues, and its outcome is logged
+		return ctx.Err() // the switchover continues without the caller, and its outcome is logged
 	}
 }
 
@@ -200,15 +200,15 @@ func (l *loop) writesDrained() {
 		defer cancel()
 		if err := l.o.AwaitApplied(ctx, sw.target, at); err != nil {
 			l.log.Debug("target did not confirm the switchover", telemetry.KeyTo, uint64(sw.target), telemetry.KeyError, err)
-			return // the target's periodic announcements carry the same information, only later
+			return // ignore the failure: the target also reports its position in its periodic announcements
 		}
 		l.post(func() { sw.appliedBy = sw.target })
 	}()
 }
 
 // Stop shuts the node down: it transfers leadership if another member is able to lead, then stops
-// the server. It returns when Run is about to return, or when the time limit expires. If the server
-// is already shutting down by then, Stop lets it finish.
+// the server. Stop returns when Run is about to return, or when the time limit expires. If the
+// server is in the middle of its shutdown at the time limit, Stop waits for the shutdown to finish.
 func (c *Control) Stop(limit time.Duration) {
 	l := c.l
 	at := time.Now().Add(limit)
@@ -229,7 +229,7 @@ func (c *Control) Stop(limit time.Duration) {
 	l.post(func() {
 		l.requests.stop(at)
 		if l.work.busy == decide.KindFetchCopy {
-			l.work.abort() // a running clone would delay the shutdown, and must start over after a restart anyway
+			l.work.abort() // abort the clone: it would delay the shutdown, and would have to start over after a restart anyway
 		}
 	})
 	ended := func(within time.Duration) bool {
@@ -244,7 +244,7 @@ func (c *Control) Stop(limit time.Duration) {
 		return
 	}
 	if s := c.Last(); s != nil && s.View.Busy == decide.KindStopEngine && ended(actionTimeouts[decide.KindStopEngine]) {
-		return // the server needed the extra time, for example to flush a large buffer pool
+		return // the server shut down after the deadline, for example because it had to flush a large buffer pool
 	}
 	l.log.Error("shutdown timed out: killing mysqld", telemetry.KeyHint, "no data is lost; mysqld's error log shows what it was waiting for")
 }

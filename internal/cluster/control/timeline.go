@@ -68,5 +68,5 @@ func (t *timeline) finish(now time.Time, epoch uint64) (time.Duration, []events.
 	return now.Sub(t.start), t.took
 }
 
-// drop discards an unfinished promotion.
+// drop discards the timeline of an unfinished promotion.
 func (t *timeline) drop() { t.seen = nil }
