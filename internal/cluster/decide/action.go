@@ -77,8 +77,8 @@ type (
 	StopReplica struct{}
 	// ProposeEpoch proposes the log entry that begins this term's epoch.
 	ProposeEpoch struct{ Number uint64 }
-	// AttachTail connects the tail to the server as its semi-sync replica. The tail presents
-	// exactly the chosen transactions as its GTID set.
+	// AttachTail connects the tail to the server as its semi-sync replica. The GTID set that the
+	// tail sends to the server contains exactly the chosen transactions.
 	AttachTail struct{ Epoch uint64 }
 	// DetachTail stops the tail, or cleans up after a tail that has failed.
 	DetachTail struct{}
@@ -86,8 +86,8 @@ type (
 	MakeWritable struct{}
 	// MakeReadOnly sets super_read_only. It returns when no commit is pending.
 	MakeReadOnly struct{}
-	// Fence sets super_read_only on a master that continues to serve. It returns when no commit is
-	// pending.
+	// Fence sets super_read_only on a master that continues to serve clients. It returns when no
+	// commit is pending.
 	Fence struct{}
 	// EnableEvents enables scheduled events on this server.
 	EnableEvents struct{}
@@ -96,8 +96,8 @@ type (
 	// OpenGate admits sessions of the read-write port to the local server.
 	OpenGate struct{}
 	// CloseGate immediately stops all responses to clients of the read-write port, and disconnects
-	// them. If Brief is set, the sessions are kept: the lease has expired but this node still
-	// leads, so the gate may reopen soon.
+	// those clients. If Brief is set, they stay connected. Brief is used when the lease has expired
+	// but this node is still the leader, so that the gate may reopen soon.
 	CloseGate struct {
 		Reason string
 		Brief  bool
@@ -123,12 +123,12 @@ type (
 	EndSwitchover struct{ Problem Problem }
 	// PlaceLog repositions the node's log so that it starts after the server's transactions.
 	PlaceLog struct{}
-	// FetchCopy clones another member's data into a directory next to the server's own.
+	// FetchCopy clones another member's data into a directory next to the server's data directory.
 	FetchCopy struct{ Reason string }
 	// AdoptCopy replaces the server's data with the clone. The old data is moved aside.
 	AdoptCopy struct{}
-	// SetAside moves aside data that the server cannot run on, and replaces it with an empty data
-	// directory.
+	// SetAside moves aside a data directory on which the server cannot run, and replaces it with an
+	// empty data directory.
 	SetAside struct{ Reason string }
 	// Report describes a current problem. A problem that is not reported again is resolved.
 	Report struct{ Problem Problem }

@@ -6,8 +6,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Check returns an error if the actions violate an invariant of this package, given the view that
-// they were decided from. Such an error is a bug, and the control loop panics on it.
+// Check returns an error if the actions that Decide returned for a view violate an invariant of
+// this package. A violation is a bug, and makes the control loop panic.
 func Check(v View, actions []Action) error {
 	v.normalize()
 	c := checker{v: &v, closed: v.Gate == GateClosed}
@@ -21,7 +21,7 @@ func Check(v View, actions []Action) error {
 
 type checker struct {
 	v      *View
-	closed bool // the gate is closed after the actions checked so far
+	closed bool // whether the gate is closed once the actions checked so far have run
 	slow   bool
 	killed bool
 }
@@ -103,7 +103,7 @@ func (c *checker) action(a Action) error {
 	return nil
 }
 
-// mayPromote returns the precondition of every step of a promotion.
+// mayPromote returns the precondition that applies to every step of a promotion.
 func (c *checker) mayPromote() rule {
 	v := c.v
 	if v.Ineligible() != "" {

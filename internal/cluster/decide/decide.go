@@ -20,17 +20,19 @@ const (
 	// precede its epoch, before it looks for a member with a smaller backlog. It is longer than a
 	// leadership transfer takes.
 	CatchUpTimeout = time.Second
-	// MinBacklogAdvantage is how many fewer transactions a member must have in its backlog than the
-	// leader for leadership to be transferred to it. The minimum does not apply to a member without
-	// a backlog. A server applies about this many transactions per second.
+	// MinBacklogAdvantage is the minimum difference, in transactions, between the leader's backlog
+	// and another member's smaller backlog that justifies a leadership transfer. The minimum does
+	// not apply if the other member has no backlog. A server applies about this many transactions
+	// per second.
 	MinBacklogAdvantage = 2000
-	// applyRate is the assumed number of transactions per second at which a candidate applies its
-	// backlog. A candidate's election delay is derived from it, up to maxDelay.
+	// applyRate is the assumed number of transactions per second that a candidate applies. A
+	// candidate's election delay is the time to apply its backlog at this rate, but at most
+	// maxDelay.
 	applyRate = 2000
 	maxDelay  = 3 * time.Second
 	delayStep = 50 * time.Millisecond
-	// rankDelay is added to a node's election delay once for each member that the operator prefers
-	// to it as the master.
+	// rankDelay is added to a node's election delay once for each member that ranks higher in the
+	// operator's preference for the master.
 	rankDelay = 150 * time.Millisecond
 	// unverifiedDelay is added to the election delay of a candidate with unverified data.
 	unverifiedDelay = time.Second
@@ -45,9 +47,9 @@ type plan struct {
 	opening bool // the gate is opened by this plan
 }
 
-// Decide returns the actions that this node should take now, in order: closing the gate and killing
-// the server first, then at most one slow action, and opening the ports last. It omits actions that
-// are already done or in progress.
+// Decide returns the actions that this node should take now, in order. Closing the gate and killing
+// the server come first, then at most one slow action, and opening the ports comes last. Actions
+// that are already done or in progress are omitted.
 func Decide(v View) []Action {
 	v.normalize()
 	p := plan{v: &v, closing: v.Gate == GateClosed}
@@ -177,21 +179,21 @@ func (p *plan) step() {
 		p.lead()
 	case v.Member:
 		p.follow()
-	case v.Role == paxos.Witness: // joining a cluster
+	case v.Role == paxos.Witness: // this node is joining a cluster as a witness
 		p.stepNonVoter()
-	default: // not in a cluster yet: start the server while waiting
+	default: // this node is not in a cluster yet; start the server in the meantime
 		if !p.rebuild() {
 			p.engineUp()
 		}
 	}
 }
 
-// stepNonVoter plans for members that never lead: a witness runs no server, and a learner
-// replicates.
+// stepNonVoter plans the next step of a member that never leads. A witness runs no server, and a
+// learner only replicates.
 func (p *plan) stepNonVoter() {
 	v := p.v
 	switch {
-	case v.Role == paxos.Learner && v.Wants != paxos.Witness: // a future witness needs no server
+	case v.Role == paxos.Learner && v.Wants != paxos.Witness: // skip a learner that will become a witness, because it needs no server
 		p.follow()
 	case v.Engine.State == EngineRunning && !v.Engine.Dirty:
 		if v.Tail != TailOff {
@@ -311,7 +313,8 @@ func (p *plan) replicate() {
 	}
 }
 
-// stop shuts the server down. A leadership transfer has already been attempted.
+// stop plans the shutdown of the server. By this point, the node has already tried to transfer
+// leadership.
 func (p *plan) stop() {
 	v := p.v
 	if v.Engine.State == EngineStarting {
@@ -324,7 +327,7 @@ func (p *plan) stop() {
 	switch {
 	case v.Engine.Dirty && v.StopLeft > 0:
 		p.doSlow(MakeReadOnly{})
-	case v.Engine.Dirty: // plan.guard kills the server
+	case v.Engine.Dirty: // nothing to do here, because plan.guard kills a dirty server
 	case v.Tail != TailOff:
 		p.doSlow(DetachTail{})
 	case v.StopLeft <= 0:
@@ -390,7 +393,7 @@ func (p *plan) route() {
 	want := Route{}
 	if v.Member && v.Outside == OutsideFollowed {
 		want = Route{Kind: RouteOutside}
-	} else if v.Outside != OutsideNone { // new sessions wait for the master
+	} else if v.Outside != OutsideNone { // set no route, so that new sessions wait for a master
 	} else if v.Lead.Self {
 		if p.opening || (v.Gate == GateOpen && !p.closing) {
 			want = Route{Kind: RouteLocal}

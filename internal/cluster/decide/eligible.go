@@ -7,15 +7,16 @@ import (
 )
 
 // Ineligible returns why this node must not be promoted, or "". An ineligible node still votes, and
-// sends its log to a candidate that lacks entries. A node is never ineligible if its server has
-// been made writable, because its data is then authoritative, or if an operator has chosen it.
+// sends its log to a candidate that lacks entries. A node is always eligible if an operator has
+// chosen it. It is also eligible once its server has been made writable, because its data is then
+// authoritative.
 func (v *View) Ineligible() string {
 	switch r := v.Restore; {
 	case v.Engine.Dirty || r.Accepted:
 		return ""
 	case r.Differs != "":
 		return r.Differs
-	case r.Unproved && v.Outside == OutsideNone && v.verifiedMayReturn(): // with an external source, unverified data may lead, because the leader is not promoted
+	case r.Unproved && v.Outside == OutsideNone && v.verifiedMayReturn(): // while the cluster replicates from an external server, a node with unverified data may lead, because the leader does not become the master
 		return "its data is new and has not been verified against a master, and a member with verified data may return"
 	}
 	return ""

@@ -248,7 +248,7 @@ func (m *model) setMore(key, val string, n uint64, yes bool, d time.Duration) er
 	return nil
 }
 
-// peer reads a line such as "2 alive able behind=10 gate applied".
+// peer adds a peer to the view, from a line such as "2 alive able behind=10 gate applied".
 func (m *model) peer(line string) {
 	f := strings.Fields(line)
 	id, _ := strconv.ParseUint(f[0], 10, 64)

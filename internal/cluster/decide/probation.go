@@ -4,18 +4,18 @@ import "time"
 
 // Probation periods.
 const (
-	// FirstProbation is how long a member that was unhealthy must stay healthy before it ranks
-	// equal to the others again. The period doubles with each recurrence.
+	// FirstProbation is how long a member that was unhealthy must stay healthy to regain its normal
+	// election priority. The period doubles each time that the member becomes unhealthy again.
 	FirstProbation = 5 * time.Second
-	// LongestProbation caps the doubling.
+	// LongestProbation is the maximum probation period.
 	LongestProbation = 5 * time.Minute
 	// forgetAfter is how long a member must stay healthy after a probation for the period to be
 	// reset to FirstProbation.
 	forgetAfter = 10 * time.Minute
 )
 
-// Probation damps flapping: a member that was recently unable to lead is elected only if no other
-// member can be. The zero value describes a member that has always been healthy.
+// Probation prevents flapping: a member that was recently unable to lead is elected only if no
+// other member can be elected. The zero value describes a member that has always been healthy.
 type Probation struct {
 	// Times counts how often the member has recently become unhealthy.
 	Times int

@@ -43,8 +43,9 @@ func (p *plan) lead() {
 	p.promote()
 }
 
-// followExternal keeps the leader's server a replica while the cluster replicates from an external
-// server. A former master first becomes read-only, which waits for all pending commits.
+// followExternal makes the leader's server run as a replica while the cluster replicates from an
+// external server. A former master is first made read-only; that step waits for all pending
+// commits.
 func (p *plan) followExternal() {
 	if p.v.Engine.Dirty {
 		p.closeGate("the cluster replicates from another server")
@@ -54,8 +55,8 @@ func (p *plan) followExternal() {
 	p.follow()
 }
 
-// promote plans the next step of the promotion of a server that has applied everything before the
-// epoch.
+// promote plans the next step of a promotion. The server must already have applied everything
+// before the epoch.
 func (p *plan) promote() {
 	v := p.v
 	switch {
@@ -77,7 +78,7 @@ func (p *plan) promote() {
 		p.opening = true
 		p.do(OpenGate{})
 	case !v.ReadOnly && !v.Engine.Events:
-		p.doSlow(EnableEvents{}) // not essential: no client waits for it, and it may fail
+		p.doSlow(EnableEvents{}) // this step may fail without harm, and no client waits for it
 	}
 }
 
@@ -147,7 +148,7 @@ func (p *plan) switchover() {
 		target, refusal := v.validateSwitchover()
 		if refusal.Name != "" {
 			p.do(EndSwitchover{Problem: refusal})
-		} else if t, _ := v.peer(target); v.electableIn(t) == 0 { // accept only once the target is electable, so that clients are unaffected while it waits
+		} else if t, _ := v.peer(target); v.electableIn(t) == 0 { // accept the request only once the target can be elected, so that clients are not blocked during the wait
 			p.do(AcceptSwitchover{Target: target})
 		}
 		return
@@ -162,15 +163,16 @@ func (p *plan) switchover() {
 // applies the backlog while the master delays new transactions.
 const MaxSwitchBehind = 5000
 
-// targetBehind is the refusal for a switchover target whose backlog would make clients wait too
-// long.
+// targetBehind is the problem reported when a switchover is refused because the target's backlog
+// would make clients wait too long.
 var targetBehind = Problem{Name: "target_behind", Reason: "the target has not executed enough of the log",
 	Hint: "wait until its replication lag in 'phxsql status' is low"}
 
 // nearlyCaughtUp reports whether a member can apply its backlog within a few seconds.
 func (p Peer) nearlyCaughtUp() bool { return p.Near || p.Behind <= MaxSwitchBehind }
 
-// validateSwitchover checks a new request, and chooses the target if none is named.
+// validateSwitchover checks a new switchover request, and chooses the target if the request names
+// no target.
 func (v *View) validateSwitchover() (paxos.NodeID, Problem) {
 	if !v.current() || v.Gate != GateOpen {
 		return 0, Problem{Name: "not_master", Reason: "this node is not the serving master", Hint: "retry when 'phxsql status' shows a master"}

@@ -143,7 +143,7 @@ func (m *model) disturb(t *rapid.T) {
 	m.advance()
 }
 
-// advance applies the changes that happen without an action.
+// advance applies the state changes that happen by themselves, without an action from Decide.
 func (m *model) advance() {
 	v := &m.v
 	if v.Engine.State == EngineStopping {
@@ -193,8 +193,9 @@ func TestRandomScenarios(t *testing.T) {
 	})
 }
 
-// Leadership transfers to members with a smaller backlog stop after a few steps, for any apply
-// rates and announcement delays. A leader without a backlog never transfers leadership.
+// A leader with a backlog may transfer leadership to a member with a smaller backlog. A chain of
+// these transfers ends after a few steps, for any apply rates and announcement delays. A leader
+// without a backlog never transfers leadership.
 func TestLeadershipTransfersForBacklogTerminate(t *testing.T) {
 	const tick, most = 250 * time.Millisecond, 100_000
 	rapid.Check(t, func(t *rapid.T) {

@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// stallThreshold is how long a lagging replica may apply nothing before that is reported.
+// stallThreshold is how long a lagging replica may apply nothing before it is reported as stalled.
 const stallThreshold = 10 * time.Second
 
 // Rebuilding is the problem name for a member that needs a clone of another member.
@@ -89,7 +89,8 @@ func (v *View) problems() []Problem {
 	return append(ps, v.leadProblems()...)
 }
 
-// leadProblems reports a leader that can neither serve nor transfer leadership.
+// leadProblems returns a problem if this node is the leader, but can neither serve clients nor
+// transfer leadership.
 func (v *View) leadProblems() []Problem {
 	if !v.Lead.Self || v.Role != paxos.Voter {
 		return nil

@@ -55,7 +55,7 @@ func (m *model) command(d *datadriven.TestData) error {
 	return nil
 }
 
-// settle decides and applies actions until only reports remain.
+// settle calls Decide and applies the actions, until Decide returns only Report actions.
 func (m *model) settle() (string, error) {
 	var b strings.Builder
 	for range 20 {

@@ -7,8 +7,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// View is everything a decision depends on. The zero View is that of a node
-// that has just started: no membership, no server, gate closed.
+// View holds all inputs of a decision. The zero View describes a node that has just started: it is
+// not a member, it has no server, and its gate is closed.
 type View struct {
 	Self   paxos.NodeID
 	Member bool       // the membership in the log includes this node
@@ -61,16 +61,16 @@ type View struct {
 	StopLeft time.Duration
 }
 
-// Outside is the state of the cluster's replication from an external server. While the cluster
-// replicates, that server's transactions are appended to the log, all members apply them, and no
-// member is the master.
+// Outside is the state of the cluster's replication from an external server. During that
+// replication, the external server's transactions are appended to the log, all members apply them,
+// and no member is the master.
 type Outside uint8
 
 // The states of replication from an external server.
 const (
 	OutsideNone     Outside = iota // there is no external source
 	OutsideFollowed                // the read-write port forwards to the external source
-	OutsideCutover                 // the cluster is about to take over; no writes are accepted
+	OutsideCutover                 // the cluster is about to take over from the external source; no writes are accepted
 )
 
 // Lead is the leadership state according to the consensus layer.
@@ -113,7 +113,7 @@ const (
 	EngineInitializing                    // the data directory is being initialized
 	EngineStopped                         // ready to be started
 	EngineStarting
-	EngineRunning // responds to the agent
+	EngineRunning // the server responds to the agent
 	EngineStopping
 	EngineCrashed // exited unexpectedly; Engine.Wait is the time until it may be restarted
 )
@@ -139,20 +139,22 @@ type Engine struct {
 
 	Replica      ReplicaState
 	ReplicaError string
-	// Retrying means that replication has stopped at an imported transaction that may fail on every
-	// member. That is not this member's fault, and a leader is needed to void the transaction.
+	// Retrying means that replication has stopped at a transaction from an external server that may
+	// fail on every member. This member is then not at fault, and the cluster needs a leader to
+	// declare the transaction void.
 	Retrying bool
 	// ReplicaWait is the remaining backoff before broken replication is restarted.
 	ReplicaWait time.Duration
 
 	Writable bool // super_read_only is known to be off
-	// Fenced is set if the server is ready to serve as a read-only master: super_read_only is on,
-	// and statements that are still logged, such as FLUSH, wait until they are chosen. A fenced
-	// server counts as Dirty.
+	// Fenced is set if the server is ready to serve as a read-only master. In that state,
+	// super_read_only is on. Statements that MySQL logs even then, such as FLUSH, wait until they
+	// are chosen. A fenced server counts as Dirty.
 	Fenced bool
 	Events bool // scheduled events are on, or may be
-	// Dirty is set if the server may hold in-doubt transactions: it was made writable, and has not
-	// yet become read-only again with all of its transactions chosen.
+	// Dirty is set if the server may hold in-doubt transactions. The flag is set when the server is
+	// made writable. It is cleared when the server is read-only again and all of its transactions
+	// are chosen.
 	Dirty bool
 
 	// Applied is set if the server has applied everything before this term's epoch. It is
@@ -168,8 +170,8 @@ type Engine struct {
 	// Stranded is set if the server's data disk was full and has free space again, but the server
 	// has not resumed applying its backlog.
 	Stranded bool
-	// Errant is the set of GTIDs that the server has and the log does not. It is measured only when
-	// the log is up to date, and is empty if there are no errant transactions.
+	// Errant is the set of GTIDs that the server has executed but that are not in the log. It is
+	// computed only when the log is up to date, and is empty if there are no errant transactions.
 	Errant string
 }
 
@@ -182,8 +184,8 @@ const (
 	// NeedPlace means that the other members have trimmed entries that this node's log lacks. The
 	// log must be repositioned to start after the server's transactions.
 	NeedPlace
-	// NeedCopy means that the server lacks transactions that no log has any more, or has
-	// transactions that the log does not. It needs a clone of another member.
+	// NeedCopy means that the server needs a clone of another member. Either the server lacks
+	// transactions that all members have trimmed from their logs, or it has errant transactions.
 	NeedCopy
 	// NeedFresh means that the server cannot run on its data. The data is replaced with an empty
 	// data directory, which is filled from the log or by a clone.
@@ -202,7 +204,8 @@ type Rebuild struct {
 	// yet. Proof is why the comparison cannot run; it is empty while the comparison is running.
 	Unproved bool
 	Proof    string
-	// Differs is why the server's data is known to differ from the master's; empty if it is not.
+	// Differs is why the server's data is known to differ from the master's data. It is empty if no
+	// difference is known.
 	Differs string
 	// Accepted is set if an operator has chosen this node as the next master despite Differs or
 	// Unproved.
@@ -211,13 +214,14 @@ type Rebuild struct {
 
 func (r Rebuild) active() bool { return r.Need != NeedNothing || r.Ready }
 
-// SettledAfter is how long a follower that could take over from the master waits before it discards
-// its data for a rebuild. By then, the members know which of them need a rebuild.
+// SettledAfter is how long a follower waits before it discards its data for a rebuild, if the
+// follower could still take over from the master. The wait lets the members learn which other
+// members also need a rebuild.
 const SettledAfter = 3 * time.Second
 
-// lastFollower reports whether this node needs a clone, but is the only follower that could take
-// over from the master, and must therefore keep its data for now. Of two such nodes, the one with
-// the lower ID is rebuilt first.
+// lastFollower reports whether this node must keep its data for now although it needs a clone. That
+// is the case if it is the only follower that could take over from the master. If two followers
+// that could take over both need a clone, the follower with the lower ID is rebuilt first.
 func (v *View) lastFollower() bool {
 	e, r := v.Engine, v.Restore
 	could := v.Member && v.Role == paxos.Voter && !v.Lead.Self && e.State == EngineRunning && e.Replica == ReplicaRunning &&
@@ -303,8 +307,8 @@ type Peer struct {
 	Gate   bool // the peer's gate is open
 	Rank   int  // see View.Rank
 	Behind uint64
-	// Near is set if the peer's lag in seconds is low, however many transactions it is behind.
-	// Under full load, even a short lag amounts to many transactions.
+	// Near is set if the peer's lag in seconds is low, regardless of the number of transactions in
+	// its backlog. Under full load, even a short lag amounts to many transactions.
 	Near bool
 	// Current is set if the peer's Behind count includes all transactions that precede this node's
 	// epoch. Only then is Behind comparable with this node's backlog.
@@ -339,7 +343,7 @@ type Problem struct {
 	Name   string
 	Reason string
 	Hint   string
-	// Severe makes a node unable to lead.
+	// Severe is set if the problem makes the node unable to lead.
 	Severe bool
 	// Wary deprioritizes a node: it leads only if no other member can. If Yield is also set, a
 	// leader transfers leadership to a member that is not deprioritized.
@@ -351,8 +355,8 @@ func (v *View) current() bool {
 	return v.Lead.Self && v.Epoch.State == EpochChosen && !v.superseded()
 }
 
-// superseded reports whether the newest epoch of the log is not the one that this
-// node proposed.
+// superseded reports whether the newest epoch in the log differs from the epoch that this node
+// proposed.
 func (v *View) superseded() bool { return v.Epoch.Own != v.Epoch.Newest || v.Epoch.Node != v.Self }
 
 func (v *View) peer(id paxos.NodeID) (Peer, bool) {
@@ -393,7 +397,7 @@ func (v *View) deprioritized() bool {
 	return slices.ContainsFunc(v.Health, func(h Problem) bool { return h.Wary })
 }
 
-// yields returns the first health problem for which a leader should transfer leadership to a
+// yields returns the first health problem that should make a leader transfer leadership to a
 // healthy member.
 func (v *View) yields() (Problem, bool) {
 	for _, h := range v.Health {
@@ -428,12 +432,12 @@ func (v *View) bestOf(suits func(Peer) bool) paxos.NodeID {
 	return best.ID
 }
 
-// lessLaggedPeer returns the best follower whose backlog is so much smaller than this leader's that
-// it could serve sooner. It returns zero if there is no such follower, or if the leader has not yet
-// waited for CatchUpTimeout.
+// lessLaggedPeer returns the best follower that could serve clients sooner than this leader,
+// because its backlog is much smaller. It returns zero if there is no such follower, or if the
+// leader has not yet waited for CatchUpTimeout.
 //
-// Leadership cannot move forever: backlogs only shrink while there is no master, and each transfer
-// goes to a member with at most a quarter of the leader's backlog.
+// These leadership transfers cannot go on forever: backlogs cannot grow while there is no master,
+// and each transfer goes to a member with at most a quarter of the leader's backlog.
 func (v *View) lessLaggedPeer() paxos.NodeID {
 	e := v.Engine
 	if !v.current() || e.Applied || e.Behind == 0 || e.Lagging < CatchUpTimeout {
