@@ -27,9 +27,9 @@ import (
 )
 
 const (
-	// fileName is the file that stores the harmless GTIDs that are not in the log yet. They must be
-	// stored because a server may keep a GTID in gtid_executed after the binary log that shows its
-	// content is gone.
+	// fileName is the file that stores the GTIDs of harmless errant transactions that are not in
+	// the log yet. The file is needed because only the server's binary log shows that a transaction
+	// is harmless, and gtid_executed can keep the GTID after that binary log is gone.
 	fileName = "errant.gtid"
 	// call is the RPC that asks the master to write empty transactions.
 	call = "errant" // takes a request, and returns nothing
@@ -54,9 +54,9 @@ type Options struct {
 	Server func() gtid.UUID
 	// Master reports whether the local server is the cluster's master.
 	Master func() bool
-	// Markers returns GTIDs that are harmless although they do not appear in the server's binary
-	// log. Their changes belong to another transaction, which is in the replicated log. See package
-	// alter.
+	// Markers returns additional GTIDs that count as harmless, although they do not appear in the
+	// server's binary log. The changes made under these GTIDs belong to another transaction, which
+	// is in the replicated log. See package alter.
 	Markers func() *gtid.Set
 	Logger  *slog.Logger
 }
@@ -89,7 +89,7 @@ func New(o Options) (*Keeper, error) {
 
 func (e *Keeper) path() string { return filepath.Join(e.o.Dir, fileName) }
 
-// Harmless returns those of the given errant transactions that change no data. It is a
+// Harmless returns the subset of the given errant transactions that change no data. It is a
 // relay.ErrantFunc.
 func (e *Keeper) Harmless(ctx context.Context, extra *gtid.Set) *gtid.Set {
 	e.mu.Lock()
@@ -122,8 +122,8 @@ func (e *Keeper) store(set *gtid.Set) {
 	e.wake.Send()
 }
 
-// Started is called after the server has started. It forgets the harmless GTIDs that the server no
-// longer has, because the server will reuse them for other transactions.
+// Started is called after the server has started. It forgets each harmless GTID that is no longer
+// in the server's executed set, because the server will reuse that GTID for another transaction.
 func (e *Keeper) Started(executed *gtid.Set) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -146,8 +146,8 @@ func (e *Keeper) missing() *gtid.Set {
 }
 
 // Run asks the master to write empty transactions for the harmless GTIDs that the log lacks, until
-// ctx is canceled. The master itself sends no request, because its tail has already added such
-// transactions to the log.
+// ctx is canceled. The master itself sends no request, because its tail has already added the
+// master's own errant transactions to the log.
 func (e *Keeper) Run(ctx context.Context) {
 	t := retry.NewTicker(askEvery)
 	defer t.Stop()
@@ -176,7 +176,7 @@ func (e *Keeper) Run(ctx context.Context) {
 	}
 }
 
-// onRequest writes empty transactions for another member.
+// onRequest writes an empty transaction for each GTID in another member's request.
 func (e *Keeper) onRequest(ctx context.Context, _ paxos.NodeID, req request) (peers.Nothing, error) {
 	if !e.o.Master() {
 		return peers.Nothing{}, errors.New("this node is not the master")
