@@ -83,10 +83,10 @@ type Log struct {
 	tokens   float64          // token bucket for the rate limit; see maxBurst
 	spent    time.Time        // when tokens was last refilled
 	dropped  uint64
-	present  masterState // the last epoch as master in this process
-	past     masterState // the last epoch as master in the node's previous process
+	present  masterState // the last epoch in which this process was the master
+	past     masterState // the last epoch in which the node's previous process was the master
 	machine  string
-	fetched  paxos.Instance // the log's first instance when older events were last fetched
+	fetched  paxos.Instance // the first position of the local log at the time when older events were last fetched from the leader
 }
 
 // receivedNotice is an encoded event from the log.
@@ -115,8 +115,8 @@ func Open(o Options) (*Log, error) {
 	return l, nil
 }
 
-// Notice receives a notice, a log entry that carries something other than transactions, and queues
-// it if it is an event. It is a journal.Listener.
+// Notice queues a notice from the log if the notice is an event. A notice is a log entry that
+// carries something other than transactions. The method is a journal.Listener.
 func (l *Log) Notice(at paxos.Instance, kind entry.Kind, text []byte) {
 	if kind != entry.Event {
 		return // other kinds are from a later release, or are handled by the local server's replication source
@@ -152,7 +152,8 @@ func (l *Log) Record(e events.Event) {
 	l.wake.Send()
 }
 
-// Saved returns the highest instance through which all events of the log are on disk.
+// Saved returns the highest log position through which all events in the log have been written to
+// the events file.
 func (l *Log) Saved() paxos.Instance {
 	through := l.o.Journal.Through() // read the position before the queue, so that no event up to it can be missed
 	l.mu.Lock()
@@ -247,9 +248,10 @@ func (l *Log) store(list []events.Event) {
 	}
 }
 
-// Readable reports whether every member can read notice entries, which carry events, in the log.
-// That is known if all members have announced support. It is also known if the log already contains
-// a notice, because an older release could not have read past it.
+// Readable reports whether every member can read notices, the log entries that carry events. It
+// returns true if all members have announced support for notices. It also returns true if the log
+// already contains a notice, because a member with an older release could not have read past that
+// notice.
 func (l *Log) Readable() bool {
 	l.mu.Lock()
 	known := l.book.LastInstance() != 0
@@ -268,8 +270,8 @@ func (l *Log) Readable() bool {
 	return true
 }
 
-// publish proposes the events that are not in the log yet, in order. An event whose proposal fails
-// or has an unknown outcome is proposed again; its ID identifies duplicates.
+// publish proposes the events that are not in the log yet, in order. If a proposal fails or has an
+// unknown outcome, the event is proposed again. Duplicates are recognized by the event ID.
 func (l *Log) publish(ctx context.Context) {
 	l.mu.Lock()
 	pending := l.book.Pending()
@@ -293,8 +295,8 @@ func (l *Log) publish(ctx context.Context) {
 	// The events stay pending until they are read back from the log.
 }
 
-// fetch gets from the leader the events that precede the start of the local log. A new node lacks
-// these events, as does a node whose log was repositioned.
+// fetch asks the leader for the events that precede the start of the local log. These events are
+// missing on a new node, and on a node whose log was repositioned.
 func (l *Log) fetch(ctx context.Context) {
 	first := l.o.Group.First()
 	l.mu.Lock()
@@ -324,9 +326,10 @@ func (l *Log) fetch(ctx context.Context) {
 	l.mu.Unlock()
 }
 
-// Verdict returns the latest event that says that this node's rows differ from the master's. It
-// returns false if the node has since been rebuilt. It also returns false if the node has since
-// been the master, because clients have then seen its rows.
+// Verdict returns the latest event that reports a difference between this node's rows and the
+// master's rows. It returns false if the node has been rebuilt since that event. It also returns
+// false if the node has been the master since then, because clients have already seen the node's
+// rows.
 func (l *Log) Verdict() (events.Event, bool) {
 	var found events.Event
 	open := false

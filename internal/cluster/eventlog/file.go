@@ -100,9 +100,9 @@ func encodeLines(b *bytes.Buffer, list []events.Event) error {
 	return nil
 }
 
-// masterState records the last epoch in which a node was the master, so that the node can report
-// after a restart how that epoch ended. It is written in the background, and is used only for
-// reports.
+// masterState records the last epoch in which a node was the master. After a restart, the node uses
+// the record to report how that epoch ended. The record is written in the background, and is used
+// only for reports.
 type masterState struct {
 	Format int    `json:"format"` // file format version, currently 1
 	Epoch  uint64 `json:"epoch"`  // the last epoch in which the gate was open

@@ -49,7 +49,8 @@ func (l *Log) lastEpoch() uint64 {
 	return max(l.present.Epoch, l.past.Epoch)
 }
 
-// onNotice puts a notice into the log.
+// onNotice appends a notice to the log. A notice is a log entry that carries something other than
+// transactions.
 func (l *Log) onNotice(ctx context.Context, from paxos.NodeID, req noticeRequest) (noticeAnswer, error) {
 	if !req.Kind.Notice() || len(req.Text) == 0 || len(req.Text) > entry.MaxNotice {
 		return noticeAnswer{}, api.BadRequest("bad_notice", fmt.Sprintf("a notice of kind %d with %d bytes", req.Kind, len(req.Text)), "")
@@ -87,7 +88,8 @@ func (l *Log) Place(ctx context.Context, kind entry.Kind, text []byte) error {
 	return err
 }
 
-// Begin records how the node's previous process ended, if it was the master at the time.
+// Begin records an event that says how the node's previous process ended, if that process was still
+// the master when it ended.
 func (l *Log) Begin() {
 	past := l.past
 	if !past.Open {

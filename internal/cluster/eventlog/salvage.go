@@ -47,10 +47,10 @@ func (s *Salvage) Keep(file string) error {
 	return err
 }
 
-// Judge determines which transactions in the saved binary logs were committed. A transaction that a
-// master wrote in its epoch is committed only if it is in the replicated log before the next epoch.
-// All outcomes are therefore final once the next epoch is known. The check must happen before this
-// server becomes the master again, because it would then reuse the GTIDs of the rolled-back
+// Judge determines which transactions in the saved binary logs were committed. A master's
+// transaction is committed only if it appears in the replicated log before the next epoch begins.
+// All outcomes are therefore final once the next epoch is known. Judge must run before this server
+// becomes the master again, because the server would then reuse the GTIDs of the rolled-back
 // transactions.
 func (s *Salvage) Judge(newest uint64, through paxos.Instance, log, engine *gtid.Set) {
 	if !s.waiting.Load() || newest <= s.events.lastEpoch() {
