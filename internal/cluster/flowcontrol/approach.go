@@ -6,18 +6,18 @@ import (
 	"time"
 )
 
-// approachNear is how quickly a member must apply its backlog to count as caught up. It is barely
-// more than a round trip.
+// approachNear is the time within which a member must apply its backlog to count as caught up. It
+// is barely more than a network round trip.
 const approachNear = 20 * time.Millisecond
 
-// Approach lets a member catch up while clients continue to write, so that clients need not wait
-// for the member once writes stop. Until the member has caught up, writes are limited to half of
-// its apply rate. While that rate is unknown, writes are limited to a quarter of the previous write
-// rate. The function executed must block until the member has applied what the log holds at the
-// time of the call.
+// Approach throttles writes so that a member can catch up while clients continue to write. Clients
+// then need not wait for the member once writes stop. Until the member has caught up, writes are
+// limited to half of its apply rate. While that rate is unknown, writes are limited to a quarter of
+// the previous write rate. The callback parameter must block until the member has applied
+// everything that is in the log at the time of the callback.
 //
 // Approach returns when the member has caught up or is unreachable, or when ctx is canceled. It
-// returns false if ctx ended before the member had applied what the log held at the start.
+// returns false if ctx ended before the member had applied its initial backlog.
 func (in *Intake) Approach(ctx context.Context, executed func(context.Context) error) bool {
 	defer in.flow.pace.begin()()
 	speed := float64(in.inflow.rate.Load()) / 2 // bytes per second
@@ -43,7 +43,8 @@ func (in *Intake) Approach(ctx context.Context, executed func(context.Context) e
 	}
 }
 
-// pace is a temporary rate limit. Delayed values proceed immediately when it ends.
+// pace is a temporary rate limit. When the limit ends, the log values that it has delayed proceed
+// immediately.
 type pace struct {
 	rate atomic.Int64                  // bytes per second; 0 means no limit
 	end  atomic.Pointer[chan struct{}] // closed when the limit ends; nil if no limit is active

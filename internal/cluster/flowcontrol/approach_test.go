@@ -42,7 +42,7 @@ func (e *executor) behind(now time.Time) time.Duration {
 	return time.Duration(e.backlog / e.speed * float64(time.Second))
 }
 
-// executed returns when the member has executed what the log holds now.
+// executed blocks until the member has applied everything that is in the log now.
 func (e *executor) executed(ctx context.Context) error {
 	e.mu.Lock()
 	d := e.behind(time.Now())
@@ -104,7 +104,7 @@ func TestApproachLetsNextMasterCatchUpUnderLoad(t *testing.T) {
 	}
 }
 
-// On a timeout, Approach reports false only if the member has not reached the log's initial end.
+// If Approach times out, it returns false only if the member has not applied its initial backlog.
 func TestApproachResultOnTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		if near, took, _, _ := approached(t, 2e6, 1e6, time.Second); near || took != time.Second {

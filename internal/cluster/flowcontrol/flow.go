@@ -27,16 +27,16 @@ import (
 
 const (
 	flowEvery = 200 * time.Millisecond // the interval at which the followers' progress is evaluated
-	// maxDelay is the longest delay of one log value. Commits therefore slow down but never stop:
-	// all waiting commits proceed with the next value.
+	// maxDelay is the longest delay of one log value. Throttling therefore slows commits down but
+	// never stops them, because the next value carries all waiting commits.
 	maxDelay = 200 * time.Millisecond
-	// flowBurst is the burst allowance: after a pause, the master may write this much time's worth
-	// of data without a delay.
+	// flowBurst is the burst allowance. After a pause, the master may write without delay as much
+	// data as the rate limit allows in this duration.
 	flowBurst = 20 * time.Millisecond
 	// minRate is the lowest rate limit, in bytes per second.
 	minRate = 64 << 10
-	// targetLagRatio is the fraction of the lag limit that the lag converges to under saturating
-	// load. unthrottledLagRatio is the fraction of the lag limit below which nothing is delayed.
+	// Both ratios are fractions of the lag limit. Under saturating load, the lag converges to
+	// targetLagRatio. While the lag is below unthrottledLagRatio, no write is delayed.
 	targetLagRatio, unthrottledLagRatio = 0.8, 0.1
 	// minRateFactor and maxRateFactor bound the rate limit, as multiples of the follower's apply
 	// rate.
@@ -60,9 +60,9 @@ const (
 	// capacityTTL is how long a follower's measured maximum apply rate stays valid after the
 	// follower is no longer saturated.
 	capacityTTL = 10 * time.Second
-	// flowMarks is how many samples of the log's end (marks) are taken in a period as long as the
-	// lag limit. flowPast is how many such periods are kept. A follower's lag is capped at the
-	// length of that history.
+	// flowMarks is the number of samples (marks) of the log's end that are taken per period. A
+	// period is as long as the lag limit. flowPast is the number of periods for which the samples
+	// are kept. A follower's measured lag cannot exceed the length of that history.
 	flowMarks, flowPast = 32, 12
 )
 
@@ -79,11 +79,11 @@ type follower struct {
 	moved time.Time // when the follower last made progress, or had no backlog
 	from  progress  // the start of the current rate measurement
 	rate  float64   // a lower bound of the follower's apply rate, in bytes per second
-	// busy is when the follower was last saturated. Only then does the measured rate equal its
-	// capacity; the capacity of a follower that keeps up is unknown.
+	// busy is when the follower was last saturated. The measured rate equals a follower's capacity
+	// only during saturation; the capacity of a follower that keeps up is unknown.
 	busy time.Time
 	lag  time.Duration
-	near bool // the follower has caught up at least once; until then it is ignored
+	near bool // the follower has caught up at least once; throttling ignores the follower until then
 }
 
 // capacityKnown reports whether the measured apply rate is the follower's maximum, and not only a
@@ -96,18 +96,18 @@ type flow struct {
 	pace pace         // a second, temporary limit; see Intake.Approach
 
 	mu           sync.Mutex
-	newest       mark // the current end of the log; its time is not set
+	newest       mark // the current end of the log; the field at is not set
 	marks        []mark
-	dropped      bool // the first marks of the term have been dropped
+	dropped      bool // the first samples (marks) of this term have expired and been dropped
 	followers    map[paxos.NodeID]*follower
-	ahead        time.Time     // the time at which the bytes admitted so far will have been written at the rate limit
+	ahead        time.Time     // the time at which the bytes admitted so far would all be written, at the rate limit
 	lag          time.Duration // the lag of the best follower
-	throttledFor paxos.NodeID  // the member with new data that determines the rate; 0 if the best follower determines it
-	held         time.Time     // when a member with new data last determined the rate; zero if never
+	throttledFor paxos.NodeID  // the member with new data for which writes are throttled; 0 if the best follower determines the rate
+	held         time.Time     // when writes were last throttled for a member with new data; zero if never
 	waited       time.Duration // total delay
 }
 
-// chosen counts a value that was chosen.
+// chosen records that a value of n bytes was chosen at log position i.
 func (f *flow) chosen(i paxos.Instance, n int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -124,7 +124,8 @@ func (f *flow) effectiveRate() int64 {
 	return rate
 }
 
-// reserve accounts for a value of n bytes and returns how long it must be delayed.
+// reserve counts a value of n bytes against the rate limit, and returns how long the value must be
+// delayed.
 func (f *flow) reserve(n int, now time.Time) time.Duration {
 	rate := f.effectiveRate()
 	if rate == 0 {
@@ -217,7 +218,8 @@ func (f *flow) updateFollowers(limit time.Duration, list []progress) {
 	f.followers = known
 }
 
-// leastLagged returns the matching follower with the lowest lag, or nil. mu is held.
+// leastLagged returns the follower with the lowest lag among the followers that satisfy a
+// condition, or nil. The caller holds mu.
 func (f *flow) leastLagged(suits func(*follower) bool) *follower {
 	var best *follower
 	for _, m := range f.followers {
@@ -249,7 +251,7 @@ func (f *flow) updateFollower(m *follower, s progress, limit time.Duration) {
 		}
 		switch {
 		case !s.arriving && !began.After(f.held) && m.lag < time.Duration(targetLagRatio*float64(limit)):
-			m.rate = max(m.rate, rate) // do not lower the estimate, because writes were throttled for another member
+			m.rate = max(m.rate, rate) // do not lower the estimate: the measured rate is low only because writes were throttled for another member
 		case m.busy.Equal(s.at) && known:
 			m.rate += (rate - m.rate) / 2
 		case m.busy.Equal(s.at), rate > m.rate:
@@ -289,7 +291,8 @@ func (f *flow) bytesAt(i paxos.Instance) float64 {
 	return interpolate(a, b, float64(i-a.through)/float64(b.through-a.through))
 }
 
-// timeAt returns when the log reached an instance. mu is held, and there is at least one mark.
+// timeAt returns the time at which the log reached the given position. The caller holds mu, and
+// there must be at least one mark.
 func (f *flow) timeAt(i paxos.Instance) time.Time {
 	k, _ := slices.BinarySearchFunc(f.marks, i, func(m mark, i paxos.Instance) int { return cmp.Compare(m.through, i) })
 	a, b := f.around(k)

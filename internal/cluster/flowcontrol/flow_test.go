@@ -105,7 +105,7 @@ func TestFlowBoundsLagOfBestFollower(t *testing.T) {
 			r := newFlowRun(limit)
 			r.speed[2], r.speed[3] = 4e6, 1e6 // the slower follower does not affect the limit
 			r.demand = times * r.speed[2]
-			r.run(2*time.Minute + 10*limit) // apply the backlog from before the follower's first announcement
+			r.run(2*time.Minute + 10*limit) // let the follower apply the backlog that built up before its first announcement
 			most := time.Duration(0)
 			before := r.written
 			for range 100 {
@@ -162,8 +162,9 @@ func TestFlowTracksFollowerRate(t *testing.T) {
 	}
 }
 
-// Under sustained load, a member with new data catches up from the lag that remains after a clone
-// or a full replay, and stays caught up. The write rate never drops below the guaranteed minimum.
+// Under sustained load, a member with new data catches up and stays caught up. It starts with the
+// lag that remains after a clone or a full replay of the log. The write rate never drops below the
+// guaranteed minimum.
 func TestFlowLetsNewDataCatchUp(t *testing.T) {
 	testenv.NotShort(t)
 	for name, c := range map[string]struct {
@@ -209,8 +210,9 @@ func TestFlowLetsNewDataCatchUp(t *testing.T) {
 	}
 }
 
-// Commits are not delayed for a member with new data if it makes no progress, or if it is so slow
-// that the write rate would have to drop below half.
+// Commits are not delayed for a member with new data that makes no progress. Nor are they delayed
+// if the member is so slow that the write rate would have to drop below half of the best follower's
+// apply rate.
 func TestFlowDoesNotWaitForSlowNewData(t *testing.T) {
 	r := newFlowRun(5 * time.Second)
 	r.speed[2], r.demand = 6e6, 20e6
@@ -250,8 +252,9 @@ func TestFlowKeepsMinimumRateWhenNewMemberSlowsDown(t *testing.T) {
 	}
 }
 
-// The master does not throttle for a follower that is dead, is stuck, or returns far behind,
-// because slower commits would not help it. The follower counts again once it has caught up.
+// The master does not throttle writes for a follower that is dead, is stuck, or comes back far
+// behind, because slower commits would not help that follower. Throttling considers the follower
+// again once it has caught up.
 func TestFlowIgnoresDeadStuckAndDistantFollowers(t *testing.T) {
 	r := newFlowRun(5 * time.Second)
 	r.speed[2], r.demand = 4e6, 10e6
@@ -287,8 +290,8 @@ func TestFlowIgnoresDeadStuckAndDistantFollowers(t *testing.T) {
 	}
 }
 
-// The capacity of a follower that has never been saturated is unknown, so its low measured rate
-// does not throttle a burst.
+// A burst of writes is not throttled for a follower that has never been saturated. That follower's
+// measured rate is low, but its real capacity is unknown.
 func TestFlowLetsABurstThrough(t *testing.T) {
 	r := newFlowRun(5 * time.Second)
 	r.speed[2] = 10e6
@@ -303,8 +306,9 @@ func TestFlowLetsABurstThrough(t *testing.T) {
 	}
 }
 
-// A follower that returns far behind is ignored in a later term, too. It does not count as caught
-// up merely because it has applied the transactions of this node's earlier term.
+// Throttling ignores a follower that comes back far behind, even when this node is the master for a
+// second time. The follower does not count as caught up merely because it has applied the
+// transactions of this node's earlier term.
 func TestFlowIgnoresDistantFollowerInLaterTerm(t *testing.T) {
 	r := newFlowRun(5 * time.Second)
 	r.speed[2], r.demand = 10e6, 2e6
@@ -334,8 +338,8 @@ func TestFlowNeverStopsCommits(t *testing.T) {
 	}
 }
 
-// The master throttles for members that could be the next master. A member that is being verified
-// counts only if there is no other candidate.
+// The master throttles writes for members that could be the next master. A member whose data is
+// still being verified is considered only if there is no other candidate.
 func TestProgressSelectsMasterCandidates(t *testing.T) {
 	now := time.Unix(1000, 0)
 	list := []paxos.Member{{ID: 1, Role: paxos.Voter}, {ID: 2, Role: paxos.Voter},
@@ -410,8 +414,8 @@ func (p *proposals) Propose(_ []byte, done func(paxos.Instance, error)) error {
 	return nil
 }
 
-// Shut waits for values in flight, but not for values that it has blocked. Otherwise a consistency
-// check could never pause commits under sustained load.
+// Shut waits for the values that are in flight, but not for the new values that it blocks.
+// Otherwise a consistency check could never pause commits under sustained load.
 func TestShutWaitsForInFlightValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := make(slowLog, 3)

@@ -30,8 +30,8 @@ type Options struct {
 	Peers *peers.Table // the followers' announcements
 	// Members returns the current members of the cluster.
 	Members func() []paxos.Member
-	// Serves reports whether this node is the master and clients may write. Values in flight while
-	// it steps down are not delayed.
+	// Serves reports whether this node is the master and clients may write. While the master steps
+	// down, its remaining values are not delayed.
 	Serves func() bool
 	// MaxLag returns the current lag limit for the best follower; 0 means no limit.
 	MaxLag func() time.Duration
@@ -51,9 +51,9 @@ type Intake struct {
 // New returns an open Intake. It stops delaying values when ctx is canceled.
 func New(ctx context.Context, o Options) *Intake { return &Intake{o: o, end: ctx} }
 
-// Propose queues a value for the log, and returns when the value is in flight. done is called once,
-// with the value's instance or an error. That may happen before Propose returns, so the caller must
-// not hold a lock that done takes.
+// Propose queues a value for the log, and returns when the value is in flight. The callback done is
+// called once, with the value's log position or an error. It may be called before Propose returns,
+// so the caller must not hold a lock that the callback acquires.
 func (in *Intake) Propose(data []byte, done func(paxos.Instance, error)) error {
 	in.inflow.bytes.Add(int64(len(data)))
 	if in.flow.effectiveRate() != 0 && in.o.Serves() {

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// settleFirstTimeout is how long values are blocked in the first attempt. It doubles with each
-	// further attempt.
+	// settleFirstTimeout is how long the first attempt of ShutSettled blocks new log values. The
+	// time doubles with each further attempt.
 	settleFirstTimeout = 20 * time.Millisecond
 	// settlePoll is the interval at which the server is polled.
 	settlePoll = 2 * time.Millisecond
@@ -19,11 +19,11 @@ const (
 )
 
 // ShutSettled blocks new values, like Shut, and waits until the server has committed every admitted
-// value. It polls the function settled to find out when that is.
+// value. It polls the callback settled, which reports whether those commits are complete.
 //
 // A server commits a group of transactions only when all of them are acknowledged, so an admitted
 // transaction may wait for a blocked transaction. In that case, the intake reopens briefly and is
-// shut again. After an error, the intake is open.
+// shut again. If ShutSettled fails, it leaves the intake open.
 func (in *Intake) ShutSettled(ctx context.Context, settled func(context.Context) (bool, error)) error {
 	for limit := settleFirstTimeout; ; limit *= 2 {
 		if err := in.Shut(ctx); err != nil {

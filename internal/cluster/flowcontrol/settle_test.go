@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A server commits a group of transactions only when all are acknowledged. A consistency check that
-// admits only part of a group must not stall all commits.
+// A server commits a group of transactions only when all of them are acknowledged. If a consistency
+// check shuts the intake in the middle of a group, commits must not stall.
 func TestShutDoesNotSplitCommitGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := New(t.Context(), Options{Log: new(proposals)})

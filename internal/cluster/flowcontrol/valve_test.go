@@ -5,7 +5,8 @@ import (
 	"testing/synctest"
 )
 
-// No value is in flight when shut returns, and none is admitted before the valve opens.
+// When valve.shut returns, no value is in flight. No new value is admitted until the valve opens
+// again.
 func TestShutValveDrainsAndBlocksValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var v valve
