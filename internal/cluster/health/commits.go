@@ -36,7 +36,7 @@ func (c *Canaries) WatchCommits(ctx context.Context, of Commits, log *slog.Logge
 		n, err := of.Committing(ctx)
 		if err != nil {
 			log.Debug("cannot count pending commits", telemetry.KeyError, err)
-			continue // an unresponsive server is detected elsewhere
+			continue // skip this round, because a separate check detects an unresponsive server
 		}
 		bytes, inFlight := of.Progress()
 		_, written := proc.IO(of.PID())

@@ -25,8 +25,8 @@ import (
 const (
 	probeEvery  = time.Second
 	commitEvery = 500 * time.Millisecond
-	// minCommitBytes is the minimum that a server writes to disk per commitEvery while it commits a
-	// large transaction.
+	// minCommitBytes is the minimum number of bytes that a server writes to disk in each
+	// commitEvery interval while it commits a large transaction.
 	minCommitBytes = 512 << 10
 )
 
@@ -181,8 +181,8 @@ func probeFile(path string) *decide.Problem {
 	}
 }
 
-// checkFreeSpace reports a disk that is almost full. The problem clears only when the free space
-// exceeds the minimum by a quarter.
+// checkFreeSpace returns a problem if a disk is almost full. The problem clears only when the free
+// space is 25% above the configured minimum.
 func (c *Canaries) checkFreeSpace(dirs ...string) *decide.Problem {
 	need := c.minFree
 	if c.lowSpace.Load() != nil {
