@@ -30,8 +30,8 @@ const (
 	timeZone = "time_zone"
 	// maxCached limits the entries in each cache of tables or sessions. A full cache is emptied.
 	maxCached = 50_000
-	// verifyTimeout limits the background check of session variables whose values had to be
-	// assumed; see Amender.session.
+	// verifyTimeout limits the background check that runs when a session's variables could not be
+	// read at commit, and their last known values were used; see Amender.session.
 	verifyTimeout = time.Minute
 )
 
@@ -51,7 +51,7 @@ type Amender struct {
 	traits    map[string]traits
 	unwritten map[string]bool      // tables that were created in this epoch, and have never had a row
 	sessions  map[uint32]variables // each session's variables as last read, by connection ID
-	conflicts map[uint32]uint64    // the server's lock conflict count at each session's last foreign key cascade, by connection ID
+	conflicts map[uint32]uint64    // by connection ID: the server's count of lock conflicts when the session last ran a foreign key cascade
 	key       []byte
 
 	mu      sync.Mutex
@@ -118,8 +118,8 @@ func createsTable(event []byte) bool {
 	return ok && q.DDL().Is(ddl.Create, ddl.Table)
 }
 
-// withSession returns the event with its session's variables added. It is for the first event of
-// DDL that assigns no AUTO_INCREMENT values.
+// withSession returns the event with its session's variables added. The event must be the first
+// event of a DDL statement that assigns no AUTO_INCREMENT values.
 func (a *Amender) withSession(ctx context.Context, event []byte) []byte {
 	values := maps.Clone(a.session(ctx, queryevent.Connection(event), ddlVariables, nil))
 	delete(values, sqladmin.ReadThreads)
@@ -135,8 +135,8 @@ func withValues(event []byte, values variables) []byte {
 }
 
 // rows returns the BEGIN event of a row-based transaction with the session's time zone added. It
-// returns nil if the transaction needs no time zone or already has one. If the zone were missing, a
-// replica would use the zone of the last transaction that it applied.
+// returns nil if the transaction needs no time zone, or if MySQL has already logged the zone.
+// Without a logged zone, a replica would use the zone of the last transaction that it applied.
 func (a *Amender) rows(ctx context.Context, begin, rest []byte, whole bool) []byte {
 	var tables []table.Name
 	needed := !queryevent.HasTimeZone(begin) || a.m.wasRezoned(queryevent.Connection(begin))
@@ -164,7 +164,7 @@ func (a *Amender) rows(ctx context.Context, begin, rest []byte, whole bool) []by
 	return queryevent.WithTimeZone(begin, cmp.Or(a.session(ctx, queryevent.Connection(begin), rowVariables, tables)[timeZone], "SYSTEM"))
 }
 
-// traits are the properties of a table that its table map event in the binary log does not show.
+// traits holds the table properties that are missing from the binary log's table map event.
 type traits struct {
 	zoned      bool // an expression depends on the time zone
 	fullText   bool
@@ -253,9 +253,10 @@ func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]by
 	return withValues(event, values), nil
 }
 
-// checkDefinition checks DDL at commit, in case it bypassed the proxy's Guard. It refuses a
-// definition that depends on a pinned variable (see pinned) if the session's value differs from the
-// global value. Followers use the global value when those rows change later.
+// checkDefinition checks a DDL statement at commit, in case the statement bypassed the proxy's
+// Guard. If the definition depends on a pinned variable (see pinned), the session's value must
+// equal the global value; otherwise the statement is refused. The reason is that followers use the
+// global value when the table's rows change later.
 func (a *Amender) checkDefinition(ctx context.Context, event binlog.Event, text string) error {
 	server := a.m.o.Server
 	if event.Header().ServerID != server.ServerID() {
@@ -272,7 +273,7 @@ func (a *Amender) checkDefinition(ctx context.Context, event binlog.Event, text 
 			return differsFromGlobal(p.Name, session, global), errors.Join(err, failed)
 		})
 		switch {
-		case err != nil && a.m.tracks(queryevent.Connection(event)): // an untracked session has not set the variable, so the error does not matter for it
+		case err != nil && a.m.tracks(queryevent.Connection(event)): // the read error matters only for a tracked session; other sessions have not set the variable
 			return fmt.Errorf("the definition depends on %s, whose value in the session is unknown: %w", p.Name, err)
 		case err == nil && differs:
 			return fmt.Errorf("%s must have its global value for a definition that depends on it", p.Name)
@@ -299,8 +300,8 @@ func (a *Amender) checkNumbering(ctx context.Context, name table.Name, n rewrite
 
 const numberingHint = "send it as a separate statement, without LOCK TABLES and without TLS passthrough"
 
-// needs reports what must be logged before an ALTER TABLE assigns AUTO_INCREMENT values, because it
-// can differ between members: the order of the rows, the table's counter, or both.
+// needs reports what must be logged before an ALTER TABLE assigns AUTO_INCREMENT values: the order
+// of the rows, the table's AUTO_INCREMENT counter, or both. Either can differ between members.
 func needs(n rewrite.Numbering, l sqladmin.Layout) (order, counter bool) {
 	numbers := l.Exists && (n.Adds || !strings.EqualFold(n.Column, l.AutoIncrement))
 	return numbers && !l.Keyed, numbers && l.AutoIncrement != ""

@@ -22,14 +22,15 @@ import (
 // running commands that have a non-global value of the variable are interrupted.
 
 const (
-	// announceTTL is how long an announcement lasts if its statement does not reach the log.
+	// announceTTL is how long the announcement of a DDL statement lasts if the statement never
+	// reaches the log.
 	announceTTL = 30 * time.Second
 	// interruptTimeout limits how long a DDL commit waits for interrupted commands to end.
 	interruptTimeout = 2 * time.Second
 )
 
-// announcement records DDL that makes a table depend on pinned variables, and that the server may
-// not have committed yet.
+// announcement records a DDL statement that makes a table depend on pinned variables. The server
+// may not have committed the statement yet.
 type announcement struct {
 	affects [len(pinned)]bool
 	gtid    gtid.GTID // zero until the statement is in the log
@@ -66,7 +67,8 @@ func (m *Master) track(ctx context.Context, c *proxy.GuardedCommand, s script) (
 	}
 }
 
-// tracks reports whether a command of a connection is listed as running.
+// tracks reports whether the given connection has a command that Master.track has listed as
+// running.
 func (m *Master) tracks(connection uint32) bool {
 	cache := &m.dependents
 	cache.mu.Lock()
@@ -96,8 +98,8 @@ func (m *Master) allAnnounced(ctx context.Context) (announced dependents, err er
 	return announced, err
 }
 
-// announced returns the tables that announced DDL makes dependent on the given pinned variable. The
-// result has the format of one map in dependents.
+// announced returns the tables that will depend on the given pinned variable once the announced DDL
+// statements commit. The result has the same format as each map in the type dependents.
 func (c *dependentsCache) announced(variable int) map[string]string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -110,8 +112,8 @@ func (c *dependentsCache) announced(variable int) map[string]string {
 	return names
 }
 
-// announce records a DDL statement that defines an expression that depends on a pinned variable.
-// The returned function interrupts the commands that could open the statement's table with a
+// announce records a DDL statement if it defines an expression that depends on a pinned variable.
+// It then returns a function that interrupts each running command that could open the table with a
 // non-global value of that variable. For any other statement, announce returns nil.
 func (m *Master) announce(q queryevent.Query, g gtid.GTID) (interrupt func(context.Context)) {
 	if !mayDepend(q.Text) {

@@ -42,7 +42,7 @@ type examination struct {
 	tables   []table.Name // the transaction's tables; set only if MySQL may have discarded a deadlock error
 	writes   *rowevent.Writes
 	failed   error // why the events could not be decoded
-	received bool  // parts of the transaction have already been proposed
+	received bool  // earlier parts of the transaction have already been proposed to the log
 }
 
 // examine checks a row-based transaction for known defects of MySQL, and adds its corrections to
@@ -90,8 +90,8 @@ func mappedTables(events []byte) (tables []table.Name) {
 	return tables
 }
 
-// mayHaveDeadlocked reports whether the server has had a lock conflict since the session's previous
-// foreign key cascade. If not, this transaction cannot have deadlocked.
+// mayHaveDeadlocked reports whether this transaction may have deadlocked. A deadlock is possible
+// only if the server has had a lock conflict since the session's previous foreign key cascade.
 func (a *Amender) mayHaveDeadlocked(ctx context.Context, begin []byte) bool {
 	server, connection := a.m.o.Server, queryevent.Connection(begin)
 	count, err := sqladmin.Inspect(ctx, server, server.LockConflicts)
@@ -126,9 +126,9 @@ func (e *examination) write(part []byte) {
 	}
 }
 
-// finish checks for a discarded deadlock error once all events have been seen. It returns true if
-// InnoDB has rolled back all of the transaction's changes, and an error if InnoDB has kept only
-// some.
+// finish checks whether MySQL has discarded a deadlock error in the transaction. It is called after
+// the last event. It returns true if InnoDB has rolled back all of the transaction's changes, and
+// an error if InnoDB has rolled back only part of them.
 func (e *examination) finish(ctx context.Context) (empty bool, err error) {
 	o, connection := &e.a.m.o, queryevent.Connection(e.begin)
 	e.writes.Close()

@@ -30,8 +30,8 @@ func (m *Master) Concerns(text []byte) bool {
 	verb := slices.IndexFunc(plainVerbs, func(v string) bool { return len(text) >= len(v) && strings.EqualFold(string(text[:len(v)]), v) })
 	if verb >= 0 {
 		if end := bytes.IndexByte(text, ';'); end < 0 || end == len(text)-1 {
-			// Even a plain statement can matter: SELECT ... INTO @v can build the text of a
-			// prepared statement, and an optimizer hint can set a variable.
+			// Even a statement without DDL may need a check: SELECT ... INTO @v can build the text
+			// of a prepared statement, and an optimizer hint can set a variable.
 			return verb == 0 && bytes.IndexByte(text, '@') >= 0 && mentionsNumbering(text) || bytes.Contains(text, []byte("/*+")) && mentionsPinned(text)
 		}
 	}
@@ -115,7 +115,7 @@ func refusal(message string) *wire.Error {
 	return &wire.Error{Code: notSupported, State: "42000", Message: "phxsql: " + message}
 }
 
-// hiddenText is SQL text that EXECUTE or CALL may run indirectly, and that may contain an ALTER
+// hiddenText is SQL text that EXECUTE or CALL may run indirectly. The text may contain an ALTER
 // TABLE that assigns AUTO_INCREMENT values.
 type hiddenText struct{ schema, text string }
 
@@ -140,7 +140,8 @@ func (m *Master) hiddenTexts(ctx context.Context, c *proxy.GuardedCommand, s scr
 	return texts, err
 }
 
-// calledWithDDL returns the procedures that a script may call and that may execute DDL.
+// calledWithDDL returns the stored procedures that a command may call, limited to the procedures
+// that may execute DDL.
 func (m *Master) calledWithDDL(ctx context.Context, s script) ([]sqladmin.ObjectText, error) {
 	if len(s.calls) == 0 {
 		return nil, nil
@@ -150,7 +151,7 @@ func (m *Master) calledWithDDL(ctx context.Context, s script) ([]sqladmin.Object
 }
 
 // startWatch starts to monitor a command that may assign AUTO_INCREMENT values; see watch. It
-// returns once locks have been requested on the affected tables that already exist.
+// returns once it has requested a lock on each affected table that already exists.
 func (m *Master) startWatch(ctx context.Context, c *proxy.GuardedCommand, s script, hidden []hiddenText) (done func(), err error) {
 	w := &watch{m: m, connection: c.Connection, holds: map[table.Name]*sqladmin.TableHold{}, created: make(chan newTable), prepared: map[string]bool{}}
 	if err := m.findTables(ctx, w, s, hidden); err != nil {
@@ -169,8 +170,8 @@ func (m *Master) startWatch(ctx context.Context, c *proxy.GuardedCommand, s scri
 	if !m.o.Server.Enabled() {
 		return func() {}, nil
 	}
-	// Prevent a parallel rebuild by allowing only one read thread. The proxy cannot add
-	// ALGORITHM=COPY to a statement that EXECUTE or CALL runs.
+	// Prevent a parallel table rebuild by allowing only one read thread. ALGORITHM=COPY is not an
+	// option here, because the proxy cannot add it to a statement that EXECUTE or CALL runs.
 	if len(hidden) > 0 {
 		if _, err := c.Query("SET SESSION " + sqladmin.ReadThreads + " = 1"); err != nil {
 			return nil, err
@@ -239,9 +240,9 @@ func (m *Master) findTables(ctx context.Context, w *watch, s script, hidden []hi
 	return nil
 }
 
-// admitNumbering checks a single ALTER TABLE that assigns AUTO_INCREMENT values. It refuses the
-// statement if it is already clear that the row order or counter that followers need cannot be
-// logged.
+// admitNumbering checks a single ALTER TABLE that assigns AUTO_INCREMENT values. Followers may need
+// the table's row order or counter to assign the same values. If it is already clear that these
+// inputs cannot be logged, the statement is refused.
 func (m *Master) admitNumbering(ctx context.Context, c *proxy.GuardedCommand, w *watch, n rewrite.Numbering) error {
 	server, t := m.o.Server, w.wanted[0]
 	layout, err := server.Layout(ctx, t)
@@ -272,6 +273,7 @@ func (m *Master) admitNumbering(ctx context.Context, c *proxy.GuardedCommand, w 
 	return refusal(fmt.Sprintf("followers cannot number the rows of %v as the master does: %s", t, obstacle))
 }
 
-// ansi is the SQL mode in which commands are tokenized. It treats double-quoted text as an
-// identifier, but such text is still searched for statements, like a string.
+// ansi is the SQL mode in which commands are tokenized. In this mode, double-quoted text is an
+// identifier. This package still searches double-quoted text for statements, as it searches string
+// literals.
 var ansi = sqltext.Mode{ANSIQuotes: true}

@@ -16,14 +16,16 @@ import (
 // Options holds the dependencies of a Master.
 type Options struct {
 	Server *sqladmin.Inspector
-	// Suspect requests a comparison of tables in which followers may have computed other values.
+	// Suspect requests a consistency check of tables in which followers may have computed different
+	// values than the master.
 	Suspect func(tables []table.Name)
 	// Refuse sends an error to the client of a connection whose commit is refused.
 	Refuse func(connection uint32, e *wire.Error)
 	Logger *slog.Logger
 }
 
-// Master holds the state that the tail and the sessions of a master share. It is safe for concurrent use.
+// Master holds the state that is shared between the master's tail and its client sessions. It is
+// safe for concurrent use.
 type Master struct {
 	o             Options
 	scratchPrefix string // name prefix of this process's scratch tables

@@ -43,9 +43,9 @@ func mentionsPinned[T string | []byte](text T) bool {
 	return containsAny(text, pinned[0].Name, pinned[1].Name, pinned[2].Name)
 }
 
-// dependents lists the objects that depend on each pinned variable, in one map per variable. Each
-// key names an object (see qualifiedKey) whose use opens a table that depends on the variable. The
-// value is the name of that table.
+// dependents lists the database objects that depend on pinned variables, in one map per variable.
+// An object depends on a variable if using the object opens a table whose expressions depend on
+// that variable. Each map goes from the object's name (see qualifiedKey) to the name of that table.
 type dependents [len(pinned)]map[string]string
 
 func (d *dependents) any() bool {
@@ -66,7 +66,8 @@ type dependentsCache struct {
 // pinned variable.
 func mayDepend(text string) bool { return containsAny(text, "/", "aes_", "name", "%") }
 
-// Observe receives each statement of the log, before any server commits it. It does not block.
+// Observe is called for each statement in the log, before any server commits the statement. It does
+// not block.
 func (m *Master) Observe(s journal.Statement) {
 	if interrupt := m.announce(s.Query, s.GTID); interrupt != nil {
 		go interrupt(context.Background())
@@ -148,9 +149,9 @@ func findDependents(ctx context.Context, server *sqladmin.Inspector, virtual boo
 
 func qualifiedKey(schema, name string) string { return strings.ToLower(schema + "\x00" + name) }
 
-// dependentIn searches SQL text for the objects in names, which is one map of a dependents value.
-// It returns the dependent table that the text may open, or "". Unqualified names are resolved in
-// the given schema.
+// dependentIn searches SQL text for objects that depend on a pinned variable. The parameter names
+// lists those objects; see the type dependents. The result is the dependent table that the text may
+// open, or "". Unqualified names are resolved in the given schema.
 func dependentIn(text, schema string, names map[string]string) string {
 	lexer := sqltext.NewLexer(text, ansi)
 	var previous, earlier sqltext.Token
@@ -172,15 +173,15 @@ func dependentIn(text, schema string, names map[string]string) string {
 }
 
 // admitPinned refuses a command that would use or define a table that depends on a pinned variable,
-// if the session's value differs from the global value. The caller calls done when the command has
-// ended or is refused.
+// if the session's value of that variable differs from the global value. The caller must call the
+// returned function when the command has ended or has been refused.
 func (m *Master) admitPinned(ctx context.Context, c *proxy.GuardedCommand, s script) (done func(), err error) {
 	if !c.Session.Watched || s.onlySets {
 		return nil, m.checkPinned(ctx, c, s, func(int) string { return "" })
 	}
-	// The order matters, so that no concurrent DDL is missed. First list the command as running,
-	// then read the DDL announcements, and then the dependent objects, which take over from an
-	// announcement once its DDL has committed.
+	// The order of these steps ensures that no concurrent DDL is missed. First list the command as
+	// running. Then read the DDL announcements. Read the dependent objects last, because a table
+	// moves from the announcements to the dependent objects when its DDL commits.
 	done = m.track(ctx, c, s)
 	announced, err := m.allAnnounced(ctx)
 	var d *dependents
@@ -203,9 +204,9 @@ func (m *Master) admitPinned(ctx context.Context, c *proxy.GuardedCommand, s scr
 	})
 }
 
-// checkPinned refuses a command that depends on a pinned variable with a non-global value. Given
-// the index of a variable, the function uses returns a table that the command uses and that depends
-// on the variable, or "".
+// checkPinned refuses a command that depends on a pinned variable with a non-global value. The
+// callback parameter takes the index of a variable. It returns a table of the command that depends
+// on that variable, or "".
 func (m *Master) checkPinned(ctx context.Context, c *proxy.GuardedCommand, s script, uses func(variable int) string) error {
 	for i, p := range pinned {
 		table := "the table that it defines"

@@ -44,7 +44,7 @@ func (m *Master) logInputs(ctx context.Context, t target, hold *sqladmin.TableHo
 	if order && err == nil {
 		err = scratch.LogRows(ctx)
 	}
-	if err == nil { // keep the entry after a failure, because a commit may still be on its way to the tail
+	if err == nil { // forget the scratch table only on success; after a failure, a commit to it may still reach the tail
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		delete(m.scratches, name)
@@ -69,8 +69,8 @@ func (m *Master) redirectRows(scratch rowevent.MapHead, events []byte) (relay.Am
 	if err != nil {
 		return relay.Amendment{}, err
 	}
-	// Mark the table's inputs as logged now. The ALTER can commit as soon as this transaction has
-	// committed, even before LogRows returns.
+	// Record now that the table's row order and counter have been logged. The ALTER can commit as
+	// soon as this transaction has committed, even before LogRows returns.
 	t.watch.setPrepared(t.table, true)
 	r, growth := rowevent.NewReinsertion(scratch, t.table.Schema, t.table.Name)
 	events, err = r.Rewrite(events)

@@ -25,7 +25,7 @@ func mentionsNumbering[T string | []byte](text T) bool {
 
 // script summarizes the text of a command, which can hold several statements.
 type script struct {
-	numbered         []rewrite.Numbering // statements that assign AUTO_INCREMENT values, qualified by any earlier USE
+	numbered         []rewrite.Numbering // the statements that assign AUTO_INCREMENT values; table names are qualified with the schema of any earlier USE
 	single           bool                // the command is a single statement
 	onlySets         bool                // all statements are SET statements without a subquery
 	executes         bool                // the command contains an EXECUTE
@@ -55,7 +55,7 @@ func readScript(text string) script {
 			}
 		}
 	}
-	inProgram := false // true once the statements may belong to the body of a stored program
+	inProgram := false // true once the following statements may be part of a stored program's body
 	for _, t := range statements {
 		switch d := ddl.Parse(t); {
 		case t.DefinesProgram():
@@ -105,8 +105,8 @@ func expressionsOf(texts ...string) (expressions []sqltext.Tokens) {
 	return expressions
 }
 
-// definitionsIn returns the DDL statements in the body of a procedure. They can follow keywords
-// such as BEGIN and THEN, or appear in string literals.
+// definitionsIn returns the DDL statements in the body of a procedure. It also finds statements
+// that follow keywords such as BEGIN and THEN, or that appear in string literals.
 func definitionsIn(body string) (texts []string) {
 	for _, t := range statementsOf(body) {
 		if at := t.Find(0, "create", "alter"); at >= 0 {
@@ -117,12 +117,12 @@ func definitionsIn(body string) (texts []string) {
 	return texts
 }
 
-// maxTokens limits the tokens kept from a text. Beyond the limit, only the verb of each statement
-// is kept.
+// maxTokens limits the number of tokens that are kept from an SQL text. Beyond the limit, only the
+// first keyword of each statement is kept.
 const maxTokens = 1 << 18
 
-// statementsOf splits a text at its semicolons. For a statement that changes rows, it keeps only
-// the verb.
+// statementsOf splits SQL text into statements at its semicolons. For a statement that changes
+// rows, it keeps only the first keyword.
 func statementsOf(text string) (statements []sqltext.Tokens) {
 	lexer, kept := sqltext.NewLexer(text, ansi), 0
 	var current sqltext.Tokens
@@ -182,8 +182,8 @@ func (s *script) assign(name, value string) {
 	s.assigned[name] = value
 }
 
-// definesIndex reports whether a statement defines an index. A CHECK constraint counts too, because
-// it also makes followers compute virtual columns.
+// definesIndex reports whether a statement defines an index or a CHECK constraint. Both make
+// followers compute virtual columns.
 func definesIndex(t sqltext.Tokens) bool {
 	for i := range t {
 		if t.Is(i, "index", "unique", "key", "check") && !t.Is(i-1, "primary", "drop") {

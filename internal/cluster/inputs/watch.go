@@ -19,20 +19,20 @@ import (
 )
 
 const (
-	// maxHeld limits how many tables are locked for one command at a time, because each lock takes
-	// a connection. A statement that assigns AUTO_INCREMENT values in a further table is refused
-	// when it commits.
+	// maxHeld limits how many tables are locked for one command at a time, because each lock needs
+	// its own connection. If the command assigns AUTO_INCREMENT values in a table beyond this
+	// limit, the statement is refused when it commits.
 	maxHeld = 32
-	// holdTimeout is how long the commit of DDL waits for the command's watch to lock the newly
-	// created table.
+	// holdTimeout is how long a DDL commit waits until the watch that monitors the command has
+	// locked the newly created table.
 	holdTimeout = time.Second
-	// idleTimeout is how long a connection may be idle before its watch ends. This covers the case
-	// that the command's response was lost.
+	// idleTimeout is how long a connection may be idle before the watch on its command ends. The
+	// timeout ends the watch even if the command's response was lost.
 	idleTimeout = 5 * time.Second
 )
 
-// errDocumentID is the refusal for a table whose row order cannot be logged, because followers
-// could not insert its rows again.
+// errDocumentID is the error for a table that has an FTS_DOC_ID column and no key. The row order of
+// that table cannot be logged, because followers could not insert its rows again.
 var errDocumentID = errors.New("the table has a column FTS_DOC_ID and no key; add a primary key first")
 
 // watch monitors one command that may assign AUTO_INCREMENT values with ALTER TABLE. It locks the
@@ -41,7 +41,7 @@ var errDocumentID = errors.New("the table has a column FTS_DOC_ID and no key; ad
 type watch struct {
 	m          *Master
 	connection uint32
-	wanted     []table.Name // tables that are not locked yet; only watch.run uses this field and holds
+	wanted     []table.Name // tables that are not locked yet; only watch.run accesses the fields wanted and holds
 	holds      map[table.Name]*sqladmin.TableHold
 	anyTable   bool // the command may alter tables that it does not name
 	created    chan newTable
@@ -50,7 +50,8 @@ type watch struct {
 	prepared map[string]bool // tables whose row order and counter have been logged for the running ALTER
 }
 
-// newTable asks a watch to lock a table on which the watched command is about to commit DDL.
+// newTable is a request to a watch to lock a table. It is sent when the monitored command is about
+// to commit DDL on that table.
 type newTable struct {
 	name table.Name
 	held chan struct{}
@@ -156,7 +157,7 @@ func (w *watch) follow(ctx context.Context, t table.Name) {
 	if h := w.holds[t]; h != nil && h.Failed() || h == nil && w.anyTable {
 		w.wanted = append(w.wanted, t)
 	} else if h != nil && !w.anyTable && len(w.wanted) > 0 && len(w.holds) == maxHeld {
-		h.Close() // free a slot: a long script alters its tables in order, so it is done with this table
+		h.Close() // release the lock to stay within maxHeld; a long script alters its tables in order, so it has finished with this table
 		delete(w.holds, t)
 		w.wanted = append(w.wanted, t)
 	}
@@ -165,9 +166,9 @@ func (w *watch) follow(ctx context.Context, t table.Name) {
 	}
 }
 
-// step checks one locked table. If an ALTER is waiting to assign AUTO_INCREMENT values in it, step
-// logs the row order and counter. If any other statement is waiting for the lock, step lets it
-// proceed.
+// step checks one locked table. If an ALTER TABLE is waiting to assign AUTO_INCREMENT values in the
+// table, step logs the row order and counter. If any other statement is waiting for the lock, step
+// lets that statement proceed.
 func (w *watch) step(ctx context.Context, t table.Name) error {
 	server, hold := w.m.o.Server, w.holds[t]
 	if !hold.Granted() { // once the lock is granted, no DDL on the table can commit
@@ -229,14 +230,14 @@ func (w *watch) prepare(ctx context.Context, t table.Name, n rewrite.Numbering) 
 		}
 		w.m.o.Logger.Info("row order and counter logged", telemetry.KeyName, t.String(), telemetry.KeyDuration, time.Since(began))
 	}
-	if !order { // if the row order was logged, the tail has already marked the table
+	if !order { // if the row order was logged, the tail has already called setPrepared for the table
 		w.setPrepared(t, true)
 	}
 	return nil
 }
 
-// renew lets waiting statements proceed. It replaces the lock on a table with a new lock request,
-// which queues behind them.
+// renew lets the statements that are waiting for a table's lock proceed. It replaces the watch's
+// lock with a new lock request, which queues behind those statements.
 func (w *watch) renew(ctx context.Context, t table.Name) error {
 	next, err := w.m.o.Server.Hold(ctx, t)
 	if err != nil && !wire.IsServerError(err) {

@@ -53,7 +53,7 @@ func (m *Master) admitXA(ctx context.Context, c *proxy.GuardedCommand) (done fun
 		if !keyless {
 			continue
 		}
-		if alone && done == nil { // serialize only pure XA commands: other statements could wait for the locks of a transaction that is queued here
+		if alone && done == nil { // serialize only commands that consist of XA statements: other statements could wait for the locks of a transaction that is queued in serializeXA
 			if release, err = m.serializeXA(ctx); err != nil {
 				return nil, err
 			}
@@ -88,8 +88,8 @@ func (m *Master) serializeXA(ctx context.Context) (release func(), err error) {
 }
 
 // checkKeyless refuses an XA PREPARE if followers could not prepare the transaction's changes to a
-// table without a key. The transaction has already written the table, or the current command will
-// change its rows.
+// table without a key. The parameter written is true if the transaction has already written to the
+// table. The parameter scans is true if the current command will update or delete the table's rows.
 func (m *Master) checkKeyless(ctx context.Context, connection uint32, name table.Name, written, scans bool) error {
 	server, ownLocks := m.o.Server, 0
 	if written {
@@ -114,9 +114,9 @@ func (m *Master) checkKeyless(ctx context.Context, connection uint32, name table
 	return nil
 }
 
-// readXA reports whether SQL text contains an XA PREPARE. The result changed lists the tables of
-// the single-table UPDATE and DELETE statements that precede the XA PREPARE in its transaction. The
-// result alone is true if the text has only XA statements.
+// readXA parses SQL text, and returns three results. The first lists the tables that single-table
+// UPDATE and DELETE statements change before an XA PREPARE in the same transaction. The second is
+// true if the text contains an XA PREPARE. The third is true if the text has only XA statements.
 func readXA(text string) (changed []table.Name, prepares, alone bool) {
 	var pending []table.Name
 	var schema string

@@ -8,10 +8,11 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 )
 
-// admitZone checks a command that may change the session's time zone. The log has only one zone per
-// transaction, so the change is refused once the transaction has written to a table that depends on
-// the zone. After writes to other tables, the change is allowed. The connection is then marked,
-// because the zone that MySQL may have logged for those writes is out of date.
+// admitZone checks a command that may change the session's time zone. The log holds only one time
+// zone per transaction. The change is therefore refused if the transaction has already written to a
+// table that depends on the zone. If the transaction has written only to other tables, the change
+// is allowed. The connection is then recorded in Master.rezoned, because any zone that MySQL has
+// logged for the earlier writes is out of date.
 func (m *Master) admitZone(ctx context.Context, c *proxy.GuardedCommand, s script) error {
 	if s.zone == "" || !m.o.Server.Enabled() {
 		return nil
