@@ -17,9 +17,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Admin API tokens are stored in the log like join tokens, but under a separate key prefix, so that
-// no release mistakes one kind for the other. Each member validates tokens against the part of the
-// log that it has read.
+// Admin API tokens are stored in the log like join tokens. They have a separate key prefix, so that
+// no release mistakes an admin API token for a join token. Each member validates tokens against the
+// part of the log that it has read.
 
 // AccessKey is the settings key prefix for admin API tokens. The token ID follows it.
 const AccessKey journal.Prefix[tokenRecord] = "access."
@@ -48,8 +48,8 @@ func (t *TokenService) createAccess(ctx context.Context, req api.TokenRequest) (
 	return api.TokenResult{ID: tokenID(r.Hash), Token: token.String(), Role: r.Role, Name: r.Name, Expires: r.Expires}, nil
 }
 
-// explainOldLeader adds an upgrade hint to the error of a leader that does not support admin API
-// tokens.
+// explainOldLeader adds an upgrade hint to the error if the leader runs a release that does not
+// support admin API tokens.
 func explainOldLeader(err error) error {
 	var answered *transport.CallError
 	if !errors.As(err, &answered) {

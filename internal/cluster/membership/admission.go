@@ -78,13 +78,13 @@ func (u idSet) taken(why string) *api.Error {
 type newcomer struct {
 	used    idSet
 	replace paxos.NodeID // the member that the new node replaces, or 0
-	// dead is set if the new node has taken over the replaced member's address. That member is then
-	// unreachable, so it is removed immediately.
+	// dead is set if the new node has taken over the replaced member's address. The replaced member
+	// can then no longer be reached, so it is removed immediately.
 	dead bool
 }
 
-// Admit returns an error if the node cannot join. If the node replaces a member that has only just
-// failed, that member still appears alive. Admit then waits until the member has timed out or is
+// Admit returns an error if the node cannot join. The node may be replacing a member that failed
+// moments ago and still appears alive. Admit then waits until that member has timed out or is
 // clearly running.
 func (s *Service) Admit(ctx context.Context, req api.AddRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, peers.AliveFor+time.Second)
@@ -189,8 +189,8 @@ func replaced(ms paxos.Members, s *journal.Settings, who string) (paxos.NodeID, 
 }
 
 // retire records in the log that the given members have left: their IDs must not be reused, and the
-// cluster secret is now known outside the cluster. If this fails, the members are still removed,
-// and Keys.RunRegistration records it later.
+// cluster secret is now known outside the cluster. If recording fails, the members are removed
+// anyway, and Keys.RunRegistration records their departure later.
 func (s *Service) retire(ctx context.Context, gone ...paxos.NodeID) bool {
 	_, err := s.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		used := retired(now)

@@ -26,7 +26,8 @@ type Binding struct {
 	Others map[paxos.NodeID]string `json:"others,omitempty"`
 }
 
-// ReadBinding returns the binding of a data directory. Peer is empty if there is none.
+// ReadBinding returns the binding of a data directory. If the directory has no binding, the
+// result's Peer field is empty.
 func ReadBinding(dir string) (Binding, error) {
 	b, found, err := datadir.Load[Binding](filepath.Join(dir, bindingFileName))
 	if errors.Is(err, datadir.ErrCorrupt) || found && b.Format != 1 {
@@ -42,9 +43,9 @@ func (b Binding) Write(dir string) error {
 }
 
 // Foreign checks whether a data directory is being used at the wrong address. The parameter self is
-// the directory's member, and peer is the address that the node advertises. Foreign returns the
-// address to which the directory belongs, or "" if peer is acceptable. If there is no binding, it
-// uses the member's address in the membership.
+// the member that owns the directory, and peer is the address that the node advertises. Foreign
+// returns "" if that address is acceptable, and the expected address otherwise. If the directory
+// has no binding, the expected address comes from the membership.
 func (b Binding) Foreign(ms paxos.Members, self paxos.NodeID, peer string) string {
 	m, _ := ms.Find(self)
 	own := cmp.Or(b.Peer, m.Addr)
@@ -83,8 +84,9 @@ func Bind(dir string, ms paxos.Members, self paxos.NodeID, peer string, automati
 	return b, b.Write(dir)
 }
 
-// ForeignHint returns the operator's hint for a data directory that is used at the wrong address.
-// The directory belongs to member self at the address own, but was found at the address peer.
+// ForeignHint returns a hint for the operator about a data directory that is used at the wrong
+// address. The parameter self is the member that owns the directory, own is that member's address,
+// and peer is the address at which the directory was found.
 func ForeignHint(ms paxos.Members, self paxos.NodeID, own, peer string) string {
 	for _, m := range ms.List {
 		if m.ID != self && strings.EqualFold(m.Addr, peer) {

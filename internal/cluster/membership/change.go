@@ -96,8 +96,8 @@ func (s *Service) onAdd(ctx context.Context, _ paxos.NodeID, req api.AddRequest)
 	return s.changeMembers(ctx, func(ms paxos.Members) ([]paxos.Member, error) { return s.withNew(ctx, ms, req) })
 }
 
-// withNew invites a new node and returns the member list that includes it. The list is unchanged if
-// the node is already a member.
+// withNew invites a new node, and returns the member list with that node added. The list is
+// unchanged if the node is already a member.
 func (s *Service) withNew(ctx context.Context, ms paxos.Members, req api.AddRequest) ([]paxos.Member, error) {
 	n, err := s.admit(ms, req)
 	if err != nil {
@@ -203,8 +203,8 @@ func (s *Service) onRemove(ctx context.Context, _ paxos.NodeID, req removeReques
 	})
 }
 
-// lingerConnection briefly keeps the connection to a member that is being removed, so that it
-// learns of its removal.
+// lingerConnection briefly keeps the connection to a member that is being removed, so that the
+// member learns of its removal.
 func (s *Service) lingerConnection(ms paxos.Members, id paxos.NodeID) {
 	m, ok := ms.Find(id)
 	if !ok {
@@ -246,8 +246,8 @@ func (s *Service) checkMajority(ctx context.Context, list []paxos.Member, force 
 	return nil
 }
 
-// changeMembers applies the function edit to the current member list, proposes the result, and
-// returns when it is chosen. It runs only on the leader, one change at a time.
+// changeMembers calls the given function to edit the current member list, proposes the result, and
+// returns when the new list is chosen. It runs only on the leader, one change at a time.
 func (s *Service) changeMembers(ctx context.Context, edit func(paxos.Members) ([]paxos.Member, error)) (api.MembersResult, error) {
 	s.changing.Lock()
 	defer s.changing.Unlock()

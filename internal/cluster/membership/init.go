@@ -108,9 +108,10 @@ func (s *Service) finishInit(ctx context.Context, ms paxos.Members, members []ap
 	return s.firstUser(ctx, req, res)
 }
 
-// resumeInit resumes an init that was interrupted after the membership was written. This must be
-// possible because the cluster is unusable until its first client account exists. The request must
-// list the same members. The master rejects the request if any client account exists.
+// resumeInit resumes an init that was interrupted after the membership was written. Resuming is
+// necessary because the cluster is unusable until its first client account exists. The request must
+// list the same members as the interrupted init. The master rejects the request if any client
+// account exists.
 func (s *Service) resumeInit(ctx context.Context, ms paxos.Members, members []api.InitMember, req api.InitRequest) (api.InitResult, error) {
 	same := req.User != "" && len(members) == len(ms.List)
 	for i := 0; same && i < len(members); i++ {
@@ -265,7 +266,8 @@ func (s *Service) waitMaster(ctx context.Context) error {
 	return nil
 }
 
-// firstUser creates the first client account on the master, from where it is replicated.
+// firstUser creates the first client account on the master. Replication carries the account to the
+// other members.
 func (s *Service) firstUser(ctx context.Context, req api.InitRequest, res api.InitResult) (api.InitResult, error) {
 	if req.User == "" {
 		return res, nil

@@ -44,9 +44,9 @@ func conflictWith(v host.View, id paxos.NodeID) error {
 	return nil
 }
 
-// Fenced returns an error if the members whose logs agree with this node's log do not form a
+// Fenced returns an error if too few members have logs that agree with this node's log to form a
 // quorum. The node must then stop running, because its data is the only remaining copy of its
-// history.
+// version of the history.
 func (r *Roster) Fenced() error {
 	v := r.o.Group.Leader()
 	votes := 0
@@ -80,7 +80,8 @@ func (r *Roster) Problems() []api.Problem {
 }
 
 // WatchIntegrity logs lost Paxos state and conflicting logs, and disconnects from conflicting
-// members. It runs until ctx ends, or until Roster.Fenced returns an error, which it then returns.
+// members. It runs until ctx ends or Roster.Fenced returns an error. In the second case, it returns
+// that error.
 func (r *Roster) WatchIntegrity(ctx context.Context) error {
 	var was replica.Integrity
 	refusals := time.NewTicker(conflictPollInterval)
@@ -116,8 +117,8 @@ func (r *Roster) WatchIntegrity(ctx context.Context) error {
 	}
 }
 
-// noteRefusals records log conflicts that only the peer has detected. Such a peer rejects the
-// connection before it sends its own history, so the conflict shows only in the transport's error.
+// noteRefusals records log conflicts that only a peer has detected. The peer rejects the connection
+// before it sends its own history, so this node sees the conflict only in the transport's error.
 func (r *Roster) noteRefusals() {
 	v := r.o.Group.Leader()
 	for _, p := range r.o.Transport.Status().Peers {

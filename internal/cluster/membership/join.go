@@ -19,9 +19,9 @@ const joinPollInterval = 500 * time.Millisecond
 // request.
 const joinRetryInterval = 10 * time.Second
 
-// RunJoin drives a pending join until this node is a member with the requested role. It also
-// commits address changes and retires lost members, and runs until ctx ends. Each step is
-// idempotent.
+// RunJoin executes the steps of a pending join until this node is a member with the requested role.
+// It also commits address changes, and records lost members as former members. It runs until ctx
+// ends. Each step is idempotent.
 func (s *Service) RunJoin(ctx context.Context) {
 	settled := false
 	for range retry.Every(ctx, joinPollInterval) {
@@ -42,7 +42,7 @@ func (s *Service) RunJoin(ctx context.Context) {
 		case done:
 			s.o.Logger.Info("node has joined", telemetry.KeyState, w.Role)
 			s.o.PendingJoin.complete()
-			s.o.Roster.Connect() // the invitation may list members that have since been removed
+			s.o.Roster.Connect() // refresh the connections, because the invitation may list members that have since been removed
 		default:
 			s.o.PendingJoin.setProblem(api.Problem{})
 		}
@@ -82,8 +82,8 @@ func replaceText(id paxos.NodeID) string {
 	return fmt.Sprint(id)
 }
 
-// caughtUpToJoin reports whether this node has caught up, by its own estimate. The leader verifies
-// this before it promotes the node to a voter.
+// caughtUpToJoin reports whether this node considers itself caught up. The leader makes its own
+// check before it promotes the node to a voter.
 func (s *Service) caughtUpToJoin() bool {
 	n := s.o.Node.State()
 	if !n.Whole {

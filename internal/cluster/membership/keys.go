@@ -41,13 +41,13 @@ type KeysOptions struct {
 	Logger   *slog.Logger
 }
 
-// Keys uses per-node keys to tell current members from former members, because both know the
-// cluster secret. It is safe for concurrent use.
+// Keys uses per-node keys to distinguish current members from former members. The cluster secret
+// cannot distinguish them, because former members know it too. Keys is safe for concurrent use.
 type Keys struct {
 	o KeysOptions
 
 	mu     sync.Mutex
-	read   *journal.Settings // the settings from which trust was built
+	read   *journal.Settings // the settings from which the trust state was built
 	trust  *trust
 	change api.Problem // why the secret rotation is blocked
 
@@ -94,8 +94,8 @@ func NewKeys(o KeysOptions) (*Keys, error) {
 	return k, nil
 }
 
-// current returns the trust state in effect. It ignores settings from the log while they are older
-// than the settings cached before the restart.
+// current returns the trust state in effect. After a restart, it uses the settings cached in the
+// trust file until the settings read from the log are at least as new.
 func (k *Keys) current() *trust {
 	s, _ := k.o.Settings()
 	k.mu.Lock()
@@ -107,7 +107,7 @@ func (k *Keys) current() *trust {
 }
 
 // Follow applies key changes from the log and persists them for the next start, until ctx ends. It
-// calls changed whenever the trust state has changed.
+// invokes the callback whenever the trust state has changed.
 func (k *Keys) Follow(ctx context.Context, changed func()) {
 	for {
 		_, more := k.o.Settings()
@@ -158,8 +158,9 @@ func (k *Keys) text() string {
 	return string(b)
 }
 
-// Admit rejects a node that claims to be a member and cannot prove it. Non-members are not checked:
-// they were invited, and their key may have changed since an earlier attempt to join.
+// Admit rejects a node that claims to be a member and cannot prove its identity. Non-members are
+// not checked, because they connect by invitation, and their key may have changed since an earlier
+// attempt to join.
 func (k *Keys) Admit(h transport.Hello) error {
 	_, member := k.o.Group.Leader().Members.Find(h.Node)
 	if !member || h.TLS == nil || k.current().proves(h.Node, identity.ProofOf(h.TLS)) {

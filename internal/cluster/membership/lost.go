@@ -9,8 +9,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// lostFileName is the file that lists the members that were lost while the cluster had no quorum to
-// record their removal; see package quorumloss.
+// lostFileName is the file that lists permanently lost members. The file is needed because the
+// cluster had no quorum with which to record their removal in the log; see package quorumloss.
 const lostFileName = "lost-members.json"
 
 // WriteLost stores the IDs of lost members in a stopped node's data directory. Once the node is the
@@ -19,8 +19,8 @@ func WriteLost(dir string, ids []paxos.NodeID) error {
 	return datadir.Save(filepath.Join(dir, lostFileName), ids)
 }
 
-// retireLost records the IDs stored by WriteLost in the log as former members. It returns false if
-// it must be called again.
+// retireLost records in the log that the members listed by WriteLost are former members. It returns
+// false if it must be called again.
 func (s *Service) retireLost(ctx context.Context) bool {
 	path := filepath.Join(s.o.PendingJoin.dir, lostFileName)
 	lost, found, err := datadir.Load[[]paxos.NodeID](path)

@@ -39,8 +39,8 @@ func checkAddress(m paxos.Member, h transport.Hello) error {
 	return nil
 }
 
-// NoteMove records a node's new address, if any, and connects to it. The node must have been
-// admitted.
+// NoteMove records the new address that a node announces in its handshake, if the node has moved,
+// and connects to that address. The node must already have been admitted.
 func (r *Roster) NoteMove(h transport.Hello) {
 	r.mu.Lock()
 	newer := h.Moves > r.moved[h.Node].moves
@@ -53,9 +53,9 @@ func (r *Roster) NoteMove(h transport.Hello) {
 	}
 }
 
-// Suggest records a possible address of another member. It is needed because members that have
-// moved together do not know each other's new addresses. The address is used only until this node's
-// own move is committed.
+// Suggest records a possible address of another member. Members that have moved together need these
+// suggestions, because they do not know each other's new addresses. The address is used only until
+// this node's own move is committed.
 func (r *Roster) Suggest(id paxos.NodeID, addr string) {
 	r.mu.Lock()
 	changed := r.suggested[id] != addr
@@ -66,8 +66,8 @@ func (r *Roster) Suggest(id paxos.NodeID, addr string) {
 	}
 }
 
-// relocate replaces each member's address in the list with the address to dial, if the member has
-// moved. The caller holds mu.
+// relocate updates the list in place, so that each member that has moved has its new address. The
+// caller holds mu.
 func (r *Roster) relocate(list []paxos.Member) {
 	moving := slices.ContainsFunc(list, func(m paxos.Member) bool { return m.ID == r.o.Self && m.Moves < r.o.Binding.Moves })
 	for i, m := range list {
@@ -78,8 +78,8 @@ func (r *Roster) relocate(list []paxos.Member) {
 	}
 }
 
-// pendingMove finds a member whose move is not committed yet, and returns its entries from before
-// and after the move.
+// pendingMove finds a member whose move to a new address is not committed yet. It returns the
+// member's record before the move and after the move.
 func (r *Roster) pendingMove(ms paxos.Members) (from, to paxos.Member, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

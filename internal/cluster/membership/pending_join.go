@@ -18,7 +18,8 @@ import (
 // complete, so that an interrupted join resumes after a restart.
 type Join struct {
 	Format int `json:"format"` // file format version, currently 1
-	// Seeds are admin addresses of members. It is empty if a member initiated the join.
+	// Seeds holds the admin addresses of existing members. It is empty if an existing member
+	// initiated the join.
 	Seeds []string `json:"seeds,omitempty"`
 	// Role is voter, witness or learner.
 	Role string `json:"role"`
@@ -42,8 +43,8 @@ func PrepareJoin(cfg config.Config, j Join) error {
 	return writeJoin(cfg.Node.DataDir, j)
 }
 
-// CheckNew returns an error if the data directory shows that the node belongs to a cluster. It
-// changes nothing. A node with a pending join passes, so the command can be repeated.
+// CheckNew returns an error if the data directory shows that the node already belongs to a cluster.
+// It changes nothing. A pending join is not an error, so that the join command can be repeated.
 func CheckNew(cfg config.Config) error {
 	dir := cfg.Node.DataDir
 	if _, err := os.Stat(filepath.Join(dir, joinFileName)); err == nil || !datadir.HasLog(dir) {

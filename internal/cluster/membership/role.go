@@ -76,8 +76,9 @@ func checkCanVote(id paxos.NodeID, m api.MemberStatus, alive bool) error {
 }
 
 // checkCaughtUp rejects the promotion of a data member that would slow down the cluster. The member
-// must receive and apply the log up to its current end within peers.NearLag. The allowed backlog
-// thus scales with the write rate, so full load alone does not cause a rejection.
+// must receive and apply the log up to its current end within peers.NearLag. Because the limit is a
+// time, the allowed backlog grows with the write rate, and heavy load alone does not cause a
+// rejection.
 func (s *Service) checkCaughtUp(ctx context.Context, id paxos.NodeID) error {
 	near, cancel := context.WithTimeout(ctx, peers.NearLag)
 	defer cancel()

@@ -67,9 +67,9 @@ func (r *Roster) Hello() transport.Hello {
 }
 
 // Admit decides whether to accept a peer connection. A blank node is waiting for an invitation, so
-// it accepts any node that has the cluster secret. A member accepts invited nodes. It also accepts
-// other members that still have the log with which they joined, even if they do not know yet that
-// they are members.
+// it accepts any node that has the cluster secret. A member accepts invited nodes. A member also
+// accepts any other member that still has the log with which it joined, even if that peer has not
+// yet learned of its own membership.
 func (r *Roster) Admit(h transport.Hello) error {
 	w, joins := r.o.PendingJoin.Get()
 	r.mu.Lock()
@@ -106,7 +106,7 @@ func checkHello(ms paxos.Members, guest, joins bool, h transport.Hello) error {
 	}
 	m, ok := ms.Find(h.Node)
 	if !ok && joins {
-		return nil // the peer may be in a later membership that this node has not read yet
+		return nil // accept the peer: it may belong to a later membership that this node has not read yet
 	}
 	if !ok {
 		return fmt.Errorf("cluster %s has no member %d: %w", ms.Cluster, h.Node, transport.ErrNotMember)
@@ -123,7 +123,7 @@ func (r *Roster) Known() []paxos.Member {
 	list := slices.Clone(ms.List)
 	w, _ := r.o.PendingJoin.Get()
 	if w.Cluster != "" && w.Cluster != ms.Cluster {
-		list = nil // the log begins in an earlier cluster, whose members may still be running
+		list = nil // ignore this member list: it is from an earlier cluster in which the log began, and those members may still be running
 	}
 	for _, m := range w.Members {
 		if !slices.ContainsFunc(list, func(o paxos.Member) bool { return o.ID == m.ID }) {

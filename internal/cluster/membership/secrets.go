@@ -24,7 +24,7 @@ import (
 
 const (
 	// secretPollInterval is the interval at which a node reads its secret files and takes the next
-	// step.
+	// step of a secret rotation.
 	secretPollInterval = time.Second
 	// rotationPeerTimeout is how long a member can be unresponsive before the rotation stops
 	// waiting for it.
@@ -55,9 +55,9 @@ var errOtherSecret = &api.Error{Problem: api.Problem{Name: "other_secret", Reaso
 	Hint: "restore the old secret next to it, with " + identity.SecondSuffix + " appended to the file name; or restart all nodes with the new secret"}}
 
 // nextRotationStep returns the secrets that the node should use next, on the way from its current
-// secrets to the secrets in its files. It returns an error that explains why, if the node must
-// wait. The parameter others lists the secrets of each running member, with the presented secret
-// first. A member of an older release has an empty list.
+// secrets to the secrets in its files. If the node must wait, it returns an error that gives the
+// reason. The parameter others lists the secrets of each running member, starting with the secret
+// that the member presents. A member of an older release has an empty list.
 func nextRotationStep(now, files fingerprints, others map[paxos.NodeID][]string) (fingerprints, error) {
 	all := func(what string, good func(list []string) bool) error {
 		for id, list := range others {
@@ -68,7 +68,8 @@ func nextRotationStep(now, files fingerprints, others map[paxos.NodeID][]string)
 		}
 		return nil
 	}
-	// Dropping the secondary secret would lock out nodes that still present it.
+	// The secondary secret can be dropped only when no other node presents it, or that node would
+	// be locked out.
 	drop := func() error {
 		if now.secondary == "" {
 			return nil
@@ -88,8 +89,8 @@ func nextRotationStep(now, files fingerprints, others map[paxos.NodeID][]string)
 	return now, errOtherSecret
 }
 
-// FollowSecret rotates to the secrets in the node's files, until ctx ends. It calls changed after
-// each step.
+// FollowSecret rotates the node's secrets, step by step, to the secrets in its files. It invokes
+// the callback after each step, and runs until ctx ends.
 func (k *Keys) FollowSecret(ctx context.Context, changed func()) {
 	var seen fingerprints
 	for range retry.Every(ctx, secretPollInterval) {
@@ -119,7 +120,7 @@ func (k *Keys) FollowSecret(ctx context.Context, changed func()) {
 }
 
 // RestoreActiveSecret makes a node that was restarted during a rotation present the same secret as
-// before, because other nodes may not accept the new one yet.
+// before the restart, because other nodes may not accept the new secret yet.
 func RestoreActiveSecret(dir string, s *identity.Secret) error {
 	f, err := readTrust(dir)
 	if second := s.Second(); err == nil && second != nil && second.Fingerprint() == f.Presented {

@@ -20,7 +20,7 @@ func TestOnlineSecretRotation(t *testing.T) {
 		for i := range nodes {
 			now[i], files[i] = fingerprints{presented: "old"}, fingerprints{presented: "old"}
 		}
-		heard := make([][]fingerprints, nodes) // each node's possibly stale view of the others
+		heard := make([][]fingerprints, nodes) // the secrets that each node believes the other nodes to use; may be stale
 		for i := range nodes {
 			heard[i] = slices.Clone(now)
 		}

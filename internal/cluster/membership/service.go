@@ -40,7 +40,7 @@ type Node interface {
 
 // Members provides the operations on other members that a membership change requires.
 type Members interface {
-	// GiveWay makes the given member, which is the master, switch over to another member.
+	// GiveWay asks the given member, which must be the master, to switch over to another member.
 	GiveWay(ctx context.Context, id paxos.NodeID) error
 	// AwaitApplied waits until a member has applied the log up to and including an instance.
 	AwaitApplied(ctx context.Context, id paxos.NodeID, through paxos.Instance) error
@@ -66,8 +66,8 @@ type Options struct {
 	Change   journal.ChangeFunc
 	Stopped  <-chan struct{} // closed when this node has stopped
 	Logger   *slog.Logger
-	// AdmitEngine returns an error if a new member that stores data must not join with the given
-	// MySQL release.
+	// AdmitEngine returns an error if the given MySQL release is not acceptable for a new member
+	// that stores data.
 	AdmitEngine func(release string) error
 	// Moving is called on the leader before it commits a member's move to another host.
 	Moving func(ctx context.Context, from, to string) error

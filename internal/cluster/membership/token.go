@@ -87,7 +87,7 @@ func (r tokenRecord) retainUntil() time.Time {
 	return end.Add(tokenRetention)
 }
 
-// state returns whether the token is used, revoked, expired or valid.
+// state returns the token's state: used, revoked, expired or valid.
 func (r tokenRecord) state(now time.Time) string {
 	switch {
 	case !r.Used.IsZero():
@@ -100,7 +100,8 @@ func (r tokenRecord) state(now time.Time) string {
 	return api.TokenValid
 }
 
-// refusal returns why the token cannot be used, or nil if it can.
+// refusal returns an error that explains why the token cannot be used, or nil if the token is
+// valid.
 func (r tokenRecord) refusal(now time.Time) error {
 	again := "create a new one: phxsql token create"
 	switch r.state(now) {

@@ -100,8 +100,8 @@ func TestTokenIsUsedOnce(t *testing.T) {
 	}
 }
 
-// The number of retained spent tokens is bounded, and they do not count toward the limit on valid
-// tokens.
+// Only a limited number of used, revoked and expired tokens are retained. They do not count toward
+// the limit on valid tokens.
 func TestTokensHaveLimits(t *testing.T) {
 	var s testSettings
 	now := time.Now()

@@ -160,9 +160,9 @@ func (t *TokenService) admit(ctx context.Context, token identity.Token, node *ap
 	return t.o.Admit(ctx, *node)
 }
 
-// markRepeated rewrites the error for an already used token if the node that presents the token has
-// been admitted. The node is then merely repeating its request, so the usual warning that someone
-// else may have used the token does not apply.
+// markRepeated rewrites the "token already used" error if the node that presents the token has
+// already been admitted. That node is merely repeating its request, so the usual warning that
+// someone else may have used the token does not apply.
 func markRepeated(err error, s *journal.Settings, node paxos.NodeID, key identity.PublicKey) error {
 	if refusal, ok := errors.AsType[*api.Error](err); !ok || refusal.Name != "token_used" || !key.Valid() || trustOf(s).keys[node] != key {
 		return err

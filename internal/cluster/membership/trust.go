@@ -46,7 +46,8 @@ func isTrust(name string) bool {
 }
 
 // markCompromised marks the given secrets as compromised, by adding an update to the settings
-// change c. It does so only if a former member's secrets have not been recorded yet.
+// change c. It adds the update only if there is a former member whose secrets have not been
+// recorded yet.
 func (t *trust) markCompromised(now *journal.Settings, c *entry.Change, ms paxos.Members, former idSet, secrets []string) error {
 	r := CompromisedKey.Get(now)
 	changed := false
@@ -97,8 +98,8 @@ func (t *trust) proves(id paxos.NodeID, by identity.Proof) bool {
 
 func (t *trust) isCompromised(secret string) bool { return slices.Contains(t.compromised, secret) }
 
-// mayUseAPI reports whether a proof belongs to a member or to a node that may become one. A node
-// that redeemed a join token has a registered key before it is a member.
+// mayUseAPI reports whether a proof identifies a member, or a node that may become a member. The
+// key of a joining node is registered when the node redeems its join token, before it is a member.
 func (t *trust) mayUseAPI(ms paxos.Members, id paxos.NodeID, by identity.Proof) bool {
 	_, member := ms.Find(id)
 	key, known := t.keys[id]
