@@ -26,8 +26,8 @@ func (p *Peers) connected() map[paxos.NodeID]string {
 	return ips
 }
 
-// Locate returns the IP address of a node, as announced by another member that is connected to it.
-// It returns "" if no member is.
+// Locate returns the IP address of a node, as announced by another member that is connected to the
+// node. It returns "" if no member is connected to the node.
 func (p *Peers) Locate(id paxos.NodeID) string {
 	for _, a := range p.All(AliveFor) {
 		if ip := a.Connected[id]; ip != "" {
@@ -38,7 +38,7 @@ func (p *Peers) Locate(id paxos.NodeID) string {
 }
 
 // RWAddr returns the address of a member's read-write port. If the member was not reachable by its
-// host name, the address uses the IP at which it was found.
+// host name, the result contains the IP address at which the member was reached instead.
 func (p *Peers) RWAddr(id paxos.NodeID) (string, bool) {
 	a, _, ok := p.Get(id, time.Now())
 	addr := a.Member.RWAddr
@@ -103,10 +103,10 @@ func (c *AddressCheck) Run(ctx context.Context) {
 	}
 }
 
-// check returns why a member's advertised address is unreachable, or "". It dials the read-write
-// port as rarely as possible, because the server counts each attempt as an aborted connection. It
-// does not dial if the peer connection already proves that the host is reachable, or if an earlier
-// attempt has succeeded.
+// check returns why a member's advertised address is unreachable, or "". It dials the member's
+// read-write port as rarely as possible, because mysqld counts each attempt as an aborted
+// connection. The port is not dialed if the peer connection already proves that the host is
+// reachable, or if an earlier attempt has succeeded.
 func (c *AddressCheck) check(ctx context.Context, s transport.PeerStatus) string {
 	a, alive := c.peers.Alive(s.ID)
 	rw := a.Member.RWAddr

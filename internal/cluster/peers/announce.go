@@ -18,10 +18,10 @@ import (
 const (
 	announceEvery = time.Second
 	AliveFor      = 3500 * time.Millisecond
-	// NearLag is the maximum replication lag at which a server may take part in a row comparison,
-	// get a vote, or become the master by a switchover. It is a time and not a number of
-	// transactions, because under sustained load a server is always behind by whatever is written
-	// in the meantime.
+	// NearLag is the maximum replication lag at which a member may take part in a row comparison,
+	// become a voter, or become the master by a switchover. The limit is a time and not a number of
+	// transactions, because under sustained load a server always has a backlog that grows with the
+	// write rate.
 	NearLag = 5 * time.Second
 	// maxAnnouncement limits the size of a received announcement, in bytes.
 	maxAnnouncement = 1 << 20
@@ -39,12 +39,14 @@ type Announcement struct {
 	// sender is out of service until its rows have been repaired. Older releases omit both.
 	Unverified bool `json:"unverified,omitempty"`
 	Repairing  bool `json:"repairing,omitempty"`
-	// Barred is the time until the sender takes part in elections. Older releases omit it.
+	// Barred is the time until the sender takes part in elections again after a restart. Older
+	// releases omit it.
 	Barred *time.Duration `json:"barred_ns,omitempty"`
 	// Outage is set if the sender has known a master before, but now knows of no member that
 	// accepts writes. Older releases omit it.
 	Outage *Outage `json:"outage,omitempty"`
-	// Counted is the instance through which the sender's backlog is counted, or 0 if unknown.
+	// Counted is the log position through which the sender has counted its backlog, or 0 if
+	// unknown.
 	Counted paxos.Instance `json:"counted,omitempty"`
 	// Near is set if the sender's replication lag is at most NearLag.
 	Near bool `json:"near,omitempty"`
@@ -71,18 +73,19 @@ type Announcement struct {
 	Closes bool `json:"closes,omitempty"`
 	// EndsTLS is set if the sender terminates client TLS at its client ports.
 	EndsTLS bool `json:"ends_tls,omitempty"`
-	// KeepsReaders is set if the sender retains the log for registered readers. Readers holds their
-	// positions as known to the sender.
+	// KeepsReaders is set if the sender retains the log for registered binary log readers. Readers
+	// holds the positions of those readers, as known to the sender.
 	KeepsReaders bool             `json:"keeps_readers,omitempty"`
 	Readers      []api.KeptReader `json:"readers,omitempty"`
-	// TellsPlace is set if the sender reports the log position to members that forward sessions.
+	// TellsPlace is set if the sender reports its log position to members that forward client
+	// sessions to it.
 	TellsPlace bool `json:"tells_place,omitempty"`
 	// DrainNotices is set if the sender supports version 4 of the hop header, which precedes a
 	// session that one member forwards to another.
 	DrainNotices bool `json:"drain_notices,omitempty"`
-	// Filters says that the sender applies the include and exclude filter of an import.
+	// Filters is set if the sender applies the include and exclude filters of an import.
 	Filters bool `json:"filters,omitempty"`
-	// ReadOnlyMode says that the sender obeys the cluster's read-only mode.
+	// ReadOnlyMode is set if the sender obeys the cluster's read-only mode.
 	ReadOnlyMode bool `json:"read_only_mode,omitempty"`
 	// RetentionPeriods is set if the sender supports log.keep_for, backup schedules and long-term
 	// retention of backups. BackupMember is set if the setting backup.member names the sender.
@@ -160,7 +163,7 @@ func (p *Peers) announceOnce(seq uint64) {
 	}
 	for _, m := range p.o.Known() {
 		if m.ID != p.o.Self {
-			_ = p.o.Transport.SendApp(m.ID, b) // a peer that is down gets a later announcement
+			_ = p.o.Transport.SendApp(m.ID, b) // the error is ignored, because a peer that is down will get a later announcement
 		}
 	}
 }

@@ -29,7 +29,8 @@ func TestAnnouncementRoundTrip(t *testing.T) {
 	}
 }
 
-// Reordered announcements are dropped. A new process restarts the sequence.
+// An announcement that arrives out of order is dropped. The sequence numbers start over with each
+// new process of the sender.
 func TestTableKeepsNewestAnnouncement(t *testing.T) {
 	p, now := NewTable(), time.Now()
 	for _, c := range []struct {

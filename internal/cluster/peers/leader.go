@@ -29,8 +29,7 @@ func LeaderMoved() *api.Error {
 	return api.Unavailable(leaderMoved, "the leader has changed", "try again")
 }
 
-// NotMaster returns the error with which other nodes refuse a request that only the master can
-// serve.
+// NotMaster returns the error with which a node refuses a request because it is not the master.
 func NotMaster() *api.Error {
 	return api.Unavailable("not_master", "this node is not the master", "retry when 'phxsql status' shows a master")
 }
@@ -42,7 +41,8 @@ func (p *Peers) CallLeader(ctx context.Context, method string, req, res any) err
 }
 
 // CallMaster calls a method on the master, and waits briefly if there is no master; see
-// retryUntilLeader. It skips the call if the master is the member given in the parameter unless.
+// retryUntilLeader. The second parameter names a member to exclude: if that member is the master,
+// the call is skipped.
 func (p *Peers) CallMaster(ctx context.Context, unless paxos.NodeID, method string, req, res any) error {
 	return retryUntilLeader(ctx, func() error {
 		master := p.Master() // based on announcements, so the master may have failed since
@@ -95,8 +95,8 @@ func (p *Peers) callLeaderNow(ctx context.Context, method string, req, res any) 
 	return wrapUnknownOutcome(v.Leader, p.Call(ctx, v.Leader, method, req, res))
 }
 
-// wrapUnknownOutcome converts the error of a call without a response into an unknown_outcome error.
-// Errors that the node responded with are returned unchanged.
+// wrapUnknownOutcome converts the error of a call that got no response into an unknown_outcome
+// error. If the called node responded with an error, that error is returned unchanged.
 func wrapUnknownOutcome(by paxos.NodeID, err error) error {
 	var named *api.Error
 	var answered *transport.CallError

@@ -80,11 +80,12 @@ func (p *Peers) Master() paxos.NodeID {
 	return 0
 }
 
-// Reaches reports whether a node is connected, or is this node.
+// Reaches reports whether the given node is this node itself or is connected to this node.
 func (p *Peers) Reaches(id paxos.NodeID) bool { return id == p.o.Self || p.link(id).Connected }
 
-// Disconnected reports whether there is no connection with a node in either direction. That is true
-// as soon as the node's process exits, even though its last announcement is still recent.
+// Disconnected reports whether there is no connection with a node in either direction. It returns
+// true as soon as the node's process exits, even while the node's last announcement is still
+// recent.
 func (p *Peers) Disconnected(id paxos.NodeID) bool {
 	s := p.link(id)
 	return !s.Connected && !s.Accepted

@@ -13,12 +13,13 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// lostLogHint is the hint for a member that has lost its log. It must not vote with a new log,
-// because it has lost its Paxos promises.
+// lostLogHint is the hint for a member that has lost its log. The member must not vote with a new
+// log, because it has lost its Paxos promises.
 const lostLogHint = "restore its original data directory, or replace it with a machine that has a new node.id: phxsql join --replace"
 
-// duplicateHint is the hint for two machines that run with the same node ID. Both machines show it:
-// neither knows whether it is the original, because the copy may have connected first.
+// duplicateHint is the hint for two machines that run with the same node ID. Both machines show the
+// hint. Neither can tell whether it is the original or the copy, because the copy may have
+// connected first.
 const duplicateHint = "two machines run with this node.id: keep the one at the member's address in 'phxsql member list'; " +
 	"stop the other, and fork it or let it join with a new ID and an empty data directory"
 
@@ -58,8 +59,8 @@ func (p *Peers) Refused() []api.Problem {
 	return ps
 }
 
-// Unreachable returns the problem of an unreachable member, with the cause that the transport
-// reports.
+// Unreachable returns the problem to report for an unreachable member, including the cause that the
+// transport gives.
 func (p *Peers) Unreachable(id paxos.NodeID) api.Problem {
 	problem := api.Problem{
 		Name: "unreachable", Reason: "there has been no recent contact with this member",
@@ -77,8 +78,8 @@ func (p *Peers) Unreachable(id paxos.NodeID) api.Problem {
 	return problem
 }
 
-// Expelled reports whether other members refuse this node because it is no longer a member, and
-// none of them sends it announcements.
+// Expelled reports whether this node has been removed from the cluster: other members reject its
+// connections as those of a non-member, and no member sends it announcements.
 func (p *Peers) Expelled() bool {
 	for _, m := range p.o.Known() {
 		if _, ok := p.Alive(m.ID); ok {

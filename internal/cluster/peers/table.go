@@ -38,7 +38,7 @@ func (t *Table) Put(from paxos.NodeID, a Announcement, now time.Time) bool {
 	return true
 }
 
-// barredMargin covers the drift between two clocks since the last announcement.
+// barredMargin is the safety margin for clock drift between two nodes since the last announcement.
 const barredMargin = 50 * time.Millisecond
 
 // Barred returns the time until a restarted node takes part in elections again. If the node's
@@ -58,7 +58,8 @@ func (t *Table) Barred(id paxos.NodeID, lease time.Duration, now time.Time) time
 	return max(0, from.Add(length+barredMargin).Sub(now))
 }
 
-// All returns each node's last announcement, if it is no older than age.
+// All returns each node's last announcement, omitting announcements that are older than the given
+// age.
 func (t *Table) All(age time.Duration) []Announcement {
 	t.mu.Lock()
 	defer t.mu.Unlock()
