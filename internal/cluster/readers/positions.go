@@ -11,9 +11,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// activeFor is how long a reader counts as active after it was last seen. It allows for the
-// interval of one second between announcements, and for a failed member's last announcement staying
-// in use for a while.
+// activeFor is how long a reader counts as active after it was last seen. The time allows for two
+// delays: members announce only once a second, and a failed member's last announcement stays in use
+// for a while.
 const activeFor = 10 * time.Second
 
 // positions maps the names of the registered readers to their positions. Its owner merges local
@@ -26,9 +26,9 @@ func newer(a, b api.KeptReader) bool {
 	return cmp.Or(cmp.Compare(a.Connection, b.Connection), cmp.Compare(a.Through, b.Through), a.Seen.Compare(b.Seen)) > 0
 }
 
-// setRegistered updates the set of registered readers, given the log position at which each was
-// registered. It drops readers that are no longer registered, and resets the position of a reader
-// that was registered again.
+// setRegistered updates the set of registered readers. The parameter maps each reader's name to the
+// log position of its registration. Readers that are no longer registered are dropped. If a reader
+// was registered again, its position is reset.
 func (p positions) setRegistered(names map[string]paxos.Instance) {
 	maps.DeleteFunc(p, func(name string, r api.KeptReader) bool { return names[name] != r.Kept })
 	for name, since := range names {
@@ -48,8 +48,8 @@ func (p positions) merge(list []api.KeptReader) {
 }
 
 // observe merges the positions of the readers connected to this member. Only a reader's newest
-// connection counts, because a dead connection may linger on another member. The map connections
-// holds the sequence numbers assigned to the connections seen before.
+// connection counts, because a dead connection may linger on another member. The last parameter
+// holds the sequence number that was assigned to each previously seen connection.
 func (p positions) observe(self paxos.NodeID, now time.Time, live []binlogserver.Reader, connections map[connection]int64) {
 	for name, old := range p {
 		for _, r := range live {

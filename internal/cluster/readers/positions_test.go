@@ -42,9 +42,9 @@ func reads(id uint32, through paxos.Instance) binlogserver.Reader {
 	return binlogserver.Reader{Connection: id, Account: "cdc@%", Name: "server-7", Since: noon, Through: through}
 }
 
-// A reader's position is tracked as it moves from member to member. Its newest connection counts,
-// even if that connection starts at an earlier position. A connection that a dead client has left
-// behind is ignored.
+// A reader's position is tracked as the reader reconnects to different members. The newest
+// connection determines the position, even if that connection starts at an earlier position. A
+// connection that a dead client has left behind is ignored.
 func TestPositionFollowsNewestConnection(t *testing.T) {
 	a, b, c := newMember(1, "cdc"), newMember(2, "cdc"), newMember(3, "cdc")
 	want := func(what string, through paxos.Instance) {

@@ -34,8 +34,9 @@ const (
 	// saveEvery is how often changed positions are written to disk.
 	saveEvery = 20 * time.Second
 	fileName  = "readers.json"
-	// knownAfter is how long a node waits after its start before it judges whether readers are
-	// lost. Until then, it may lack announcements from some members.
+	// knownAfter is how long a node waits after its start before it reports readers as lost,
+	// meaning that their position has been trimmed from the log. Until then, the node may lack
+	// announcements from some members.
 	knownAfter = time.Minute
 	// maxKept limits the number of registered readers.
 	maxKept = 64
@@ -113,9 +114,9 @@ func (k *Kept) poll(now time.Time) {
 	k.detectLost(first, now.Sub(k.began) > knownAfter)
 }
 
-// detectLost marks a reader as lost if no member still has the log entries that it needs next. The
-// parameter first is the oldest log position that any member has. A reader that was lost before
-// this node started is not reported again. The caller holds mu.
+// detectLost marks a reader as lost if all members have trimmed the log entries that the reader
+// needs next. The parameter first is the oldest log position that any member has. A reader that was
+// lost before this node started is not reported again. The caller holds mu.
 func (k *Kept) detectLost(first paxos.Instance, known bool) {
 	maps.DeleteFunc(k.lost, func(name string, _ bool) bool { _, ok := k.positions[name]; return !ok })
 	if !known {
@@ -134,7 +135,8 @@ func lostText(name string, r api.KeptReader) string {
 	return fmt.Sprintf("the log reached its limit and was trimmed past the position of reader %s, %s:%d", name, r.File, r.Position)
 }
 
-// refresh merges the registrations in the log and the other members' announcements. mu is held.
+// refresh updates the reader positions from the registrations in the log and from the other
+// members' announcements. The caller holds mu.
 func (k *Kept) refresh(now time.Time) {
 	s, _ := k.o.Journal.Settings()
 	k.positions.setRegistered(registered(s))
@@ -166,8 +168,8 @@ func (k *Kept) firstAnywhere(now time.Time) paxos.Instance {
 	return first
 }
 
-// save periodically writes the positions to disk. It does so without the lock, so that a stalled
-// disk blocks no other caller.
+// save writes the positions to disk if a periodic write is due. It does not hold the lock while it
+// writes, so that a stalled disk blocks no other caller.
 func (k *Kept) save(now time.Time) error {
 	k.mu.Lock()
 	due := k.changed && now.Sub(k.saved) >= saveEvery
@@ -190,9 +192,9 @@ func (k *Kept) Known() []api.KeptReader {
 }
 
 // Needs returns, for each registered reader, the log position through which the log may be trimmed.
-// That position is margin bytes before the last position sent to the reader, because clients
-// checkpoint their position only occasionally. Readers whose position has already been trimmed are
-// omitted.
+// That position lies the given number of bytes before the last position sent to the reader. The
+// margin is needed because clients checkpoint their position only occasionally. Readers whose
+// position has already been trimmed are omitted.
 func (k *Kept) Needs(margin uint64) map[string]paxos.Instance {
 	k.mu.Lock()
 	defer k.mu.Unlock()
