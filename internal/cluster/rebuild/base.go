@@ -94,7 +94,7 @@ func (s BaseStore) Write(b journal.Base) error {
 	return datadir.Save(filepath.Join(s.Dir, baseFileName), toBaseFile(b, s.Log.Identity()))
 }
 
-// read returns the base of the log, or the zero base if the log is untrimmed.
+// read returns the stored journal base, or the zero base if the log has never been trimmed.
 func (s BaseStore) read() (journal.Base, error) {
 	first, _ := s.Log.Bounds(s.Group)
 	path := filepath.Join(s.Dir, baseFileName)

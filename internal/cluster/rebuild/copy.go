@@ -23,7 +23,7 @@ import (
 
 const (
 	logGapInterval = 500 * time.Millisecond // interval between checks for log progress
-	logGapChecks   = 4                      // consecutive checks that must find that no member has the needed entries
+	logGapChecks   = 4                      // number of consecutive checks that must find the needed entries missing on all members before a gap is reported
 )
 
 // callLocate (locateRequest -> location) asks a member for the log position from which a server
@@ -220,14 +220,14 @@ func (s *Rebuilder) CopyStream(ctx context.Context) (net.Conn, error) {
 }
 
 // locateRequest asks for the log position at which a server with the given executed GTID set can
-// resume. If Any is set, the caller has no data and accepts any position.
+// resume replication. If Any is set, the caller has no data and accepts any position.
 type locateRequest struct {
 	Executed string `json:"executed,omitempty"`
 	Any      bool   `json:"any,omitempty"`
 }
 
 type location struct {
-	Base    *baseFile      `json:"base,omitempty"` // nil if the log has no such position
+	Base    *baseFile      `json:"base,omitempty"` // nil if the log has no position from which the server can resume
 	Chosen  paxos.Instance `json:"chosen"`
 	Refusal string         `json:"refusal,omitempty"`
 }
@@ -302,8 +302,8 @@ func (s *Rebuilder) installBase(ctx context.Context, f *baseFile) error {
 	return nil
 }
 
-// watchLogGap notifies the node when its log cannot advance because all other members have trimmed
-// the entries that it needs. It runs until ctx ends.
+// watchLogGap notifies the node when its log cannot advance, because all other members have trimmed
+// the next entries. It runs until ctx ends.
 func (s *Rebuilder) watchLogGap(ctx context.Context) {
 	var at paxos.Instance
 	times := 0

@@ -23,10 +23,10 @@ const (
 	// lockAfter is how long the account stays unlocked after a clone. An interrupted clone resumes
 	// automatically within this time.
 	lockAfter = 2 * time.Minute
-	// abandonedAfter is how long all connections of a clone may be silent before the donor closes
-	// them. Otherwise mysqld would wait for a frozen recipient until wait_timeout, and serve no
-	// other clone meanwhile. The limit cannot apply to each connection separately, because the
-	// connection for acknowledgments is silent while files are transferred.
+	// abandonedAfter is how long all connections of a clone may be idle before the donor closes
+	// them. Without this limit, mysqld would wait for a frozen recipient until wait_timeout, and
+	// serve no other clone meanwhile. The limit cannot apply to each connection separately, because
+	// the connection for acknowledgments is idle while files are transferred.
 	abandonedAfter = 30 * time.Minute
 	// lockCheckInterval is the interval between checks of whether to lock the account.
 	lockCheckInterval = 5 * time.Second
@@ -37,13 +37,13 @@ type account struct {
 	server copyAccount
 	keep   func() (release func(), ok bool) // prevents a change of the server's role
 
-	mu      sync.Mutex   // held while the account is locked or unlocked
+	mu      sync.Mutex   // held while the account is being locked or unlocked
 	streams atomic.Int32 // number of open clone connections; changed with mu held
 	last    time.Time    // when the last connection began or ended
 	open    map[*stream]bool
-	// sent counts the bytes that the server has sent on all connections. seen is the value of sent
-	// at the last check by closeAbandoned, and progressed is when a check last found that it had
-	// changed.
+	// The field sent counts the bytes that the server has sent on all clone connections. The field
+	// seen is that count at the last check by closeAbandoned. The field progressed is the time of
+	// the last check that found the count changed.
 	sent       atomic.Int64
 	seen       int64
 	progressed time.Time
@@ -104,7 +104,8 @@ func (a *account) end(s *stream) {
 	a.last = time.Now()
 }
 
-// unlock unlocks the account, retrying while accounts cannot be changed. The caller holds mu.
+// unlock unlocks the clone account, and retries for as long as the server cannot change accounts.
+// The caller holds mu.
 func (a *account) unlock(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, unlockTimeout)
 	defer cancel()

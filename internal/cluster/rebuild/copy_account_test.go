@@ -14,7 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 )
 
-// fakeAccount is a clone account that rejects changes until the time in its field from.
+// fakeAccount is a fake clone account. It rejects changes until a time that the test sets.
 type fakeAccount struct {
 	open bool
 	from time.Time
@@ -83,7 +83,8 @@ func TestCloneAccountIsLockedWhenIdle(t *testing.T) {
 	})
 }
 
-// A donor ends a clone when all of its connections are silent, but not while only some are.
+// A donor ends a clone when all of the clone's connections are idle. The clone continues as long as
+// any connection carries data.
 func TestDonorEndsSilentClone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := account{server: &fakeAccount{}, keep: func() (func(), bool) { return func() {}, true }}

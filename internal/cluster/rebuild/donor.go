@@ -23,7 +23,7 @@ const callOffer = "copy_offer"
 // offer describes a node's availability as a donor.
 type offer struct {
 	Node     paxos.NodeID `json:"node"`
-	Refusal  string       `json:"refusal,omitempty"` // why the node cannot be a donor; the fields after Lacks may then be empty
+	Refusal  string       `json:"refusal,omitempty"` // why the node cannot be a donor; if this is set, the fields after Lacks may be empty
 	Lacks    bool         `json:"lacks,omitempty"`   // the node needs a clone itself
 	Master   bool         `json:"master"`
 	Behind   uint64       `json:"behind"`
@@ -77,25 +77,25 @@ type donorFailures struct {
 const (
 	// failureExpiry is how long a donor has lower priority after a failed clone.
 	failureExpiry = 2 * time.Minute
-	// maxDonorFailures is the number of failed clones from a follower after which the master is
-	// preferred.
+	// maxDonorFailures is the number of failed clones from one follower after which the master
+	// becomes the preferred donor.
 	maxDonorFailures = 3
 	// masterAfter is how long to wait for an unavailable follower before cloning the master.
 	masterAfter = 30 * time.Second
-	// searchExpiry is how long after the last attempt a search for a donor counts as ended. It is
+	// searchExpiry ends a search for a donor if no attempt has been made for this long. It is
 	// longer than the pause between two attempts.
 	searchExpiry = time.Minute
 	// donorTimeout is how long a donor can be unresponsive before the clone is aborted.
 	donorTimeout      = 15 * time.Second
 	donorPingInterval = 2 * time.Second
-	// donorWait is how long to wait for a donor before reporting why there is none.
+	// donorWait is how long to wait for a donor before reporting why no donor is available.
 	// donorPollInterval is the interval between attempts.
 	donorWait         = 10 * time.Second
 	donorPollInterval = 500 * time.Millisecond
 )
 
-// failed records a clone that did not complete. refused records a clone that failed verification,
-// which excludes its donor for a while if another donor is available.
+// failed records a clone that did not complete. The method refused records a clone that failed
+// verification; that clone's donor is then avoided for a while if another donor is available.
 func (d *donors) failed(id paxos.NodeID, now time.Time)  { d.count(id, 1, now) }
 func (d *donors) refused(id paxos.NodeID, now time.Time) { d.count(id, maxDonorFailures, now) }
 
@@ -124,8 +124,8 @@ func (d *donors) endSearch() {
 	d.since = time.Time{}
 }
 
-// search records a search attempt. It returns the recent failures per donor and the duration of the
-// search.
+// search records an attempt to find a donor. It returns the number of recent failures per donor,
+// and how long the search has lasted.
 func (d *donors) search(now time.Time) (failed map[paxos.NodeID]int, waited time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -14,12 +14,12 @@ import (
 // the clone.
 const (
 	paceInterval = time.Second
-	// paceBurst is the burst allowance: after a pause, a clone may send this much time's worth of
-	// data at once.
+	// paceBurst is the burst allowance. After a pause, a clone may send at once as much data as the
+	// rate limit allows in this duration.
 	paceBurst = 50 * time.Millisecond
-	// paceInitial, paceStep and paceMin are divisors of copy.rate. They give the initial rate, the
-	// increment while commits are fast, and the minimum rate, which ensures that every clone
-	// completes.
+	// These constants are divisors of copy.rate. Dividing by paceInitial gives the initial rate.
+	// Dividing by paceStep gives the rate increase while commits are fast. Dividing by paceMin
+	// gives the minimum rate, which ensures that every clone completes.
 	paceInitial, paceStep, paceMin = 4, 10, 16
 )
 
@@ -36,7 +36,7 @@ type pacer struct {
 
 func newPacer(maxRate int64) *pacer { return &pacer{maxRate: maxRate, rate: maxRate / paceInitial} }
 
-// limit sets the maximum rate, including for clones in progress.
+// limit sets the maximum rate. The new rate also applies to clones in progress.
 func (p *pacer) limit(maxRate int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -28,7 +28,7 @@ type Group interface {
 // State describes this node's data.
 type State struct {
 	State   api.State
-	Behind  uint64 // transactions that the server lacks
+	Behind  uint64 // number of transactions that the server has yet to apply
 	Whole   bool   // neither the log nor the data needs a rebuild
 	Witness bool   // the node is a witness, or is joining as a witness
 	Runs    bool   // the server is running
@@ -37,9 +37,9 @@ type State struct {
 	// Data is the data generation, which increases whenever the data is replaced. Results for an
 	// older generation do not apply to the current data.
 	Data int
-	// Unverified is set if the data is new and has not yet been compared with the master's.
-	// Followed is set once it has caught up with the log. FromLog is set if it started empty and is
-	// populated by replaying the log.
+	// Unverified is set if the data is new and has not yet been compared with the master's data.
+	// Followed is set once the new data has caught up with the log. FromLog is set if the data
+	// directory started empty and is populated by replaying the log.
 	Unverified, Followed, FromLog bool
 }
 
@@ -51,15 +51,15 @@ type Node interface {
 	State() (State, bool)
 	// Replaced is called after the server's data has been replaced.
 	Replaced()
-	// Lacks reports that all other members have trimmed the entries that this node needs next.
-	// Their logs start at oldest.
+	// Lacks tells the node that all other members have trimmed the entries that it needs next. The
+	// parameter oldest is the first position in their logs.
 	Lacks(oldest paxos.Instance)
 	// PreferCopy tells the node that cloning is faster than replaying the log. The report applies
 	// only to the given data generation.
 	PreferCopy(data int, reason string)
-	// Verified tells the node that its data matches the master's, and how that was established.
-	// Refuse tells it where the data differs. Unverifiable tells it why verification is blocked; an
-	// empty reason means that verification is running.
+	// Verified tells the node that its data matches the master's data, and how that was
+	// established. Refuse tells the node where its data differs. Unverifiable tells the node why
+	// verification is blocked; an empty reason means that verification is running.
 	Verified(data int, how string)
 	Refuse(data int, where string, master paxos.NodeID)
 	Unverifiable(reason string)
@@ -80,8 +80,8 @@ type Options struct {
 	Verification VerificationFile
 	Peers        *peers.Peers
 	Node         Node
-	// Compare asks the master to compare this node's next rows with the master's rows, starting at
-	// a cursor; see consistency.Auditor.
+	// Compare asks the master to compare the next batch of this node's rows with the master's rows,
+	// starting at the given cursor; see consistency.Auditor.
 	Compare func(ctx context.Context, master paxos.NodeID, from *consistency.Cursor) (consistency.ProveAnswer, error)
 	// CommitTime returns this node's commit latency if it is the master, or 0 if it is unknown.
 	CommitTime func() time.Duration

@@ -50,9 +50,10 @@ const (
 	reevaluateInterval = 10 * time.Second
 	// rateKnownAfter is how long the replay must run before its measured rate is used.
 	rateKnownAfter = 5 * time.Second
-	// cloneOverhead is the fixed cost of a clone: swapping the data and restarting the server. To
-	// justify the load on the donor, a clone is chosen only if the replay would take
-	// cloneMinSpeedup times as long as the clone, plus cloneMinSaving.
+	// cloneOverhead is the fixed cost of a clone: swapping the data and restarting the server. A
+	// clone puts load on the donor, so it must be clearly faster than the replay. It is chosen only
+	// if the replay would take longer than cloneMinSpeedup times the clone's duration, plus
+	// cloneMinSaving.
 	cloneOverhead   = 10 * time.Second
 	cloneMinSpeedup = 2
 	cloneMinSaving  = 30 * time.Second
@@ -93,9 +94,9 @@ type replayProgress struct {
 	mu        sync.Mutex
 	data      int       // data generation; see State.Data
 	since     time.Time // time of the first measurement; zero if there is none
-	from      int64     // applied byte offset at the first measurement, from an arbitrary origin
+	from      int64     // byte offset in the log that was applied at the first measurement, from an arbitrary origin
 	done      int64     // bytes applied since the first measurement
-	left      int64     // bytes left to apply; grows as the log does
+	left      int64     // bytes left to apply; increases when the log grows
 	seen      time.Time // time of the latest measurement
 	evaluated time.Time // when cloning was last considered
 	why       string
@@ -146,8 +147,8 @@ func (f *replayProgress) reset() {
 	f.since = time.Time{}
 }
 
-// status returns the clone progress c, with the reason for choosing between replay and clone added.
-// If c is nil, it returns the progress of the replay instead.
+// status adds to the clone progress c the reason why the replay or the clone was chosen, and
+// returns the result. If c is nil, status returns the progress of the replay instead.
 func (f *replayProgress) status(c *api.RebuildProgress) *api.RebuildProgress {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -166,7 +167,7 @@ func (f *replayProgress) status(c *api.RebuildProgress) *api.RebuildProgress {
 	return s
 }
 
-// watchReplay monitors the replay into a new data directory, until ctx ends.
+// watchReplay monitors the replay of the log into a new data directory, until ctx ends.
 func (s *Rebuilder) watchReplay(ctx context.Context) {
 	for range retry.Every(ctx, replayCheckInterval) {
 		n, known := s.o.Node.State()

@@ -85,7 +85,8 @@ func (p *verifier) refuse(now time.Time) {
 	}
 }
 
-// wait returns an error while the backoff after rejected clones is in effect. It does not block.
+// wait returns an error while the next clone is delayed because earlier clones have failed
+// verification. It does not block.
 func (p *verifier) wait(now time.Time) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

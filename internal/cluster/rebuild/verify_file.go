@@ -23,11 +23,12 @@ type verification struct {
 	Took    time.Duration       `json:"took_ns"`
 }
 
-// VerificationFile is the path of the file with which a verification resumes after a restart.
+// VerificationFile is the path of the file that stores the progress of a verification, so that the
+// verification can resume after a restart.
 type VerificationFile string
 
-// read returns the stored verification progress for the given server_uuid. If none is stored, the
-// result starts the verification from the beginning.
+// read returns the stored verification progress for the given server_uuid. If no progress is stored
+// for that server, the result starts the verification from the beginning.
 func (f VerificationFile) read(server string) verification {
 	v, _, err := datadir.Load[verification](string(f))
 	if err != nil || v.Server != server {
