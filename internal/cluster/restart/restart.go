@@ -1,5 +1,5 @@
-// Package restart restarts the nodes of a cluster one at a time, each gracefully and only if a
-// quorum remains without it.
+// Package restart gracefully restarts the nodes of a cluster, one at a time. A node is restarted
+// only if the other nodes form a quorum.
 package restart
 
 import (
@@ -50,8 +50,8 @@ type Options struct {
 	Peers *peers.Peers
 	// Find looks up a member by name or ID.
 	Find func(who string) (paxos.NodeID, error)
-	// Serves reports whether clients may write on this node. The node refuses to restart while they
-	// may.
+	// Serves reports whether clients may write on this node. The node refuses to restart while
+	// Serves returns true.
 	Serves func() bool
 	// Check verifies that the node could restart with the executable and the configuration that are
 	// now on disk. If it is nil, the node cannot restart itself.
@@ -102,7 +102,7 @@ func (r *Restarter) RestartMember(ctx context.Context, who string) error {
 	return r.o.Peers.CallLeader(ctx, callRestart, restartRequest{id}, nil)
 }
 
-// onRestart restarts a member if a quorum remains without it and no other member is restarting.
+// onRestart restarts a member if the other members form a quorum and none of them is restarting.
 func (r *Restarter) onRestart(ctx context.Context, _ paxos.NodeID, req restartRequest) (peers.Nothing, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
