@@ -12,10 +12,10 @@ const (
 	maxAutoLimit = 32 << 30
 	// unknownLimit is the size limit of the log if the size of the volume is unknown.
 	unknownLimit = 8 << 30
-	// minReserve and maxReserve bound the space that the log leaves free, which is otherwise a
-	// tenth of the volume. That space absorbs the writes between two purges.
+	// The log leaves a tenth of the volume free, but at least minReserve and at most maxReserve.
+	// The free space absorbs the writes between two purges.
 	minReserve, maxReserve = 256 << 20, 2 << 30
-	// segment is the unit in which the log frees space.
+	// segment is the size of one log segment. The log frees space only in whole segments.
 	segment = 64 << 20
 )
 
@@ -30,8 +30,9 @@ type usage struct {
 // budget is how much space the log may use, given the configuration and the volume.
 type budget struct {
 	limit int64 // size on disk above which entries are purged even if lagging members or readers need them
-	// keep is how much of the log is always retained. history is the maximum that log.keep_for may
-	// retain. Both count the bytes of the values, without record overhead.
+	// The field keep is the amount of the log that is always retained. The field history is the
+	// maximum amount that log.keep_for may retain. Both count the bytes of the values, without
+	// record overhead.
 	keep, history int64
 	// urgent means that the log must be purged as often as possible.
 	urgent bool

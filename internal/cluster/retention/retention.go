@@ -35,8 +35,8 @@ const (
 	urgentEvery = 250 * time.Millisecond
 	// measureEvery is how often the size of the data is read.
 	measureEvery = time.Minute
-	// flushEvery is how often InnoDB's redo log is flushed to disk, so that the applied
-	// transactions are no longer needed in the replicated log.
+	// flushEvery is how often InnoDB's redo log is flushed to disk. After a flush, the local server
+	// no longer needs the replicated log for the transactions that it has applied.
 	flushEvery   = 5 * time.Second
 	flushTimeout = 30 * time.Second
 )
@@ -90,7 +90,7 @@ type Options struct {
 	Peers   *peers.Table
 	Loop    *control.Control
 	Limits  func() config.Log     // returns the current limits
-	Saved   func() paxos.Instance // returns the position through which the log's events are stored elsewhere
+	Saved   func() paxos.Instance // returns the log position through which the cluster's events have been saved outside the log
 	// Archived returns the position through which the log is backed up. Later entries are retained,
 	// up to log.limit.
 	Archived func() paxos.Instance
@@ -198,9 +198,9 @@ func (r *Retention) publishExtent(b budget) {
 	r.extent.Store(&extent{b.limit, since})
 }
 
-// purgeBinlogs limits the size of the master's own binary logs, which mysqld expires only by age.
-// They duplicate the replicated log. Nothing reads a closed binary log, because all its
-// transactions have been acknowledged.
+// purgeBinlogs limits the total size of the master's own binary logs, because mysqld expires them
+// only by age. Purging is safe: the binary logs duplicate the replicated log, and nothing reads a
+// closed binary log, whose transactions have all been acknowledged.
 func (r *Retention) purgeBinlogs(ctx context.Context, b budget) {
 	size := b.limit / 4
 	if s := r.o.Loop.Last(); s == nil || !s.Serves() || r.o.WAL.Size() <= min(size, b.keep) {
@@ -212,7 +212,8 @@ func (r *Retention) purgeBinlogs(ctx context.Context, b budget) {
 }
 
 // storeSnapshot stores a snapshot of the journal, so that the node's next start can skip the older
-// part of the log. It does so only after the events in that part have been saved.
+// part of the log. The snapshot is stored only after the cluster events in that older part have
+// been saved; see Options.Saved.
 func (r *Retention) storeSnapshot() {
 	s := r.o.Journal.Snapshots.ToStore()
 	if s == r.stored || s.Next()-1 > r.o.Saved() {
@@ -253,7 +254,7 @@ func (r *Retention) updateDurable(ctx context.Context, flushAfter time.Duration)
 		r.flushedSet, held = set, r.o.Journal.Held(set)
 	}
 	r.flushed = time.Now()
-	if _, err := r.o.WAL.Sync(); err != nil { // the record that marks this position as chosen may not be durable yet
+	if _, err := r.o.WAL.Sync(); err != nil { // sync the log, because the record that marks this position as chosen may not be durable yet
 		return
 	}
 	r.durable.Store(uint64(held))
@@ -295,9 +296,9 @@ func (r *Retention) trim(u usage, b budget) {
 }
 
 // alarmed reports whether to raise the alarm for a log that is near its limit. The alarm starts
-// when members still need entries that could otherwise be trimmed, and nothing can be trimmed now.
-// It lasts until the log is well below its limit or no such entries remain; small trims do not
-// clear it.
+// when nothing can be trimmed because members still need the old entries. It ends when the log is
+// well below its limit, or when members no longer prevent any trimming. Small trims do not clear
+// the alarm.
 func alarmed(was bool, size, limit int64, more, now bool) bool {
 	return more && size > limit/4*3 && (was || !now)
 }
@@ -343,9 +344,9 @@ func lowest(hs []memberPosition) paxos.Instance {
 	return slices.MinFunc(hs, func(x, y memberPosition) int { return cmpInstance(x.held, y.held) }).held
 }
 
-// forcedTrimPosition returns how far the log may be trimmed when it exceeds its limit. The entries
-// must be durable in the servers of a majority of all voting members, or the loss of one disk could
-// lose acknowledged transactions.
+// forcedTrimPosition returns how far the log may be trimmed when it exceeds its limit. The trimmed
+// entries must be durable in the servers of a majority of all voting members. Otherwise the failure
+// of one disk could lose acknowledged transactions.
 func forcedTrimPosition(hs []memberPosition) paxos.Instance {
 	var engines []paxos.Instance
 	bound := paxos.Instance(1<<63 - 1)

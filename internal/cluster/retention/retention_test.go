@@ -60,7 +60,8 @@ func TestLargeLogAlarmIsEarlyAndStable(t *testing.T) {
 	}
 }
 
-// A member or reader retains the log if it needs entries that could otherwise be trimmed.
+// A member or reader is listed as preventing a trim if it needs entries that could otherwise be
+// trimmed.
 func TestHeldByListsLaggingMembersAndReaders(t *testing.T) {
 	by := heldBy([]memberPosition{{id: 1, held: 99}, {id: 2, held: 40}}, map[string]paxos.Instance{"late": 98, "near": 99, "away": 0}, 100)
 	if !slices.Equal(by.members, []paxos.NodeID{2}) || !slices.Equal(by.readers, []string{"away", "late"}) {

@@ -29,7 +29,8 @@ type space struct {
 }
 
 // note records the outcome of an attempt to purge the log. The parameter retained is true if the
-// log has expired entries. If a purge frees too little, the space still counts as exhausted.
+// log contains expired entries. If a purge frees too little space, the volume still counts as
+// exhausted.
 func (s *space) note(now time.Time, u usage, limit int64, retained, purged bool) {
 	if purged || !retained {
 		s.moved = now
@@ -43,9 +44,9 @@ func (s *space) note(now time.Time, u usage, limit int64, retained, purged bool)
 	}
 }
 
-// lackingSpace returns the members that are out of disk space, but only if the remaining members
-// cannot commit without them. Otherwise it returns nil and writes continue, because full volumes on
-// a minority must not stop the cluster.
+// lackingSpace returns the members that are out of disk space, but only if the other members are
+// too few to commit. Otherwise it returns nil and writes continue, because a minority of members
+// with full volumes must not stop the cluster.
 func lackingSpace(hs []memberPosition) (ids []paxos.NodeID) {
 	votes, able, engines := 0, 0, 0
 	for _, h := range hs {
