@@ -21,8 +21,8 @@ const (
 	// maxLag is the replication lag, in transactions, up to which a node counts as caught up.
 	// Under load, the lag is never zero.
 	maxLag = 1000
-	// switchTries is the number of switchover attempts. A target that lags slightly too much may
-	// qualify a moment later.
+	// switchTries is the number of switchover attempts. Retrying helps because a target that lags
+	// slightly too much may have caught up a moment later.
 	switchTries = 5
 	// restartedTries is the number of switchover attempts, one per second, after members have just
 	// restarted. Restarted members cannot be elected for one lease duration, so the attempts must
@@ -37,7 +37,7 @@ type Restarted struct {
 	Took api.Seconds  `json:"took_seconds"`
 }
 
-// Result lists the restarts that completed. It is filled in even if a later restart fails.
+// Result lists the restarts that have completed, even if a later restart has failed.
 type Result struct {
 	Restarted []Restarted  `json:"restarted"`
 	Master    paxos.NodeID `json:"master"`
@@ -46,14 +46,14 @@ type Result struct {
 
 // Options are the settings of a rolling restart.
 type Options struct {
-	Timeout time.Duration // maximum time for each node to serve again
+	Timeout time.Duration // maximum time for each restarted node to return to service
 	Out     io.Writer     // receives a line for each completed step
 }
 
-// Restart restarts all members in turn, the master last. It refuses to start if that would upgrade
-// a member to a later MySQL series.
+// Restart restarts all members in turn, the master last. It refuses to begin if a restart would
+// upgrade any member to a later MySQL series.
 func Restart(ctx context.Context, c *api.Client, o Options) (Result, error) {
-	if engines, err := api.ListEngines.Call(ctx, c); err == nil { // earlier releases lack the route
+	if engines, err := api.ListEngines.Call(ctx, c); err == nil { // an error is ignored, because earlier releases lack this API route
 		if err := refuseNewSeries(engines); err != nil {
 			return Result{}, err
 		}

@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Upgrade restarts each member whose machine has a newer MySQL release installed than the member is
-// running.
+// Upgrade restarts members to upgrade their MySQL. A member is restarted if its machine has a MySQL
+// release installed that is newer than the running release.
 type Upgrade struct {
 	Options
 	First     string // name or ID of the only member to upgrade; empty for all
@@ -118,7 +118,7 @@ func (u *Upgrade) selectLatest(engines []api.MemberEngine) {
 }
 
 // refuseNewSeries returns an error if a plain restart would upgrade a member to a later MySQL
-// series, because that cannot be undone.
+// series, because a series upgrade cannot be undone.
 func refuseNewSeries(engines []api.MemberEngine) error {
 	for _, e := range engines {
 		if install.NewerSeries(e.Next, e.Running) {
