@@ -78,8 +78,8 @@ func (c *Clients) localSessions(ctx context.Context) ([]api.Session, error) {
 	return all, nil
 }
 
-// Describe combines the proxy's and the server's information about a session. x is zero for a
-// session that does not go through the proxy.
+// Describe combines the proxy's and the server's information about a session. The proxy's
+// information, x, is zero for a session that bypasses the proxy.
 func Describe(server paxos.NodeID, id uint32, x proxy.Client, p sqladmin.Process) api.Session {
 	s := api.Session{
 		Server: server, ID: id, Via: paxos.NodeID(x.Via), Port: x.Port, TLS: x.TLS,
