@@ -30,8 +30,8 @@ const CommonKey journal.Key[config.Common] = "engine.common"
 const (
 	optionsEvery = time.Second
 	applyTimeout = 5 * time.Second // time limit for changing the variables of the running server
-	// restartStagger is how long a server keeps running when changed options require a restart. The
-	// restarts are staggered: the second member waits twice as long, and so on.
+	// restartStagger is the delay before a server restarts to apply changed options. The first
+	// member waits this long, the second member waits twice as long, and so on.
 	restartStagger = 5 * time.Second
 )
 
@@ -77,7 +77,8 @@ func (k optionKeeper) apply(ctx context.Context) (left []string, restart bool, e
 	return k.o.Server.Options.Apply(ctx)
 }
 
-// follows reports whether this node is an idle follower, in which case its server may be restarted.
+// follows reports whether this node is a follower with no action in progress. Only then may its
+// server be restarted.
 func (k optionKeeper) follows() bool {
 	s := k.loop.Last()
 	return s.State() == api.StateFollower && s.View.Busy == "" && !s.View.Lead.Self
@@ -90,8 +91,8 @@ func (k optionKeeper) restartDelay() time.Duration {
 	return restartStagger * time.Duration(max(turn, 0)+1)
 }
 
-// agree stores the members' common options in the log if they have changed. Only the master calls
-// it.
+// agree stores the members' common options in the log if the options have changed. It runs only on
+// the master.
 func (k optionKeeper) agree(ctx context.Context) error {
 	all, complete := k.announcedOptions()
 	if all == nil {
@@ -111,7 +112,7 @@ func (k optionKeeper) agree(ctx context.Context) error {
 	return err
 }
 
-// validate has mysqld check the options that a member would be started with.
+// validate runs mysqld to check the options with which a member would be started.
 func (sh *Shared) validate(ctx context.Context, common config.Common, values map[string]string) error {
 	c, err := sh.o.File.WithCommon(common).Overlay(values)
 	if err != nil {
@@ -125,7 +126,7 @@ func (sh *Shared) validate(ctx context.Context, common config.Common, values map
 
 // announcedOptions returns the locally configured options of each member that has a mysqld,
 // starting with this node. It returns nil if a live member runs a release that does not announce
-// its options. The result complete is true if all members with a mysqld are up.
+// its options. The second result is true if all members with a mysqld are up.
 func (k optionKeeper) announcedOptions() (all []config.Common, complete bool) {
 	all, complete = []config.Common{k.o.Own()}, true
 	now := time.Now()

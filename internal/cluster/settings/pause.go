@@ -17,9 +17,9 @@ import (
 )
 
 // A pause disables failover for a limited time: no member other than the master stands for
-// election. The pause is stored in the log and expires automatically. Ending it early means
-// changing the log, which requires a leader. Every reachable member is therefore first told to
-// disregard the pause, so that a leader can be elected.
+// election. The pause is stored in the log and expires automatically. Ending a pause early requires
+// a log entry, and therefore a leader. So that a leader can be elected, every reachable member is
+// first told to disregard the pause.
 
 // pauseKey is the key of the setting that stores a failover pause.
 const pauseKey journal.Key[pause] = "switchover.pause"
@@ -56,7 +56,7 @@ func (sh *Shared) Held() bool {
 	return held
 }
 
-// Paused reports that failover is paused. Unlike Held, it is also true on the master.
+// Paused reports whether failover is paused. Unlike Held, it also returns true on the master.
 func (sh *Shared) Paused() bool {
 	s, _ := sh.o.Journal.Settings()
 	_, at, ok := pauseOf(s, time.Now())
@@ -109,8 +109,8 @@ func (sh *Shared) onHeard(ctx context.Context, _ paxos.NodeID, at paxos.Instance
 	return true, sh.o.Journal.WaitThrough(ctx, at)
 }
 
-// onPause stores the pause in the log. It runs on the leader, which is the master or is about to
-// be.
+// onPause stores the failover pause in the log. It runs on the leader, which is the master or is
+// about to become the master.
 func (sh *Shared) onPause(ctx context.Context, _ paxos.NodeID, req api.PauseRequest) (api.PauseResult, error) {
 	length := time.Duration(req.For)
 	if length < 0 || length > maxPause {

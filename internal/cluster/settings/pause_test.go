@@ -7,7 +7,8 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// A pause expires, even if a clock is wrong or another release has written the value.
+// A failover pause always expires, even if a clock is wrong or another release has stored the
+// pause.
 func TestPauseExpires(t *testing.T) {
 	now := time.Date(2026, 12, 22, 12, 0, 0, 0, time.UTC)
 	for text, want := range map[string]bool{

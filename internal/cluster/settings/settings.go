@@ -100,8 +100,9 @@ func (sh *Shared) At() paxos.Instance { return sh.now.Load().log.At }
 // Now returns this node's effective configuration. The result is immutable.
 func (sh *Shared) Now() *config.Config { return &sh.now.Load().Config }
 
-// Run applies the settings in the log until ctx is canceled. It calls follow with the configuration
-// initially and after each change. loop is nil for a node without a server.
+// Run applies the settings in the log until ctx is canceled. It invokes the callback with the
+// effective configuration, once at the start and again after each change. The parameter loop is nil
+// for a node without a server.
 func (sh *Shared) Run(ctx context.Context, loop *control.Control, follow func(*config.Config)) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -324,8 +325,8 @@ func settingsChange(file *config.Config, now *journal.Settings, req api.Settings
 	return c, nil
 }
 
-// Change proposes a change to the current settings, and returns the settings once it has taken
-// effect. An empty change is not proposed. It works only on the leader.
+// Change proposes a change to the current settings, and returns the new settings once the change
+// has taken effect. An empty change is not proposed. Change works only on the leader.
 func (sh *Shared) Change(ctx context.Context, change func(now *journal.Settings) (entry.Change, error)) (*journal.Settings, error) {
 	sh.changing.Lock()
 	defer sh.changing.Unlock()
@@ -354,7 +355,7 @@ func (sh *Shared) Change(ctx context.Context, change func(now *journal.Settings)
 	if !slices.ContainsFunc(now.History, func(h journal.SettingsChange) bool { return h.Instance == at }) {
 		return nil, api.Refused("other_change", "a concurrent settings change took precedence", "check 'phxsql config show' and retry")
 	}
-	sh.reload() // reload now, so that this node's responses reflect the change; Run applies it
+	sh.reload() // reload now, so that this node's responses reflect the change; Run applies the change later
 	return now, nil
 }
 
@@ -389,13 +390,14 @@ func (sh *Shared) proposeChange(ctx context.Context, c entry.Change) (paxos.Inst
 	return o.at, nil
 }
 
-// checkReaders rejects a change if a member could not read it, because that member would stop.
+// checkReaders rejects a settings change if any member runs a release that cannot read settings
+// from the log. That member would stop at the new log entry.
 func (sh *Shared) checkReaders() error {
 	return sh.refuseOld("cannot read settings", func(an peers.Announcement) bool { return an.Member.SettingsAt != nil })
 }
 
-// checkLeases rejects a change of the lease duration if any member would ignore it. Leases would
-// still be safe in that case, but would not have the configured duration.
+// checkLeases rejects a change of the lease duration if any member would ignore the change. Leases
+// would still be safe in that case, but would not have the configured duration.
 func (sh *Shared) checkLeases(req api.SettingsRequest) error {
 	if _, set := req.Set[leaseKey]; !set && !slices.Contains(req.Unset, leaseKey) {
 		return nil
@@ -411,9 +413,9 @@ var accessRestrictionKeys = []string{"admin.open_metrics", "engine.options.requi
 // ignore them, and would delete data that should be kept.
 var retentionKeys = []string{"backup.keep_daily", "backup.keep_weekly", "backup.keep_monthly", "backup.member", "backup.time", "log.keep_for"}
 
-// checkRetention rejects a change that sets any of retentionKeys, or an automatic log.limit, while
-// a member runs a release that does not support them. It also rejects a backup.member that does not
-// exist.
+// checkRetention rejects retention settings that a member's release does not support. These are the
+// settings in retentionKeys, and an automatic log.limit. It also rejects a backup.member that does
+// not exist.
 func (sh *Shared) checkRetention(req api.SettingsRequest) error {
 	name := req.Set["backup.member"]
 	if name != "" && !slices.ContainsFunc(sh.o.Group.Leader().Members.List, func(m paxos.Member) bool {

@@ -11,7 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// zonesKey is the settings key that records the release of the time zone data in the tables.
+// zonesKey is the settings key that records which release of the time zone data is loaded in
+// MySQL's time zone tables.
 const zonesKey journal.Key[string] = "engine.time_zones"
 
 const (
@@ -63,8 +64,8 @@ func (k zoneKeeper) fill(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// Record the release of the time zone data before loading the tables. In the opposite order, a
-	// failure to record it would cause the tables to be reloaded over and over.
+	// Record the release of the time zone data before loading the tables. If the tables were loaded
+	// first, a failure to record the release would cause them to be reloaded over and over.
 	if _, err := zonesKey.Store(ctx, k.Change, "", release); err != nil {
 		return err
 	}
