@@ -17,8 +17,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// nodeConfig returns the commented sample configuration, filled in for this node. members is nil
-// unless a new cluster is being created.
+// nodeConfig returns the commented sample configuration, filled in for this node. The member list
+// is nil unless a new cluster is being created.
 func (o *Options) nodeConfig(members []api.InitMember, hardware machine) (string, error) {
 	set := map[string]string{
 		"node.id": strconv.FormatUint(o.ID, 10), "engine.buffer_pool_size": strconv.Quote(cmp.Or(o.BufferPool, hardware.bufferPool().String())),
@@ -71,9 +71,9 @@ func (o *Options) existingConfig() (found bool, err error) {
 	return true, err
 }
 
-// renumberConfig writes the new node ID into the existing configuration file, if this node replaces
-// a member on the same machine and the file belongs to that member. It reports whether it changed
-// the file.
+// renumberConfig writes the new node ID into the existing configuration file when this node
+// replaces a member on the same machine. The file must belong to the replaced member. The result is
+// true if the file was changed.
 func (s *setup) renumberConfig() (bool, error) {
 	c, err := config.Load(s.Join.Config)
 	if err != nil || s.Join.Replace == 0 || c.Node.ID != paxos.NodeID(s.Join.Replace) {

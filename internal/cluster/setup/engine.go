@@ -19,8 +19,8 @@ import (
 )
 
 // findSpecifiedEngine finds or downloads MySQL early, so that setup can fail before it writes
-// anything. A joining node that specifies no installation defers this step until it knows the
-// cluster's MySQL series.
+// anything. If a joining node has no installation specified, this step is deferred until the
+// cluster's MySQL series is known.
 func (s *setup) findSpecifiedEngine(ctx context.Context) error {
 	if s.members == nil && (s.Join.Role == "witness" || s.Engine+s.Series+s.Tarball == "") {
 		return nil
@@ -58,8 +58,8 @@ func (s *setup) chooseSeries(ctx context.Context) error {
 // seriesPattern finds the series in the output of 'engine fetch'.
 var seriesPattern = regexp.MustCompile(`\d+\.\d+`)
 
-// findEngine finds or downloads MySQL as the service user, because an installation that root finds
-// may be in a directory that this user cannot access.
+// findEngine finds or downloads MySQL. It does so as the service user and not as root, because root
+// could find an installation that the service user cannot access.
 func (s *setup) findEngine(ctx context.Context, series string) error {
 	cmd := s.asUser(ctx, "engine", "fetch", "--basedir", s.Engine, "--series", series)
 	if s.Tarball != "" {

@@ -36,7 +36,7 @@ type Join struct {
 func (o *Join) Prepare(ctx context.Context) (config.Config, error) {
 	cfg, err := o.prepareNode(ctx)
 	service := ServiceOwner(o.Config, cfg.Node.DataDir)
-	if cfg.Node.DataDir != "" && service.NeedsSwitch() { // do this even after an error, because some files may have been created
+	if cfg.Node.DataDir != "" && service.NeedsSwitch() { // give the files to the service user even after an error, because some files may already have been created
 		err = errors.Join(err, service.ChownNodeFiles(&cfg))
 	}
 	if err != nil {
@@ -67,7 +67,7 @@ func (o *Join) prepareNode(ctx context.Context) (config.Config, error) {
 		return cfg, err
 	}
 	if pending, err := membership.ReadPendingJoin(cfg.Node.DataDir); err == nil && !o.RoleSet {
-		earlier, _ := pending.Get() // a repeated command may be unable to read the token again
+		earlier, _ := pending.Get() // read the earlier join request, because a repeated command may be unable to read the token again
 		o.Role = cmp.Or(earlier.Role, o.Role)
 	}
 	if !identity.HasSecret(cfg.Cluster.SecretFile) {
@@ -84,7 +84,8 @@ func (o *Join) prepareNode(ctx context.Context) (config.Config, error) {
 // redeemTimeout limits the exchange of a token for the cluster secret.
 const redeemTimeout = 30 * time.Second
 
-// useTokenRole adopts the token's role if --role was omitted. It is an error if the two conflict.
+// useTokenRole adopts the token's role if --role was omitted. It returns an error if --role
+// conflicts with the token's role.
 func (o *Join) useTokenRole(t identity.Token) error {
 	switch {
 	case t.Role == "" || t.Role == o.Role:

@@ -10,7 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
-// seedTimeout is how long the seeds may take to report the cluster's MySQL series.
+// seedTimeout is how long the seeds, the members that a joining node contacts, may take to report
+// the cluster's MySQL series.
 const seedTimeout = 5 * time.Second
 
 // clusterSeries returns the MySQL series that the members run, the earliest first. The list is

@@ -15,7 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 )
 
-// dataSpace is the free space that is expected in addition to log.limit.
+// dataSpace is the free disk space, in bytes, that setup expects in addition to log.limit.
 const dataSpace = 2 << 30
 
 // CheckError means that 'phxsql config check' has failed, and that its output is already printed.

@@ -33,16 +33,16 @@ func ownerFrom(u *user.User) (Owner, error) {
 }
 
 // ServiceOwner returns the user that runs a node, which is normally the owner of the data
-// directory. If that directory is missing or belongs to root, it returns the user with the same
-// name as the configuration file's group; setup assigns that group. If there is no such user, it
-// returns root.
+// directory. If that directory is missing or belongs to root, ServiceOwner looks at the
+// configuration file's group, which setup assigns. It returns the user with the same name as that
+// group, or root if there is no such user.
 func ServiceOwner(configFile, dataDir string) Owner {
 	if o := FileOwner(dataDir); o.uid != 0 {
 		return o
 	}
 	file := FileOwner(configFile)
 	group, err := user.LookupGroupId(strconv.Itoa(file.gid))
-	if err != nil || file.uid != 0 { // a file that root does not own was not written by setup
+	if err != nil || file.uid != 0 { // setup did not write the file, because root is not its owner
 		return Owner{}
 	}
 	u, err := user.Lookup(group.Name)
@@ -53,7 +53,7 @@ func ServiceOwner(configFile, dataDir string) Owner {
 	return o
 }
 
-// NeedsSwitch reports whether this process is root and o is another user.
+// NeedsSwitch reports whether this process runs as root while o is a user other than root.
 func (o Owner) NeedsSwitch() bool { return os.Geteuid() == 0 && o.uid != 0 }
 
 // BecomeOwner switches a root process to the owner of a node's data directory.

@@ -23,8 +23,8 @@ func scriptedPrompter(answers string) func(string) string {
 	}
 }
 
-// All machines of a new cluster run the same command, so each must identify exactly its own entry
-// in the list.
+// All machines of a new cluster run the same setup command, so each machine must find its own entry
+// in the member list.
 func TestSetupFindsThisMachineAmongTheMembers(t *testing.T) {
 	for _, c := range []struct {
 		members string

@@ -46,8 +46,8 @@ func (s *setup) findSelf(context.Context) error {
 	return err
 }
 
-// makeUser looks up the service user. If the user is missing, it creates the user in the same way
-// as the installation packages.
+// makeUser looks up the service user. If the user is missing, makeUser creates the user with the
+// same settings that the installation packages use.
 func (s *setup) makeUser(ctx context.Context) error {
 	u, err := user.Lookup(s.User)
 	if _, ok := errors.AsType[user.UnknownUserError](err); ok {
@@ -80,8 +80,8 @@ func (s *setup) makeDir(path string, owner int) error {
 	return os.Chown(path, owner, s.gid)
 }
 
-// asUser returns a command that runs this program as the service does: with the service user's
-// privileges and home directory.
+// asUser returns a command that runs this program with the service user's privileges and home
+// directory, like the systemd service.
 func (s *setup) asUser(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, s.program, args...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(s.uid), Gid: uint32(s.gid)}}
@@ -141,8 +141,8 @@ func (s *setup) claimData(context.Context) error {
 	return s.ChownNodeFiles(&c)
 }
 
-// getSecret provides the cluster secret. It keeps an existing file, copies --secret-file, generates
-// the secret on the first member, or redeems a join token.
+// getSecret obtains the cluster secret in one of four ways: it keeps an existing file, copies
+// --secret-file, generates the secret on the first member, or redeems a join token.
 func (s *setup) getSecret(ctx context.Context) error {
 	c, err := config.Load(s.Join.Config)
 	if err != nil {
