@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// chunkBytes is the most snapshot data in one response. It keeps the response within the
-	// transport's size limit for calls.
+	// chunkBytes is the maximum amount of snapshot data in one response. It keeps the response
+	// within the transport's size limit for calls.
 	chunkBytes = 1 << 20
 	// maxEncoded limits the size of a snapshot, both compressed and uncompressed. It leaves room
 	// for base64 encoding and for names.
@@ -57,8 +57,8 @@ func (s *snapshot) decode() (set sqladmin.WorkingSet, err error) {
 	return set, nil
 }
 
-// Request asks for a chunk of the master's snapshot. No data is returned if the snapshot's version
-// equals the field Known.
+// Request asks for a chunk of the master's snapshot. The field Known is the snapshot version that
+// the caller already has. If that version is still current, no data is returned.
 type Request struct {
 	Known  string `json:"known"`
 	Offset uint   `json:"offset"`
@@ -81,8 +81,8 @@ func (w *Warmer) Answer(req Request) Chunk {
 	return Chunk{Version: s.version, Data: rest[:min(len(rest), chunkBytes)], Last: len(rest) <= chunkBytes}
 }
 
-// fetch returns the master's snapshot. It returns nil if the master has no new snapshot, or
-// replaces the snapshot during the transfer.
+// fetch returns the master's snapshot. It returns nil if the master has no new snapshot, or if the
+// master replaces its snapshot during the transfer.
 func (w *Warmer) fetch(ctx context.Context) (*snapshot, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()

@@ -26,9 +26,10 @@ const (
 	// restFactor is the length of the pause after a refresh, as a multiple of the time that the
 	// refresh took. It bounds the overhead, whatever the buffer pool size and disk speed.
 	restFactor = 20
-	// fillingPercent is a threshold: if loading pages grows the buffer pool by more than this
-	// percentage, the pause after the refresh is skipped. Reads that fill the pool happen only
-	// once, and the master may still have been filling its own pool when it listed its pages.
+	// fillingPercent is the growth of the buffer pool, in percent, above which the pause after a
+	// refresh is skipped. Skipping is cheap, because the reads that fill the pool happen only once.
+	// It is useful, because the master may still have been filling its own pool when it listed its
+	// pages.
 	fillingPercent = 1
 )
 
@@ -47,14 +48,15 @@ type Options struct {
 	Pool Pool
 	// Running reports whether the local server accepts connections.
 	Running func() bool
-	// Candidate reports whether another node is the master and this one could succeed it.
+	// Candidate reports whether another node is the master and this node could succeed that master.
 	Candidate func() bool
 	// AskMaster calls Warmer.Answer on the master.
 	AskMaster func(ctx context.Context, req Request) (Chunk, error)
 	Logger    *slog.Logger
 }
 
-// Warmer refreshes one node's list of pages.
+// Warmer keeps one node's buffer pool warm, by periodically refreshing the node's list of cached
+// pages.
 type Warmer struct {
 	o     Options
 	saved atomic.Pointer[snapshot] // snapshot of the local pool; nil while this node loads the master's snapshots
@@ -100,9 +102,9 @@ func (w *Warmer) refresh(ctx context.Context) error {
 	return w.save(ctx)
 }
 
-// save lists the cached pages, and offers followers the pages that were also in the previous list.
-// If the data is larger than the buffer pool, pages that appear in only one list are soon evicted,
-// so loading them would only keep the followers' disks busy.
+// save lists the cached pages. It offers followers only the pages that were also in the previous
+// list. If the data is larger than the buffer pool, the other pages are soon evicted, so loading
+// them would only keep the followers' disks busy.
 func (w *Warmer) save(ctx context.Context) error {
 	turnover, err := w.o.Pool.Turnover(ctx)
 	if err != nil || w.settled && turnover == w.turnover {

@@ -106,7 +106,7 @@ func TestFollowersLoadChangesWithinTheirTimeBudget(t *testing.T) {
 				t.Fatalf("saves and loads: %v, want %v", got, want)
 			}
 		}
-		expect(10*time.Minute, [4]int{2, 1, 1, 0}) // an idle cluster does nothing more
+		expect(10*time.Minute, [4]int{2, 1, 1, 0}) // once the cluster is idle, the Warmers make no further calls
 		source.set(sqladmin.PageSet{"shop/orders": {1}})
 		expect(time.Minute, [4]int{4, 1, 1, 0})
 		source.set(sqladmin.PageSet{"shop/orders": {3}})
