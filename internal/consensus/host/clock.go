@@ -13,8 +13,8 @@ import (
 // lease also expires during a suspend.
 //
 // Boottime is called for every response to a client, so it must be cheap. The system call never
-// blocks, and is therefore made without notifying the Go scheduler; package socket explains the
-// cost that this avoids.
+// blocks, and is therefore made without notifying the Go scheduler. Package socket explains why
+// that notification is expensive.
 func Boottime() paxos.Time {
 	var ts unix.Timespec
 	if _, _, errno := syscall.RawSyscall(unix.SYS_CLOCK_GETTIME, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&ts)), 0); errno != 0 {

@@ -35,9 +35,9 @@ func (s chanSender) wait(t *testing.T, match func(paxos.Message) bool) paxos.Mes
 	}
 }
 
-// TestGrantIsNotBackdated delivers a heartbeat and advances the clock by ten seconds, just after
-// the event loop has read the clock. The lease granted for that heartbeat must not start at the
-// earlier clock reading.
+// TestGrantIsNotBackdated tests a race. Just after the event loop has read the clock, the test
+// advances the clock by ten seconds and delivers a heartbeat. The lease granted for that heartbeat
+// must not start at the earlier clock reading.
 func TestGrantIsNotBackdated(t *testing.T) {
 	t.Parallel()
 	l, err := wal.Open(wal.Options{FS: vfs.NewMem(), Dir: "/log", Inline: true})

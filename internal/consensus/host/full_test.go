@@ -89,8 +89,8 @@ func TestFullDiskRejectsProposalsAndRecovers(t *testing.T) {
 	}
 }
 
-// slowLog is a log that a test can make block in Sync. Each sync then waits until the test supplies
-// its result.
+// slowLog is a log whose Sync method a test can block. Each sync then waits until the test supplies
+// the result.
 type slowLog struct {
 	*wal.Log
 	armed      atomic.Bool
@@ -106,8 +106,8 @@ func (l *slowLog) Sync() (wal.LSN, error) {
 	return l.Log.Sync()
 }
 
-// TestBlockedTryProposeFailsOnFullDisk covers a disk that fills up while a proposer is blocked on
-// the full queue, which then no longer drains.
+// TestBlockedTryProposeFailsOnFullDisk fills the disk while TryPropose is blocked on the full
+// queue. The queue then no longer drains, so TryPropose must fail instead of waiting.
 func TestBlockedTryProposeFailsOnFullDisk(t *testing.T) {
 	slow := &slowLog{syncResult: make(chan error)}
 	h, list := startSingleMemberGroups(t, 1, 0, func(l *wal.Log) Log { slow.Log = l; return slow })

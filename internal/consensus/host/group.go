@@ -45,7 +45,7 @@ type Group struct {
 
 	view   atomic.Pointer[View]
 	lease  atomic.Int64 // when this member's own lease ends; 0 if it has no lease
-	barred atomic.Int64 // until when this member may not take part in elections; see paxos.Core.BarredUntil
+	barred atomic.Int64 // when this member may take part in elections again; see paxos.Core.BarredUntil
 	chosen atomic.Uint64
 
 	chosenAdvanced notify.Broadcast
@@ -70,7 +70,7 @@ type Status struct {
 	View
 	Chosen   paxos.Instance
 	Heard    paxos.Instance // newest instance that a leader has announced as chosen
-	Lacking  paxos.Instance // the oldest instance that other members still have, if this member needs a snapshot; otherwise 0
+	Lacking  paxos.Instance // if this member needs a snapshot: the oldest instance that other members still have; otherwise 0
 	Promised paxos.Ballot
 	Lease    time.Duration // remaining time of this member's own lease
 	Length   time.Duration // duration of the leases that this member grants
@@ -104,14 +104,13 @@ func (g *Group) command(ev paxos.Event) {
 	g.wake()
 }
 
-// Propose queues a value and runs a turn of the event loop itself, so that the value is sent
-// without waking another goroutine. It blocks while maxQueued bytes are queued, including when a
-// full disk keeps the queue from draining. The group retains the data slice, which must not be
-// modified.
+// Propose queues a value and runs a turn of the event loop in the calling goroutine, so that the
+// value is sent without waking another goroutine. Propose blocks while maxQueued bytes are queued,
+// even if the cause is a full disk. The group retains the data slice, which must not be modified.
 //
 // If Propose returns an error, the done callback is not called. Otherwise the callback is called
-// once, in proposal order, during a turn of the group, possibly before Propose returns. The caller
-// must therefore not hold a lock that any Done callback of this group acquires.
+// once, in proposal order, during a turn of the event loop, possibly before Propose returns. The
+// caller must therefore not hold a lock that any Done callback of this group acquires.
 func (g *Group) Propose(data []byte, done func(paxos.Instance, error)) error {
 	return g.propose(proposal{data, done}, true)
 }
@@ -136,9 +135,9 @@ func (g *Group) propose(p proposal, waitForDisk bool) error {
 	return nil
 }
 
-// ProposeMembers proposes to replace the first membership with the second, once all earlier
-// proposals are chosen. If the first membership is no longer the current one by then, nothing
-// happens.
+// ProposeMembers proposes a membership change, from the first argument to the second. The change
+// waits until all earlier proposals are chosen. It is dropped if the first argument is no longer
+// the current membership by then.
 func (g *Group) ProposeMembers(was, ms paxos.Members) error {
 	if err := ms.Check(); err != nil {
 		return fmt.Errorf("propose membership: %w", err)
@@ -150,8 +149,8 @@ func (g *Group) ProposeMembers(was, ms paxos.Members) error {
 	return nil
 }
 
-// Transfer transfers leadership to a member. If to is 0, it picks the member with the most
-// up-to-date log.
+// Transfer transfers leadership to the given member. If the member ID is 0, Transfer picks the
+// member with the most up-to-date log.
 func (g *Group) Transfer(to paxos.NodeID) error {
 	if g.Leader().Leader != g.cfg.Self {
 		return ErrNotLeader
@@ -201,10 +200,11 @@ func (g *Group) turn() error {
 		return err
 	}
 	g.publish(&out)
-	// Send before syncing, so that the other members' disks work at the same time as this one.
+	// Send the messages before syncing, so that the other members write to their disks in parallel
+	// with this member.
 	g.deliver(out.Messages)
 	if out.Sync {
-		g.awaitsSync.Store(true) // set before the sync can complete
+		g.awaitsSync.Store(true) // set the flag first, so that it is visible when the sync completes
 		g.host.requestSync()
 	}
 	for i := range out.Answers {
@@ -281,9 +281,10 @@ const (
 	maxTurnBytes = 4 << 20
 )
 
-// stepProposals passes queued proposals to the core while it accepts them, and reports whether any
-// remain. While the disk is full, proposals stay in the queue, whose size limit then blocks
-// proposers. Passing them on would make the log buffer unwritable records in memory.
+// stepProposals passes queued proposals to the Paxos core for as long as the core accepts them, and
+// reports whether any proposals remain. While the disk is full, it passes none, because the log
+// would have to buffer the unwritable records in memory. The proposals then stay in the queue, and
+// the queue's size limit blocks further proposers.
 func (g *Group) stepProposals(now paxos.Time) bool {
 	if g.host.DiskFull() || !g.rep.Room() {
 		return false
@@ -361,7 +362,7 @@ func (g *Group) shutdown() {
 	}
 }
 
-// Chosen is the newest chosen instance; everything up to it can be read.
+// Chosen returns the newest chosen instance. All entries up to that instance can be read.
 func (g *Group) Chosen() paxos.Instance { return paxos.Instance(g.chosen.Load()) }
 
 // WaitChosen waits until instance i is chosen.
@@ -413,7 +414,8 @@ func (g *Group) LeaseValid() bool {
 	return end != 0 && int64(g.host.opt.Clock()) < end
 }
 
-// LeaseRemaining is how long the lease lasts if no other member renews it.
+// LeaseRemaining returns how long this member's lease will last if the other members do not renew
+// it.
 func (g *Group) LeaseRemaining() time.Duration {
 	return max(0, time.Duration(paxos.Time(g.lease.Load())-g.host.opt.Clock()))
 }

@@ -56,9 +56,9 @@ type Options struct {
 	// Clock defaults to Boottime.
 	Clock func() paxos.Time
 	// KeepBytes limits the total size of the recently chosen entries that all groups cache in
-	// memory; the default is 16 MiB. The cache serves readers and slightly lagging members, and
-	// older entries are read from the log. The limit may be exceeded during one turn of the event
-	// loop. paxos.Config may set a lower limit for a single group.
+	// memory; the default is 16 MiB. The cache serves readers and slightly lagging members. Older
+	// entries are read from the log. The limit may be exceeded during one turn of the event loop.
+	// paxos.Config may set a lower limit for a single group.
 	KeepBytes int64
 	// Failed is called once, in its own goroutine, when the log has failed. The process must then
 	// exit, because only a new process can determine which records are durable.
@@ -70,7 +70,8 @@ type Options struct {
 }
 
 const (
-	// The ticker sleeps until the first group is due, but at least minSleep and at most maxSleep.
+	// The ticker sleeps until the next tick of any group is due, but at least minSleep and at most
+	// maxSleep.
 	minSleep = 2 * time.Millisecond
 	maxSleep = time.Second
 	// noSpacePause is the pause before the next attempt to sync on a full disk.
@@ -112,13 +113,14 @@ func New(opt Options) *Host {
 	return h
 }
 
-// Start runs a member of a group from the state in the log.
+// Start starts this node's member of a Paxos group, with the state that is stored in the log.
 func (h *Host) Start(id paxos.Group, cfg paxos.Config) (*Group, error) {
 	return h.StartObserved(id, cfg, nil)
 }
 
-// StartObserved is like Start, but calls advanced during each turn in which Chosen has advanced,
-// after the proposers have received their results. advanced must not block.
+// StartObserved is like Start, but invokes a callback whenever Group.Chosen has advanced. The
+// callback runs during a turn of the event loop, after the proposers have received their results,
+// and must not block.
 func (h *Host) StartObserved(id paxos.Group, cfg paxos.Config, advanced func(paxos.Instance)) (*Group, error) {
 	damaged, err := h.assess(id)
 	if err != nil {
@@ -159,7 +161,8 @@ func (h *Host) HandleMessages(_ paxos.NodeID, id paxos.Group, msgs []paxos.Messa
 	}
 }
 
-// Reconnected reports a new connection from a node, before any of its messages.
+// Reconnected tells all groups about a new connection from a node. It is called before any message
+// from that connection is delivered.
 func (h *Host) Reconnected(id paxos.NodeID) { h.notify(func(in *inbox) { in.reconnect(id) }) }
 
 // Refused reports that a node refuses connections because its history conflicts with this node's.
@@ -201,9 +204,9 @@ func (h *Host) syncer() {
 			return
 		case <-h.kick:
 		}
-		// Yield, so that the network writers send before the sync starts and the disks of all
-		// members work in parallel. Without this, the scheduler would run the most recently woken
-		// goroutine first.
+		// Yield, so that the network goroutines send their messages before the sync starts. The
+		// disks of all members then work in parallel. Without the yield, the scheduler would run
+		// the most recently woken goroutine first.
 		runtime.Gosched()
 		if !h.sync() {
 			return
@@ -212,9 +215,9 @@ func (h *Host) syncer() {
 	}
 }
 
-// synced runs the event loop of each group that was waiting for the sync. If only one group was
-// waiting and no further sync is requested, its turn runs in this goroutine. Otherwise the groups'
-// own goroutines are woken, so that the next sync is not delayed.
+// synced runs a turn of the event loop for each group that was waiting for the sync. If only one
+// group was waiting and no further sync is requested, the turn runs in the calling goroutine.
+// Otherwise the groups' own goroutines are woken, so that the next sync is not delayed.
 func (h *Host) synced() {
 	var one *Group
 	alone := len(h.kick) == 0
@@ -239,7 +242,7 @@ func (h *Host) synced() {
 	}
 }
 
-// sync syncs the log. While the disk is full it tries again. It returns false when the log has
+// sync syncs the log, and keeps retrying while the disk is full. It returns false if the log has
 // failed or the host is closed.
 func (h *Host) sync() bool {
 	for {
@@ -293,7 +296,7 @@ func (h *Host) wakeAll() {
 	h.groups.Range(func(_, g any) bool { g.(*Group).wake(); return true })
 }
 
-// ticker ticks each group when it is due.
+// ticker sends each group a tick when the group's deadline is reached.
 func (h *Host) ticker() {
 	defer h.wg.Done()
 	t := time.NewTimer(0)
@@ -309,7 +312,7 @@ func (h *Host) ticker() {
 		}
 		now := h.opt.tickClock()
 		if expired {
-			now = max(now, paxos.Time(h.nextWake.Load())) // a slow clock must not postpone a tick whose timer has expired
+			now = max(now, paxos.Time(h.nextWake.Load())) // the timer has expired, so run the due ticks even if the clock is slow
 		}
 		h.nextWake.Store(math.MaxInt64) // while the groups are being checked, any call of rescheduleTicker must wake the ticker
 		next := now.Add(maxSleep)
@@ -329,7 +332,8 @@ func (h *Host) ticker() {
 	}
 }
 
-// rescheduleTicker wakes the ticker if a group is due before the ticker would wake.
+// rescheduleTicker wakes the ticker if a group's next tick is due before the ticker's planned
+// wake-up.
 func (h *Host) rescheduleTicker(due paxos.Time) {
 	if int64(due) >= h.nextWake.Load() {
 		return

@@ -261,7 +261,7 @@ func TestFailoverAfterLeaderIsPartitioned(t *testing.T) {
 	t.Parallel()
 	net, nodes := startOn(t, newNetwork(shortLease), onDisk(t))
 	old := waitLeader(t, nodes...)
-	// On a busy machine a short lease may expire unexpectedly and fail the proposals.
+	// Retry the proposal, because on a busy machine a short lease may expire unexpectedly.
 	for propose(t, old, 0, 1) == 0 {
 		old = waitLeader(t, nodes...)
 	}
@@ -314,8 +314,8 @@ func TestTransferDoesNotWaitForLease(t *testing.T) {
 	t.Logf("handed over in %v", time.Since(start))
 }
 
-// TestAcknowledgedValuesSurviveFullRestart stops and restarts all members. It also checks that a
-// proposer is not told that an instance is chosen before it can be read.
+// TestAcknowledgedValuesSurviveFullRestart stops and restarts all members. It also checks that an
+// instance is readable by the time its proposer learns that it is chosen.
 func TestAcknowledgedValuesSurviveFullRestart(t *testing.T) {
 	t.Parallel()
 	storage := onDisk(t)

@@ -122,8 +122,8 @@ func (in *inbox) reuse(msgs []paxos.Message) {
 	in.spare = msgs[:0]
 }
 
-// propose queues a proposal. It blocks while the queue is full. If the disk is full and waitForDisk
-// is not set, it fails with ErrDiskFull instead.
+// propose queues a proposal, and blocks while the queue is full. If the disk is full and
+// waitForDisk is false, propose fails with ErrDiskFull instead of blocking.
 func (in *inbox) propose(p proposal, waitForDisk bool) error {
 	in.mu.Lock()
 	defer in.mu.Unlock()

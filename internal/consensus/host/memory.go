@@ -10,9 +10,10 @@ import (
 // defaultKeep is the default for Options.KeepBytes.
 const defaultKeep = 16 << 20
 
-// memory is the budget for the chosen entries that all groups of a host cache. Below the limit a
-// group is unrestricted, so a single busy group may use all of it. Above the limit, each group with
-// more than an equal share shrinks to that share in its next turn.
+// memory is the budget for the chosen entries that all groups of a host cache. While the total is
+// below the limit, groups are unrestricted, so a single busy group may use the whole budget. Above
+// the limit, each group that holds more than an equal share shrinks its cache to that share in its
+// next turn of the event loop.
 type memory struct {
 	limit  int64
 	used   atomic.Int64
@@ -42,8 +43,8 @@ func (g *Group) updateCache(chosen []paxos.Entry) {
 	g.recent.slide(chosen, core.KeptFrom())
 }
 
-// recent exposes the contiguous chosen entries cached by the core to readers in other goroutines.
-// The entry data is shared with the core.
+// recent makes the Paxos core's cache of chosen entries readable from other goroutines. The entries
+// are contiguous, and their data is shared with the core.
 type recent struct {
 	mu   sync.RWMutex
 	ents []paxos.Entry

@@ -13,7 +13,7 @@ import (
 )
 
 // startSingleMemberGroups starts a host with the given number of single-member groups, and waits
-// for their leaders. wrap may replace the log with a wrapper.
+// until each group has a leader. The last parameter lets a test wrap the log.
 func startSingleMemberGroups(t *testing.T, groups int, keep int64, wrap func(*wal.Log) Log) (*Host, []*node) {
 	t.Helper()
 	l, err := wal.Open(wal.Options{FS: vfs.NewMem(), Dir: "/log", SegmentSize: 1 << 20})
@@ -42,8 +42,8 @@ func startSingleMemberGroups(t *testing.T, groups int, keep int64, wrap func(*wa
 
 func unwrapped(l *wal.Log) Log { return l }
 
-// fill proposes the given number of values and waits until they are chosen. Every byte of value
-// number i is i.
+// fill proposes the given number of values and waits until they are chosen. Each value is filled
+// with its own sequence number, repeated in every byte.
 func fill(t *testing.T, g *Group, count, size int) (through paxos.Instance) {
 	t.Helper()
 	var wg sync.WaitGroup

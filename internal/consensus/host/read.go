@@ -10,9 +10,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// reads tracks callers waiting for a read index. One request is outstanding at a time, and serves
-// all callers that arrived before it was sent. Later callers wait for the next request, because a
-// read index does not cover writes made after its request.
+// reads tracks the callers that are waiting for a read index; see Group.ReadIndex. Only one request
+// is outstanding at a time. It serves all callers that arrived before it was sent. Later callers
+// wait for the next request, because a read index does not cover writes made after the request was
+// sent.
 type reads struct {
 	mu      sync.Mutex
 	token   uint64                // identifies the outstanding request
@@ -26,11 +27,11 @@ type reads struct {
 // process.
 func randomToken() uint64 { return rand.Uint64() >> 1 }
 
-// ReadIndex returns an instance that covers everything acknowledged to any proposer or reader of
-// the group before the call. Any member may call it, including learners. A leader with a valid
-// lease responds locally; other members query the leader. Before reading, the caller must wait
-// until the instance is chosen locally (WaitChosen) and applied. While there is no leader with a
-// lease, ReadIndex blocks until ctx is done.
+// ReadIndex returns a log position at or after every value that was acknowledged to any proposer or
+// reader of the group before the call. Any member may call it, including learners. A leader with a
+// valid lease responds locally; other members query the leader. Before reading, the caller must
+// wait until the returned instance is chosen locally (WaitChosen) and applied. While there is no
+// leader with a lease, ReadIndex blocks until ctx is done.
 func (g *Group) ReadIndex(ctx context.Context) (paxos.Instance, error) {
 	got := make(chan paxos.Instance, 1)
 	g.reads.add(got)
@@ -99,8 +100,9 @@ func (r *reads) answer(answers []paxos.ReadIndex) (more bool) {
 	return more
 }
 
-// stepReads requests a read index if callers are waiting for one. It reads the clock again, because
-// the callers may have arrived after the turn began, and the lease may have expired since.
+// stepReads requests a read index if any callers are waiting. It reads the clock again, because the
+// callers may have arrived after this turn of the event loop began, and the lease may have expired
+// in between.
 func (g *Group) stepReads(now paxos.Time) {
 	if token, ok := g.reads.due(now, paxos.Time(g.cfg.Heartbeat)); ok {
 		g.rep.Step(g.host.opt.Clock(), paxos.Event{Kind: paxos.EventReadIndex, Token: token})

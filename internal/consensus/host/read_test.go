@@ -63,7 +63,7 @@ func TestReadIndexCoversAcknowledgedValues(t *testing.T) {
 }
 
 // TestReadIndexWaitsForALeader partitions the leader. After its lease expires, the old leader must
-// not serve a read index, but the new leader must.
+// not return a read index. The new leader must return a read index.
 func TestReadIndexWaitsForALeader(t *testing.T) {
 	t.Parallel()
 	net, nodes := startOn(t, newNetwork(shortLease), inMemory)
@@ -115,8 +115,9 @@ func grantAll(h *Host, out chanSender, stop *atomic.Bool) {
 	}
 }
 
-// TestReadIndexRechecksLeaseExpiry expires the lease and issues a read, just after the event loop
-// has read the clock. The read must not be served under the expired lease.
+// TestReadIndexRechecksLeaseExpiry tests a race. Just after the event loop has read the clock, the
+// test makes the lease expire and requests a read index. The request must not be served under the
+// expired lease.
 func TestReadIndexRechecksLeaseExpiry(t *testing.T) {
 	l, err := wal.Open(wal.Options{FS: vfs.NewMem(), Dir: "/log", Inline: true})
 	if err != nil {

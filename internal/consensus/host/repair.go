@@ -19,8 +19,8 @@ const repairTimeout = 10 * time.Second
 // damages is implemented by a log that may have been opened with damage (wal.Options.Salvage).
 type damages interface{ Damages() []wal.Damage }
 
-// assess returns the damaged entries of a group, which other members can repair. Any other damage
-// is an error.
+// assess returns a group's damaged entries that other members can repair. It returns an error if
+// the log has any other damage.
 func (h *Host) assess(id paxos.Group) ([]paxos.Instance, error) {
 	log, ok := h.opt.Log.(damages)
 	if !ok {
@@ -61,9 +61,9 @@ const (
 	scrubPause             = 100 * time.Millisecond
 )
 
-// Scrub reads all chosen entries of a group at a limited rate. Reading an entry repairs it if it is
-// damaged. Scrub thus finds the damage that wal.Open does not check for when wal.Options.Index is
-// set.
+// Scrub reads all chosen entries of a group at a limited rate, and thereby repairs any damaged
+// entry. It is needed when wal.Options.Index is set, because wal.Open then does not check every
+// entry for damage.
 func (h *Host) Scrub(ctx context.Context, g *Group) {
 	read := 0
 	for i, end := g.First(), g.Chosen(); i <= end && ctx.Err() == nil; i = max(i+1, g.First()) {
@@ -78,7 +78,8 @@ func (h *Host) Scrub(ctx context.Context, g *Group) {
 	}
 }
 
-// noteRepaired lets blocked readers of damaged entries try again.
+// noteRepaired wakes the readers that are waiting for damaged entries to be repaired, so that they
+// try again.
 func (g *Group) noteRepaired(list []paxos.Instance) {
 	if len(list) == 0 {
 		return

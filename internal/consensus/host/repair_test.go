@@ -72,8 +72,8 @@ func startRepairCluster(t *testing.T) *repairCluster {
 	for k := range 20 {
 		r.at = append(r.at, proposeTo(t, lead, r.value(k)))
 	}
-	// The record of the newest chosen instance is written lazily, so keep proposing until it is on
-	// disk.
+	// Keep proposing until the log on disk records that the test's values are chosen. That record
+	// is written lazily.
 	for noted := paxos.Instance(0); noted < r.at[19]; {
 		r.last = proposeTo(t, lead, []byte("another"))
 		if err := r.nodes[2].group.WaitChosen(t.Context(), r.last); err != nil {
@@ -189,7 +189,7 @@ func TestBitRotFoundAtStartupIsRepaired(t *testing.T) {
 }
 
 // TestDamagedVotePreventsStart damages an entry that is accepted but not known to be chosen. Other
-// members cannot restore it, so the member must not vote again.
+// members cannot restore that entry, so the member must not vote again.
 func TestDamagedVotePreventsStart(t *testing.T) {
 	t.Parallel()
 	r := startRepairCluster(t)

@@ -44,8 +44,8 @@ func WriteSkew(path string, s Skew) error {
 	return nil
 }
 
-// SkewedClock returns a clock that applies the Skew currently stored in the file. It never runs
-// backward. The file stays mapped.
+// SkewedClock returns a clock that applies the Skew currently stored in the file. The clock never
+// runs backward. The file stays mapped into memory.
 func SkewedClock(path string) (func() paxos.Time, error) {
 	f, err := os.Open(path)
 	if err != nil {

@@ -10,9 +10,9 @@ package host
 // goroutine.
 const maxInline = 8
 
-// runTurns ensures that a new turn of the event loop begins after the start of this call. If
-// another goroutine is running a turn, that goroutine also runs the new turn. Otherwise the turn
-// runs in the calling goroutine.
+// runTurns ensures that a new turn of the event loop begins after the start of this call. The new
+// turn normally runs in the calling goroutine. If another goroutine is already running a turn, that
+// goroutine runs the new turn too.
 func (g *Group) runTurns() {
 	g.hasWork.Store(true)
 	for n := 0; g.hasWork.Load(); n++ {
