@@ -30,8 +30,8 @@ const (
 	// askEvery is the minimum interval between reports to a peer that has not answered yet. That
 	// peer's other messages are ignored until it answers.
 	askEvery = 20 * time.Millisecond
-	// maxStarts limits how many IDs of its own process starts a member remembers. A peer's record
-	// of an older start is not verified.
+	// maxStarts limits how many IDs of its own process starts a member remembers. If a peer has
+	// recorded an older start of this member, the ID of that start is not verified.
 	maxStarts = 64
 	// maxReplay limits the entries that are read at startup to bring the history checksum up to
 	// date. If the checksum is further behind, the history is reset.
@@ -40,8 +40,8 @@ const (
 
 // Integrity holds the problems that a member's guard has detected in the logs of its group.
 type Integrity struct {
-	// LostBy is the peer that has proved that this member lost state, or 0. Until this member has
-	// recovered, it does not vote.
+	// LostBy is the peer that has proved that this member has lost durable state, or 0. This member
+	// does not vote until it has recovered from the loss.
 	LostBy    paxos.NodeID
 	Conflicts []Conflict
 }
@@ -56,7 +56,7 @@ type Conflict struct {
 // mark describes the durable state of a member. As long as the member's disk is intact, the mark
 // only advances.
 type mark struct {
-	recovered paxos.Instance // instance at which the member last resumed voting; voids all earlier marks
+	recovered paxos.Instance // instance at which the member last resumed voting after a loss of state; all earlier marks are obsolete
 	start     uint64         // sequence number of the member's latest start; 0 if unknown
 	startID   uint64         // random ID generated at the member's latest start
 	promised  paxos.Ballot
@@ -70,8 +70,7 @@ func (m *mark) raise(promised paxos.Ballot, last paxos.Instance) {
 	m.last = max(m.last, last)
 }
 
-// merge updates m with a mark that the member has reported. It allows for reports that arrive out
-// of order.
+// merge updates m with a newly reported mark of the same member. Reports may arrive out of order.
 func (m *mark) merge(o mark) {
 	switch {
 	case o.recovered > m.recovered:
@@ -96,9 +95,9 @@ type peer struct {
 	challenge uint64 // random number that the peer must echo; generated for each connection
 	echo      uint64 // the peer's latest challenge, which this member echoes
 	verified  bool   // the peer has echoed this member's challenge
-	unguarded bool   // the peer's latest message shows that it runs no guard, so it is sent no reports
+	unguarded bool   // the peer's latest message shows that the peer runs no guard, so no reports are sent to it
 	sentAt    paxos.Time
-	ahead     *history // a history that the peer reported; it is compared once this member reaches the same instance
+	ahead     *history // a history from the peer that is ahead of this member; compared once this member reaches the same instance
 }
 
 type guard struct {
@@ -108,7 +107,7 @@ type guard struct {
 	peers []*peer
 
 	started bool   // the ID of this process start has been added to startIDs
-	token   uint64 // identifies the current period of abstention; never saved, because a saved token could be restored with the disk
+	token   uint64 // identifies the current period in which this member abstains from voting; never saved, because a saved token could be restored from a disk snapshot
 
 	durable    mark // this member's state on disk; only this mark may be reported to peers
 	pending    mark // the mark that is durable once the log is synced through pendingLSN
@@ -159,8 +158,9 @@ func (g *guard) attach(r *Replica, now paxos.Time) {
 	}
 }
 
-// Reconnected tells the replica about a new connection from a peer. Since the previous connection,
-// either machine may have been restored from a snapshot that includes its memory.
+// Reconnected tells the replica about a new connection from a peer. The peer must then be verified
+// again, because either machine may have been restored from a memory and disk snapshot since the
+// previous connection.
 func (r *Replica) Reconnected(id paxos.NodeID) {
 	if g := r.guard; g != nil {
 		p := g.peer(id)
@@ -168,7 +168,8 @@ func (r *Replica) Reconnected(id paxos.NodeID) {
 	}
 }
 
-// Refused reports that a peer refuses connections because it has found a conflict with this member.
+// Refused tells the replica that a peer refuses connections, because the peer has found that their
+// histories conflict.
 func (r *Replica) Refused(id paxos.NodeID) {
 	if g := r.guard; g != nil && g.peer(id).conflict == 0 {
 		g.setConflict(g.peer(id), r.core.Chosen())
@@ -272,8 +273,9 @@ func (g *guard) setConflict(p *peer, at paxos.Instance) {
 }
 
 // add adds the next chosen entry to the history checksum. If a peer has reported a history that
-// ends at this entry, add also compares the two. This deferred comparison is needed because, under
-// load, two members are rarely at the same instance when they exchange reports.
+// ends at this entry, add also compares that history with the local history. The comparison is
+// deferred until now because, under load, two members are rarely at the same instance when they
+// exchange reports.
 func (g *guard) add(e *paxos.Entry) {
 	g.history.add(e)
 	for _, p := range g.peers {
@@ -336,8 +338,9 @@ func (g *guard) abstain(now paxos.Time, by paxos.NodeID) {
 	g.r.core.Step(now, paxos.Event{Kind: paxos.EventAbstain})
 }
 
-// proposeRecovery makes the leader propose a membership that contains the recovery token of an
-// abstaining member. Once that membership is chosen, the member may vote again.
+// proposeRecovery lets a member that abstains after a loss of state vote again. It makes the leader
+// propose a membership that contains the member's recovery token. The member may vote once that
+// membership is chosen.
 func (g *guard) proposeRecovery(now paxos.Time, id paxos.NodeID, token uint64) {
 	was := g.r.core.Members()
 	k := slices.IndexFunc(was.List, func(m paxos.Member) bool { return m.ID == id })
@@ -354,7 +357,7 @@ func (g *guard) send(now paxos.Time, p *peer) {
 	if g.lostBy != 0 {
 		rep.token = g.token
 	}
-	if p.verified { // sent any earlier, this mark would overwrite the peer's evidence of lost state before this member has seen it
+	if p.verified { // send this member's mark only after verification; otherwise the mark could overwrite the peer's evidence of lost state before this member has seen that evidence
 		rep.sender = g.durable
 	}
 	p.sentAt = now
@@ -363,7 +366,8 @@ func (g *guard) send(now paxos.Time, p *peer) {
 	})
 }
 
-// flush runs after the effects of the core have been executed.
+// flush saves the guard's state and sends its reports when they are due. It runs after the effects
+// of the Paxos core have been executed.
 func (g *guard) flush(now paxos.Time) error {
 	// A node that has no membership yet writes nothing, so that its log stays blank.
 	if ms := g.r.core.Members(); !ms.Blank() {

@@ -13,11 +13,11 @@ const maxCheckpoints = 64
 
 // history is a running checksum of the chosen entries. It survives log trimming.
 //
-// Members start summing at different instances, so only differences between sums are comparable. A
-// checkpoint is kept at each no-op and at the entry after it: every term begins with a no-op, so
-// that is where histories diverge.
+// Members start summing at different instances, so only the differences between two sums can be
+// compared. The history keeps a checkpoint, an intermediate sum, at each no-op and at the entry
+// after each no-op. Histories can diverge at those points, because every term begins with a no-op.
 type history struct {
-	from        paxos.Instance // no checkpoints are missing from this instance on
+	from        paxos.Instance // the history has all checkpoints from this instance on
 	through     paxos.Instance // the last instance included in the checksum
 	sum         uint64
 	tail        uint64 // checksum of the last included entry alone; 0 if unknown
@@ -35,14 +35,15 @@ func historyAfter(i paxos.Instance) history { return history{from: i + 2, throug
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// checksum covers the position and the value of an entry, and is never 0. The ballot is left out,
-// because members can hold one chosen value under different ballots.
+// checksum returns a checksum of an entry's position and value. The result is never 0. The ballot
+// is left out, because members can hold the same chosen value under different ballots.
 func checksum(e *paxos.Entry) uint64 {
 	content := uint64(crc32.Checksum(e.Data, castagnoli))<<32 | uint64(len(e.Data))<<2 | uint64(e.Kind)
 	return mix(mix(uint64(e.Instance))^content) | 1
 }
 
-// mix spreads each bit over the result, so that differences do not cancel out in a sum.
+// mix spreads each input bit over the whole result, so that differences between checksums do not
+// cancel out in a sum.
 func mix(x uint64) uint64 {
 	const odd = 0x9e3779b97f4a7c15
 	x = (x ^ x>>32) * odd
@@ -50,8 +51,8 @@ func mix(x uint64) uint64 {
 	return x ^ x>>32
 }
 
-// add adds the next chosen entry to the sum. It ignores entries that are reported again after a
-// restart.
+// add adds the next chosen entry to the sum. It ignores entries that the sum already includes,
+// which the core may report again after a restart.
 func (h *history) add(e *paxos.Entry) {
 	if e.Instance <= h.through {
 		return
@@ -90,9 +91,10 @@ func (h *history) conflict(o *history) paxos.Instance {
 	return 0
 }
 
-// extendBack replaces this history with another that agrees with it, ends with the same entry, and
-// begins earlier. A member that started from a snapshot needs this: it has no checkpoint, and
-// checksums can only be compared starting at a checkpoint.
+// extendBack replaces this history with a longer history from a peer. The peer's history must agree
+// with this history, end with the same entry, and begin earlier. A member that started from a
+// snapshot needs the longer history: its own history has no checkpoint, and checksums can be
+// compared only from a checkpoint on.
 func (h *history) extendBack(o *history) {
 	if o.from < h.from && o.through == h.through && o.tail == h.tail && h.tail != 0 {
 		*h = *o

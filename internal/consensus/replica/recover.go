@@ -44,9 +44,9 @@ func recoverVotes(log Reader, group wal.Group, chosen paxos.Instance) ([]paxos.E
 	return votes, nil
 }
 
-// checkFirstInstance rejects a log from whose beginning votes are missing. Entries are written
-// without gaps, so anything before the first entry was either trimmed or lost. Only chosen entries
-// are trimmed. Any other missing entry was a vote, which a member must not forget.
+// checkFirstInstance returns an error if votes are missing at the beginning of the log. Entries are
+// written without gaps, so each instance before the first entry was either trimmed or lost. Only
+// chosen entries are trimmed. Any other missing entry was a vote, which a member must not forget.
 func checkFirstInstance(log Reader, group wal.Group, chosen paxos.Instance) error {
 	first, last := log.Bounds(group)
 	if first <= last && paxos.Instance(first) > chosen+1 {
@@ -55,8 +55,9 @@ func checkFirstInstance(log Reader, group wal.Group, chosen paxos.Instance) erro
 	return nil
 }
 
-// Marks is like Recover but does not read the entries, so it succeeds even if they are damaged. It
-// returns the promise, the chosen instance, the longest lease granted and the membership.
+// Marks is like Recover but does not read the entries, so it succeeds even if entries are damaged.
+// It returns the promised ballot, the newest chosen instance, the longest lease granted and the
+// membership.
 func Marks(log Reader, group wal.Group) (paxos.State, error) {
 	var st paxos.State
 	if b, ok := log.State(group, stateBallot); ok {
@@ -92,7 +93,7 @@ func Marks(log Reader, group wal.Group) (paxos.State, error) {
 		st.Chosen = max(st.Chosen, at)
 	}
 	if kept := log.Trimmed(group); kept > 0 {
-		st.Chosen = max(st.Chosen, paxos.Instance(kept-1)) // only chosen entries are trimmed
+		st.Chosen = max(st.Chosen, paxos.Instance(kept-1)) // trimmed entries count as chosen, because only chosen entries are trimmed
 	}
 	return st, nil
 }
@@ -133,13 +134,13 @@ type SyncedLog interface {
 }
 
 // Install records in a group's log that the application has restored a snapshot, and syncs the log.
-// The arguments are the last instance that the snapshot covers, after which the log continues, and
-// the membership at that instance. The member's promise is kept. The group must not be running; for
-// a running group, see Replica.Install.
+// The arguments are the last instance that the snapshot covers, and the membership at that
+// instance. The log continues after that instance. The member's promise is kept. The group must not
+// be running; for a running group, see Replica.Install.
 //
 // Install writes a single record, so that it is atomic even in a crash. The next Open trims the
-// entries that the snapshot covers, so damage to them does not matter. If a vote after the snapshot
-// cannot be read, Install fails and changes nothing.
+// entries that the snapshot covers, so damage to those entries does not matter. If a vote after the
+// snapshot cannot be read, Install fails and changes nothing.
 func Install(log SyncedLog, group wal.Group, through paxos.Instance, ms paxos.Members) error {
 	if err := ms.Check(); err != nil {
 		return fmt.Errorf("install snapshot through %d: %w", through, err)
@@ -174,17 +175,17 @@ func trimBelowSnapshot(log Log, group wal.Group) {
 	}
 }
 
-// snapshotPending reports whether the log already has this snapshot's record, from an earlier
-// Install whose sync failed because the disk was full.
+// snapshotPending reports whether the log already contains the record of this snapshot. That
+// happens if an earlier Install wrote the record, but could not sync it because the disk was full.
 func snapshotPending(log Reader, group wal.Group, through paxos.Instance) bool {
 	b, ok := log.State(group, stateSnapshot)
 	return ok && paxos.Instance(binary.LittleEndian.Uint64(b)) == through
 }
 
 // Install installs a snapshot on a running member; see the function Install. It shuts down this
-// replica and returns its successor, along with the results of all pending proposals. If the member
-// leads or already has everything that the snapshot covers, Install returns ErrOldSnapshot and the
-// member keeps running. After any other error the log must be reopened.
+// replica, and returns a new replica and the results of all pending proposals. If the member is the
+// leader or already has everything that the snapshot covers, Install returns ErrOldSnapshot and the
+// member keeps running. After any other error, the log must be reopened.
 func (r *Replica) Install(log SyncedLog, cfg paxos.Config, through paxos.Instance, ms paxos.Members, now paxos.Time) (*Replica, []Answer, error) {
 	if chosen := r.core.Chosen(); chosen >= through || r.core.Leadership().Leader == r.self {
 		return nil, nil, fmt.Errorf("install snapshot through %d, chosen is %d: %w", through, chosen, ErrOldSnapshot)
@@ -211,7 +212,8 @@ func (r *Replica) Install(log SyncedLog, cfg paxos.Config, through paxos.Instanc
 }
 
 // rewriteVotes repairs damaged votes after the given instance, by writing them to the log again
-// from memory. The replica that replaces this one will read those votes from the log.
+// from memory. The repair is needed because the new replica that Install opens reads the votes from
+// the log.
 func (r *Replica) rewriteVotes(through paxos.Instance) error {
 	_, last := r.log.Bounds(r.group)
 	for i := through + 1; uint64(i) <= last; i++ {

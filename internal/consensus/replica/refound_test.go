@@ -13,8 +13,8 @@ import (
 )
 
 // In TestRefoundKeepsEveryVote, two of three members fail permanently. Any entry that the survivor
-// has accepted may have reached a majority. Every such entry must therefore be chosen at its original
-// instance, and only under the new membership.
+// has accepted may have reached a majority. The new membership must therefore choose each of those
+// entries at its original instance. The old membership must not choose them.
 func TestRefoundKeepsEveryVote(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)

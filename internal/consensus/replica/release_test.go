@@ -105,9 +105,9 @@ func TestFirstReleaseLogIsCompatible(t *testing.T) {
 	}
 }
 
-// TestFirstReleaseTornWriteIsRecognized covers batches written by the first release, which do not
-// record their number of blank sectors. A batch with a missing sector must still be treated as a
-// torn write.
+// TestFirstReleaseTornWriteIsRecognized checks the write batches of the first release. That release
+// did not record the number of blank sectors in a batch. A batch with a missing sector must still
+// be treated as a torn write.
 func TestFirstReleaseTornWriteIsRecognized(t *testing.T) {
 	mem := firstRelease(t)
 	const last = "/log/000000000003.wal"

@@ -9,9 +9,9 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// A damaged entry that is known to be chosen is repaired: another member sends it, and it is
-// appended again, superseding the damaged record. Any other damage may have destroyed a promise or
-// a vote of this member, which no other member can restore.
+// A damaged entry that is known to be chosen can be repaired. Another member sends a copy, which is
+// appended to the log and supersedes the damaged record. Any other damage may have destroyed a
+// promise or a vote of this member, which no other member can restore.
 
 // ErrDamaged reports that a member cannot run because its log may have lost a promise or a vote.
 // The member must rejoin under a new ID, as after the loss of its disk.
@@ -101,8 +101,9 @@ func (r *Replica) requestRepair(now paxos.Time) {
 	}
 }
 
-// stepRepair processes an event before the core does: a tick may repeat the repair request, and a
-// message may carry intact copies of damaged entries.
+// stepRepair handles the repair-related part of an event, before the Paxos core processes the
+// event. A tick may repeat the repair request, and a message may carry intact copies of damaged
+// entries.
 func (r *Replica) stepRepair(now paxos.Time, ev *paxos.Event) {
 	switch {
 	case ev.Kind == paxos.EventTick:

@@ -168,8 +168,8 @@ func TestRecoverRejectsMissingUntrimmedPrefix(t *testing.T) {
 	}
 }
 
-// corruptedReplica returns a member with five chosen instances, of which the given ones are
-// corrupted in its log.
+// corruptedReplica returns a member with five chosen instances. The given instances are corrupted
+// in the member's log.
 func corruptedReplica(t *testing.T, lost ...uint64) (*Replica, *wal.Log) {
 	t.Helper()
 	mem := vfs.NewMem()
@@ -305,8 +305,9 @@ func TestInstallSucceedsAfterDiskFull(t *testing.T) {
 	}
 }
 
-// TestInstallToleratesDamagedVotes checks that damaged entries covered by the snapshot are
-// discarded, and that a running member rewrites a damaged vote after the snapshot from memory.
+// TestInstallToleratesDamagedVotes checks that Install discards damaged entries that the snapshot
+// covers. If a damaged vote comes after the snapshot, a running member must rewrite that vote from
+// memory.
 func TestInstallToleratesDamagedVotes(t *testing.T) {
 	mem := damagedLog(t)
 	l := salvage(t, mem)

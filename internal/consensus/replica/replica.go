@@ -23,7 +23,7 @@ import (
 // leading before it knew whether the value was chosen.
 var ErrTermLost = errors.New("leadership was lost before the value was known to be chosen: its outcome is unknown")
 
-// ErrOldSnapshot reports a snapshot that covers no more than the member's log.
+// ErrOldSnapshot means that the member's log already has everything that a snapshot covers.
 var ErrOldSnapshot = errors.New("the member's log is not behind this snapshot")
 
 // Reader is the part of a log that Recover uses.
@@ -83,7 +83,7 @@ type Replica struct {
 
 	appended wal.LSN
 	durable  wal.LSN    // how far the log is durable, as of the last call to Synced
-	lazyFrom paxos.Time // since when the log has had unsynced records; 0 if it has none
+	lazyFrom paxos.Time // when the log began to have unsynced records; 0 if all records are synced
 	unsynced []unsynced // ascending by lsn
 	waiters  []waiter   // pending proposals of the current term, ascending by instance
 	term     paxos.Ballot
@@ -120,8 +120,9 @@ type Output struct {
 	Integrity  *Integrity // nil unless the detected problems have changed
 }
 
-// Bootstrap writes the first membership into the log of an empty group. At that point only this
-// member has accepted it; it is chosen when a majority of the members accepts it.
+// Bootstrap writes the first membership into the log of an empty group. At that point, only this
+// member has accepted the membership. The membership is chosen once a majority of the members has
+// accepted it.
 func Bootstrap(log Log, group wal.Group, self paxos.NodeID, ms paxos.Members) error {
 	if err := ms.Check(); err != nil {
 		return fmt.Errorf("bootstrap group %d: %w", group, err)
@@ -223,10 +224,11 @@ func (r *Replica) Flush(now paxos.Time) (Output, error) {
 // lazySync is how long records may stay unsynced if no message depends on them.
 const lazySync = time.Second
 
-// lazyDue reports whether records have been unsynced for longer than lazySync, so that a sync is
-// due. Under load, the sync for the next vote makes them durable anyway. When the load ends, the
-// last unsynced record is the one that stores the newest chosen instance. That record is worth
-// syncing, because it proves that the earlier votes were chosen, even if they are damaged later.
+// lazyDue reports whether a sync is due because records have been unsynced for longer than
+// lazySync. Under load, the sync for the next vote makes such records durable anyway. When the load
+// ends, the record that stores the newest chosen instance remains unsynced. That record is worth
+// syncing, because it proves that the earlier votes were chosen, even if those votes are damaged
+// later.
 func (r *Replica) lazyDue(now paxos.Time) bool {
 	switch {
 	case r.appended <= r.durable:
@@ -243,7 +245,7 @@ func (r *Replica) lazyDue(now paxos.Time) bool {
 // maxReused limits the capacity of a reused slice, so that a burst does not pin memory.
 const maxReused = 1024
 
-// reuse returns an empty slice in the memory of s, whose elements are no longer needed.
+// reuse clears s and returns it with length zero, so that its memory can be used again.
 func reuse[E any](s []E) []E {
 	clear(s)
 	if cap(s) > maxReused {
@@ -266,7 +268,7 @@ func (r *Replica) execute(now paxos.Time, eff *paxos.Effects) error {
 	for _, f := range eff.Fetches {
 		r.fetch(now, f)
 	}
-	r.noteTerm() // first fail the proposals of a lost term: the entries chosen below may not be their values
+	r.noteTerm() // first fail the proposals of a lost term, because the entries chosen below may hold other values
 	r.out.Chosen = append(r.out.Chosen, eff.Chosen...)
 	for i := range eff.Chosen {
 		r.answer(eff.Chosen[i].Instance)
@@ -287,7 +289,7 @@ func (r *Replica) persist(eff *paxos.Effects) error {
 		return nil
 	}
 	r.recs = r.recs[:0]
-	// The buffer must not be reallocated while records point into it.
+	// Grow the buffer in advance, because it must not be reallocated while records point into it.
 	if need := maxRecordHead * len(eff.Records); cap(r.buf) < need {
 		r.buf = make([]byte, 0, need)
 	}
@@ -325,7 +327,8 @@ func (r *Replica) persist(eff *paxos.Effects) error {
 	return nil
 }
 
-// send adds a message to the output. A message to this member goes back into the core.
+// send adds a message to the output. A message addressed to this member itself is passed directly
+// to the Paxos core.
 func (r *Replica) send(now paxos.Time, m paxos.Message) {
 	if m.To == r.self {
 		own := m // copy, so that m does not escape to the heap
@@ -335,8 +338,8 @@ func (r *Replica) send(now paxos.Time, m paxos.Message) {
 	r.out.Messages = append(r.out.Messages, m)
 }
 
-// Synced reports that the log is durable through lsn. The next Flush sends the messages that
-// depended on it.
+// Synced tells the replica that the log is durable through lsn. The next Flush sends the messages
+// that were waiting for this sync.
 func (r *Replica) Synced(now paxos.Time, lsn wal.LSN) {
 	r.durable = max(r.durable, lsn)
 	n := 0
@@ -357,7 +360,7 @@ func (r *Replica) Abandon() []Answer {
 	return answers
 }
 
-// AwaitsSync reports whether messages depend on a sync that has not happened.
+// AwaitsSync reports whether any messages are waiting for the log to be synced.
 func (r *Replica) AwaitsSync() bool { return len(r.unsynced) > 0 }
 
 // answer completes the proposals of this term through the chosen instance i.

@@ -109,8 +109,8 @@ func TestAbandonFailsProposalsWithErrTermLost(t *testing.T) {
 	}
 }
 
-// TestTrimProvesChosen trims the log before the newest chosen instance is recorded. Only chosen
-// entries are trimmed, so recovery must count the trimmed entries as chosen.
+// TestTrimProvesChosen trims the log before the log has recorded the newest chosen instance.
+// Recovery must count the trimmed entries as chosen, because only chosen entries are trimmed.
 func TestTrimProvesChosen(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)
@@ -193,8 +193,8 @@ func three() paxos.Members {
 	return ms
 }
 
-// TestInstallRejectsOldSnapshot checks that Install compares the snapshot with the chosen instance in
-// memory, not the one on disk.
+// TestInstallRejectsOldSnapshot checks that Install compares the snapshot with the newest chosen
+// instance in memory, not with the instance recorded on disk.
 func TestInstallRejectsOldSnapshot(t *testing.T) {
 	l := openLog(t, vfs.NewMem())
 	r := open(t, l)
@@ -242,7 +242,8 @@ func TestInstallIsAtomic(t *testing.T) {
 }
 
 // installAndCrash runs Install on a disk that fails after opsLeft operations, and returns the
-// resulting file system. pad shifts the offset in the segment.
+// resulting file system. The parameter pad shifts the offset at which Install writes in the log
+// segment.
 func installAndCrash(t *testing.T, pad, opsLeft int) *vfs.Mem {
 	t.Helper()
 	mem := vfs.NewMem()
