@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// counter is a handler that returns a token for every message.
+// counter is a handler that puts a token into a channel for every message that it receives.
 type counter struct{ tokens chan struct{} }
 
 func (c *counter) HandleMessages(_ paxos.NodeID, _ paxos.Group, msgs []paxos.Message) {

@@ -99,7 +99,8 @@ func TestExpiredDialerIsRefusedWithReason(t *testing.T) {
 	}
 }
 
-// skipVerify does not verify the peer, so that the test sees the result of the peer's verification.
+// skipVerify is a set of credentials that do not verify the peer's certificate. The handshake then
+// continues until the peer verifies this node, and the test sees the peer's result.
 type skipVerify struct{ *identity.Credentials }
 
 func (b skipVerify) ClientConfig(peer paxos.NodeID) *tls.Config {

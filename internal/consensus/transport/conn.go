@@ -26,8 +26,8 @@ type Credentials interface {
 	Peer(tls.ConnectionState) (paxos.NodeID, error)
 }
 
-// writeChunk is how much is written under one write deadline. A peer that does not accept that much
-// within the idle timeout is considered dead.
+// writeChunk is the number of bytes written under one write deadline. A peer that does not accept
+// that many bytes within the idle timeout is considered dead.
 const writeChunk = 256 << 10
 
 // conn is one connection after its handshake.
@@ -37,12 +37,12 @@ type conn struct {
 	frames   *frameReader
 	direct   *direct // performs non-blocking writes; nil with TLS, where a write may block
 	idle     time.Duration
-	peer     paxos.NodeID // the node that TLS authenticated; in insecure mode, 0 until its hello arrives
+	peer     paxos.NodeID // the node that TLS authenticated; in insecure mode, 0 until the node's Hello arrives
 	tlsState *tls.ConnectionState
 }
 
-// idleConn fails a read that receives nothing within the idle timeout. It sits below TLS, so that a
-// partially received large frame counts as activity.
+// idleConn is a connection whose reads fail if nothing arrives within the idle timeout. It wraps
+// the TCP connection below TLS, so that a partially received large frame counts as activity.
 type idleConn struct {
 	net.Conn
 	idle    time.Duration // the idle timeout; 0 during the handshake, which has its own deadline
@@ -66,8 +66,8 @@ func (c *idleConn) beginWrite() error {
 }
 
 func (c *idleConn) Read(b []byte) (int, error) {
-	// Setting the deadline costs as much as a small read, so it is not set on every call. It may
-	// therefore expire up to an eighth of the idle timeout early.
+	// Do not set the read deadline on every call, because setting it costs as much as a small read.
+	// The deadline may therefore expire up to an eighth of the idle timeout early.
 	if now := time.Now(); c.idle > 0 && now.Sub(c.readSet) > c.idle/8 {
 		if err := c.SetReadDeadline(now.Add(c.idle)); err != nil {
 			return 0, err
@@ -82,8 +82,8 @@ func (c *idleConn) Read(b []byte) (int, error) {
 }
 
 // handshake runs the TLS handshake. On the client side, the last argument is the expected node; on
-// the server side it is 0. The handshake deadline also covers the hello frames; endHandshake clears
-// it.
+// the server side it is 0. The handshake deadline also covers the hello frames that follow, until
+// endHandshake clears the deadline.
 func (t *Transport) handshake(ctx context.Context, raw net.Conn, dial paxos.NodeID) (*conn, error) {
 	if err := raw.SetDeadline(time.Now().Add(t.opt.HandshakeTimeout)); err != nil {
 		return nil, fmt.Errorf("set handshake deadline: %w", err)
@@ -124,7 +124,7 @@ func (t *Transport) explainHandshake(err error, asked string, dial paxos.NodeID)
 	return err
 }
 
-// encrypted reports whether the connection encrypts.
+// encrypted reports whether the connection uses TLS.
 func (c *conn) encrypted() bool { return c.stream != c.raw }
 
 // endHandshake replaces the handshake deadline with the idle timeout.
@@ -139,7 +139,7 @@ func (c *conn) endHandshake() error {
 // write writes the buffers in order. A large buffer is split into chunks, each with its own
 // deadline.
 func (c *conn) write(pieces [][]byte) error {
-	if len(pieces) > 1 { // multiple pieces total at most slightly more than writeChunk; see outbox.take
+	if len(pieces) > 1 { // several buffers need no splitting: together they are at most slightly larger than writeChunk; see outbox.take
 		return c.writeVectored(pieces)
 	}
 	for b := pieces[0]; len(b) > 0; {
@@ -180,7 +180,7 @@ func (c *conn) writeError(err error) error {
 	return fmt.Errorf("write: %w", err)
 }
 
-// identify checks the node id of a hello against the certificate.
+// identify checks that the node ID in a Hello matches the peer's certificate.
 func (c *conn) identify(h Hello) error {
 	switch {
 	case h.Node == 0:

@@ -106,8 +106,8 @@ func TestDirectWriteRequiresIdleConnection(t *testing.T) {
 	}
 }
 
-// busyConn completes every write immediately, while simulating another sender that queues more
-// data.
+// busyConn is a fake connection that completes every write immediately. During each write, it
+// simulates another sender that queues more data.
 type busyConn struct {
 	syscall.RawConn
 	sink   *os.File

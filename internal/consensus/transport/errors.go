@@ -12,8 +12,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The reasons why two nodes cannot connect. Admit returns an error that wraps one of them, and both
-// sides then report it.
+// These errors are the reasons why two nodes cannot connect. If Options.Admit returns an error that
+// wraps one of them, both nodes report that reason.
 var (
 	// ErrWrongSecret means that the two nodes hold different cluster secrets.
 	ErrWrongSecret = errors.New("different cluster secret")
@@ -27,8 +27,8 @@ var (
 	// ErrWrongLog means that a member's log is not the log with which it joined, so the member has
 	// lost its Paxos promises.
 	ErrWrongLog = errors.New("log differs from the one that the member joined with")
-	// ErrWrongKey means that a node did not authenticate with its registered key. It used a cluster
-	// secret instead, which a former member also knows.
+	// ErrWrongKey means that a node authenticated only with the cluster secret, and not with its
+	// registered key. The secret is not enough, because a former member also knows it.
 	ErrWrongKey = errors.New("key differs from the member's")
 	// ErrHistoryConflict means that the two nodes have chosen different values at one instance.
 	ErrHistoryConflict = errors.New("the logs have different histories")
@@ -54,7 +54,7 @@ var (
 	// ErrConnectionLost means that the connection closed before the response to a call arrived. The
 	// call may or may not have been executed.
 	ErrConnectionLost = errors.New("connection lost, outcome unknown")
-	// ErrBusy means that a queue or a limit is full; nothing was sent.
+	// ErrBusy means that a queue is full or a limit is reached; nothing was sent.
 	ErrBusy = errors.New("too many pending requests")
 	// ErrTooLarge means that a payload is above its limit; nothing was sent.
 	ErrTooLarge = errors.New("payload too large")
@@ -66,7 +66,7 @@ var (
 	errNoLongerAdmitted = errors.New("no longer admitted")
 )
 
-// reasons maps the names used on the wire and in status to errors.
+// reasons maps each reason name, as used on the wire and in status output, to its error.
 var reasons = []struct {
 	code string
 	err  error
@@ -124,7 +124,7 @@ func (e *RefusedError) Unwrap() error {
 	return ErrRefused
 }
 
-// CallError is the error that a call's handler returned on the other side.
+// CallError is the error that a call's handler returned on the remote node.
 type CallError struct {
 	Peer   paxos.NodeID
 	Method string

@@ -37,10 +37,10 @@ const (
 
 // Limits of payloads in bytes. A frame above its limit ends the connection.
 const (
-	// MaxMessage is the size of the largest encoded consensus message. A promise must report all
-	// in-flight entries in one message. They total at most paxos.Config.MaxInflight plus one value,
-	// because that limit is checked before a value is added. MaxInflight and a value are each at
-	// most 64 MiB.
+	// MaxMessage is the size of the largest encoded consensus message. The largest message is a
+	// promise, which must report all in-flight entries. Those entries total at most
+	// paxos.Config.MaxInflight plus one value, because the limit is checked before a value is
+	// added. MaxInflight and a value are each at most 64 MiB.
 	MaxMessage = 2*paxos.MaxEntryData + 4<<20
 	// MaxApp is the largest announcement.
 	MaxApp = 1 << 20
@@ -187,8 +187,8 @@ type frameReader struct {
 	progress func() // called repeatedly while a large frame is being received
 }
 
-// frame is a received frame. Unless the field owned is set, its payload is valid only until the
-// next frame is read.
+// frame is a received frame. Its payload is valid only until the next frame is read, unless the
+// field named owned is true.
 type frame struct {
 	header
 	payload []byte

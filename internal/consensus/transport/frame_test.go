@@ -120,7 +120,7 @@ func FuzzFrames(f *testing.F) {
 	f.Add(appendFrame(nil, frameRequest, []byte{0, 0, 0, 0, 0, 0, 0, 0, 255}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if len(b) >= headerSize && int(binary.LittleEndian.Uint32(b)) > len(b)+1<<20 {
-			return // skip a length far beyond the input: the reader would just allocate it, which authenticated peers may cause
+			return // skip a frame length far beyond the input: the reader would allocate that much, which is acceptable for authenticated peers
 		}
 		frames, err := readAll(newFrameReader(bytes.NewReader(b)))
 		if err == nil {

@@ -60,7 +60,7 @@ func appendRefusal(b []byte, err error) []byte {
 	if r.Code == "unreachable" {
 		r.Code = "refused"
 	}
-	if len(r.Text) > maxHello/8 { // JSON escaping may expand one byte to six
+	if len(r.Text) > maxHello/8 { // truncate the text with a wide margin, because JSON escaping may expand one byte to six
 		r.Text = r.Text[:maxHello/8]
 	}
 	p, merr := json.Marshal(r)

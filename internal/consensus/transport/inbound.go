@@ -29,8 +29,8 @@ const (
 // decoded without copying the frame.
 var emptyMessage = (&paxos.Message{}).EncodedSize()
 
-// CallHandler handles a call. The handler owns the payload, and the caller owns the result. ctx is
-// canceled when the caller's connection closes.
+// CallHandler handles a remote call. The handler may retain the payload, but gives up ownership of
+// the result that it returns. The context is canceled when the caller's connection closes.
 type CallHandler func(ctx context.Context, from paxos.NodeID, payload []byte) ([]byte, error)
 
 // Handle registers the handler of a method, for all peers.
@@ -129,9 +129,10 @@ func (t *Transport) acceptHandshake(raw net.Conn) (*inbound, paxos.NodeID, error
 	return in, h.Node, nil
 }
 
-// admit registers the connection as the only inbound connection from its node. An existing
-// connection is replaced if it comes from the same process or from a dead process. If it comes from
-// another live process with the same node ID, the new connection is refused.
+// admit registers the connection as the only inbound connection from its node. If the node already
+// has a connection from the same process or from a dead process, the new connection replaces it. If
+// the existing connection is from another live process with the same node ID, the new connection is
+// refused.
 func (t *Transport) admit(c *conn, h Hello) (*inbound, error) {
 	in := &inbound{
 		t: t, c: c, hello: h, remote: c.raw.RemoteAddr(), since: time.Now(),
@@ -155,12 +156,12 @@ func (t *Transport) admit(c *conn, h Hello) (*inbound, error) {
 	}
 }
 
-// displace closes an older connection from the node, unless it belongs to another process that is
-// still alive.
+// displace closes a node's older connection, unless that connection belongs to another process that
+// is still alive.
 func (t *Transport) displace(old *inbound, h Hello) error {
 	if old.hello.Boot != h.Boot {
-		// Wait to see whether the old connection's process is alive. If so, it pings several times
-		// during this wait.
+		// Wait to see whether the old connection's process is alive. A live process pings several
+		// times during this wait.
 		start, wait := t.clock(), 3*t.opt.PingEvery
 		select {
 		case <-old.done:
@@ -250,7 +251,8 @@ func (in *inbound) writeResponses() {
 	}
 }
 
-// sendKeepalive tells the dialer that a large frame is still being read.
+// sendKeepalive tells the dialer that this node is still reading a large frame, so that the dialer
+// does not time out.
 func (in *inbound) sendKeepalive() {
 	now := in.t.clock()
 	if now-in.lastRecv.Load() >= int64(in.t.opt.PingEvery) {
@@ -298,7 +300,7 @@ func (in *inbound) message(b *batch, f frame) error {
 	}
 	m, err := paxos.DecodeMessage(p)
 	if errors.Is(err, paxos.ErrUnknownKind) {
-		in.stats.droppedFalse.Add(1) // a newer release sent this kind of message, and does not require a response
+		in.stats.droppedFalse.Add(1) // drop a message of an unknown kind: a newer release sent it, and does not require a response
 		return nil
 	}
 	if err != nil {
@@ -384,8 +386,8 @@ func (in *inbound) request(f frame, running *sync.WaitGroup) error {
 	return nil
 }
 
-// reply queues the response to a call. If the queue is full because the dialer does not read, it
-// closes the connection, so that callers do not wait forever.
+// reply queues the response to a call. If the queue is full because the dialer is not reading,
+// reply closes the connection, so that callers do not wait forever.
 func (in *inbound) reply(id uint64, res []byte, err error) {
 	if err == nil && len(res) > MaxCall {
 		err = fmt.Errorf("result of %d bytes, limit %d: %w", len(res), MaxCall, ErrTooLarge)

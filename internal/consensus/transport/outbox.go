@@ -12,13 +12,14 @@ const (
 	// urgentLimit limits the bytes queued in the outbox's urgent (high-priority) lane. Further
 	// frames are dropped.
 	urgentLimit = 4 << 20
-	// smallReserve is extra capacity in the ordered lane for messages without entries.
+	// smallReserve is extra capacity, in bytes, that the outbox's ordered lane reserves for
+	// messages without entries.
 	smallReserve = 1 << 20
-	// chunkSize is roughly how much of the ordered lane is written before the urgent lane is
-	// checked again. A larger message forms its own chunk.
+	// chunkSize is roughly how many bytes of the outbox's ordered lane are written before its
+	// urgent (high-priority) lane is checked again. A larger message forms its own chunk.
 	chunkSize = 256 << 10
-	// refData is a threshold for the mean entry size of a message. At or above it, the message
-	// forms its own chunk, and its entry data is written without being copied.
+	// refData is the mean entry size, in bytes, from which a message counts as large. A large
+	// message forms its own chunk, and its entry data is written without being copied.
 	refData = 8 << 10
 	// keepChunks is how many chunk buffers a busy outbox retains for reuse. keepBuffer is the size
 	// of the largest buffer that an idle outbox retains.
@@ -46,7 +47,7 @@ type outbox struct {
 
 	mu      sync.Mutex
 	closed  bool
-	writing bool // the write lock is held; its holder checks for more data when releasing it
+	writing bool // the write lock is held; the holder checks for more data when it releases the lock
 	urgent  []byte
 	ordered []chunk // the ordered lane, oldest chunk first
 	waiting int     // number of bytes queued in the ordered lane
@@ -63,8 +64,8 @@ type outbox struct {
 	free  [][]byte // empty chunk buffers, kept for reuse
 }
 
-// chunk is a part of the ordered lane: whole frames, or the pieces of one large
-// frame.
+// chunk is a part of the outbox's ordered lane. It holds either several whole frames, or the pieces
+// of one large frame.
 type chunk struct {
 	frames []byte
 	large  [][]byte
@@ -144,7 +145,7 @@ func (o *outbox) chunk(size int) *[]byte {
 	var c []byte
 	if f := len(o.free); f > 0 {
 		c, o.free = o.free[f-1], o.free[:f-1]
-	} else if n > 0 { // the outbox is busy, so allocate the full size up front
+	} else if n > 0 { // earlier chunks are still queued, so allocate a full-size buffer up front
 		c = make([]byte, 0, chunkSize)
 	}
 	o.ordered = append(o.ordered, chunk{frames: c})
@@ -193,8 +194,8 @@ const (
 )
 
 // tryLockDirect tries to acquire the write lock, so that a sender can do a non-blocking write
-// itself instead of waking the writer goroutine. If it returns false, the writer goroutine or the
-// current lock holder will write the data.
+// itself instead of waking the writer goroutine. If the result is false, the writer goroutine or
+// the current lock holder will write the data.
 func (o *outbox) tryLockDirect(now int64) bool {
 	o.mu.Lock()
 	busy := o.writing // the lock holder checks for more data on release
@@ -210,7 +211,8 @@ func (o *outbox) tryLockDirect(now int64) bool {
 	return ok
 }
 
-// tryLock acquires the write lock for the writer, unless a sender holds it.
+// tryLock acquires the write lock for the writer goroutine. It returns false if a sender holds the
+// lock.
 func (o *outbox) tryLock() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -238,7 +240,7 @@ func (o *outbox) take() [][]byte {
 		o.rest = nil
 		return b
 	}
-	if len(o.large) == 0 { // nothing else may be written in the middle of a large frame
+	if len(o.large) == 0 { // finish a large frame first, because nothing else may be written in the middle of it
 		if b := o.takeChunk(); b != nil {
 			o.burst = append(o.burst[:0], b)
 			return o.burst

@@ -64,10 +64,11 @@ func (p *peer) run() {
 	}
 }
 
-// fallbackAddr returns an alternative address for a peer that is configured by host name: the IP
-// address at which the peer was seen, with the port. It returns "" if there is no such address. The
-// fallback is needed because DNS caches keep the old address for a while after a machine has moved.
-// It is safe because TLS verifies the node's identity.
+// fallbackAddr returns an alternative address for a peer that is configured by host name. The
+// address consists of the IP address at which the peer was seen, and the configured port. The
+// result is "" if no IP address is known. The fallback is needed because DNS caches keep the old
+// address for a while after a machine has moved. The fallback is safe because TLS verifies the
+// node's identity.
 func (p *peer) fallbackAddr() string {
 	host, port, err := net.SplitHostPort(p.addr)
 	if err != nil || net.ParseIP(host) != nil {
@@ -97,8 +98,8 @@ func backoff(attempt int, least, most time.Duration, r float64) time.Duration {
 	return d - time.Duration(r*float64(d)/4)
 }
 
-// wait waits for d, or less if the peer connects to this node. It enforces a minimum, so that two
-// nodes cannot drive each other into a busy loop.
+// wait waits for d, or less if the peer connects to this node meanwhile. It always waits for a
+// minimum time, so that two nodes cannot drive each other into a busy loop of reconnects.
 func (p *peer) wait(d time.Duration) {
 	least := min(d, p.t.opt.RetryMin/2)
 	_ = retry.Sleep(p.ctx, least)
@@ -116,7 +117,7 @@ func (p *peer) wait(d time.Duration) {
 func (p *peer) retryNow() { p.kick.Send() }
 
 // connect establishes one connection and serves it until it closes. It returns how long the
-// connection was established.
+// connection lasted.
 func (p *peer) connect(addr string) (time.Duration, error) {
 	dctx, cancel := context.WithTimeout(p.ctx, p.t.opt.DialTimeout)
 	raw, err := p.t.opt.Dial(dctx, addr)
@@ -140,7 +141,7 @@ func (p *peer) connect(addr string) (time.Duration, error) {
 	}
 	ip := hostOf(raw.RemoteAddr())
 	p.mu.Lock()
-	p.ip, p.indirect = ip, addr != p.addr || p.indirect && ip == p.ip // stay indirect while the IP address is the same, so that routes that use it stay valid
+	p.ip, p.indirect = ip, addr != p.addr || p.indirect && ip == p.ip // keep the indirect flag while the IP address is unchanged, so that routes to this IP address stay valid
 	p.mu.Unlock()
 	start := time.Now()
 	err = p.serve(c)
@@ -207,7 +208,7 @@ func (p *peer) detach() {
 	p.mu.Unlock()
 }
 
-// recordError stores the reason why there is no connection, and logs it if it is new.
+// recordError stores the reason why there is no connection, and logs the reason if it has changed.
 func (p *peer) recordError(err error) {
 	if err == nil {
 		return

@@ -9,9 +9,9 @@ import (
 const maxPending = 64
 
 // pendingConns tracks the connections that have not completed the handshake. A new connection is
-// always accepted: at the limit, the oldest connection from the host with the most connections is
-// evicted. A client that holds many connections open therefore cannot prevent members from
-// connecting, because their handshakes are brief.
+// always accepted. At the limit, the host with the most connections loses its oldest connection. A
+// client that holds many connections open therefore cannot lock out members, whose handshakes are
+// brief.
 type pendingConns struct {
 	mu    sync.Mutex
 	conns []*pendingConn // oldest first

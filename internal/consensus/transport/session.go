@@ -89,8 +89,8 @@ func (s *session) writeAll(tick retry.Ticker) error {
 	return nil
 }
 
-// flush writes a small amount of data in the sender's goroutine if that does not block, and wakes
-// the writer for the rest.
+// flush writes a small amount of queued data directly in the sender's goroutine, if the write does
+// not block. It wakes the writer goroutine for any remaining data.
 func (s *session) flush() {
 	if s.c.direct == nil {
 		s.out.wake.Send()
@@ -99,7 +99,7 @@ func (s *session) flush() {
 	if !s.out.tryLockDirect(s.p.t.clock()) {
 		return
 	}
-	for n := 0; n < directWriteLimit && len(s.out.rest) == 0; { // other senders may keep queuing meanwhile
+	for n := 0; n < directWriteLimit && len(s.out.rest) == 0; { // limit the bytes written, because other senders may keep queuing data
 		b := s.out.take()
 		if b == nil {
 			break

@@ -22,20 +22,19 @@ type stats struct {
 type PeerStatus struct {
 	ID   paxos.NodeID `json:"id"`
 	Addr string       `json:"addr,omitempty"` // empty if the node connected but was not passed to SetPeers
-	// Connected reports that this node can send to the peer; Since is when that
-	// last changed.
+	// Connected is true if this node can send to the peer. Since is when Connected last changed.
 	Connected bool      `json:"connected"`
 	Since     time.Time `json:"since,omitzero"`
 	// IP is the address of the last connection. Indirect is true if the host name in Addr did not
 	// reach the peer, so the address was learned from the peer or from Options.Locate.
 	IP       string `json:"ip,omitempty"`
 	Indirect bool   `json:"indirect,omitempty"`
-	// Accepted reports that the peer can send to this node; AcceptedSince is when
-	// its connection was admitted.
+	// Accepted is true if the peer can send to this node. AcceptedSince is when the peer's
+	// connection was admitted.
 	Accepted      bool      `json:"accepted"`
 	AcceptedSince time.Time `json:"accepted_since,omitzero"`
-	// Reason is the stable name of LastError; see the function Reason. It is kept after the peer
-	// reconnects; LastErrorAt gives its age.
+	// Reason is the stable name of LastError; see the function Reason. Both are kept after the peer
+	// reconnects. LastErrorAt is when the error occurred.
 	Reason      string    `json:"reason,omitempty"`
 	LastError   string    `json:"last_error,omitempty"`
 	LastErrorAt time.Time `json:"last_error_at,omitzero"`

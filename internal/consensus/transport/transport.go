@@ -22,9 +22,9 @@ type Peer struct {
 	Addr string // host:port
 }
 
-// Handler receives what other nodes send. Calls for one sender are sequential and in order; calls
-// for different senders are concurrent. While a handler blocks, nothing is read from that sender,
-// and the sender closes the connection after the idle timeout.
+// Handler receives what other nodes send. For each sender, the methods are called sequentially and
+// in order; for different senders, they are called concurrently. While a method blocks, nothing is
+// read from its sender, which closes the connection after the idle timeout.
 type Handler interface {
 	// HandleMessages receives messages of one group that arrived together. The handler may retain
 	// the data that the messages refer to, but must not retain the msgs slice itself.
@@ -41,11 +41,12 @@ type Options struct {
 	// Self returns this node's Hello. It is called for every connection, so that a node that has
 	// just joined sends its current identity.
 	Self func() Hello
-	// Admit decides from another node's Hello whether to accept it. An error refuses the node and
-	// is reported on both sides; it should wrap one of the reasons, such as ErrWrongCluster. Admit
-	// is called for connections in both directions, and again for accepted connections after
-	// SetPeers and Recheck. Those calls use the original Hello, so a peer that was blank when it
-	// connected still appears blank. Admit may be called at any time, and concurrently.
+	// Admit decides whether to accept another node, given that node's Hello. An error refuses the
+	// node and is reported on both sides; it should wrap one of the reasons, such as
+	// ErrWrongCluster. Admit is called for connections in both directions, and again for accepted
+	// connections after SetPeers and Recheck. The repeated calls use the original Hello, so a peer
+	// that was blank when it connected still appears blank. Admit may be called at any time, and
+	// concurrently.
 	Admit       func(Hello) error
 	Credentials Credentials
 	// Insecure disables TLS, for benchmarks that measure its cost. Node IDs are then not
@@ -227,8 +228,8 @@ func (t *Transport) statsOf(id paxos.NodeID) *stats {
 	return s
 }
 
-// forget drops the counters of nodes that are neither peers nor connected; t.mu
-// is held.
+// forget drops the counters of nodes that are not peers and are not connected. The caller holds
+// t.mu.
 func (t *Transport) forget(peers map[paxos.NodeID]*peer) {
 	for id := range t.stats {
 		if peers[id] == nil && t.inbound[id] == nil {
@@ -237,8 +238,8 @@ func (t *Transport) forget(peers map[paxos.NodeID]*peer) {
 	}
 }
 
-// Recheck calls Admit again for every accepted connection, and closes those that it refuses. Call
-// it when the inputs of Admit have changed. It does not wait for the results.
+// Recheck calls Admit again for every accepted connection, and closes the connections that Admit
+// refuses. Call Recheck when the inputs of Admit have changed. It does not wait for the results.
 func (t *Transport) Recheck() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
