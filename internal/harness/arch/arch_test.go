@@ -21,8 +21,8 @@ type pkg struct {
 	clock   map[string]bool // the identifiers from package time that this package uses
 }
 
-// packages parses the module's packages. It reads the files directly, so that go test does not
-// reuse a cached result after any of the files has changed.
+// packages parses the module's packages. It reads the source files directly, so that go test
+// notices a change in any of them and does not reuse a cached result.
 func packages(t *testing.T) map[string]*pkg {
 	t.Helper()
 	all := map[string]*pkg{}
@@ -79,7 +79,7 @@ func (p *pkg) read(f *ast.File) {
 	})
 }
 
-// rule forbids a set of packages to import certain other packages.
+// rule lists the imports that are forbidden for a set of packages.
 type rule struct {
 	reason   string
 	packages []string
@@ -154,7 +154,7 @@ func TestPackagesObeyImportRules(t *testing.T) {
 	}
 }
 
-// The agent assembles the components of a node, and none of them may depend on it.
+// Package agent assembles the components of a node. No component may import it.
 func TestOnlyMainImportsAgent(t *testing.T) {
 	for name, p := range packages(t) {
 		if p.imports[module+"internal/agent"] && name != "cmd/phxsql" {
@@ -177,7 +177,7 @@ func TestFeaturesDoNotImportAPIServer(t *testing.T) {
 // clockFree lists the packages that receive the time as an argument and never read a clock.
 var clockFree = []string{"paxos", "internal/consensus/replica", "internal/cluster/decide"}
 
-// Pure packages may use durations, but reading the clock counts as I/O.
+// The packages in clockFree may use durations, but must not read the clock, which counts as I/O.
 func TestPurePackagesDoNotReadClock(t *testing.T) {
 	all := packages(t)
 	for _, pkgName := range clockFree {

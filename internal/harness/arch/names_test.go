@@ -17,7 +17,8 @@ var (
 	guarantee  = regexp.MustCompile(`(?m)^\| (\d+) \|.*\|(.*)\|$`)
 )
 
-// testsInGate maps the name of every test to whether 'make test' runs it.
+// testsInGate returns all test names. The value for each name is true if 'make test' runs that
+// test.
 func testsInGate(t *testing.T) map[string]bool {
 	tests := map[string]bool{}
 	for _, file := range files(t, "_test.go") {

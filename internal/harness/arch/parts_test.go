@@ -96,7 +96,8 @@ func TestSubstructFieldsAreAssignedOnlyByTheirOwnMethods(t *testing.T) {
 	}
 }
 
-// partsOf returns the fields of a struct whose types are structs of the same package.
+// partsOf returns the parts of the named struct. A part is a field whose type is another struct of
+// the same package.
 func partsOf(files []*ast.File, name string) map[string]bool {
 	structs := map[string]*ast.StructType{}
 	for _, f := range files {
@@ -121,7 +122,7 @@ func partsOf(files []*ast.File, name string) map[string]bool {
 }
 
 // foreignWrites returns the assignments in a function that modify a field of one of the given parts
-// (nested structs). It finds assignments through a selector and through a pointer variable.
+// (nested structs). It finds direct assignments, and assignments through a pointer variable.
 func foreignWrites(f *ast.FuncDecl, parts map[string]bool) []string {
 	pointers := map[string]bool{}
 	var found []string
