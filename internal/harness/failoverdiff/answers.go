@@ -16,7 +16,7 @@ type Answers map[readKey][]string
 
 type readKey struct{ table, through string }
 
-// Names of the ways to read a table other than through an index.
+// These constants name the ways to read a table that do not use an index.
 const (
 	definition   = "definition"
 	tableScan    = "table scan"
@@ -27,14 +27,14 @@ const (
 // MySQL does not replicate values that were allocated but not used.
 var autoIncrementOption = regexp.MustCompile(` AUTO_INCREMENT=\d+`)
 
-// columnCollation matches a column's character set or collation in SHOW CREATE TABLE. These are
-// compared through SHOW FULL COLUMNS instead, because SHOW CREATE TABLE prints a default collation
-// only if the creating statement named it. The logged form of CREATE TABLE ... SELECT does name it,
-// so servers can differ.
+// columnCollation matches a column's character set or collation in SHOW CREATE TABLE. That text can
+// differ between servers: a default collation is printed only if the creating statement named it,
+// and the logged form of CREATE TABLE ... SELECT always names it. Character sets and collations are
+// therefore compared through SHOW FULL COLUMNS instead.
 var columnCollation = regexp.MustCompile(` (CHARACTER SET|COLLATE) \w+`)
 
 // Read returns the definitions and rows of the scenes' tables, and the results of searches in each
-// index. It fails if the server does not use the index for such a search.
+// index. It fails if the server executes a search without using the intended index.
 func (p *Plan) Read(ctx context.Context, db *sql.DB, scenes []*Scene) (Answers, error) {
 	conn, err := db.Conn(ctx)
 	if err != nil {
@@ -92,7 +92,7 @@ func (r *reader) table(name string) {
 	}
 }
 
-// predicates returns conditions that an index with the given first key part can evaluate.
+// predicates returns search conditions that can use an index, given the index's first key part.
 func (r *reader) predicates(table, indexType, key string) []string {
 	const multiValued = " as unsigned array)"
 	var list []string
@@ -137,9 +137,10 @@ func (r *reader) index(table, name string, predicates []string) {
 	for i, p := range predicates {
 		selects = append(selects, fmt.Sprintf("SELECT %d, k, v FROM %s FORCE INDEX (`%s`) WHERE %s", i, table, name, p))
 	}
-	// unused reports whether the server ignores the index. The server uses an index on a string
-	// function only if the session has the collation with which the index was defined. A lookup in
-	// a unique index that finds no row has no query plan, and does not count as ignoring the index.
+	// unused reports whether the server ignores the index. That can happen for an index on a string
+	// function, which the server uses only if the session has the collation with which the index
+	// was defined. A lookup in a unique index that finds no row has no query plan; that case does
+	// not count as ignoring the index.
 	unused := func() bool {
 		plan := r.query("EXPLAIN FORMAT = TRADITIONAL " + selects[0])
 		return r.err == nil && plan.value(0, "key") != name && plan.value(0, "table") != null

@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// numbering generates a scene that adds an AUTO_INCREMENT column to an existing table. The numbers
-// that the rows receive depend on the table's earlier writes, which determine its row order and its
-// counter.
+// numbering generates a scene (a test scenario) that adds an AUTO_INCREMENT column to an existing
+// table. The table's earlier writes determine its row order and its counter, and therefore the
+// numbers that the rows receive.
 func (g *generator) numbering(s *Scene) {
 	t := table{columns: []column{pick(g, jsonColumn, jsonColumn, nameColumn, largeColumn)}, keys: 6}
 	clause := "ADD id INT AUTO_INCREMENT " + pick(g, "PRIMARY KEY", "PRIMARY KEY FIRST", "UNIQUE")
@@ -68,10 +68,10 @@ func (g *generator) rebuild(table string) transaction {
 		"OPTIMIZE TABLE %s", "ALTER TABLE %s ORDER BY v"), table), "")
 }
 
-// ddl returns a transaction that sends a DDL statement in a random form that a proxy must
-// recognize: directly, prepared, after another statement, or in a procedure. The last argument, if
-// not empty, is text that appears in the table's definition if and only if the statement has
-// committed.
+// ddl returns a transaction that sends a DDL statement. It randomly picks one of the forms that a
+// proxy must recognize: sent directly, prepared, after another statement, or in a procedure. The
+// last argument, if not empty, is text that appears in the table's definition if and only if the
+// statement has committed.
 func (g *generator) ddl(table, statement, adds string) transaction {
 	last := step{sql: statement}
 	var before []step

@@ -29,7 +29,7 @@ func sample(lines []string) string {
 	return fmt.Sprintf(" %.160q", lines[:min(4, len(lines))])
 }
 
-// Compare returns how got differs from want.
+// Compare returns the differences between the expected query results and the actual results.
 func Compare(want, got Answers) []Difference {
 	all := Answers{}
 	maps.Copy(all, want)
@@ -45,8 +45,8 @@ func Compare(want, got Answers) []Difference {
 	return found
 }
 
-// compare compares two query results, ignoring the order of their lines but not duplicates. It
-// returns at most one difference.
+// compare compares two query results. The order of the lines is ignored, but the number of
+// duplicate lines must match. At most one difference is returned.
 func compare(q readKey, want, got []string) []Difference {
 	surplus := map[string]int{}
 	for _, line := range got {

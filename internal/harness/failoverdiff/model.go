@@ -8,8 +8,8 @@ import (
 
 type (
 	row struct{ k, v int }
-	// contents models one table. It maps each value of column k to the values of column v in the
-	// rows with that k.
+	// contents is the model of one table. It maps each value of column k to the values of column v
+	// in all rows that have this k.
 	contents map[int][]int
 	// model holds the tables of a scene by name.
 	model  map[string]contents

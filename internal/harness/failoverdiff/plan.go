@@ -71,7 +71,7 @@ type Plan struct {
 	Follower int
 	Scenes   []*Scene
 
-	faultAfter int // with DuringLoad, the number of transactions that end before the fault is injected
+	faultAfter int // if the moment is DuringLoad: the number of transactions that end before the fault is injected
 }
 
 // Scene is a scenario: a group of tables and the clients that write them. Its name is the prefix of
@@ -85,22 +85,23 @@ type Scene struct {
 	// programs are the statements that create the scene's triggers. They run after the tables are
 	// created.
 	programs []string
-	// app holds the session settings that affect the results of expressions. If pinned is set, all
-	// writers use these settings, because MySQL corrupts an index on an expression if writers
-	// evaluate the expression differently. Readers use the time zone in app.
+	// app holds the application's session settings that affect the results of expressions. If
+	// pinned is set, all writers use these settings, because MySQL corrupts a functional index if
+	// writers evaluate its expression differently. Readers use the time zone from these settings.
 	app    []string
 	pinned bool
-	// overlap makes all transactions explicit and keeps them open for a moment.
+	// If overlap is set, all transactions begin explicitly and stay open for a moment, so that they
+	// overlap.
 	overlap bool
-	// retags makes each transaction of a writer delete the rows with one value of k. Some
-	// transactions first insert many rows.
+	// If retags is set, each transaction of a writer deletes all rows that have some value in
+	// column k. Some transactions first insert many rows.
 	retags bool
 	// alters are the scene's DDL transactions, which are divided among the phases.
 	alters  []transaction
 	clients [phases][]client
 }
 
-// NewPlan generates a round.
+// NewPlan generates the plan for one round of the test from a seed.
 func NewPlan(seed uint64) *Plan {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0))}
 	p := &Plan{
@@ -144,7 +145,8 @@ func (p *Plan) Only(names []string) {
 	p.Scenes = slices.DeleteFunc(p.Scenes, func(s *Scene) bool { return s.Name != damaged && !slices.Contains(names, s.Name) })
 }
 
-// Keyless reports whether concurrent clients write a table that is created without a key.
+// Keyless reports whether the plan has a table that is created without a key and written by
+// concurrent clients.
 func (p *Plan) Keyless() bool {
 	return slices.ContainsFunc(p.Scenes, func(s *Scene) bool {
 		return slices.ContainsFunc(s.tables, func(t *table) bool { return t.keyless })
@@ -157,8 +159,8 @@ func (p *Plan) Quiescent() []*Scene {
 	return slices.DeleteFunc(slices.Clone(p.Scenes), func(s *Scene) bool { return len(s.clients[Interrupted]) > 0 })
 }
 
-// Damage returns a statement that damages rows, and a query that counts the damaged rows. It is for
-// plans that remove the master at the moment DuringRepair.
+// Damage returns a statement that deliberately damages rows, and a query that counts the damaged
+// rows. It is used by plans whose Moment is DuringRepair.
 func (p *Plan) Damage() (statement, count string) {
 	name := p.Schema + "." + p.Scenes[0].tables[0].name
 	return "UPDATE " + name + " SET v = -1 - v WHERE k % 3 > 0", "SELECT COUNT(*) FROM " + name + " WHERE v < 0"

@@ -35,8 +35,8 @@ func NewRun(p *Plan, tally *Tally) *Run {
 	return r
 }
 
-// Due returns a channel that is closed when it is time to remove the master: when the Interrupted
-// phase reaches the planned moment, or ends.
+// Due returns a channel that is closed when it is time to remove the master. That time comes when
+// the Interrupted phase reaches the plan's Moment, or when the phase ends.
 func (r *Run) Due() <-chan struct{} { return r.due }
 
 // Stop ends each session after its current transaction.
@@ -192,7 +192,8 @@ func violatesConstraint(err error) bool {
 	return n == errDuplicate || n == errNoParent || n == errCheck
 }
 
-// classify interprets the response to a statement that commits, as docs/operating/clients.md does.
+// classify determines a transaction's outcome from the response to its committing statement. It
+// follows the rules in docs/operating/clients.md.
 func classify(err error) outcome {
 	switch n := code(err); {
 	case err == nil, n == errUnknown && strings.Contains(err.Error(), "was carried out"):

@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// writers is the number of concurrent writers of a scene. Writer w owns the rows with
-	// k % writers = w, so the model needs no order between writers.
+	// writers is the number of concurrent writers of a scene. Writer w changes only the rows where
+	// k % writers = w, so the model does not depend on the order in which different writers commit.
 	writers               = 3
 	transactionsPerClient = 10
 )
@@ -17,15 +17,15 @@ const (
 type client struct {
 	settings []string
 	script   []transaction
-	// after is the number of the scene's transactions that must end in this phase before this
-	// client starts.
+	// The field after delays this client: it starts once this many of the scene's transactions have
+	// ended in the current phase.
 	after int
 }
 
 // transaction is a list of statements. Only the last statement can commit a change to a table.
 type transaction struct {
 	steps    []step
-	explicit bool // it begins with BEGIN
+	explicit bool // the transaction starts with BEGIN
 	ddl      *definitionChange
 }
 
@@ -33,7 +33,7 @@ type definitionChange struct{ table, adds string }
 
 type step struct {
 	sql      string
-	prepared bool   // it is sent with the binary protocol
+	prepared bool   // the transaction is sent with the binary protocol
 	change   change // the transaction's effect on the model if it commits; nil if the model does not track the effect
 }
 
@@ -194,7 +194,8 @@ func (g *generator) upsert(t *table, r row) step {
 	return t.step(text, func(c contents) { c[r.k] = []int{r.v} })
 }
 
-// update changes v by a non-commutative function, so that the order of updates is visible.
+// update generates an UPDATE of column v. The new value is a non-commutative function of the old
+// value, so that the result reveals the order of the updates.
 func (g *generator) update(t *table, a, b int) step {
 	const modulus = 100003
 	add := 1 + g.IntN(9)

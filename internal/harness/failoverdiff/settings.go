@@ -39,7 +39,7 @@ func (g *generator) session(s *Scene) []string {
 			first = append(first, pick(g, alternatives...))
 		}
 	}
-	if s.overlap && !g.oneIn(4) { // Gap locks would serialize the transactions.
+	if s.overlap && !g.oneIn(4) { // Usually lower the isolation level, because gap locks would serialize the transactions.
 		first = append(first, "transaction_isolation = 'READ-COMMITTED'")
 	}
 	statements := append([]string{strings.Join(first, ", ")}, app[1:]...)

@@ -10,7 +10,7 @@ import (
 type table struct {
 	name    string
 	columns []column // the columns that clients write, besides k and v
-	rest    string   // further columns and the indexes
+	rest    string   // SQL text that defines the remaining columns and the indexes
 	options string
 
 	keyless bool
@@ -18,7 +18,7 @@ type table struct {
 	upserts bool // k is the only unique key that an insert can violate
 	derived bool // triggers or cascades change the table, so the model does not know its rows
 	keys    int  // how many values of k each writer owns
-	copies  int  // how many rows an insert writes per value of k, at most
+	copies  int  // maximum number of rows that an insert writes for each value of k
 }
 
 type column struct {
@@ -57,13 +57,13 @@ func oneOf(values ...string) func(*generator) string {
 	return func(g *generator) string { return pick(g, values...) }
 }
 
-// words is the vocabulary of full-text columns. The first three are stopwords, and the ngram parser
-// drops each token that contains the stopword "a" or "i".
+// words is the vocabulary of full-text columns. The first three words are stopwords. In addition,
+// the ngram parser drops each token that contains the stopword "a" or "i".
 var words = []string{"about", "where", "from", "java", "cobol", "pascal", "lisp"}
 
 // tokens are the search terms for ngram indexes. Longer terms are avoided because they become
-// phrase searches, which miss rows even on a single server, depending on which documents have been
-// deleted.
+// phrase searches. Even on a single server, a phrase search can miss rows, depending on which
+// documents have been deleted.
 var tokens = []string{"ab", "ou", "wh", "ja", "co", "is", "sp"}
 
 // Each column has only a few possible values, so that rows and index entries repeat.
@@ -92,9 +92,9 @@ var (
 // expression is a function of a row that depends on a session variable.
 type expression struct{ sqlType, text string }
 
-// expressions require a table with dateColumn and timeColumn. The last two expressions use the
-// session variable of whichever session opened the table. A virtual column based on them therefore
-// has no defined value if sessions use different settings.
+// expressions lists the expressions for generated values. They require a table with dateColumn and
+// timeColumn. The last two read a session variable from whichever session opened the table. A
+// virtual column based on one of these two has no defined value if sessions use different settings.
 var expressions = []expression{
 	{"DATE", "DATE(ts)"},
 	{"INT", "HOUR(ts)"},
