@@ -19,7 +19,8 @@ func Compare(t *testing.T, name, got string) {
 	CompareFile(t, filepath.Join("testdata", name), got)
 }
 
-// CompareFile is Compare for a file at any path, such as a generated page of the manual.
+// CompareFile is like Compare, but takes the path of any file, such as a generated page of the
+// manual.
 func CompareFile(t *testing.T, path, got string) {
 	t.Helper()
 	if *update {
