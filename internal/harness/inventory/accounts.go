@@ -10,10 +10,10 @@ import (
 	"github.com/go-sql-driver/mysql"
 )
 
-// Accounts lists accounts with their options, roles and privileges. A grant on a schema pattern
-// counts as a grant on each matching schema, which is how a cluster stores it. Accounts omits
-// leftovers that no statement can recreate: roles of a dropped account, and grants on a dropped
-// column.
+// Accounts lists accounts with their options, roles and privileges. A grant on a schema pattern is
+// listed as a grant on each matching schema, because a cluster stores the grant that way. Accounts
+// omits leftovers that no statement can recreate: roles of a dropped account, and grants on a
+// dropped column.
 func Accounts(r *reader) {
 	selected := func(table, column string) []record {
 		return r.query(fmt.Sprintf("SELECT * FROM mysql.%s WHERE %s LIKE '%s%%'", table, column, r.AccountPrefix))

@@ -2,7 +2,8 @@ package inventory
 
 import "strings"
 
-// catalog describes one table of information_schema. Attributes that a release lacks are omitted.
+// catalog describes one table of information_schema. Attributes that the server's MySQL release
+// lacks are omitted from the inventory.
 type catalog struct {
 	kind, table, schema string
 	key, attributes     string
@@ -65,7 +66,7 @@ func Definitions(r *reader) {
 }
 
 // Events lists the state of the event scheduler, and the scheduled events. It omits one-time events
-// that are due before 2030, because they expire by themselves.
+// that are due before 2030, because the server may drop them when they expire.
 func Events(r *reader) {
 	for _, row := range r.query("SELECT @@GLOBAL.event_scheduler AS state") {
 		r.facts["event scheduler"] = row["state"]

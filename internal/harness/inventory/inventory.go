@@ -76,7 +76,8 @@ func Diff(want, got Inventory) (differences []string) {
 	return differences
 }
 
-// reader collects facts. After the first error, its queries return nothing.
+// reader queries a server and collects the facts of its inventory. After the first error, all
+// queries return nothing.
 type reader struct {
 	Options
 	ctx   context.Context //nolint:containedctx // lives for one call of Take

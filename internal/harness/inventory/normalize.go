@@ -20,7 +20,7 @@ var (
 // normalize hides the differences in how releases print an attribute.
 func (r *reader) normalize(attribute, value string) string {
 	switch attribute {
-	case "status": // a cluster uses the REPLICA_SIDE_ statuses for events that run on its master
+	case "status": // normalize the REPLICA_SIDE_ statuses, which a cluster uses for events that run on its master
 		return strings.TrimPrefix(strings.TrimPrefix(value, "SLAVESIDE_"), "REPLICA_SIDE_")
 	case "event_definition", "routine_definition", "action_statement":
 		// Ignore a trailing delimiter, which a server may store, and backticks, which the import
@@ -29,7 +29,7 @@ func (r *reader) normalize(attribute, value string) string {
 	case "update_rule", "delete_rule": // RESTRICT and NO ACTION are synonyms in InnoDB, and the default changed in 8.0
 		return strings.Replace(value, "NO ACTION", "RESTRICT", 1)
 	case "generation_expression", "partition_expression", "subpartition_expression", "view_definition":
-		if strings.HasSuffix(attribute, "partition_expression") { // its quoting depends on the session that defined the table
+		if strings.HasSuffix(attribute, "partition_expression") { // the expression's quoting depends on the session that defined the table
 			value = strings.ReplaceAll(value, `"`, "`")
 		}
 		if r.Legacy {
@@ -44,14 +44,15 @@ func (r *reader) normalize(attribute, value string) string {
 		return strings.Replace(displayWidth.ReplaceAllString(value, "$1$2"), "geometrycollection", "geomcollection", 1)
 	case "default_character_set_name", "default_collation_name", "table_collation", "collation_name", "character_set_client", "collation_connection":
 		return oldUTF8.ReplaceAllString(value, "utf8mb3$1")
-	case "sql_mode": // MySQL 5.7 abbreviates one mode in stored programs, and 8.0 removed another
+	case "sql_mode": // MySQL 5.7 abbreviates the name of one SQL mode in stored programs, and 8.0 removed another mode
 		value = strings.ReplaceAll(value, "ALLOW_INVALID_DATES", "INVALID_DATES")
 		return strings.Join(slices.DeleteFunc(strings.Split(value, ","), func(mode string) bool { return mode == "NO_AUTO_CREATE_USER" }), ",")
 	}
 	return value
 }
 
-// normalizeRow hides the differences that involve several attributes.
+// normalizeRow hides the differences between MySQL releases that involve several attributes of a
+// row.
 func (r *reader) normalizeRow(row record) record {
 	if row["index_type"] == "HASH" { // an index of a MEMORY table; InnoDB has no hash indexes
 		row["index_type"], row["collation"] = "BTREE", "A"
@@ -62,8 +63,8 @@ func (r *reader) normalizeRow(row record) record {
 	if !r.Legacy {
 		return row
 	}
-	// Ignore index visibility and the DEFAULT_GENERATED flag, which MySQL 8.0 added. An invisible
-	// index is still reported.
+	// Ignore two attributes that MySQL 8.0 added: the visibility of a visible index, and the
+	// DEFAULT_GENERATED flag. An invisible index is still reported.
 	if row["is_visible"] == "YES" {
 		delete(row, "is_visible")
 	}
@@ -79,8 +80,8 @@ func (r *reader) normalizeRow(row record) record {
 	if row["collation_name"] == "binary" { // MySQL 5.7 truncates ENUM and SET members that are not UTF-8; Rows compares their values
 		row["column_type"] = row["data_type"]
 	}
-	// MySQL 5.7 truncates a binary default at the first byte that is not UTF-8, and 8.0 prints it in
-	// hexadecimal. Rows compares the value.
+	// Ignore the default of a binary column: MySQL 5.7 truncates it at the first byte that is not
+	// UTF-8, and 8.0 prints it in hexadecimal. The function Rows compares the default instead.
 	if strings.HasSuffix(row["data_type"], "binary") && row["column_default"] != null {
 		row["column_default"] = "binary"
 	}

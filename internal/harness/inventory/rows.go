@@ -65,8 +65,9 @@ func (r *reader) tableRows(table string, columns []record) string {
 	return strings.Join(lines, "\n")
 }
 
-// jsonTypes returns an expression for the types of all scalars in a JSON column. The text of a
-// document does not distinguish a decimal from a double, or a date from a string.
+// jsonTypes returns an SQL expression that yields the types of all scalars in a JSON column. The
+// types are needed because a document's text does not distinguish a decimal from a double, or a
+// date from a string.
 func (r *reader) jsonTypes(table, column string) string {
 	paths := map[string]bool{"$": true}
 	for _, row := range r.query("SELECT " + column + " AS doc FROM " + table + " WHERE " + column + " IS NOT NULL") {
@@ -80,7 +81,7 @@ func (r *reader) jsonTypes(table, column string) string {
 		types = append(types, fmt.Sprintf("IFNULL(JSON_TYPE(JSON_EXTRACT(%s, _utf8mb4 x'%x')), '')", column, path))
 	}
 	all := "CONCAT_WS(',', " + strings.Join(types, ", ") + ")"
-	if r.Legacy { // ignore whether integers are unsigned: a documented limit of the migration's initial copy
+	if r.Legacy { // ignore whether integers are unsigned; losing that property is a documented limit of the migration's initial copy
 		return "REPLACE(" + all + ", 'UNSIGNED ', '')"
 	}
 	return all
