@@ -16,9 +16,9 @@ import (
 // the test calls Hold.
 type Log struct {
 	mu      sync.Mutex
-	entries []paxos.Entry // chosen; instance i is entries[i-1]
+	entries []paxos.Entry // the chosen entries; instance i is entries[i-1]
 	first   paxos.Instance
-	queue   []queued // proposed, not chosen
+	queue   []queued // values that are proposed but not chosen yet
 	held    bool
 	changed chan struct{}
 	work    chan struct{}
@@ -39,7 +39,8 @@ func New(t testing.TB) *Log {
 	return l
 }
 
-// run chooses queued values in a separate goroutine, like a real log.
+// run marks queued values as chosen. It runs in its own goroutine, so that values are chosen
+// asynchronously, as in a real log.
 func (l *Log) run(ctx context.Context) {
 	for {
 		select {
@@ -168,7 +169,7 @@ func (l *Log) Trim(i paxos.Instance) {
 	clear(l.entries[:min(int(i-1), len(l.entries))])
 }
 
-// GTID returns the nth GTID of a fixed source.
+// GTID returns the GTID with transaction number n and a fixed source UUID.
 func GTID(n int64) gtid.GTID {
 	return gtid.GTID{Source: gtid.Source{UUID: gtid.UUID{0xaa}}, GNO: n}
 }
