@@ -8,8 +8,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
-// UseSeries makes the pinned release of a MySQL series the default for this process and its
-// children; see Series. It must be called before any server is started, for example in TestMain.
+// UseSeries sets the default MySQL release for this process and its children to the pinned release
+// of the given series; see Series. It must be called before any server is started, for example in
+// TestMain.
 func UseSeries(ctx context.Context, series string) error {
 	release := install.Pinned(series)
 	if release == "" {

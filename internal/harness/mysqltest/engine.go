@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// fetchTimeout limits the download of the engine.
+	// fetchTimeout limits the download of MySQL.
 	fetchTimeout = 10 * time.Minute
 	// startTimeout limits one initialization or one start of a server.
 	startTimeout = 3 * time.Minute
@@ -35,8 +35,8 @@ var ensureEngine = sync.OnceValues(func() (install.Install, error) {
 	return install.Ensure(ctx, install.Options{})
 })
 
-// Engine finds or fetches MySQL, and fails the test if it cannot. It skips the test in the short
-// suite.
+// Engine finds or downloads MySQL, and fails the test if neither succeeds. It skips the test in the
+// short suite.
 func Engine(t testing.TB) install.Install {
 	t.Helper()
 	testenv.NotShort(t)
@@ -65,9 +65,9 @@ type process struct {
 	err    error // the result of the process; valid once the exited channel is closed
 }
 
-// spawn starts cmd so that the kernel kills it when this process dies. The kernel actually sends
-// the signal when the thread that forked the child ends, so a goroutine keeps that thread alive
-// until the child has exited.
+// spawn starts cmd so that the kernel kills the child when this process dies. The kernel sends that
+// signal as soon as the thread that forked the child ends. A goroutine therefore keeps the thread
+// alive until the child has exited.
 func spawn(cmd *exec.Cmd, wrap func(*exec.Cmd) func()) (*process, error) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if wrap != nil {

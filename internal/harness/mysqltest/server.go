@@ -35,7 +35,7 @@ type Options struct {
 	Socket string
 	// TCP makes the server listen on a free loopback port as well.
 	TCP bool
-	// Addr makes the server listen on this host:port instead of a free one. It implies TCP.
+	// Addr makes the server listen on this host:port instead of a free port. It implies TCP.
 	Addr string
 	// Params are the driver parameters of Server.DB, for example "multiStatements=true".
 	Params string
@@ -70,8 +70,8 @@ type Server struct {
 	process *process
 }
 
-// Start launches a server that is closed when the test ends, and prints its error log if the test
-// has failed. It skips the test in the short suite.
+// Start launches a server that is closed when the test ends. If the test has failed, the server's
+// error log is printed. Start skips the test in the short suite.
 func Start(t testing.TB, o Options) *Server {
 	t.Helper()
 	testenv.NotShort(t)
@@ -134,7 +134,7 @@ func (s *Server) Open(params string) (*sql.DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg.Logger = &mysql.NopLogger{} // the driver logs every connection that Kill breaks
+	cfg.Logger = &mysql.NopLogger{} // silence the driver, which would log every connection that Kill breaks
 	connector, err := mysql.NewConnector(cfg)
 	if err != nil {
 		return nil, err
@@ -167,7 +167,8 @@ func (s *Server) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// A killed server leaves temporary files that would stop replication after the restart.
+	// Empty the temporary directory, because files left there by a killed server would stop
+	// replication after the restart.
 	if err := errors.Join(os.RemoveAll(s.tmpDir()), os.Mkdir(s.tmpDir(), 0o700)); err != nil {
 		return err
 	}

@@ -34,9 +34,9 @@ type Template struct {
 	InitArgs []string
 }
 
-// Copy copies the template to the directory data, initializing the template first if necessary.
-// The copy has its own server UUID but shares the template's certificates and RSA keys. It is not
-// synced to disk.
+// Copy copies the template to the given data directory, and initializes the template first if
+// necessary. The copy has its own server UUID, but shares the template's certificates and RSA keys.
+// The copy is not synced to disk.
 func (tp Template) Copy(ctx context.Context, data string) error {
 	source, err := tp.ensure(ctx)
 	if err != nil {
@@ -122,7 +122,8 @@ func (tp Template) version(ctx context.Context) (string, error) {
 // and the doublewrite files small; a server resizes these files at startup.
 var initArgs = []string{"--initialize-insecure", "--loose-innodb-redo-log-capacity=8M", "--loose-innodb-doublewrite-pages=16"}
 
-// ensure returns the template's directory. One process initializes it while the others wait.
+// ensure returns the template's directory, and initializes the directory if it does not exist. Only
+// one process initializes it; other processes wait.
 func (tp Template) ensure(ctx context.Context) (string, error) {
 	version, err := tp.version(ctx)
 	if err != nil {
