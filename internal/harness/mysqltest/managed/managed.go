@@ -11,8 +11,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 )
 
-// Open returns an initialized, stopped server that is closed when the test ends. Install, Dir,
-// ServerID and BufferPool get defaults if they are zero. It skips the test in the short suite.
+// Open returns an initialized, stopped server that is closed when the test ends. The configuration
+// fields Install, Dir, ServerID and BufferPool get default values if they are zero. Open skips the
+// test in the short suite.
 func Open(t testing.TB, cfg mysqld.Config) *mysqld.Server {
 	t.Helper()
 	cfg.Install = cmp.Or(cfg.Install, mysqltest.Engine(t))
