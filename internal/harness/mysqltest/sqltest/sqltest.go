@@ -51,9 +51,9 @@ type Components struct {
 	Admin, Accounts, Agents, Copies any
 }
 
-// StartComponents starts a server for the internal tests of a package that mysqld imports. That
-// package's external test package must set this variable to managed.StartComponents in its
-// TestMain.
+// StartComponents starts a server. It is meant for the internal tests of packages that package
+// mysqld imports. Before use, the TestMain of the external test package must set this variable to
+// managed.StartComponents.
 var StartComponents func(*testing.T, Config) Components
 
 // Timeout limits every wait of a test.
@@ -83,7 +83,7 @@ func Exec(t *testing.T, s Server, query string, args ...any) {
 	}
 }
 
-// Scan reads one value.
+// Scan runs a query and returns its single value.
 func Scan[T any](t *testing.T, s Server, query string, args ...any) T {
 	t.Helper()
 	var v T
