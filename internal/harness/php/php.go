@@ -21,15 +21,16 @@ var extensions = []string{"ctype", "tokenizer", "iconv", "fileinfo", "mysqlnd", 
 
 // Tree is a directory of unpacked packages.
 type Tree struct {
-	// Root takes the place of / in the packages' paths.
+	// Root is the directory that holds the unpacked files. It takes the place of / in the packages'
+	// paths.
 	Root string
 
 	libraries, extensions string
 }
 
 // Unpack fetches PHP and the given packages from the machine's apt sources, and unpacks them into
-// the root directory. If that directory already exists, Unpack assumes that an earlier call filled
-// it.
+// the given directory. If that directory already exists, Unpack assumes that an earlier call has
+// filled it.
 func Unpack(ctx context.Context, root string, packages ...string) (Tree, error) {
 	if _, err := os.Stat(root); err != nil {
 		if err := unpack(ctx, root, slices.Concat(runtimePackages, packages)); err != nil {
@@ -64,7 +65,8 @@ func unpack(ctx context.Context, root string, packages []string) error {
 	return err
 }
 
-// Command prepares a run of PHP that reads no php.ini, sends no mail and dies with this process.
+// Command returns a command that runs PHP. The PHP process reads no php.ini, sends no mail, and is
+// killed when this process exits.
 func (t Tree) Command(ctx context.Context, args ...string) *exec.Cmd {
 	options := []string{"-n", "-d", "extension_dir=" + t.extensions, "-d", "zend_extension=opcache", "-d", "sendmail_path=/bin/true"}
 	for _, e := range extensions {
