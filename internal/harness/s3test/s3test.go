@@ -20,8 +20,8 @@ const (
 	Secret = "a-secret"
 )
 
-// Start runs the program versitygw, which 'make s3' builds, until the test has ended. It returns
-// the store's address.
+// Start runs the S3 server versitygw until the test ends, and returns the server's address. The
+// program is built by 'make s3'.
 func Start(t testing.TB, program string) (endpoint string) {
 	t.Helper()
 	dir := t.TempDir()
