@@ -13,7 +13,7 @@ import (
 type claim int
 
 const (
-	answered    claim = iota // a normal response, which must equal the stock server's response
+	answered    claim = iota // a normal response, which must equal the response of the stock (unmodified, standalone) MySQL server
 	rolledBack               // not executed; the transaction was rolled back
 	executed                 // executed completely; the response was lost
 	notExecuted              // not executed; the session has ended
@@ -62,9 +62,9 @@ func (r response) reason() string {
 
 func (r *Result) last() exchange { return r.exchanges[len(r.exchanges)-1] }
 
-// delivered returns the exchanges whose commands are known to have been delivered. It omits
-// trailing commands that may have been sent after the session ended. These are commands for which
-// the protocol has no response, so the client cannot tell whether they arrived.
+// delivered returns the exchanges whose commands are known to have reached the cluster. It omits
+// any final commands for which the protocol has no response. Those commands may have been sent
+// after the session ended, and the client cannot tell whether they arrived.
 func (r *Result) delivered() []exchange {
 	if r.last().claim() != notExecuted {
 		return r.exchanges
@@ -107,9 +107,9 @@ func (r *Result) checkClaims() *difference {
 	return nil
 }
 
-// mustBePinned reports whether the session ended with an error that is legitimate only if the
-// session had state that cannot migrate: an open transaction, a lock, a temporary table, a handler
-// or a cursor.
+// mustBePinned reports whether the session ended with an error that is legitimate only for a pinned
+// session. A session is pinned if it has state that cannot migrate: an open transaction, a lock, a
+// temporary table, a handler or a cursor.
 func (r *Result) mustBePinned() bool {
 	e := r.last()
 	return e.claim().endsSession() && !r.killed(0, e.answered) && e.reason() != "[lost_value]" && !r.changedTrackers()

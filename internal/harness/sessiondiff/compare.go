@@ -10,7 +10,7 @@ import (
 // difference describes how a session on the cluster deviated from the expected behavior.
 type difference struct {
 	kind      string
-	command   int // index of the differing command; the number of commands if the final data differs
+	command   int // index of the command whose response differs; equals the number of commands if only the final data differs
 	want, got string
 }
 
@@ -21,7 +21,7 @@ var (
 	incidental = regexp.MustCompile(`'@'(localhost|127[\d.]+)'|statement \(\d+\)|timestamp\\x11(1[1-9]|2)[\d.]+`)
 )
 
-// idMap maps the auto-increment keys generated on the stock server to those generated on the
+// idMap maps each auto-increment key generated on the stock server to the corresponding key on the
 // cluster. The keys differ, because they depend on concurrent sessions. But the mapping must be the
 // same in all responses and in the final data.
 type idMap map[string]string
@@ -50,10 +50,11 @@ func (m idMap) equal(want, got string) bool {
 type tolerance struct {
 	rebuilt bool // the response may be an OK packet that the proxy rebuilt from the log
 	tracker bool // a session migration or a proxy error has discarded pending session tracker data
-	// unrequested is set if the session has not enabled the transaction tracker, or has enabled it
-	// only inside a transaction. A stock server still reports explicit transactions in that case,
-	// but the proxy does not. assigned is set if the session may have enabled the tracker inside a
-	// transaction; only the proxy has then tracked the start of that transaction.
+	// The field unrequested is set if the session has not enabled the transaction tracker, or has
+	// enabled it only inside a transaction. A stock server still reports explicit transactions in
+	// that case, whereas the proxy omits those reports. The field assigned is set if the session
+	// may have enabled the tracker inside a transaction. The proxy has then tracked the start of
+	// that transaction, whereas a stock server has missed it.
 	unrequested, assigned bool
 	// leftover is set if a transaction was started with characteristics, such as READ ONLY, before
 	// the session enabled the transaction tracker. A stock server clears those characteristics only
@@ -145,8 +146,8 @@ func (m idMap) compare(want, got response, t tolerance) *difference {
 }
 
 // isNullVariable reports whether packet i is the column definition of a user variable whose value
-// is NULL. The type of such a variable can be set by a statement that merely mentions it, and that
-// type does not survive a session migration.
+// is NULL. The column type may then differ: a statement can set the type of a NULL variable merely
+// by mentioning the variable, and a session migration does not preserve that type.
 func isNullVariable(r response, i int) bool {
 	row := slices.IndexFunc(r.packets, func(p packet) bool { return p.kind == "row" })
 	if row < i || !variableColumn.MatchString(r.packets[i].text) {

@@ -118,8 +118,9 @@ func (g *generator) template() string {
 func (g *generator) prepare() {
 	c := g.statement(pick(g, g.template(), pick(g, parameterized...)))
 	c.op, c.slot = comPrepare, len(g.prepared)+1
-	// A prepared statement uses a cursor in all of its executions or in none. If an execution with
-	// a cursor is followed by an execution without, MySQL 9.7 sends a malformed result set.
+	// Decide once per prepared statement whether its executions use a cursor. If an execution with
+	// a cursor is followed by an execution without a cursor, MySQL 9.7 sends a malformed result
+	// set.
 	c.cursor = strings.Contains(c.text, "ro") && g.percent(40)
 	g.prepared = append(g.prepared, c)
 	g.add(command{op: c.op, slot: c.slot, text: c.text})
@@ -128,7 +129,7 @@ func (g *generator) prepare() {
 	}
 }
 
-// use adds commands for a prepared statement.
+// use adds commands that use the given prepared statement to the session.
 func (g *generator) use(p command) {
 	if strings.Contains(p.text, "?") {
 		for i := 0; i < 2 && g.percent(25); i++ {
@@ -166,9 +167,9 @@ func (g *generator) multiStatement() command {
 	return c
 }
 
-// mayHideWhere reports whether a string literal in an UPDATE could be parsed as ending at a quote
-// in a later statement. The literal would then swallow the WHERE clause, and the UPDATE would
-// change the rows of all sessions.
+// mayHideWhere reports whether the WHERE clause of an UPDATE could be parsed as part of a string
+// literal. That happens if a quote in a later statement is taken as the end of the literal. The
+// UPDATE would then change the rows of all sessions.
 func mayHideWhere(text string) bool {
 	_, update, _ := strings.Cut(strings.ToUpper(text), "UPDATE")
 	return strings.Contains(update, `\'`) && strings.Contains(update, "WHERE")
@@ -211,7 +212,8 @@ func (g *generator) withoutGapLock(text string) string {
 	return text
 }
 
-// expand resolves the macros and alternatives of a template, except for $q and $s.
+// expand resolves the macros and alternatives in a statement template. It leaves the macros $q (a
+// string literal) and $s (the session's key) in place.
 func (g *generator) expand(template string) string {
 	text := macroReplacer.Replace(template)
 	for end := strings.IndexByte(text, '}'); end >= 0; end = strings.IndexByte(text, '}') {
@@ -221,7 +223,7 @@ func (g *generator) expand(template string) string {
 	return strings.ReplaceAll(text, "~", "`")
 }
 
-// decorate varies letter case, white space and comments.
+// decorate randomly varies the letter case, white space and comments of a statement.
 func (g *generator) decorate(text string) string {
 	if g.percent(25) {
 		text = keyword.ReplaceAllStringFunc(text, func(word string) string {

@@ -117,7 +117,7 @@ var enablesTracker = regexp.MustCompile(`(?i)^SET session_track_transaction_info
 func replayExchanges(c *conn, r *Result, ids idMap) *difference {
 	t := tolerance{unrequested: true}
 	texts := map[int]string{}
-	previous, deferred := 0, false // the phase of the previous response, and whether that response had no OK packet to carry tracker data
+	previous, deferred := 0, false // previous is the test phase of the previous response; deferred is true if that response had no OK packet to carry session tracker data
 	for i, e := range r.delivered() {
 		switch cmd := r.session.commands[i]; e.claim() {
 		case answered:
@@ -143,8 +143,9 @@ func replayExchanges(c *conn, r *Result, ids idMap) *difference {
 			}
 			previous, deferred = e.answered, e.err != nil || len(e.packets) == 0 || e.packets[len(e.packets)-1].kind != "OK"
 			t.tracker = t.tracker && !slices.ContainsFunc(e.packets, func(p packet) bool { return p.kind == "OK" })
-			// If a command changes the session trackers and its response cannot carry tracker data,
-			// the proxy does not pass on the postponed data later.
+			// Tolerate missing tracker data here. If a command changes the session trackers and its
+			// response cannot carry tracker data, the proxy does not send that data with a later
+			// response either.
 			t.tracker = t.tracker || deferred && cmd.op == comQuery && strings.Contains(cmd.text, "session_track_")
 		case executed:
 			c.do(cmd)
@@ -158,9 +159,9 @@ func replayExchanges(c *conn, r *Result, ids idMap) *difference {
 }
 
 // disturbsTransactionTracker reports whether a command can change what the transaction tracker
-// reports. That happens if it sets the transaction tracker's variable, or sets another tracker's
-// variable inside a transaction. The proxy then reads the variable, and the tracker counts that
-// read as a result set.
+// reports. That is possible if the command sets the transaction tracker's variable, or sets another
+// tracker's variable inside a transaction. The proxy then reads the variable, and the tracker
+// counts that read as a result set.
 func disturbsTransactionTracker(cmd command, r response) bool {
 	inTransaction := slices.ContainsFunc(r.packets, func(p packet) bool { return p.status&statusInTransaction != 0 })
 	return strings.Contains(cmd.text, "session_track_transaction_info") || inTransaction && strings.Contains(cmd.text, "session_track_")
@@ -180,7 +181,8 @@ func simulateDeadlock(c *conn, cmd command, message string) {
 }
 
 // inTransaction reports whether the session has an open transaction or a savepoint. A savepoint can
-// exist without the in-transaction status flag. Probing for the savepoint releases it.
+// exist without the in-transaction status flag, so the function also probes for the savepoint. The
+// probe releases the savepoint.
 func inTransaction(c *conn) bool {
 	r := c.do(command{op: comPing})
 	return r.err == nil && r.packets[0].status&statusInTransaction != 0 || c.do(query("RELEASE SAVEPOINT sp")).err == nil

@@ -52,8 +52,9 @@ func (p *Report) Add(results []*Result) (failures []*Result) {
 	return failures
 }
 
-// countOutcomes counts how a session ended, under the last fault that had begun by then. A session
-// counts as migrated only if a command that it sent after the fault has succeeded.
+// countOutcomes counts how a session ended. The outcome is attributed to the last fault that began
+// before the session ended. A session counts as migrated only if it has sent a successful command
+// after the fault.
 func (p *Report) countOutcomes(r *Result) {
 	last := r.last()
 	for i, f := range r.faults[:(last.answered+1)/2] {
@@ -79,8 +80,8 @@ func (p *Report) String() string {
 		p.switchovers, p.kills, p.errors, p.kinds)
 }
 
-// Failures returns up to the given number of failures, grouped by kind. It selects from each kind
-// in turn, preferring the sessions that fail after the fewest commands.
+// Failures returns up to the given number of failures, grouped by kind. It takes a failure from
+// each kind in turn, and prefers the sessions that fail after the fewest commands.
 func (p *Report) Failures(limit int) (failures []*Result) {
 	for _, examples := range p.examples {
 		slices.SortStableFunc(examples, func(a, b *Result) int { return a.difference.command - b.difference.command })
@@ -115,7 +116,8 @@ func (r *Result) mismatch() string {
 	return fmt.Sprintf("\nwant %s\ngot  %s", abbreviate(r.difference.want, 700), abbreviate(r.difference.got, 700))
 }
 
-// Describe returns the transcript of a failure, up to its difference.
+// Describe returns the transcript of a failed session, up to the command at which it differed from
+// the stock server.
 func (r *Result) Describe() string {
 	var b strings.Builder
 	s, d := r.session, r.difference

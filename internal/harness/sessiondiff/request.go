@@ -81,7 +81,7 @@ func (c *conn) appendStatementCommand(p []byte, cmd command) []byte {
 	return p
 }
 
-// choose selects the parameter type of an execution.
+// choose selects the parameter type for the next execution of the prepared statement.
 func (s *prepared) choose(cmd command) {
 	s.wanted = cmp.Or(cmd.bind, s.wanted, typeString)
 	if s.longData {

@@ -48,7 +48,8 @@ type response struct {
 	err     error // a *serverError, or a failure of the connection
 }
 
-// serverError returns the final ERR packet, or the zero value.
+// serverError returns the response's final ERR packet, or the zero value if the response has no ERR
+// packet.
 func (r response) serverError() serverError {
 	if e, ok := errors.AsType[*serverError](r.err); ok {
 		return *e

@@ -16,8 +16,8 @@ type Fault struct {
 	Name    string
 	Planned bool
 	// Inject causes the fault, and returns when the target is healthy again. It calls the release
-	// function to let the sessions send the commands that the fault should interrupt. The sessions
-	// spread those commands over the given duration.
+	// function when the sessions should send the commands that the fault is meant to interrupt. The
+	// sessions spread those commands over the duration passed to that function.
 	Inject func(ctx context.Context, release func(spread time.Duration)) error
 }
 
@@ -25,7 +25,7 @@ type Fault struct {
 type Target struct {
 	// DB has administrative privileges and must remain usable after a fault.
 	DB *sql.DB
-	// Endpoints returns the read-write ports, the master's first.
+	// Endpoints returns the addresses of the read-write ports, starting with the master's port.
 	Endpoints func(context.Context) ([]Endpoint, error)
 }
 
@@ -73,7 +73,8 @@ type Result struct {
 	difference *difference
 }
 
-// Run runs the sessions concurrently across at most two faults, and checks them.
+// Run runs the sessions concurrently while it injects at most two faults, and then checks the
+// sessions against the stock server.
 func (t *Tester) Run(ctx context.Context, sessions []Session, faults []Fault) ([]*Result, error) {
 	results, err := t.record(ctx, sessions, faults)
 	if err != nil {
@@ -205,8 +206,8 @@ func (c *client) await() {
 	c.passed++
 }
 
-// roundTrip sends a command and those pipelined after it, reads the responses, and reports
-// whether the session continues.
+// roundTrip sends the next command and any commands that are pipelined after it. It reads the
+// responses, and reports whether the session continues.
 func (c *client) roundTrip(conn *conn) bool {
 	commands, phase := c.session.commands, int(c.phase.Load())
 	for more := true; more; {

@@ -11,9 +11,9 @@ const (
 	shrinkSamples = 100 // number of random command subsequences tried per failure in each round
 )
 
-// Shrink minimizes failures: it replaces each failing session with the shortest session it can find
-// that shows the same kind of difference. For failures with the same faults, all shortened
-// candidates run in one batch.
+// Shrink minimizes failures. It replaces each failing session with the shortest variant that it
+// finds with the same kind of difference. The variants of all failures with the same faults run in
+// one batch.
 func (t *Tester) Shrink(ctx context.Context, failures []*Result) error {
 	groups := map[string][]*Result{}
 	for _, f := range failures {

@@ -133,7 +133,8 @@ var literals = []string{
 
 var separators = []string{"\n", "\t", "  ", "/**/", " /* it's; BEGIN */ ", " -- don't; SET @a = 1\n", " # \"USE x\n", " /*!99999 ROLLBACK */ "}
 
-// stateProbe reads the session state. Its LIMIT overrides sql_select_limit.
+// stateProbe is the query that reads a session's state. Its LIMIT clause overrides
+// sql_select_limit.
 const stateProbe = "SELECT @a, @b, @c, @app.user, @`x-y`, CONCAT_WS('/', @n + 0, @id + 0, @old_price + 0, IF(@a IS NULL, '', COLLATION(@a)), IF(@b IS NULL, '', COLLATION(@b)), " +
 	"DATABASE(), CURRENT_USER(), CURRENT_ROLE(), IS_USED_LOCK('sd$s') = CONNECTION_ID(), @@autocommit, @@completion_type, " +
 	"@@transaction_isolation, @@transaction_read_only, @@time_zone, @@sql_mode, @@character_set_client, @@character_set_results, " +
