@@ -296,8 +296,8 @@ func (r *Retention) trim(u usage, b budget) {
 }
 
 // alarmed reports whether to raise the alarm for a log that is near its limit. The alarm starts
-// when nothing can be trimmed because members still need the old entries. It ends when the log is
-// well below its limit, or when members no longer prevent any trimming. Small trims do not clear
+// when the log has expired entries, but none can be trimmed because they are still needed. It ends
+// when the log is well below its limit, or has no expired entries left. Small trims do not clear
 // the alarm.
 func alarmed(was bool, size, limit int64, more, now bool) bool {
 	return more && size > limit/4*3 && (was || !now)
