@@ -36,7 +36,7 @@ func (s chanSender) wait(t *testing.T, match func(paxos.Message) bool) paxos.Mes
 }
 
 // TestGrantIsNotBackdated tests a race. Just after the event loop has read the clock, the test
-// advances the clock by ten seconds and delivers a heartbeat. The lease granted for that heartbeat
+// delivers a heartbeat and advances the clock by ten seconds. The lease granted for that heartbeat
 // must not start at the earlier clock reading.
 func TestGrantIsNotBackdated(t *testing.T) {
 	t.Parallel()
