@@ -12,9 +12,9 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// In TestRefoundKeepsEveryVote, two of three members fail permanently. Any entry that the survivor
-// has accepted may have reached a majority. The new membership must therefore choose each of those
-// entries at its original instance. The old membership must not choose them.
+// In TestRefoundKeepsEveryVote, two of three members fail permanently. Any value that the survivor
+// has accepted may have reached a majority. Each of those values must therefore be chosen at its
+// original instance. Only the new membership may be in effect while they are chosen.
 func TestRefoundKeepsEveryVote(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)
