@@ -12,7 +12,7 @@ import (
 type decision struct {
 	sum     uint64
 	kind    paxos.EntryKind
-	members int // index in checker.members of the membership that chose this value
+	members int // index, in checker.members, of the membership whose quorum chose this value
 }
 
 type proposed struct {
@@ -30,9 +30,10 @@ type checker struct {
 	values        []proposed // indexed by proposal number
 	wanted        map[uint64]bool
 	visible       paxos.Instance // newest instance that any client has observed
-	replacedDisks []logTracker   // earlier disks of the faulty node, which were replaced by a copy
-	// suspended is set once a disk has been restored in a way that the other members cannot detect.
-	// Paxos then guarantees nothing, so all checks except compareBranches are disabled.
+	replacedDisks []logTracker   // records of the faulty node's earlier disks, each since replaced by a copy
+	// suspended is set once a node's disk has been reverted to an older copy in a way that the
+	// other members cannot detect. Paxos then guarantees nothing, so all checks except
+	// compareBranches are disabled.
 	suspended bool
 }
 
@@ -130,7 +131,7 @@ func (j *checker) acked(n *node, id uint64, i paxos.Instance, err error) {
 	j.w.stats.Told++
 }
 
-// lease checks that no other node holds a lease while this node does.
+// lease checks that if the given node holds a lease, no other node holds a lease at the same time.
 func (j *checker) lease(n *node) {
 	if !n.holdsLease() || j.suspended {
 		return
@@ -160,7 +161,8 @@ func (j *checker) sent(n *node, m *paxos.Message) {
 	}
 }
 
-// restarted checks the state that a node has recovered.
+// restarted checks the promise, the chosen position and the membership that a node has recovered
+// after a restart.
 func (j *checker) restarted(n *node, r *replica.Replica) {
 	if p := r.Core().Promised(); p.Less(n.disk.promise) {
 		j.w.fail("promise-shrinks", "node %d has promised %v after its restart, %v before", n.id, p, n.disk.promise)
@@ -201,7 +203,7 @@ func (j *checker) checkMembers(n *node, ms paxos.Members, when string) {
 	}
 }
 
-// compareLogs checks the logs of all nodes against the decisions.
+// compareLogs checks the logs of all nodes against the recorded chosen values.
 func (j *checker) compareLogs() {
 	if j.suspended {
 		j.compareBranches()

@@ -59,7 +59,7 @@ func (n *node) doSync() wal.LSN {
 	return 0
 }
 
-// logFailed ends a process whose append reports that the log has failed.
+// logFailed ends a node's process after an append to its log has returned an error.
 func (n *node) logFailed(err error) {
 	if !errors.Is(err, errDisk) {
 		n.w.fail("log-error", "node %d: %v", n.id, err)
@@ -109,7 +109,7 @@ func (t *faultInjector) flipBits() {
 	}
 	at := w.rng.Int64N(size)
 	if at < header && size > header && w.rng.IntN(8) > 0 {
-		at = header + w.rng.Int64N(size-header) // prefer an offset after the segment header, where the records are
+		at = header + w.rng.Int64N(size-header) // prefer to corrupt the records, which follow the segment header
 	}
 	for range 1 + w.rng.IntN(2) {
 		n.mem.Rot(name, 8*at+w.rng.Int64N(64))
@@ -129,8 +129,9 @@ func (t *faultInjector) flipBits() {
 	}
 }
 
-// bootstrapped reports whether the first membership is chosen and on disk on every initial member
-// other than the given node. Until then, the given node may hold the only copy.
+// bootstrapped reports whether every initial member, except the given node, has the first
+// membership on disk as a chosen entry. Until that is true, the given node may hold the only copy
+// of the entry.
 func (t *faultInjector) bootstrapped(without *node) bool {
 	w := t.w
 	for _, m := range w.checker.members[0].List {
@@ -141,8 +142,8 @@ func (t *faultInjector) bootstrapped(without *node) bool {
 	return true
 }
 
-// survivable reports whether the membership has a quorum without the node whose disk is corrupted
-// or restored.
+// survivable reports whether a membership still has a quorum without the victim, which is the node
+// whose disk is corrupted or restored.
 func (t *faultInjector) survivable(ms paxos.Members) bool {
 	w := t.w
 	if !w.p.bitRot && w.p.restore == noRestore {
@@ -170,7 +171,7 @@ func (t *faultInjector) fill(n *node) {
 	w.queue.push(item{at: w.now + simTime(w.between(10*time.Millisecond, 2*time.Second)), kind: itemFreeSpace, node: n.index})
 }
 
-// repaired checks a repaired entry.
+// repaired checks that an entry that a node has repaired equals the chosen entry.
 func (j *checker) repaired(n *node, i paxos.Instance) {
 	j.w.stats.Repaired++
 	e, err := n.rep.Read(i)
@@ -182,8 +183,9 @@ func (j *checker) repaired(n *node, i paxos.Instance) {
 	}
 }
 
-// allRepaired reads the whole log of the node with the corrupted disk, as its application would,
-// and requests the repair of unreadable entries. It reports whether all entries were readable.
+// allRepaired reads the whole log of the node whose disk is corrupted, and requests the repair of
+// unreadable entries, as that node's application would. It reports whether all entries were
+// readable.
 func (w *world) allRepaired() bool {
 	n := w.faults.victim
 	if !n.corrupted || n.gone {

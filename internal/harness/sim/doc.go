@@ -15,7 +15,7 @@
 //   - each instance has one value, permanently and on all nodes, and that value was proposed;
 //   - a chosen value is on the disks of a majority of the members that decide it;
 //   - a proposer is told the value that was chosen at that instance;
-//   - each node delivers chosen values in order, and after a restart from no earlier than its
+//   - each node delivers chosen values in order, and after a restart resumes no earlier than its
 //     durable state;
 //   - a promise or an acceptance is durable before it is sent, and a durable promise never
 //     decreases;
@@ -24,7 +24,7 @@
 //   - the clients' history of list appends and reads is linearizable (history.go, using porcupine);
 //   - entries that are repaired from other members are the chosen ones, and a node that may have
 //     lost a vote or a promise does not run;
-//   - a node's log begins no later than where its application's state ends;
+//   - there is no gap between a node's application state and the start of its log;
 //   - all of this holds if a disk goes back to a state that the other members know to be outdated;
 //     if they cannot know, diverged histories are detected (restore.go);
 //   - no member abstains or reports a conflict unless a disk was restored;
@@ -33,6 +33,6 @@
 //
 // Scripted scenarios (scenarios.go) complement the seeds; each provokes one specific failure.
 //
-// Package internal/consensus/host is not simulated. A node's loop here mirrors it, with bounded
+// Package internal/consensus/host is not simulated. The nodes imitate that package, with bounded
 // turns and a priority lane in which lease renewals overtake entries in the inbox and on the wire.
 package sim

@@ -310,7 +310,8 @@ func (t *faultInjector) changeOne(ms *paxos.Members, was paxos.Members) {
 	}
 }
 
-// trim makes a node trim the entries that all other nodes have durably marked as chosen.
+// trim makes a node remove from its log the entries that all other nodes have durably marked as
+// chosen.
 func (t *faultInjector) trim(n *node) {
 	w := t.w
 	if !n.up || w.checker.suspended {
@@ -323,7 +324,7 @@ func (t *faultInjector) trim(n *node) {
 	low := n.rep.Core().Chosen()
 	for _, o := range w.nodes {
 		if o == n {
-			continue // skip the trimming node: it need not have durably marked the entries as chosen
+			continue // only the other nodes must have durably marked the entries as chosen
 		}
 		if o.up {
 			o.disk.advanceDurable()
@@ -377,8 +378,8 @@ func (w *world) heal() {
 	w.later(checkEvery, itemCheckFinal)
 }
 
-// check proposes values once there is a leader, and ends the schedule when all members know that
-// they were chosen.
+// check drives the final phase. Once there is a leader, it proposes values. It ends the schedule
+// when all members know that those values were chosen.
 func (f *final) check(w *world) {
 	if w.now > f.deadline {
 		w.checker.compareBranches()

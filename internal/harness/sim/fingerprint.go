@@ -20,7 +20,8 @@ func Fingerprint(seed uint64) (sum [sha256.Size]byte, v *Violation) {
 	return [sha256.Size]byte(w.print.hash.Sum(nil)), v
 }
 
-// fingerprint hashes the actions of the nodes in a schedule. It is disabled while hash is nil.
+// fingerprint hashes the actions of the nodes in a schedule. Hashing is disabled while the hash
+// field is nil.
 type fingerprint struct {
 	hash hash.Hash
 	buf  []byte

@@ -11,7 +11,8 @@ import (
 // appends and reads must be linearizable in true time. Porcupine checks that at the end of a
 // schedule, without any knowledge of logs, instances or leases.
 
-// lists is the number of lists. Short lists keep the search small.
+// lists is the number of lists in the simulated application. Spreading the values over several
+// lists keeps each list short, and the linearizability search small.
 const lists = 16
 
 // listState is the result of reading a list: its length and a checksum of its elements.
@@ -74,7 +75,7 @@ func (h *history) acked(w *world, id uint64, err error) {
 	}
 }
 
-// decided adds a value to its list.
+// decided appends a newly chosen value to the list that the value belongs to.
 func (h *history) decided(id uint64, i paxos.Instance) {
 	if !h.on {
 		return
@@ -98,8 +99,8 @@ func (h *history) at(key int, i paxos.Instance) listState {
 	return list[k-1].upTo
 }
 
-// recordRead records a read that started at began and ends now, on a node that has applied
-// everything through the given instance.
+// recordRead records a read that ends now. The parameter began is the start time of the read, and
+// the last parameter is the newest instance that the node has applied.
 func (h *history) recordRead(w *world, n *node, began simTime, through paxos.Instance) {
 	if !h.on {
 		return

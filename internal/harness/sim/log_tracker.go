@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// The keys that package replica uses for its states in the log.
+// These are the keys under which package replica stores its state records in the log.
 const (
 	keyPromise  = 1
 	keyChosen   = 2
@@ -22,7 +22,7 @@ const (
 // the LSN at which that value was first written.
 type entryCopy struct {
 	sum uint64
-	lsn wal.LSN // 0: durable since before the last restart
+	lsn wal.LSN // 0 if the value was already durable before the last restart
 	ok  bool
 
 	// The ballot and LSN of the newest record for this instance. That record may repeat the same
@@ -30,8 +30,9 @@ type entryCopy struct {
 	ballot paxos.Ballot
 	newest wal.LSN
 
-	// over is set if this value overwrote a durable value, whose checksum is overSum. Until the new
-	// value is durable, the old value is still on disk, and its acknowledgments remain valid.
+	// The field over is set if this value overwrote a durable value, whose checksum is overSum.
+	// Until the new value is durable, the old value is still on disk, and acknowledgments of the
+	// old value remain valid.
 	over    bool
 	overSum uint64
 }
@@ -64,9 +65,9 @@ type logTracker struct {
 	base    paxos.Instance // the log is trimmed through this instance, possibly by a snapshot
 	buf     []byte         // scratch buffer for the entry being recorded
 
-	// damaged lists the chosen instances that were found damaged when the log was opened. Other
-	// members have those entries, so the node may count them as accepted even if it never synced
-	// them.
+	// damaged lists the chosen instances whose entries were found damaged when the log was opened.
+	// Other members have those entries, so this node may count the entries as accepted, even if it
+	// never synced them.
 	damaged []paxos.Instance
 }
 
@@ -156,7 +157,7 @@ func (l *logTracker) take(m mark) {
 	l.chosen = max(l.chosen, m.chosen)
 }
 
-// holds reports whether the value is on disk at instance i.
+// holds reports whether the value with the given checksum is on disk at instance i.
 func (l *logTracker) holds(i paxos.Instance, sum uint64) bool {
 	if i >= paxos.Instance(len(l.copies)) {
 		return false
@@ -197,8 +198,8 @@ func (l *logTracker) crashed() {
 // inDoubt marks an entry whose newest record may or may not have survived a crash.
 const inDoubt = ^wal.LSN(0)
 
-// reopened switches to the log opened after a restart, and records which in-doubt entries survived.
-// Damaged entries must be known to be chosen.
+// reopened switches the tracker to the log that was opened after a restart, and records which
+// unsynced entries survived the crash. The given damaged instances must be known to be chosen.
 func (l *logTracker) reopened(log *wal.Log, damaged []paxos.Instance) {
 	l.log, l.written, l.damaged = log, paxos.Ballot{}, damaged
 	// Everything in a newly opened log is durable, including state records whose survival was in

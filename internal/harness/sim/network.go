@@ -60,7 +60,7 @@ func (l *network) isolate(n *node) {
 	}
 }
 
-// send delivers or drops a message.
+// send simulates the transmission of a message: it schedules the delivery, or drops the message.
 func (l *network) send(from *node, m *paxos.Message) {
 	w := l.w
 	to := w.node(m.To)
@@ -123,7 +123,8 @@ func (l *network) deliver(from, to *node, m *paxos.Message, late bool) {
 // side is a set of nodes that can talk with each other.
 type side map[paxos.NodeID]bool
 
-// sides returns the nodes that node k can send to, itself included, and the rest.
+// sides splits the nodes into two sets: first node k and the nodes that it can send to, then all
+// other nodes.
 func (l *network) sides(k int) (with, rest side) {
 	with, rest = side{}, side{}
 	for i, n := range l.w.nodes {

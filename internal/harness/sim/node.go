@@ -61,7 +61,7 @@ type node struct {
 	leaseConfig   time.Duration // the configured lease duration
 	old           bool          // runs an older release, whose messages carry no lease duration
 
-	// Disk faults that last for some time; see disk.go.
+	// The following fields describe disk faults that last for some time; see disk.go.
 	full         bool // the log is waiting for free space
 	corrupted    bool // bits have flipped
 	gone         bool // the node may have lost a promise or a vote, and will not run again
@@ -69,7 +69,7 @@ type node struct {
 	failed       bool // a sync has failed: the process ends soon
 	waiting      []reader
 
-	// The application.
+	// The following fields hold the state of the simulated application.
 	app             snapshot // durable application state
 	seeking         bool     // the application is looking for, or copying, another node's snapshot
 	copied          snapshot
@@ -79,7 +79,7 @@ type node struct {
 	lead      paxos.Leadership
 	lease     paxos.Time
 	declared  paxos.Instance
-	values    []uint64 // the values that the node has reported as chosen, by instance; kept only in schedules that restore disks
+	values    []uint64 // the values that the node has reported as chosen, by instance; recorded only in schedules that revert a disk
 	integrity replica.Integrity
 	reads     map[uint64]readRequest // outstanding read index requests, by token
 }
@@ -175,7 +175,8 @@ func (n *node) configure() {
 	}
 }
 
-// stop ends the process. A power cut may interrupt a write.
+// stop ends the node's process. If the argument is true, the machine also loses power, which may
+// interrupt a write.
 func (n *node) stop(power bool) {
 	if !n.up {
 		return
@@ -348,8 +349,8 @@ func (n *node) publish(out *replica.Output) {
 	n.completeReads()
 }
 
-// sync starts a simulated sync of the log. If a sync is already running, it requests another to
-// follow. The data becomes durable either when the sync starts or when it ends.
+// sync starts a simulated sync of the log. If a sync is already running, a second sync is queued
+// behind it. The data becomes durable either at the start or at the end of a sync.
 func (n *node) sync() {
 	if n.syncing {
 		n.syncAgain = true

@@ -16,14 +16,14 @@ type profile struct {
 	spread     time.Duration
 	tick       time.Duration
 	clockError float64
-	bound      bool // clock rates have the maximum allowed error, rather than any smaller error
+	bound      bool // if set, clock rates have exactly the maximum allowed error; otherwise the error can be smaller
 
 	loss, dup, stale   float64 // probabilities that a message is lost, duplicated, or delivered very late
-	hold               float64 // probability that a cut link keeps a message for later instead of losing it
+	hold               float64 // probability that a message on a cut link is delivered later instead of being lost
 	reshuffle          bool    // the initial members change roles frequently
 	delayMin, delayMax time.Duration
 	ordered            bool          // links deliver messages in order, except for the very late (stale) messages
-	staleMax           time.Duration // how old a stale message may become
+	staleMax           time.Duration // maximum delay of a very late (stale) message
 	syncMin, syncMax   time.Duration
 	syncSlow           float64       // probability of a slow sync
 	slowMax            time.Duration // maximum duration of a slow sync
@@ -32,7 +32,7 @@ type profile struct {
 	segment                 int64
 	turn                    int  // bytes of entries processed per iteration of the event loop; 0 means no limit
 	trimEagerly             bool // nodes trim entries that others may still need
-	alwaysTick              bool // tick even if no tick is due
+	alwaysTick              bool // nodes call Tick even when no timer is due
 	reads                   bool // nodes ask for read indexes
 	bitRot                  bool // bits flip on the disk of one node
 	guard                   bool // members detect lost state and conflicting histories
@@ -66,8 +66,8 @@ const (
 	Restore   = 17 // a disk that is reverted to a snapshot, or exchanged with a copy; see restore.go
 )
 
-// randomProfile generates a profile. Most mix all kinds of faults; some are dominated by a single
-// kind.
+// randomProfile generates the parameters of a schedule. Most profiles mix all kinds of faults, but
+// some focus on a single kind.
 func randomProfile(seed uint64, rng *rand.Rand) profile {
 	p := profile{
 		members: oneOf(rng, 3, 3, 3, 5), spares: oneOf(rng, 0, 0, 0, 1, 2),
@@ -84,8 +84,8 @@ func randomProfile(seed uint64, rng *rand.Rand) profile {
 		length: between(rng, time.Second, 5*time.Second), every: oneOf(rng, 80*time.Millisecond, 200*time.Millisecond, 500*time.Millisecond),
 	}
 	if p.ordered = rng.IntN(2) == 0; !p.ordered {
-		// Acceptors reject out-of-order entries, so reordering by much more than the interval
-		// between messages would allow almost no progress.
+		// Limit the message delay. Acceptors reject out-of-order entries, so delays that are much
+		// longer than the interval between messages would allow almost no progress.
 		p.delayMax = min(p.delayMax, 5*time.Millisecond)
 	}
 	for k := range p.weights[:faultLeaseLength] {
@@ -125,7 +125,8 @@ func randomProfile(seed uint64, rng *rand.Rand) profile {
 	return p
 }
 
-// makeDisk configures a schedule of disk faults, with restarts that expose their effects.
+// makeDisk configures a schedule of disk faults. The schedule also restarts nodes, which exposes
+// the effects of those faults.
 func (p *profile) makeDisk(rng *rand.Rand) {
 	p.bitRot = rng.IntN(2) == 0
 	p.loss, p.keep = oneOf(rng, 0, 0.01), oneOf[int64](rng, 0, 0, 500)
@@ -141,8 +142,9 @@ func (p *profile) makeDisk(rng *rand.Rand) {
 	p.length = between(rng, 2*time.Second, 6*time.Second)
 }
 
-// makeLengths configures a schedule with different lease durations, in which leaders are
-// partitioned while they hold a lease, and members restart and forget their grants.
+// makeLengths configures a schedule in which nodes use different lease durations. Leaders are
+// partitioned while they hold a lease. Members restart, and thereby forget the leases that they
+// granted.
 func (p *profile) makeLengths(rng *rand.Rand) {
 	p.lengths, p.mixed = true, rng.IntN(3) == 0
 	p.loss, p.trimEagerly, p.bitRot = oneOf(rng, 0, 0.01, 0.05), false, false
@@ -154,8 +156,8 @@ func (p *profile) makeLengths(rng *rand.Rand) {
 	p.length = between(rng, 4*time.Second, 12*time.Second)
 }
 
-// makeFar configures a schedule of slow links. A message takes up to 40% of the lease duration that
-// a leader may rely on, so that a round trip fits within it.
+// makeFar configures a schedule of slow links. The one-way delay is at most 40% of the lease
+// duration that a leader may rely on, so a round trip completes before the lease expires.
 func (p *profile) makeFar(rng *rand.Rand) {
 	p.clockError, p.ordered, p.loss, p.stale = oneOf(rng, 0.01, 0.01, 0.1), true, oneOf(rng, 0, 0.01), 0
 	p.syncMax, p.syncSlow = oneOf(rng, time.Millisecond, 10*time.Millisecond), 0

@@ -32,8 +32,8 @@ type item struct {
 	seq         uint64 // orders items with the same time by creation
 	kind        itemKind
 	node        int    // index of the node
-	incarnation int    // items of an earlier incarnation of the node are ignored
-	arg         uint64 // itemSynced: LSN
+	incarnation int    // the item is ignored if the node has restarted since this incarnation
+	arg         uint64 // the LSN, for an item of kind itemSynced
 	msg         *paxos.Message
 }
 

@@ -47,7 +47,8 @@ type reader struct {
 	index paxos.Instance
 }
 
-// completeReads completes the reads whose index the node has applied.
+// completeReads completes each pending read for which the node has applied the log through the read
+// index.
 func (n *node) completeReads() {
 	rest := n.waiting[:0]
 	for _, r := range n.waiting {

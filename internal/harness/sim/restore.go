@@ -18,12 +18,12 @@ type restoreKind uint8
 
 const (
 	noRestore restoreKind = iota
-	// witnessed: between the snapshot and the restore, the victim restarts and all nodes are
-	// connected for a while. Every member can then detect that the snapshot is outdated, so all
-	// invariants hold.
+	// In a witnessed restore, the victim restarts after the snapshot is taken, and all nodes stay
+	// connected for a while before the disk is restored. Every member can then detect that the
+	// snapshot is outdated, so all invariants hold.
 	witnessed
-	// unwitnessed: the disk is restored at any time, so the other members may not know that it is
-	// outdated. Chosen values can then be lost, but the loss must be detected.
+	// In an unwitnessed restore, the disk is restored at any time, so the other members may not
+	// know that it is outdated. Chosen values can then be lost, but the loss must be detected.
 	unwitnessed
 )
 
@@ -151,7 +151,7 @@ func (t *faultInjector) restoreDisk() {
 	w.queue.push(item{at: w.now + simTime(w.between(0, 300*time.Millisecond)), kind: itemRestart, node: n.index, incarnation: n.incarnation})
 }
 
-// copyDisk returns what a power cut would leave of the disk now.
+// copyDisk returns a copy of the node's disk with only the data that would survive a power cut now.
 func (n *node) copyDisk() *diskCopy {
 	c := &diskCopy{mem: n.mem.CrashClone(n.w.rng), disk: n.disk, app: n.app, values: slices.Clone(n.values)}
 	c.disk.copies = slices.Clone(c.disk.copies)
@@ -161,7 +161,7 @@ func (n *node) copyDisk() *diskCopy {
 	return c
 }
 
-// reconnect simulates a new connection to this node from the given node.
+// reconnect notifies this node that the given node has opened a new connection to it.
 func (n *node) reconnect(from *node) {
 	if n.up && n != from {
 		n.rep.Reconnected(from.id)
@@ -193,7 +193,8 @@ func (j *checker) recovery(data []byte) bool {
 	})
 }
 
-// integrity checks a guard's report: an intact disk must never be reported as having lost state.
+// integrity checks a node's report of lost state or conflicting histories. A node whose disk is
+// intact must never report lost state.
 func (j *checker) integrity(n *node, in replica.Integrity) {
 	t := &j.w.faults
 	if in.LostBy != 0 {
@@ -213,7 +214,8 @@ func (j *checker) integrity(n *node, in replica.Integrity) {
 	n.integrity = in
 }
 
-// settled reports whether no member abstains and no conflict remains undetected.
+// settled reports whether every member is voting again and every conflict between histories has
+// been detected.
 func (w *world) settled() bool {
 	if w.checker.suspended {
 		if a, _ := w.silentBranch(); a != nil {
@@ -223,8 +225,8 @@ func (w *world) settled() bool {
 	return w.faults.victim.integrity.LostBy == 0
 }
 
-// branch returns the first instance for which two nodes have reported different chosen values, or
-// 0.
+// branch returns the first instance for which two nodes have reported different chosen values. It
+// returns 0 if the nodes agree.
 func branch(a, b *node) paxos.Instance {
 	for i := paxos.Instance(1); i <= min(a.declared, b.declared); i++ {
 		if a.values[i] != b.values[i] {
@@ -238,8 +240,8 @@ func (n *node) refuses(o *node) bool {
 	return slices.ContainsFunc(n.integrity.Conflicts, func(c replica.Conflict) bool { return c.Member == o.id })
 }
 
-// silentBranch returns two nodes whose histories have diverged, and of which the first has not
-// reported the conflict.
+// silentBranch looks for an unreported conflict. It returns two nodes whose histories have
+// diverged, where the first node has not reported the conflict.
 func (w *world) silentBranch() (a, b *node) {
 	for _, a := range w.nodes {
 		for _, b := range w.nodes {

@@ -6,9 +6,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Scenarios lists the scripted scenarios. Three reproduce ways in which another Paxos library was
-// found to choose two values for one instance. Two try to make two nodes hold a lease at once. For
-// each scenario, package mutants injects the corresponding bug.
+// Scenarios lists the scripted scenarios. Three scenarios reproduce bugs that made another Paxos
+// library choose two values for one instance. Two scenarios try to make two nodes hold a lease at
+// once. For each scenario, package mutants injects the corresponding bug.
 var Scenarios = []Scenario{
 	{Name: "implicit-success", members: voters(5), play: implicitSuccess,
 		Why: "a proposal for the next instance is no news that the one before is chosen, not even under the ballot at which it was accepted"},
@@ -117,8 +117,9 @@ func phase1OverMembership(s *script) {
 	s.awaitChosen(2, i+1)
 }
 
-// leaseFromReceipt delays node 2's response to node 1 by almost a lease duration. Nodes 2 and 3
-// therefore elect a new leader soon after the response arrives.
+// leaseFromReceipt tries to make two nodes hold a lease at once. It delays node 2's response to the
+// leader, node 1, by almost a lease duration. Nodes 2 and 3 therefore elect a new leader soon after
+// the response arrives.
 func leaseFromReceipt(s *script) {
 	s.elect()
 	s.sides(ids{1, 2})
@@ -143,8 +144,8 @@ func leaseFromReceipt(s *script) {
 	s.until("3 holds a lease", func() bool { return s.node(3).holdsLease() })
 }
 
-// noRestartWait has node 2 grant a lease to node 1, restart, and receive a vote request from node
-// 3.
+// noRestartWait tries to make two nodes hold a lease at once. Node 2 grants a lease to node 1,
+// restarts, and then receives a vote request from node 3.
 func noRestartWait(s *script) {
 	s.elect()
 	s.sides(ids{1, 2})

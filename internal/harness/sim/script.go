@@ -18,7 +18,7 @@ type Scenario struct {
 	play    func(s *script)
 }
 
-// FindScenario returns the scenario of a name.
+// FindScenario returns the scenario with the given name.
 func FindScenario(name string) (Scenario, bool) {
 	k := slices.IndexFunc(Scenarios, func(s Scenario) bool { return s.Name == name })
 	if k < 0 {
@@ -132,7 +132,7 @@ func (s *script) candidates(ids ...paxos.NodeID) {
 	}
 }
 
-// first is the node that leads at the start of each scenario.
+// first is the ID of the node that is the leader at the start of each scenario.
 const first paxos.NodeID = 1
 
 // elect makes the first node the leader and waits until all members know the chosen entries. It

@@ -10,24 +10,26 @@ import (
 // fixedSeeds are the seeds that every test run includes. Some of them have found bugs in the past.
 var fixedSeeds = []uint64{
 	386, 10714, 17248, 17630, 17641, 17811, 18206, 18473, 18600, 18954, 19108, 20874, 34028, 100570,
-	// Disk damage and a power cut left a node with an older promise, or with fewer chosen
-	// instances.
+	// These seeds found a bug in which disk damage and a power cut left a node with an older
+	// promise, or with fewer chosen instances.
 	1755442207069711, 1755443358114734, 1755443358164416,
-	// A vote that was acknowledged late, after a chosen value had replaced it.
+	// With this seed, a vote was acknowledged late, after a chosen value had replaced it.
 	445092,
-	// A node's log began after the end of its application's state, leaving a gap.
+	// With these seeds, there was a gap between a node's application state and the start of its
+	// log.
 	1755443358093652, 444692, 444968,
-	// A damaged vote was at an instance that a snapshot covers.
+	// With these seeds, a damaged vote was at an instance that a snapshot covered.
 	1755443207706281, 1755443358139633, 1755443358160262, 1755443358167157, 1755443358195158,
-	// A link reordered messages, and the leader resent everything after each gap.
+	// With this seed, a link reordered messages, and the leader resent everything after each gap.
 	1755443358084020,
-	// Some entries remained only in the log of a removed member.
+	// With this seed, some entries remained only in the log of a removed member.
 	2677,
-	// A chosen value was damaged before it had been synced.
+	// With this seed, a chosen value was damaged before it had been synced.
 	3533333340032,
-	// The old and the new membership each had a leader that held a lease.
+	// With this seed, the old and the new membership each had a leader that held a lease.
 	80000045586,
-	// A member learned entries from two diverged histories while its own history had no checkpoint.
+	// With these seeds, a member learned entries from two diverged histories while its own history
+	// had no checkpoint.
 	1502103, 3708703, 14047882,
 }
 

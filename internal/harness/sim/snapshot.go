@@ -20,8 +20,8 @@ type snapshot struct {
 // has applied. There must never be a gap between the application's state and the first entry in the
 // log.
 
-// trimOwn makes a node's application state durable and trims the log below it, even if other nodes
-// still need those entries.
+// trimOwn makes a node's application state durable, and trims the log entries that this state
+// covers, even if other nodes still need them.
 func (t *faultInjector) trimOwn(n *node) {
 	w := t.w
 	low := n.declared
@@ -74,8 +74,8 @@ func (n *node) copySnapshot() {
 	w.queue.push(item{at: w.now + simTime(w.between(time.Millisecond, 500*time.Millisecond)), kind: itemCopied, node: n.index, incarnation: n.incarnation})
 }
 
-// deliverSnapshot passes a copied snapshot to the node. The application's copy becomes durable
-// first, and a crash may follow immediately.
+// deliverSnapshot passes a copied snapshot to the node. The application stores the snapshot durably
+// before the log records it, and the node may crash between these two steps.
 func (n *node) deliverSnapshot() {
 	w := n.w
 	n.seeking = false
@@ -90,8 +90,8 @@ func (n *node) deliverSnapshot() {
 	n.wake()
 }
 
-// install mirrors snapshot installation in package host. It returns false if the node crashed
-// during it.
+// install installs the pending snapshot in the same way as package host. It returns false if the
+// node crashed during the installation.
 func (n *node) install(now paxos.Time) (alive bool) {
 	w, s := n.w, *n.pendingSnapshot
 	n.pendingSnapshot = nil

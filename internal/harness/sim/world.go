@@ -47,7 +47,7 @@ type Stats struct {
 	Full      int // disks that ran out of space
 	SyncFails int // syncs that failed
 	Restores  int // disks that were reverted, or exchanged with a copy
-	Abstained int // members that found out that they had lost state
+	Abstained int // members that stopped voting because they detected that they had lost state
 	Conflicts int // schedules that ended with a reported conflict of histories
 	Histories int // client histories checked by porcupine
 	Ops       int // operations in the checked histories
@@ -77,7 +77,7 @@ func (s *Stats) Add(o Stats) {
 	s.Ops += o.Ops
 }
 
-// maxSteps aborts a schedule that does not terminate.
+// maxSteps is the number of steps after which a schedule that has not terminated is aborted.
 const maxSteps = 400_000
 
 // keptTrace is the number of trace steps kept for a violation.
@@ -101,9 +101,9 @@ type world struct {
 	stats   *Stats // shared by all components
 
 	script *script // nil except in scenarios
-	blind  bool    // disables the invariant checks that the variable early lists
+	blind  bool    // if set, the invariants listed in the package variable "early" are not checked
 
-	unguarded bool // no member has a guard, regardless of the profile
+	unguarded bool // if set, replica.Guard is off on all members, regardless of the profile
 
 	tracing bool
 	trace   []string
@@ -147,8 +147,8 @@ func newWorld(seed uint64, tracing bool) *world {
 	return w
 }
 
-// play calls begin, and runs the simulation until the group has recovered or an invariant is
-// violated.
+// play calls the given setup function, and then runs the simulation until the group has recovered
+// or an invariant is violated.
 func (w *world) play(begin func()) (stats Stats, v *Violation) {
 	defer func() {
 		stats = *w.stats
@@ -190,7 +190,8 @@ func (w *world) violation(rule, detail string) *Violation {
 // two nodes act on different values.
 var early = []string{"answer-before-sync", "promise-shrinks", "not-durable"}
 
-// fail ends the run.
+// fail ends the run with a violation of the named invariant, unless the check for that invariant is
+// disabled.
 func (w *world) fail(rule, format string, args ...any) {
 	if w.blind && slices.Contains(early, rule) {
 		return
@@ -206,7 +207,7 @@ func (w *world) tracef(format string, args ...any) {
 	w.trace = append(w.trace, fmt.Sprintf("%9.3fms %s", float64(w.now)/1e6, strings.ReplaceAll(line, "\n", " ")))
 }
 
-// logger writes log events to the trace. It is nil unless tracing is on.
+// logger returns a logger that writes to the trace, or nil if tracing is off.
 func (w *world) logger() *slog.Logger {
 	if !w.tracing {
 		return nil
