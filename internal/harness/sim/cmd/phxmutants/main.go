@@ -1,5 +1,5 @@
-// Command phxmutants injects bugs into the code, one at a time, and prints a table of which check
-// detects each and how long that takes. It fails if any bug goes undetected.
+// Command phxmutants injects bugs into the code, one at a time. For each bug, it prints which check
+// detected the bug and how long the detection took. It fails if any bug goes undetected.
 package main
 
 import (
