@@ -28,19 +28,20 @@ type Mutant struct {
 	Old  string // the source text to replace; must occur in the file exactly once
 	New  string
 	// Classic marks the bugs that every test run must detect. For these mutants, Old and New must
-	// be whole statements, so that all of them can be built into one binary (see Together).
+	// be whole statements, so that all classic mutants can be built into one binary (see Together).
 	Classic bool
-	// Every restricts the search to seeds that are multiples of this number, because only their
-	// schedules can trigger the bug. It is sim.Reshuffle, sim.Forget, sim.Reads or sim.Disk, or 0
-	// for all seeds.
+	// Every restricts the search to seeds that are multiples of this number, because only the
+	// schedules of those seeds can trigger the bug. The value is sim.Reshuffle, sim.Forget,
+	// sim.Reads or sim.Disk, or 0 for all seeds.
 	Every uint64
 	// Seed is a seed that detects a rarely triggered bug. The search starts there.
 	Seed uint64
 	// Scenario names the script of package sim that exposes the bug.
 	Scenario string
-	// Story and Test are for bugs that random schedules do not trigger within minutes. Story names
-	// the scripted test in paxos/testdata that detects the bug. Test names a Go test that detects
-	// it, and In is that test's package; the default is package replica.
+	// Story and Test are set for bugs that random schedules do not trigger within minutes. Story
+	// names the scripted test in paxos/testdata that detects the bug. Test names a Go test that
+	// detects the bug. The field In names the package of that Go test; the default is package
+	// replica.
 	Story, Test, In string
 }
 
@@ -84,7 +85,8 @@ func (m Mutant) Find(ctx context.Context, root, dir string, seed uint64, limit t
 // testPackage returns the package that contains the test named by m.Test.
 func (m Mutant) testPackage() string { return cmp.Or(m.In, "internal/consensus/replica") }
 
-// runTest runs a test, which fails if it finds the mutant.
+// runTest runs a test against the patched source. A failure of the test means that the mutant was
+// detected.
 func runTest(ctx context.Context, root, overlay, pkg, name string) (Result, error) {
 	start := time.Now()
 	cmd := exec.CommandContext(ctx, "go", "test", "-count=1", "-overlay", overlay, "-run", name, pkg)
@@ -102,8 +104,8 @@ func runTest(ctx context.Context, root, overlay, pkg, name string) (Result, erro
 	return Result{Found: true, Rule: "test", After: time.Since(start)}, nil
 }
 
-// writeOverlay writes the patched sources, keyed by path relative to root, and the overlay file
-// that substitutes them.
+// writeOverlay writes the patched sources, and the overlay file that makes the go command use them
+// instead of the originals. The keys of the sources map are paths relative to the module root.
 func writeOverlay(root, dir, name string, sources map[string][]byte) (string, error) {
 	replace := map[string]string{}
 	for file, src := range sources {
@@ -173,8 +175,8 @@ type Result struct {
 
 var failLine = regexp.MustCompile(`FAIL rule=(\S+) seed=(\d+) after=(\S+)`)
 
-// Search runs a simulator binary that contains the mutant, with the mutant's scenario or with
-// seeds.
+// Search tries to detect the mutant by running a simulator binary that contains it. The simulator
+// runs either the mutant's scenario or random schedules.
 func (m Mutant) Search(ctx context.Context, program string, seed uint64, limit time.Duration) (Result, error) {
 	step := max(1, m.Every)
 	if seed *= step; m.Seed != 0 {
