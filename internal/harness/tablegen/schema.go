@@ -24,7 +24,7 @@ func (c column) randomValue(r *rand.Rand) string {
 	return c.value(r)
 }
 
-// Generate returns the table that a seed determines.
+// Generate generates a random table. The same seed always gives the same table.
 func Generate(seed uint64) *Table {
 	r := rand.New(rand.NewPCG(seed, 0))
 	g := &Table{seed: seed, Name: fmt.Sprintf("t%d%s", seed, pick(r, "", "", " é`'", ".表?"))}
@@ -76,7 +76,8 @@ func (g *Table) addSessionDependent(r *rand.Rand) {
 	g.clauses, g.sessions = append(g.clauses, "derived "+choice[0]+" STORED"), append(g.sessions, choice[1])
 }
 
-// addKey adds a primary key, a unique key, an ordinary index or nothing, and sometimes partitions.
+// addKey randomly adds a primary key, a unique key, an ordinary index or no key to the table.
+// Sometimes it also partitions the table.
 func (g *Table) addKey(r *rand.Rand) (partitioned bool) {
 	kind := pick(r, "PRIMARY KEY", "PRIMARY KEY", "UNIQUE KEY", "KEY", "surrogate", "surrogate", "none")
 	if kind != "surrogate" && kind != "none" {

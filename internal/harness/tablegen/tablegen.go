@@ -1,8 +1,9 @@
 // Package tablegen generates tables and rows from a seed, and reads back what a server has stored.
 //
 // The tables cover all data types and character sets, boundary values, values that only a lax SQL
-// mode admits, generated and invisible columns, all kinds of keys, foreign keys and partitions.
-// Images is the oracle. It shares no code with the packages that copy, compare or decode rows.
+// mode admits, generated and invisible columns, all kinds of keys, foreign keys and partitions. The
+// function Images reads the stored rows, and serves as the test oracle. It shares no code with the
+// packages that copy, compare or decode rows.
 package tablegen
 
 import (
@@ -29,7 +30,8 @@ const longSuiteTables = 2000
 type Table struct {
 	// Name is unique to the seed, and may need quoting.
 	Name string
-	// Parent names the table that a foreign key references, if that is another table.
+	// Parent names the table that this table's foreign key references. It is empty unless the
+	// foreign key references a different table.
 	Parent string
 
 	seed     uint64
@@ -102,7 +104,8 @@ func (g *Table) Definitions(schema string) []string {
 	return []string{"CREATE TABLE " + parent + " (id INT PRIMARY KEY)", "INSERT INTO " + parent + " VALUES (1), (2), (3)", g.definition(schema)}
 }
 
-// Load creates the table and inserts its rows, some of them with unusual session variables.
+// Load creates the table and inserts its rows. Some rows are inserted with unusual values of
+// session variables.
 func (g *Table) Load(t testing.TB, conn *sql.Conn, schema string) {
 	t.Helper()
 	g.Create(t, conn, schema)
@@ -117,7 +120,7 @@ func (g *Table) Load(t testing.TB, conn *sql.Conn, schema string) {
 	Exec(t, conn, inserts[half:]...)
 }
 
-// Drop removes the table and its parent from schemas.
+// Drop drops the table and its parent table in each of the given schemas.
 func (g *Table) Drop(t testing.TB, conn *sql.Conn, schemas ...string) {
 	t.Helper()
 	for _, schema := range schemas {

@@ -15,7 +15,7 @@ type dataType struct {
 	value     func(*rand.Rand) string
 	similar   [][2]string // pairs of values that are easily confused
 	defaults  string
-	derived   string // the type and expression of a generated column; %s is this column
+	derived   string // the type and expression of a generated column derived from this column; %s stands for this column's name
 	indexable bool
 	prefix    string // the length of an index prefix, in parentheses
 	spatial   bool
