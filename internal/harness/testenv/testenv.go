@@ -26,15 +26,15 @@ const (
 	// with any other message means that the machine lacks a prerequisite, and counts as a failure
 	// in CI.
 	OtherSuite = "not in this suite: "
-	// AttrWaited is the key of a test attribute: the time that the test waited for other tests before
-	// it began. The summary does not count it in the test's duration.
+	// AttrWaited is the key of a test attribute that holds how long the test waited for other tests
+	// before it began. The test summary subtracts this time from the test's duration.
 	AttrWaited = "waited"
 )
 
 // Long reports whether the long suite is running.
 func Long() bool { return os.Getenv(EnvLong) == "1" }
 
-// RunBy skips the test, and names the make target that runs it instead.
+// RunBy skips the test. The skip message names the given make target, which does run the test.
 func RunBy(t testing.TB, target string) {
 	t.Helper()
 	t.Skip(OtherSuite + "make " + target)
@@ -83,7 +83,8 @@ func Seed(t testing.TB, fixed uint64) uint64 {
 // of EnvSeed can reproduce a test that calls Seed twice.
 var freshSeed = 1 + uint64(rand.Int32())
 
-// packageDir is read before any test can change the working directory.
+// packageDir is the directory of the package under test. It is recorded at startup, before any test
+// can change the working directory.
 var packageDir, _ = os.Getwd()
 
 func repeatCommand(test string, seed uint64) string {
@@ -96,7 +97,8 @@ func repeatCommand(test string, seed uint64) string {
 }
 
 const (
-	// pollTimeout is far above what a busy machine needs, so it expires only in a failing test.
+	// pollTimeout is much longer than any wait takes even on a busy machine, so it expires only in
+	// a failing test.
 	pollTimeout     = 2 * time.Minute
 	maxPollInterval = 20 * time.Millisecond
 )
@@ -112,8 +114,8 @@ func Eventually(t testing.TB, what string, cond func() bool) {
 	})
 }
 
-// EventuallyNil polls until check returns nil, and fails the test with its last error after two
-// minutes.
+// EventuallyNil polls until the given function returns nil. After two minutes, it fails the test
+// with the function's last error.
 func EventuallyNil(t testing.TB, what string, check func() error) {
 	t.Helper()
 	deadline := time.Now().Add(pollTimeout)
