@@ -189,7 +189,8 @@ func (s *summary) skip(e event, reason string) {
 	}
 }
 
-// repeatMark precedes, in a test's output, the command that reproduces the failure.
+// repeatMark is the text that, in a test's output, introduces the command for reproducing the
+// failure.
 const repeatMark = "repeat with: "
 
 // noteRepeat records the reproduction command in a failed test's output.
@@ -220,7 +221,7 @@ func (s *summary) endPackage(e event) {
 	switch e.Action {
 	case "pass":
 		if strings.Contains(strings.Join(s.output[e.Package+" "], ""), "no tests to run") {
-			s.passed -= s.passes[e.Package] // -run has matched tests, but none of their subtests
+			s.passed -= s.passes[e.Package] // do not count these tests as passed: -run matched them, but none of their subtests
 		}
 		fmt.Fprintf(s.w, "ok    %s %.1fs\n", e.Package, e.Elapsed)
 	case "fail":
