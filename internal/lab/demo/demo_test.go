@@ -251,8 +251,8 @@ func TestCrashLoopingNodeIsNotRestarted(t *testing.T) {
 	}
 }
 
-// runner starts a process that runs a demo, and returns it with a channel that is
-// closed when it has ended.
+// runner starts a process that runs a demo. It returns the process, and a channel that is closed
+// when the process has exited.
 func runner(t *testing.T, l Layout) (*os.Process, <-chan struct{}) {
 	t.Helper()
 	if err := l.write(); err != nil {

@@ -16,6 +16,6 @@
 //	client.cnf       options for the mysql client, including the password
 //	mysql            runs the mysql client with client.cnf
 //
-// Invariants: only one process at a time supervises the nodes of a directory; no node outlives it;
+// Invariants: a directory has at most one supervisor process; no node outlives its supervisor;
 // Clean removes only a directory that has a demo.json and is not running.
 package demo

@@ -25,8 +25,8 @@ const (
 	MaxNodes        = 9
 )
 
-// Layout describes the directory and ports of a demo. Node i has the ports BasePort + 10*i + 6
-// (read-write), 7 (read-only), 8 (peers) and 9 (admin).
+// Layout describes the directory and ports of a demo. The four ports of node i start at BasePort +
+// 10*i + 6, in this order: read-write, read-only, peer and admin.
 type Layout struct {
 	Dir      string `json:"-"`
 	Nodes    int    `json:"nodes"`

@@ -39,8 +39,9 @@ var shopSchema = []step{
 		[]any{shopCustomers}},
 }
 
-// startLoad starts a small shop workload, which runs until ctx ends; wg tracks its goroutines. Each
-// node gets writing and reading clients. Like an application, the clients continue after errors.
+// startLoad starts a small shop workload, which runs until ctx ends. The wait group tracks the
+// workload's goroutines. Each node gets clients that write and clients that read. Like an
+// application, the clients continue after errors.
 func startLoad(ctx context.Context, l Layout, wg *sync.WaitGroup) error {
 	password, err := l.password()
 	if err != nil {

@@ -17,8 +17,8 @@ import (
 
 const lockName = "lock"
 
-// lock is held by the process that runs the nodes. The kernel releases it when that process exits,
-// even after a crash.
+// lock is the file lock that is held by the process that runs the demo's nodes. The kernel releases
+// the lock when that process exits, even after a crash.
 type lock struct{ f *os.File }
 
 // takeLock creates the directory if needed, takes the lock, and writes the process ID to the lock

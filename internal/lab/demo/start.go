@@ -26,7 +26,7 @@ import (
 // each node's database.
 const startTimeout = 3 * time.Minute
 
-// progressInterval is how often the reason for a long wait is printed.
+// progressInterval is how often a long wait for the nodes prints what it is waiting for.
 const progressInterval = 10 * time.Second
 
 // clientUser is the MySQL account that a demo creates.
@@ -41,7 +41,8 @@ type Options struct {
 	Logf func(format string, args ...any)
 	// Load enables a small sample workload.
 	Load bool
-	// Ready is called once, when all nodes serve, with a link to the web console.
+	// Ready is called once, when all nodes are serving clients. It receives the status and a link
+	// to the web console.
 	Ready func(st api.Status, link string)
 }
 
@@ -56,8 +57,8 @@ func Prepare(ctx context.Context, o Options) error {
 	return prepare(ctx, o)
 }
 
-// claim takes the lock. For a new demo it checks the ports first, so that a demo that cannot run
-// leaves no directory behind.
+// claim takes the lock of the demo's directory. For a new demo, it first checks that the ports are
+// free, so that a port conflict leaves no directory behind.
 func (o Options) claim() (*lock, error) {
 	if !Exists(o.Layout.Dir) {
 		if err := o.Layout.checkPorts(); err != nil {
@@ -68,8 +69,8 @@ func (o Options) claim() (*lock, error) {
 }
 
 // readyFile is the file that the background process writes when it has finished starting the demo.
-// It holds the link to the console. Detach waits for this file rather than for the nodes, because
-// they start serving before the client account exists.
+// The file holds the link to the console. Detach waits for this file rather than for the nodes,
+// because the nodes start serving before the client account exists.
 const readyFile = "runner.ready"
 
 func prepare(ctx context.Context, o Options) error {
@@ -170,7 +171,7 @@ func Detach(ctx context.Context, o Options, args []string) error {
 	case err := <-up:
 		if err != nil {
 			_ = cmd.Process.Signal(syscall.SIGTERM)
-			_ = <-exited // the startup error is more useful than the exit status
+			_ = <-exited // ignore the exit status, because the startup error is more informative
 		}
 		return err
 	case err := <-exited:
@@ -192,8 +193,8 @@ func waitReady(ctx context.Context, l Layout) (link string, err error) {
 	}
 }
 
-// bringUp waits for the nodes, initializes the cluster if they are blank, and calls Ready. The
-// console and the workload run in background until ctx ends.
+// bringUp waits for the nodes, initializes the cluster if it does not exist yet, and calls
+// Options.Ready. The console and the workload then run in the background until ctx ends.
 func bringUp(ctx context.Context, o Options, background *sync.WaitGroup) error {
 	st, err := waitServing(ctx, o, false)
 	if err != nil {
@@ -241,9 +242,9 @@ func serveConsole(ctx context.Context, o Options, background *sync.WaitGroup) (s
 	return g.Link(), nil
 }
 
-// waitServing waits until every node responds and serves, and returns the status. If the last
-// argument is false, it also returns when all nodes are still uninitialized. It periodically prints
-// what it is waiting for.
+// waitServing waits until every node is serving clients, and returns the cluster's status. If the
+// last argument is false, it also returns once all nodes respond but are uninitialized. It
+// periodically prints what it is waiting for.
 func waitServing(ctx context.Context, o Options, cluster bool) (api.Status, error) {
 	l := o.Layout
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
@@ -308,8 +309,9 @@ func poll(ctx context.Context, each []*api.Client, cluster bool) (api.Status, st
 	return last, fmt.Sprintf("%d of the nodes have not joined the cluster", blank)
 }
 
-// initCluster creates the cluster and the account, and stores the password in a file that only this
-// user can read. The password is stored first, so that it is known even if the response is lost.
+// initCluster creates the cluster and the demo's MySQL account. It stores the password in a file
+// that only the current user can read. The password is stored first, so that it is known even if
+// the response to the initialization request is lost.
 func initCluster(ctx context.Context, o Options) error {
 	password := rand.Text()
 	if err := o.Layout.writeClient(password); err != nil {
