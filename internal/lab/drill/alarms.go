@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// formerAlarms are alarms as earlier releases word them. A drill can run those releases.
+// formerAlarms lists alarm messages in the wording of earlier releases, because a drill can run
+// those releases too.
 var formerAlarms = []string{"transactions taken back that may have been acknowledged"}
 
 // alarms are the log messages with which an agent reports a violated guarantee. The agent may have
@@ -17,7 +18,7 @@ var alarms = []string{
 	"rolled back transactions that may have been acknowledged",
 	"the server holds transactions that the log does not",
 	"this node's rows differ",
-	"rows taken from the master", // a consistency check repaired the rows, but they should never have differed
+	"rows taken from the master", // a consistency check repaired rows; this is an alarm because the rows should never have differed
 	"new data refused",
 	"replication has stopped",
 	"histories conflict",
@@ -51,8 +52,8 @@ var crashPrefixes = []string{"panic: ", "fatal error: "}
 // maxAlarmLine is the maximum length of a log line in bytes.
 const maxAlarmLine = 1 << 20
 
-// findAlarms scans an agent's log. It returns the first line for each alarm that the injected
-// faults do not explain, and for each kind of crash.
+// findAlarms scans an agent's log for crashes, and for alarms that the injected faults do not
+// explain. It returns the first log line of each kind of crash and of each such alarm.
 func findAlarms(path string, explained func(alarm string) bool) ([]string, error) {
 	f, err := os.Open(path)
 	if err != nil {

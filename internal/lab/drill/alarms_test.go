@@ -44,7 +44,8 @@ func TestAlarmIsExpectedOnlyAfterDataFaults(t *testing.T) {
 	}
 }
 
-// An alarm whose message no longer occurs in the source would never be detected.
+// Each alarm message must still occur in the agent's source code. Otherwise, a drill could never
+// detect that alarm.
 func TestAlarmMessagesExistInSource(t *testing.T) {
 	found := map[string]bool{}
 	err := filepath.WalkDir("../..", func(path string, d fs.DirEntry, err error) error {

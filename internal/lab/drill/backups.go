@@ -25,8 +25,8 @@ type backups struct {
 	c           *Cluster
 	random      *rand.Rand
 	target, key string
-	since       time.Time // the backups must be able to restore every point in time after this
-	faults      int       // number of injected faults; read it, and err, only after Stop
+	since       time.Time // the backups must be able to restore every point in time from this time on
+	faults      int       // number of injected faults; this field and err may be read only after Stop
 	err         error
 }
 
@@ -58,7 +58,7 @@ func startBackups(ctx context.Context, c *Cluster, seed uint64) (*backups, error
 	return b, nil
 }
 
-// await waits until the status reports that a point in time can be restored.
+// await waits until the backup status reports that the given point in time can be restored.
 func (b *backups) await(ctx context.Context, at time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, backupTimeout)
 	defer cancel()
@@ -114,7 +114,8 @@ func (b *backups) objects(folder string) []string {
 	return paths
 }
 
-// loseLogObject deletes one of the newest log objects, which the members can upload again.
+// loseLogObject deletes one of the newest archived log objects from the backup target. The members
+// can upload that object again.
 func (b *backups) loseLogObject() error {
 	paths := b.objects("log")
 	if len(paths) == 0 {
@@ -124,7 +125,7 @@ func (b *backups) loseLogObject() error {
 }
 
 // damageFullBackup silently corrupts the newest full backup. If there are fewer than two full
-// backups, it requests another instead.
+// backups, it requests a new full backup instead.
 func (b *backups) damageFullBackup() error {
 	manifests := b.objects("copies")
 	if len(manifests) < 2 {

@@ -93,7 +93,8 @@ func (b *bank) transfer(conn *sql.Conn) error {
 	return err
 }
 
-// audit adds up all accounts in one statement.
+// audit sums the balances of all accounts in one statement, and records a violation if the total is
+// wrong.
 func (b *bank) audit(conn *sql.Conn, where string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), registerTimeout)
 	defer cancel()
@@ -106,7 +107,7 @@ func (b *bank) audit(conn *sql.Conn, where string) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.audits++
-	// A follower may not have the accounts yet.
+	// An empty table is not a violation, because a follower may not have the accounts yet.
 	if n != 0 && (n != accounts || total != bankTotal) && len(b.violations) < 20 {
 		b.violations = append(b.violations, fmt.Sprintf("%s, %v into the drill: %d accounts hold a total of %d, want %d accounts with %d",
 			where, time.Duration(begin).Round(time.Millisecond), n, total, accounts, bankTotal))

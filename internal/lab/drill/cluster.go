@@ -45,7 +45,7 @@ type Options struct {
 	Clocks bool
 	// LogPipes routes each node's log output through a pipe whose reader can be stalled.
 	LogPipes bool
-	// BufferPool is the size of every server's buffer pool; empty: 64MiB.
+	// BufferPool is the size of every server's buffer pool. The default is 64MiB.
 	BufferPool string
 	// Extra is TOML that is appended to every node's configuration.
 	Extra string
@@ -62,7 +62,8 @@ type Cluster struct {
 	Env      []string // environment variables added to the commands that Run executes
 	clients  *launch.Clients
 	net      *netlab.Lab
-	// awaitCommit waits until a workload's next write is acknowledged. A drill sets it.
+	// awaitCommit waits until a workload's next write is acknowledged. A running drill sets this
+	// field.
 	awaitCommit func(context.Context) error
 }
 
@@ -203,7 +204,7 @@ func (n *Node) waitUp(ctx context.Context) error {
 func (c *Cluster) Close() {
 	c.Nodes.healDisks() // a process that is blocked on a disk cannot be killed
 	for _, n := range c.Nodes {
-		_ = n.KillAll() // a failure means that the process has exited, or was already reported
+		_ = n.KillAll() // an error is ignored: the process has already exited, or the error was reported earlier
 	}
 	c.clients.Close()
 	if c.net != nil {
@@ -294,7 +295,8 @@ func (c *Cluster) unhealthy(ctx context.Context, lagging bool) error {
 		case err != nil:
 			return err
 		case n.killed != 0 && m.State != api.StateWitness && (m.Engine.PID == n.killed || m.Engine.PID == 0):
-			// The agent keeps reporting its former role until the killed mysqld has exited.
+			// Treat the node as unhealthy: its agent keeps reporting the former role until the
+			// killed mysqld has exited.
 			return fmt.Errorf("node %d has not restarted its killed server", n.ID)
 		case lostState(m):
 			return fmt.Errorf("node %d does not vote yet", n.ID)

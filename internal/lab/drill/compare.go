@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// convergeTimeout is how long members may have different GTID sets while no client writes. The
-// master sometimes writes transactions itself, for example when a grant with a wildcard matches a
-// new schema.
+// convergeTimeout is how long members may have different GTID sets while no client writes. The sets
+// can differ briefly because the master sometimes writes transactions itself, for example when a
+// grant with a wildcard matches a new schema.
 const convergeTimeout = 10 * time.Second
 
 // Compare checks that all nodes have the same rows, table definitions, accounts, routines, views,
@@ -72,7 +72,7 @@ func executedBy(ctx context.Context, c *Cluster, n *Node) (string, error) {
 	return strings.Join(lines, "\n"), nil
 }
 
-// Difference lists the lines that only one of two texts has.
+// Difference lists the lines that occur in one of two texts but not in the other.
 func Difference(a, b string) string {
 	in := func(lines []string) map[string]bool {
 		m := map[string]bool{}

@@ -19,8 +19,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
-// plainServer is a single stock MySQL server without PhxSQL. It is the control that shows how MySQL
-// itself behaves under the same workload.
+// plainServer is a single stock MySQL server without PhxSQL. It serves as a baseline, which shows
+// how MySQL itself behaves under the same workload.
 type plainServer struct {
 	dir  string
 	addr string
@@ -87,7 +87,8 @@ func (p *plainServer) close() {
 	p.log.Close()
 }
 
-// Ports returns the server's only port three times, so that it gets as many clients as a cluster.
+// Ports returns the server's only port three times, so that the server gets as many clients as a
+// three-node cluster.
 func (p *plainServer) Ports() []Ports {
 	return []Ports{{1, p.addr, p.addr}, {2, p.addr, p.addr}, {3, p.addr, p.addr}}
 }

@@ -144,8 +144,8 @@ func (d *ddl) statement(conn *sql.Conn, q string) (Outcome, error) {
 	return o, err
 }
 
-// classifyStatement is like classify, for statements that can fail for many reasons, such as a
-// missing table.
+// classifyStatement returns the outcome of a statement that can fail for many reasons, such as a
+// missing table. Unlike classify, it counts most server errors as refusals.
 func classifyStatement(err error) Outcome {
 	o := classify(err)
 	var serverErr *mysql.MySQLError
@@ -155,14 +155,15 @@ func classifyStatement(err error) Outcome {
 	return o
 }
 
-// Server error codes after which the statement may have taken effect.
+// If a statement fails with one of these server error codes, it may still have taken effect.
 const (
 	codeShutdown    = 1053
 	codeCarriedOut  = 1105
 	codeInterrupted = 1317
 )
 
-// Check verifies the tables whose CREATE or DROP was acknowledged.
+// Check verifies that each table exists if its last acknowledged statement was CREATE, and is
+// absent if that statement was DROP.
 func (d *ddl) Check(ctx context.Context) (Finding, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

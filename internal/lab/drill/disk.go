@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/lab/powerloss"
 )
 
-// The parts of a node's disk into which faults can be injected separately. Both are subdirectories
-// of the data directory; an empty name means the whole disk.
+// These constants name the parts of a node's disk into which faults can be injected separately.
+// Each part is a subdirectory of the data directory. An empty name means the whole disk.
 const (
 	LogPart  = "log"
 	DataPart = "mysqld"
@@ -78,7 +78,8 @@ func (c *Cluster) LosePower(nodes []*Node, chance *rand.Rand) error {
 		}
 	}
 	for _, n := range nodes {
-		// A process that is blocked on the disk exits only after this call.
+		// Cut the disk's power. A killed process that is blocked on disk I/O exits only after this
+		// call.
 		if err := n.disk.Cut(chance); err != nil {
 			return errors.Join(append(errs, err)...)
 		}

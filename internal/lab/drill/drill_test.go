@@ -282,7 +282,7 @@ func TestPacerSpacesOperations(t *testing.T) {
 	p, begin := newPacer(100), time.Unix(1000, 0)
 	at := func(after time.Duration) time.Duration { return p.turn(begin.Add(after)).Sub(begin) }
 	ms := time.Millisecond
-	for i, want := range []time.Duration{0, 10 * ms, 20 * ms} { // all arrive at the same time
+	for i, want := range []time.Duration{0, 10 * ms, 20 * ms} { // all operations request a time slot at the same moment
 		if got := at(0); got != want {
 			t.Errorf("turn %d is at %v, want %v", i, got, want)
 		}
@@ -369,8 +369,8 @@ func TestStaleReadsAreSeparatedFromOtherAnomalies(t *testing.T) {
 	}
 }
 
-// A write that is reported as executed must be present, and one that is reported as not executed
-// must be absent.
+// When a response is lost, the client receives an error that can say whether the write was
+// executed. An executed write must be present, and a write that was not executed must be absent.
 func TestClassifyLostResponseErrors(t *testing.T) {
 	for _, c := range []struct {
 		err  error

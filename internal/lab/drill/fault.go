@@ -15,8 +15,9 @@ type Fault struct {
 	Name string
 	// Inject injects the fault. The master argument is the master before the fault.
 	Inject func(ctx context.Context, c *Cluster, master *Node) error
-	// Repair undoes the fault once Hold has elapsed. It is nil if nothing needs repair. When it
-	// restarts a killed process, it simulates the init system, not a manual intervention.
+	// Repair undoes the fault once Hold has elapsed. It is nil if nothing needs repair. Restarting
+	// a killed process here stands for what the init system would do, and does not count as a
+	// manual intervention.
 	Repair func(ctx context.Context, c *Cluster, master *Node) error
 	// Hold is how long the fault lasts.
 	Hold time.Duration
@@ -147,7 +148,7 @@ func wait(ctx context.Context, d time.Duration) {
 	_ = retry.Sleep(ctx, d) // it fails only when ctx ends
 }
 
-// faultTimeout limits one fault, including the recovery.
+// faultTimeout is the time limit for injecting one fault and recovering from it.
 const faultTimeout = 90 * time.Second
 
 // InjectFault injects one fault while the workload runs, and waits until the cluster accepts writes and

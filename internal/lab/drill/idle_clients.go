@@ -12,16 +12,16 @@ import (
 // therefore also has idle clients, which send nothing until another master has acknowledged a newer
 // write.
 const (
-	idlePause  = 4 * time.Second        // maximum time between the operations with which an idle client checks its connection
+	idlePause  = 4 * time.Second        // maximum time between two operations of an idle client, which only check that its connection works
 	silentFor  = 500 * time.Millisecond // a port counts as silent after this long without a response
 	idleLimit  = 20 * time.Second       // maximum time that an idle client avoids a silent port
 	idlePoll   = 50 * time.Millisecond  // how often an idle client checks its port
 	idleSpread = 250 * time.Millisecond // maximum random delay before reading from a deposed master
 )
 
-// startIdleClient starts a client that keeps its connection mostly idle, especially while the port
-// does not respond. Once the master behind the port is deposed, the client reads the most recently
-// written register, to detect a stale read.
+// startIdleClient starts a client that rarely uses its connection, and avoids using it while the
+// port does not respond. Once the master behind the port is deposed, the client reads the most
+// recently written register, to detect a stale read.
 func (r *Registers) startIdleClient(site Site, port string, client int) error {
 	return r.client(site, port, registersSchema, time.Millisecond, func(conn *sql.Conn) error {
 		op := r.idle(port)

@@ -10,14 +10,15 @@ import (
 
 // Kind is a kind of fault that a schedule can select. To add a kind, append it to Kinds in an init
 // function; see kinds_*.go for examples. Node.Heal and Cluster.Heal must be able to undo every
-// fault, so extend them as needed. An error from a fault's Inject counts as a violated guarantee,
-// unless the error was created by the function refusal.
+// fault, so extend them as needed. If a fault's Inject returns an error, the drill reports a
+// violated guarantee, unless the error comes from the helper function named refusal.
 type Kind struct {
-	// Name selects this kind, and Family selects a group of kinds.
+	// Name identifies this kind, and Family identifies the group of kinds that it belongs to. A
+	// drill can select kinds by either value.
 	Name, Family string
 	// Weight is the relative probability of selection; 10 is typical.
 	Weight int
-	// Hold is the range of the fault's duration.
+	// Hold is the minimum and maximum duration of the fault.
 	Hold [2]time.Duration
 	// Unsupported returns why the fault cannot be injected into a cluster with these options, or "" if it
 	// can. If nil, the fault is always supported.

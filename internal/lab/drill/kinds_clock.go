@@ -14,8 +14,8 @@ import (
 const driftPPM = 4_950
 
 // driftApart skews the rate of every clock, so that two clocks differ by the allowed maximum. The
-// skew is not repaired, because every guarantee must hold despite it. It lasts until a later fault
-// sets new rates.
+// fault has no repair step, because every guarantee must hold despite the skew. The skew lasts
+// until a later fault sets new rates.
 func driftApart(rng *rand.Rand) Fault {
 	return Fault{
 		Name: "clock rates differ by the maximum that is allowed",

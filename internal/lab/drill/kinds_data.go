@@ -32,9 +32,9 @@ func removeAll(path string) error {
 	return Eventually(ctx, func() error { return os.RemoveAll(path) })
 }
 
-// loseData deletes the data of a node, which must recover automatically from its log or from
-// another node. The fault is refused while another node is still recovering, because data that all
-// nodes have lost cannot be recovered.
+// loseData creates a fault that deletes the data of a node. The node must then recover
+// automatically, from its log or from another node. The fault is not injected while another node is
+// still recovering, because data cannot be recovered once all nodes have lost it.
 func loseData(name string, at victimSelector) func(*rand.Rand) Fault {
 	return func(rng *rand.Rand) Fault {
 		var victims []*Node
@@ -55,8 +55,9 @@ func loseData(name string, at victimSelector) func(*rand.Rand) Fault {
 // maxFloodConnections limits the connections that a connection flood opens.
 const maxFloodConnections = 400
 
-// connectionsPerNode sets max_connections in drills with connection floods: the limit is this value
-// times the number of nodes. It exceeds the number of the drill's own clients on each node's ports.
+// connectionsPerNode determines max_connections in drills with connection floods: max_connections
+// is this value times the number of nodes. The value is larger than the number of the drill's own
+// clients per node.
 const connectionsPerNode = 50
 
 // connectionFlood opens connections to the master until max_connections is reached, and keeps them
@@ -115,7 +116,7 @@ func (c *Cluster) exhaustConnections(ctx context.Context, n *Node) (func(), erro
 // floodTimeout limits the time spent opening connections.
 const floodTimeout = 5 * time.Second
 
-// familyData is the family of faults after which a node needs another node's data.
+// familyData is the family of faults from which a node recovers by copying another node's data.
 const familyData = "data"
 
 func init() {

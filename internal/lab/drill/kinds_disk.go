@@ -46,7 +46,8 @@ func orDefaultRand(rng *rand.Rand) *rand.Rand {
 	return rng
 }
 
-// breakDisk injects a fault into a part of the selected nodes' disks.
+// breakDisk creates a fault that affects the given part of the disk, such as LogPart, on each
+// selected node.
 func breakDisk(name, part string, f powerloss.Fault, at victimSelector) func(*rand.Rand) Fault {
 	return func(rng *rand.Rand) Fault {
 		var victims []*Node

@@ -75,8 +75,8 @@ func unshape(nodes []*Node) error {
 	return errors.Join(errs...)
 }
 
-// alternateLatency switches the master's link between high and normal latency, in periods of about
-// a lease.
+// alternateLatency switches the master's link back and forth between high and normal latency. Each
+// period lasts about one lease duration.
 func alternateLatency(rng *rand.Rand) Fault {
 	return Fault{
 		Name: "the master's link alternates between high and normal latency", Outage: true,

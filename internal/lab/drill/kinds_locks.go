@@ -45,8 +45,8 @@ func holdLocks(rng *rand.Rand) Fault {
 	}
 }
 
-// holdLock takes a lock through a node's read-only port. The session keeps it until the returned
-// pool is closed. It fails if the node is down.
+// holdLock takes a lock through a node's read-only port, and returns the connection pool whose
+// session holds the lock. Closing the pool releases the lock. holdLock fails if the node is down.
 func (c *Cluster) holdLock(ctx context.Context, n *Node, everything bool) (*sql.DB, error) {
 	if !n.Running() || n.paused || n.hung || n.Witness {
 		return nil, errNotYet
@@ -69,8 +69,8 @@ func (c *Cluster) holdLock(ctx context.Context, n *Node, everything bool) (*sql.
 	return nil, errors.Join(err, db.Close())
 }
 
-// lockSchemas are the schemas whose tables the readers lock. They are written continuously, and
-// have no long-lived locks such as those of prepared XA transactions.
+// lockSchemas are the schemas whose tables holdLocks locks. The workloads write to these schemas
+// continuously, and take no long-lived locks in them, as prepared XA transactions would.
 var lockSchemas = []string{schema, bankSchema, listsSchema, registersSchema}
 
 // takeLock takes a read lock in the only session of a connection pool. If the last argument is

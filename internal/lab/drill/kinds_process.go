@@ -32,7 +32,7 @@ func onMinority(c *Cluster, m *Node, rng *rand.Rand) []*Node {
 	return append(shuffled(c, m, rng)[:(len(c.Nodes)-1)/2-1], m)
 }
 
-// onMajority selects a smallest majority, which may include the master.
+// onMajority selects just enough random nodes to form a majority. They may include the master.
 func onMajority(c *Cluster, _ *Node, rng *rand.Rand) []*Node {
 	return shuffled(c, nil, rng)[:len(c.Nodes)/2+1]
 }

@@ -15,8 +15,8 @@ import (
 // familySnapshot is the family of faults in which a node starts from an older copy of its disk.
 const familySnapshot = "snapshot"
 
-// settleTime is how long the cluster is left healthy after a node starts, so that all other members
-// record that start.
+// settleTime is how long the cluster runs without faults after a node starts, so that all other
+// members record that the node has started.
 const settleTime = 2 * time.Second
 
 // exposureTime is how long clients keep writing while only a bare majority of the nodes is up. It
@@ -85,8 +85,8 @@ func (c *Cluster) healAndSettle(ctx context.Context) error {
 	return nil
 }
 
-// diskFault holds the node whose disk is to be reverted, and a snapshot of that disk. All members
-// know that the snapshot is outdated.
+// diskFault holds the node whose disk is to be reverted, and the saved snapshots of that disk. By
+// the time of the revert, all members know that the snapshot is outdated.
 type diskFault struct {
 	c      *Cluster
 	victim *Node
@@ -123,8 +123,8 @@ func (f *diskFault) revertToMinority(ctx context.Context, rng *rand.Rand, snapsh
 }
 
 // abstains checks two conditions: the victim has detected that it lost state, and mysqld is running
-// on the nodes that missed the writes. Without a running mysqld, none of those nodes could become
-// the master anyway.
+// on the nodes that missed the writes. The second condition makes the test meaningful, because a
+// node without a running mysqld could not become the master anyway.
 func (f *diskFault) abstains(ctx context.Context, behind Nodes) error {
 	for _, n := range append(Nodes{f.victim}, behind...) {
 		switch m, err := n.Self(ctx); {
@@ -154,7 +154,7 @@ func awaitRestart(ctx context.Context, f func() error) error {
 }
 
 // withSnapshot creates a fault that takes a snapshot of a node's disk, restarts the node, and then
-// calls inject.
+// calls the given function.
 func withSnapshot(name string, inject func(context.Context, *diskFault, *rand.Rand) error) func(*rand.Rand) Fault {
 	return func(rng *rand.Rand) Fault {
 		f := &diskFault{}
@@ -188,8 +188,8 @@ func revertDisk(ctx context.Context, f *diskFault, rng *rand.Rand) error {
 	return f.revertToMinority(ctx, rng, f.saved[0])
 }
 
-// duplicateDisk simulates two copies of one member's disk. It runs the member from the snapshot
-// until the member votes, and then switches back to the original disk.
+// duplicateDisk simulates two copies of one member's disk. It starts the member from a snapshot of
+// its disk, waits until the member votes, and then switches back to the original disk.
 func duplicateDisk(ctx context.Context, f *diskFault, rng *rand.Rand) error {
 	if err := f.save(ctx); err != nil {
 		return err

@@ -67,8 +67,8 @@ func killWhileStarting(rng *rand.Rand) Fault {
 	}
 }
 
-// stopWhileStarting kills a node, restarts it, and stops it gracefully during startup. It must exit
-// within the timeout.
+// stopWhileStarting kills a node, restarts it, and stops it gracefully during startup. The node
+// must exit within stopTimeout.
 func stopWhileStarting(rng *rand.Rand) Fault {
 	var victim *Node
 	return Fault{

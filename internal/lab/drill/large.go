@@ -24,7 +24,7 @@ const (
 	largeKept      = 3 // number of transactions whose rows are kept; older rows are deleted
 	largeLimit     = 90 * time.Second
 	largePause     = 4 * time.Second // minimum pause between two transactions
-	largeShare     = 5               // the pause also lasts at least this many times as long as the previous transaction
+	largeShare     = 5               // a pause lasts at least largeShare times the duration of the previous transaction
 	largeReadPause = 1500 * time.Millisecond
 )
 
@@ -142,7 +142,8 @@ func (l *large) delete(conn *sql.Conn) error {
 	return err
 }
 
-// checkRowCounts counts the rows of each transaction in one statement.
+// checkRowCounts counts the rows of all stored transactions with one query, and records a violation
+// if a transaction is only partly visible.
 func (l *large) checkRowCounts(conn *sql.Conn, where string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), largeLimit)
 	defer cancel()

@@ -15,7 +15,8 @@ import (
 	"github.com/phxsql/phxsql/internal/lab/history"
 )
 
-// Parameters of the list-append workloads. The keys change periodically, so that lists stay short.
+// Parameters of the list-append workloads. The workloads periodically switch to new lists, so that
+// each list stays short.
 const (
 	listsSchema    = "lists"
 	listKeys       = 8
@@ -24,7 +25,7 @@ const (
 	clientsOfLists = 3 // per port
 )
 
-// listLevel is an isolation level with its table.
+// listLevel is an isolation level, together with the table that holds the lists for that level.
 type listLevel struct {
 	name, table, set string
 	level            history.Level
@@ -174,7 +175,7 @@ func (l *lists) Check(ctx context.Context) (Finding, error) {
 		names := r.Names(r.Forbidden)
 		f.Violations = append(f.Violations, fmt.Sprintf("the lists of node %d show: %s", p.Node, names))
 		if names == reported {
-			continue // the lists equal the previous node's, which were checked; Cluster.Compare detects members that differ
+			continue // skip the check, because the previous node had the same lists; Cluster.Compare detects members that differ
 		}
 		reported = names
 		for _, a := range r.Forbidden {
@@ -184,7 +185,8 @@ func (l *lists) Check(ctx context.Context) (Finding, error) {
 	return f, nil
 }
 
-// staleNote explains why stale reads are not violations.
+// staleNote is the text with which a report explains that the stale reads of a drill are not
+// violations.
 const staleNote = "stale reads, caused by a clock error above the allowed maximum"
 
 // withoutStale separates the anomalies that are only stale reads from the rest.

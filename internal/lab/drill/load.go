@@ -12,7 +12,8 @@ import (
 	mysql "github.com/go-sql-driver/mysql"
 )
 
-// Target is the system that workloads run against: a cluster, or a stock server as the control.
+// Target is the system that workloads run against: a cluster, or a stock MySQL server for
+// comparison.
 type Target interface {
 	// Ports returns the client ports of each node.
 	Ports() []Ports
@@ -48,7 +49,7 @@ type Site struct {
 	// StaleReads is set if stale reads are tolerated, because the drill includes a fault that is
 	// outside the cluster's failure model.
 	StaleReads bool
-	Large      int64 // size of the largest transactions, bytes; 0: DefaultLarge
+	Large      int64 // size of the largest transactions in bytes; 0 means DefaultLarge
 	Seed       uint64
 }
 
@@ -164,8 +165,8 @@ func (c *clientGroup) Stop() {
 	c.wg.Wait()
 }
 
-// client starts a client goroutine that connects to a port. The client calls the step function
-// repeatedly, with a random delay between calls of at most the given pause. It reconnects when a
+// client starts a client goroutine that connects to a port and calls the step function repeatedly.
+// Between two calls, the client waits for a random time up to the given pause. It reconnects when a
 // step fails.
 func (c *clientGroup) client(s Site, addr, database string, pause time.Duration, step func(*sql.Conn) error, with ...Setting) error {
 	db, err := s.Target.Open(addr, database, with...)
@@ -212,7 +213,7 @@ func transaction(conn *sql.Conn, do func(ctx context.Context) error) (Outcome, e
 	return transactionWithin(writeTimeout, conn, do)
 }
 
-// transactionWithin is transaction with a custom timeout.
+// transactionWithin is like the function transaction, but takes a timeout.
 func transactionWithin(limit time.Duration, conn *sql.Conn, do func(ctx context.Context) error) (Outcome, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()

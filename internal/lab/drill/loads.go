@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// The workloads are throttled, because the same machine also runs the cluster.
+// These constants throttle the workloads, because the same machine also runs the cluster.
 const (
 	setPace           = 12 * time.Millisecond
 	registersLifetime = 8 * time.Second
@@ -50,7 +50,8 @@ func (l *setLoad) Check(ctx context.Context) (Finding, error) {
 	return f, nil
 }
 
-// checkSet checks the outcomes of writes against the IDs that are present.
+// checkSet compares the recorded outcome of each insert with the row IDs that exist on a node, and
+// returns the violations.
 func checkSet(node int, what string, outcomes map[int64]Outcome, present map[int64]bool) []string {
 	found := map[string][]int64{}
 	for id, o := range outcomes {

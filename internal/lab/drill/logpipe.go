@@ -73,7 +73,7 @@ func (p *logPipe) stall(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("fill log pipe: %w", err)
 	}
-	for filled := true; filled && err == nil; wait(ctx, logFull) { // the reader may consume one more chunk before it blocks
+	for filled := true; filled && err == nil; wait(ctx, logFull) { // keep filling until the pipe stays full, because the reader may consume one more chunk before it blocks
 		filled, err = fill(raw)
 	}
 	if err != nil {
@@ -109,7 +109,7 @@ func (p *logPipe) release() {
 func (p *logPipe) close() {
 	p.release()
 	_ = p.in.Close()
-	_ = p.out.SetReadDeadline(time.Now().Add(logDrain)) // another process may still hold the write end
+	_ = p.out.SetReadDeadline(time.Now().Add(logDrain)) // limit the wait for EOF, because another process may still hold the write end
 	<-p.done
 	_ = p.out.Close()
 }

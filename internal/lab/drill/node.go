@@ -38,7 +38,7 @@ type Node struct {
 	hung     bool // the node's mysqld is paused
 	killed   int  // process ID of the last server that KillServer ended
 	clock    clock
-	dataLost bool     // its data was deleted, and the cluster has not been healthy since
+	dataLost bool     // the node's data was deleted, and the cluster has not been healthy since
 	pipe     *logPipe // feeds the log file; nil if unused
 }
 
@@ -61,8 +61,8 @@ func (n *Node) Join(token string, args ...string) error {
 	return n.run(args...)
 }
 
-// TakeAddress gives the first node, which must not have been started yet, the peer address of the
-// second node.
+// TakeAddress assigns the peer address of the second node to the first node. The first node must
+// not have been started yet.
 func TakeAddress(n, old *Node) error {
 	text, err := os.ReadFile(n.ConfigFile)
 	if err != nil {
@@ -236,7 +236,8 @@ func (n *Node) ResumeServer() error {
 	return ignoreGone(n.signalServer(syscall.SIGCONT))
 }
 
-// Heal undoes any fault of the node's processes. It does no more than an init system would.
+// Heal undoes all faults of the node's processes: it restarts or resumes them, and unblocks their
+// disk and log output. Like an init system, it does not repair any data.
 func (n *Node) Heal() error {
 	n.healDisk()
 	n.pipe.release()

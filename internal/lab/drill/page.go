@@ -51,7 +51,7 @@ type page struct {
 	Promotions           []promotion
 }
 
-// promotion is a failover with a cell for each phase.
+// promotion is a row in the report's table of promotions: one failover, with a cell for each phase.
 type promotion struct {
 	Failover
 	Cells []string
@@ -150,8 +150,8 @@ func (p *page) promotions(fs []Failover) {
 	}
 }
 
-// throughput plots the acknowledgments per column. The burst after a pause would dwarf all other
-// values, so the graph is clipped at three times the 90th percentile.
+// throughput plots the number of acknowledged writes in each time bucket. The burst of writes after
+// a pause would dwarf all other values, so the graph is clipped at three times the 90th percentile.
 func (p *page) throughput(acks []int64, end int64) {
 	counts := make([]int, columns)
 	for _, a := range acks {

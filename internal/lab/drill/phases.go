@@ -62,7 +62,7 @@ func phaseTimes(fs []Failover) map[string][]time.Duration {
 	return out
 }
 
-// promoted identifies the log line of a promotion.
+// promoted is the text that identifies a promotion in an agent's log.
 const promoted = `msg="this node is the master"`
 
 // readFailovers finds the promotions in a node's log.

@@ -6,9 +6,9 @@ import (
 	"sync"
 )
 
-// random returns the generator from which the clients of a workload choose their operations. It is
-// safe for concurrent use. The seed fixes the sequence; scheduling decides which client gets which
-// part of it.
+// random returns the random number generator with which the clients of a workload choose their
+// operations. The generator is safe for concurrent use. The seed determines the sequence of
+// numbers, but goroutine scheduling decides which client gets which number.
 func (s Site) random(workload string) *rand.Rand {
 	return rand.New(&lockedSource{source: rand.NewPCG(s.Seed, uint64(crc32.ChecksumIEEE([]byte(workload))))})
 }

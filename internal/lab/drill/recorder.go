@@ -10,8 +10,9 @@ import (
 	"time"
 )
 
-// Recorder records the responses that clients received: the times of acknowledged writes and, if it
-// has a file, every operation as a line of JSON. It is safe for concurrent use.
+// Recorder records the responses that clients received. It keeps the times of acknowledged writes
+// in memory. If it has a history file, it also writes every operation to that file as a line of
+// JSON. It is safe for concurrent use.
 type Recorder struct {
 	begun time.Time
 

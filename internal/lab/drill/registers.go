@@ -27,9 +27,9 @@ const (
 	registersSchema  = "registers"
 )
 
-// Registers reads and writes single rows through all read-write ports, and records the start, end
-// and result of each operation. Clients keep their connections as long as possible, because a
-// client that is connected to a deposed master must not get a stale read from it.
+// Registers is a workload that reads and writes single rows through all read-write ports, and
+// records the start, end and result of each operation. Clients keep their connections as long as
+// possible, in order to test that a deposed master serves no stale reads to its remaining clients.
 type Registers struct {
 	*clientGroup
 	target      Target
@@ -137,7 +137,7 @@ func (r *Registers) execute(conn *sql.Conn, port string, client int, op register
 	case err != nil:
 		end = math.MaxInt64 // the write may take effect at any later time, or never
 		r.pending++
-		client = 1000 + len(r.history) // use a new client ID, because the real client continues with other operations
+		client = 1000 + len(r.history) // record the unfinished write under a new client ID, because the real client continues with other operations
 	case op.write && call >= r.acked.began:
 		r.acked = ackedWrite{op.key, call}
 	}
@@ -160,7 +160,7 @@ func (r *Registers) record(op registerOp, call, end, got int64, err error) {
 	if r.rec == nil {
 		return
 	}
-	shift := r.rec.Now() - end // offset between the two clocks
+	shift := r.rec.Now() - end // offset between this workload's clock and the Recorder's clock
 	what := map[string]int64{"register": int64(op.key), "value": op.value}
 	if op.write {
 		r.rec.Write("registers", call+shift, end+shift, classify(err), what, err)
@@ -206,7 +206,7 @@ func (r *Registers) InjectFault(ctx context.Context, f Fault) error {
 	return nil
 }
 
-// waitAck waits for a write that began now or later.
+// waitAck waits until a write that begins after this call is acknowledged.
 func (r *Registers) waitAck(ctx context.Context) error {
 	since := r.now()
 	return Eventually(ctx, func() error {

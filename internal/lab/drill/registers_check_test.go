@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// The results are compared with porcupine's exhaustive search, on short histories in which many
-// timestamps are equal.
+// The test compares the results of the function linearizable with porcupine's exhaustive search. It
+// uses short histories in which many timestamps are equal.
 func TestLinearizabilityCheckAgreesWithExhaustiveSearch(t *testing.T) {
 	random := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
 	verdicts := map[bool]int{}

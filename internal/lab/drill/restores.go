@@ -25,8 +25,8 @@ const restoreLimit = 10 * time.Minute
 type restores struct {
 	*backups
 	history timeline
-	// finalState describes the cluster's data at the end of the drill. A restore to that end time
-	// must produce the same state.
+	// The field end is the time at which the drill ended, and finalState describes the cluster's
+	// data at that time. A restore to that time must produce the same state.
 	end        time.Time
 	finalState string
 }
@@ -46,7 +46,8 @@ func (r *run) drillWithBackups(ctx context.Context) error {
 	return err
 }
 
-// checkRestores stops the drilled cluster and restores its backups to Plan.Restores points in time.
+// checkRestores stops the cluster under test, restores its backups to several points in time, and
+// checks each result. Plan.Restores is the number of points.
 func (r *run) checkRestores(ctx context.Context, b *backups) (err error) {
 	if b.Stop(); b.err != nil {
 		return fmt.Errorf("inject a fault into the backup target: %w", b.err)
@@ -101,8 +102,8 @@ func covered(ranges []api.BackupRange, from, to time.Time) bool {
 	return slices.ContainsFunc(ranges, func(r api.BackupRange) bool { return !from.Before(r.From) && !to.After(r.To) })
 }
 
-// choose returns the points in time to restore: the end of the drill, and random times that the
-// backups cover and at which the workloads were running.
+// choose returns the points in time to restore. The first is the end of the drill. The rest are
+// random times at which the workloads were running, within the ranges that the backups cover.
 func (r *restores) choose(n int, ranges []api.BackupRange, until time.Time) []time.Time {
 	points := []time.Time{r.end}
 	for attempts := 1000 * n; len(points) < n && attempts > 0; attempts-- {

@@ -43,7 +43,8 @@ func evidence(loads []Load, v *Verdict) []string {
 // downtime cannot be attributed to a single fault.
 const overlapping = "several at once"
 
-// results returns the timings of all episodes from which the cluster recovered.
+// results returns the timings of each episode (one fault, or several overlapping faults) from which
+// the cluster recovered.
 func results(faults []FaultRecord) []Result {
 	var rs []Result
 	first := 0

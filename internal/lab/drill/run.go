@@ -26,19 +26,19 @@ const (
 	DefaultFaults  = 20 // number of faults if neither a count nor a duration is given
 )
 
-// historyFile is the name of the history in the folder of the report.
+// historyFile is the name of the file, in the report directory, that records all client operations.
 const historyFile = "history.jsonl"
 
 // Plan configures a drill.
 type Plan struct {
 	Seed   uint64
-	Faults int           // number of faults to inject; 0 means as many as fit into the duration For
+	Faults int           // number of faults to inject; 0 means that faults are injected until Plan.For has elapsed
 	For    time.Duration // duration of the drill, or 0 for no limit; a fault in progress is always completed
 	Each   int           // if nonzero, each kind of fault is injected exactly this many times, without overlap
 	Loads  []LoadKind
 	Kinds  []Kind
 	Rate   int   // total operations per second; 0: unlimited
-	Large  int64 // size of the largest transactions, bytes; 0: DefaultLarge
+	Large  int64 // size of the largest transactions in bytes; 0 means DefaultLarge
 	// Restores is the number of points in time to restore from backups after the drill. If it is 0,
 	// the drill makes no backups.
 	Restores int
@@ -211,7 +211,7 @@ func (r *run) saveDiagnostics(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
 	if text, err := r.c.Run(ctx, "status", "-o", "json"); err == nil {
-		_ = os.WriteFile(filepath.Join(r.plan.Out, "status.json"), []byte(text), 0o644) // optional for the report
+		_ = os.WriteFile(filepath.Join(r.plan.Out, "status.json"), []byte(text), 0o644) // an error is ignored, because the report does not require this file
 	}
 	if f, err := os.Create(filepath.Join(r.plan.Out, "drill-goroutines.txt")); err == nil {
 		_ = pprof.Lookup("goroutine").WriteTo(f, 2) // shows where the clients are blocked
@@ -238,7 +238,7 @@ func (r *run) violation(format string, args ...any) {
 	r.logf("VIOLATION: %s", text)
 }
 
-// injectFaults runs episodes until the plan is complete or the drill is interrupted. It returns
+// injectFaults injects faults until the plan is complete or the drill is interrupted. It returns
 // false if the cluster does not recover.
 func (r *run) injectFaults(ctx context.Context) bool {
 	var s faultSource = NewSchedule(r.plan.Seed, r.plan.Kinds)

@@ -42,7 +42,7 @@ type Schedule struct {
 	rng   *rand.Rand
 	kinds []Kind
 	total int
-	row   int // consecutive overlaps so far
+	row   int // number of consecutive faults so far that overlap the next fault
 }
 
 // faultSource yields the next fault to inject.
@@ -65,7 +65,8 @@ func (e *eachKind) Next() Planned {
 	return e.plan(k)
 }
 
-// maxEpisodeFaults is the maximum number of faults in one episode.
+// maxEpisodeFaults is the maximum number of faults in one episode, which is a series of overlapping
+// faults.
 const maxEpisodeFaults = 3
 
 // NewSchedule starts a schedule.

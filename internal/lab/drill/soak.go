@@ -21,7 +21,8 @@ type Soak struct {
 	Faults int           // total number of faults, over all calls of Run
 	Chunk  int           // number of faults per chunk; each chunk runs on a fresh cluster
 	For    time.Duration // no new chunk starts after this much time; 0 means no limit
-	// Plan makes the plan of a chunk; Seed, Faults and Out are set by the soak.
+	// Plan returns the plan for one chunk. The soak then sets the plan's fields Seed, Faults and
+	// Out.
 	Plan func(seed uint64, faults int) (Plan, error)
 	Logf func(format string, args ...any)
 }
@@ -33,9 +34,10 @@ type SoakState struct {
 	Chunks []SoakChunk `json:"chunks"`
 	// Results are the timings of each fault from which the cluster recovered.
 	Results []Result `json:"results"`
-	// Phases are the times of each phase of all promotions.
+	// Phases holds, for each phase of a promotion, its durations in all promotions.
 	Phases map[string][]time.Duration `json:"phases"`
-	// Running is the directory of the current cluster. It remains set if the soak is killed.
+	// Running is the directory of the cluster that is currently running. If the soak is killed, the
+	// saved state still names this directory.
 	Running string `json:"running,omitempty"`
 }
 

@@ -21,8 +21,9 @@ const (
 	sqlLimit = 15 * time.Second      // timeout of one statement
 )
 
-// sqlLoad sends generated statements to every port. Server errors are acceptable. What matters is
-// the resulting state of the cluster, which is checked once for all workloads.
+// sqlLoad is a workload that sends generated SQL statements to every port. It ignores server
+// errors, because only the resulting state of the cluster matters. The drill checks that state once
+// for all workloads.
 type sqlLoad struct {
 	*clientGroup
 	site Site
@@ -128,8 +129,8 @@ func (o *sqlLoad) Stop() {
 func (o *sqlLoad) Evidence(violations []string) []string { return o.log.relatedTo(violations) }
 
 // Check cleans up before the members are compared. It removes prepared transactions and scheduled
-// events. It also drops the schema that holds objects whose names MySQL converts differently on
-// each member; the drop must remove those objects on all members.
+// events. It also drops one schema, in which MySQL converts object names differently on each
+// member. Dropping that schema must remove its objects on all members.
 func (o *sqlLoad) Check(ctx context.Context) (Finding, error) {
 	o.mu.Lock()
 	f := Finding{Load: "sql", Acked: o.acknowledged,
@@ -163,7 +164,8 @@ func (o *sqlLoad) Check(ctx context.Context) (Finding, error) {
 	return f, nil
 }
 
-// preparedName returns the XID in a row of XA RECOVER, if this workload created it.
+// preparedName extracts the XID from a row of XA RECOVER. It reports false unless this workload
+// created the transaction.
 func preparedName(line string) (string, bool) {
 	var format, global, branch int
 	var data string

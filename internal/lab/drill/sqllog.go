@@ -19,8 +19,8 @@ import (
 const (
 	// maxEvidence is the maximum number of statements that a verdict shows.
 	maxEvidence = 40
-	// delimiter terminates statements in files for the mysql client, because routines contain
-	// semicolons.
+	// delimiter terminates each statement in the files that are written for the mysql client. A
+	// semicolon would not work, because routine bodies contain semicolons.
 	delimiter = "//"
 )
 
@@ -39,7 +39,7 @@ type loggedStatement struct {
 	client       int
 	at           int64 // nanoseconds since the drill began
 	text         string
-	sessionStart bool // if set, text lists the session's scenarios
+	sessionStart bool // if set, this entry starts a session, and the text field lists the session's scenarios
 	outcome      string
 }
 

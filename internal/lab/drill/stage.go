@@ -42,7 +42,7 @@ type StageNode struct {
 type StageFault struct {
 	Name   string        `toml:"name"`
 	On     string        `toml:"on"`    // master, follower, any or all; default any
-	Inject string        `toml:"break"` // shell commands, run for each node; {node} is its name
+	Inject string        `toml:"break"` // shell command that injects the fault; it runs once per affected node, with {node} replaced by the node's name
 	Repair string        `toml:"mend"`
 	Hold   time.Duration `toml:"hold"`   // time between Inject and Repair; default 3s
 	Outage bool          `toml:"outage"` // the cluster may be unavailable until Repair has run
@@ -206,7 +206,8 @@ func execAll(ctx context.Context, t Target, addr string, statements []string) er
 	return nil
 }
 
-// master returns the index of the node whose server the read-write ports route to.
+// master returns the index of the master, which is the node that serves connections to the
+// read-write ports.
 func (s *Stage) master(ctx context.Context) (int, error) {
 	const who = "SELECT @@GLOBAL.server_uuid"
 	ask := func(addr string) (string, error) {

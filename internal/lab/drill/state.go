@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// This file defines the state that must be equal on all members. Tests also use it to verify
-// PhxSQL's own consistency checks, so it shares no code with those checks.
+// This file defines the state that must be equal on all members. Tests also use this definition to
+// verify PhxSQL's own consistency checks, so the file shares no code with those checks.
 
 // stateQuery selects a part of a server's state. The order of the rows is irrelevant.
 type stateQuery struct {
@@ -23,9 +23,9 @@ const (
 	// userSchema is appended to a column name to form an SQL condition that excludes the system
 	// schemas.
 	userSchema = " NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
-	// reservedAccount matches MySQL's reserved accounts, which depend on the version that created
-	// the data. clientAccount excludes these, and also root and the agent's accounts, which each
-	// member changes locally.
+	// reservedAccount is an SQL condition that matches MySQL's reserved accounts, which depend on
+	// the version that created the data. clientAccount matches all other accounts except root and
+	// the agent's accounts, which each member changes locally.
 	reservedAccount = "host = 'localhost' AND (user LIKE 'mysql.%' OR user LIKE 'percona.%')"
 	clientAccount   = "NOT (" + reservedAccount + " OR host = 'localhost' AND user IN ('root', 'phxsql_agent', 'phxsql_copy'))"
 )
@@ -40,7 +40,8 @@ var accountQueries = []stateQuery{
 	// which is random.
 	{`*, NULLIF(CAST(JSON_REMOVE(user_attributes, '$.metadata', '$.multi_factor_authentication', '$.Restrictions') AS CHAR), '{}') attributes`,
 		"mysql.user", clientAccount, []string{"password_last_changed", "user_attributes"}},
-	// The server stores partial revokes in no particular order, so each privilege becomes a row.
+	// The server stores partial revokes in no particular order, so this query returns each revoked
+	// privilege as a separate row.
 	{"user, host, revoked_in, revoked", `mysql.user, JSON_TABLE(user_attributes, '$.Restrictions[*]' COLUMNS (
 		revoked_in VARCHAR(255) CHARACTER SET utf8mb4 PATH '$.Database',
 		NESTED PATH '$.Privileges[*]' COLUMNS (revoked VARCHAR(64) PATH '$'))) r`, clientAccount, nil},
@@ -55,15 +56,17 @@ var accountQueries = []stateQuery{
 	{"*", "mysql.default_roles", "TRUE", nil},
 }
 
-// sqlMode selects the sql_mode column without the mode NO_DIR_IN_CREATE, which a replica takes from
-// its own settings.
+// sqlMode is an SQL expression for the sql_mode column without NO_DIR_IN_CREATE. That mode can
+// differ between members, because a replica takes it from its own settings instead of from the
+// binary log.
 const sqlMode = "TRIM(BOTH ',' FROM REPLACE(CONCAT(',', sql_mode, ','), ',NO_DIR_IN_CREATE,', ',')) sql_mode"
 
 // unquoted selects an expression's text without backticks, which depend on sql_quote_show_create.
 func unquoted(column string) string { return "REPLACE(" + column + ", '`', '') " + column }
 
-// definitions selects the rows of an information_schema view that describe users' objects and meet a
-// condition. The first column must be the name of the schema.
+// definitions returns a query for an information_schema view. The query selects the rows that
+// describe user-defined objects and meet the given condition. The first column must be the schema
+// name.
 func definitions(view, condition string, columns ...string) stateQuery {
 	schema, _, _ := strings.Cut(columns[0], ",")
 	return stateQuery{columns: strings.Join(columns, ", "), from: "information_schema." + view + " v", where: schema + userSchema + " AND " + condition}
@@ -108,7 +111,8 @@ var definitionQueries = []stateQuery{
 		"definer, action_statement, collation_connection", sqlMode),
 }
 
-// libraryQuery applies only to the versions of MySQL that have libraries.
+// libraryQuery reads the definitions of libraries (CREATE LIBRARY). It runs only on MySQL versions
+// that support them.
 var libraryQuery = definitions("libraries", "TRUE", "library_schema, library_name, language, library_definition")
 
 // DumpState returns a text description of all accounts, definitions and rows on a node. It omits the

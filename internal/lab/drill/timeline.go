@@ -42,7 +42,8 @@ func readTimeline(path string, begun time.Time) (timeline, error) {
 	return t, nil
 }
 
-// pastWrite is a write that had begun at some point in time, with its outcome as of then.
+// pastWrite is a write that began before the point in time being checked, together with the outcome
+// that was known at that point.
 type pastWrite struct {
 	what    any
 	outcome Outcome
@@ -145,7 +146,8 @@ func checkPastXA(ctx context.Context, c Target, p Ports, writes []pastWrite) ([]
 	return violations, nil
 }
 
-// ddlObject matches the statements of the ddl workload that create or drop the objects of ddlObjects.
+// ddlObject matches the ddl workload's statements that create or drop a table, view, procedure or
+// role. The query ddlObjects lists the same objects.
 var ddlObject = regexp.MustCompile(`^(CREATE|DROP) (?:TABLE|VIEW|PROCEDURE|ROLE) ([tvpr]\d+)\b`)
 
 const ddlObjects = `SELECT CAST(table_name AS BINARY) FROM information_schema.tables WHERE table_schema = '` + ddlSchema + `' AND LEFT(table_name, 1) IN ('t', 'v')

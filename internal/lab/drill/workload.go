@@ -26,7 +26,7 @@ const (
 	Unknown      Outcome = 3 // a lost connection or an ambiguous error: the write may be present or absent
 )
 
-// schema holds what workloads write.
+// schema is the name of the schema that holds the table of a Workload.
 const schema = "drill"
 
 // Workload inserts rows through the read-write ports, reconnects after every error, and records the
@@ -47,7 +47,7 @@ type Workload struct {
 	errs     map[string]int
 }
 
-// refusals are server errors after which nothing was written.
+// refusals are the server error codes that guarantee that the statement wrote nothing.
 var refusals = map[uint16]bool{
 	1290: true, // the server is read-only
 	1836: true, // the server is running in read-only mode
@@ -119,7 +119,7 @@ func (w *Workload) write(ctx context.Context, db *sql.DB, node int, id int64) {
 		w.pacer.wait(ctx)
 		conn, err := connect(ctx, db)
 		if err != nil {
-			w.noteError(err) // nothing was sent
+			w.noteError(err) // the write was never sent, so it has no outcome to record
 			w.rec.NoConnection("", w.rec.Now(), err)
 			wait(ctx, retryPause)
 			id--

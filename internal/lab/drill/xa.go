@@ -89,7 +89,7 @@ func (x *xa) prepare(conn *sql.Conn) error {
 	var err error
 	for _, q := range append(steps, "XA END "+name) {
 		if _, err = conn.ExecContext(ctx, q); err != nil {
-			break // the transaction ends with its connection
+			break // no rollback is needed: closing the connection ends the transaction
 		}
 	}
 	if err == nil {
