@@ -114,8 +114,8 @@ func partitions(d *Generator) {
 	d.drop(t)
 }
 
-// foreignKeys creates tables with foreign keys, including the child before the parent, as a dump
-// does.
+// foreignKeys creates tables with foreign keys. As in a dump, a child table may be created before
+// its parent table.
 func foreignKeys(d *Generator) {
 	parent, child := d.name("p"), d.name("k")
 	d.addf("SET foreign_key_checks = %d", d.intN(2))

@@ -22,8 +22,8 @@ var SourceSetup = []string{
 	"CREATE TABLE " + MemoryTable + " (id INT PRIMARY KEY, hits INT) ENGINE=MEMORY",
 }
 
-// sourceScenes are scenarios that are typical of older servers and hosted services. Each is picked
-// twice as often as an ordinary scenario.
+// sourceScenes are scenarios that are typical of older servers and hosted services.
+// NewSourceSession picks each of them twice as often as an ordinary scenario.
 var sourceScenes = []scene{
 	{"reserved words", reservedWords}, {"create select", createSelect}, {"other engines", otherEngines}, {"heartbeat", heartbeat},
 	{"logins", logins}, {"defaults", defaults}, {"schedules", schedules},

@@ -45,8 +45,8 @@ func events(d *Generator) {
 // word is a non-ASCII identifier, in UTF-8 and in a legacy client character set.
 type word struct{ utf8, set, bytes string }
 
-// words are the non-ASCII identifiers to test. One contains a GBK character whose second byte is a
-// backslash.
+// words are the non-ASCII identifiers to test. One identifier contains a GBK character whose second
+// byte is a backslash.
 var words = []word{
 	{"täglich", "latin1", "t\xe4glich"}, {"Übersicht", "latin1", "\xdcbersicht"}, {"prix€", "latin1", "prix\x80"},
 	{"订单", "gbk", "\xb6\xa9\xb5\xa5"}, {"用户表", "gbk", "\xd3\xc3\xbb\xa7\xb1\xed"}, {"縗", "gbk", "\xbf\x5c"},
@@ -82,8 +82,8 @@ func nonASCIINames(d *Generator) {
 	d.add("SET NAMES utf8mb4")
 }
 
-// objectDDL returns a statement that creates or drops a view, routine, trigger or event whose name
-// contains n.
+// objectDDL returns a statement that creates or drops a view, routine, trigger or event. The last
+// argument becomes part of the object's name.
 func objectDDL(verb string, which int, n string) string {
 	names := []string{"VIEW letters.`v" + n + "`", "PROCEDURE letters.`p" + n + "`", "FUNCTION letters.`f" + n + "`",
 		"EVENT letters.`e" + n + "`", "TRIGGER letters.`g" + n + "`"}

@@ -96,7 +96,7 @@ func temporary(d *Generator) {
 		"INSERT INTO plain.beats (client) SELECT a FROM "+t, "ALTER TABLE "+t+" RENAME TO plain.other")...)
 	d.add("UNLOCK TABLES", d.pick("DROP TEMPORARY TABLE "+t, "DROP TABLE IF EXISTS "+t+", plain.other",
 		"DROP TEMPORARY TABLE IF EXISTS "+t+", plain.nowhere"))
-	d.add("DROP TEMPORARY TABLE IF EXISTS " + t) // later statements must refer to the permanent tables
+	d.add("DROP TEMPORARY TABLE IF EXISTS " + t) // drop the temporary table, so that later statements refer to the permanent table
 }
 
 // prepared uses prepared statements, both in the binary protocol and in SQL, and multi-statement

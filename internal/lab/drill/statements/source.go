@@ -19,7 +19,8 @@ const (
 	Schema = "plain"
 	// Letters is the schema for views, routines, triggers and events with non-ASCII names. If a
 	// client creates such objects in a character set other than UTF-8, MySQL gives them different
-	// names on different members. Therefore, only the schema as a whole can be checked.
+	// names on different members. A drill therefore does not compare the individual objects; it
+	// only checks that the whole schema can be dropped.
 	Letters = "letters"
 )
 
@@ -113,7 +114,8 @@ func newSession(seed uint64, client, number int, scenes []scene, readOnly bool) 
 	return s
 }
 
-// commented decorates a statement as frameworks, tools and dumps do, mostly with comments.
+// commented modifies a statement in the ways that frameworks, tools and dumps do, mostly by adding
+// comments.
 func (d *Generator) commented(text string) string {
 	switch d.intN(5) {
 	case 0:
@@ -176,8 +178,8 @@ func (d *Generator) list(separator string, words ...string) string {
 // fill up the servers.
 const nameReusePeriod = 5
 
-// name returns a new name for this client, such as t2_1_4. It recurs only after nameReusePeriod
-// sessions.
+// name returns a new object name for this client, such as t2_1_4. The same name recurs only after
+// nameReusePeriod sessions.
 func (d *Generator) name(prefix string) string {
 	d.nameCount++
 	return fmt.Sprintf("%s%d_%d_%d", prefix, d.client, d.number%nameReusePeriod, d.nameCount)
