@@ -12,7 +12,7 @@ type Report struct {
 	Committed, Aborted, Unknown int
 	Seen                        int            // number of transactions with an unknown outcome that turned out to be committed
 	Count                       map[string]int // anomaly counts by name; cycles count once per strongly connected component
-	Forbidden, Allowed          []Anomaly      // the first few anomalies of each name, split by whether the level allows them
+	Forbidden, Allowed          []Anomaly      // the first few examples of each kind of anomaly, split by whether the isolation level allows that kind
 }
 
 // OK reports whether the history has no anomaly that the level forbids.
@@ -64,8 +64,8 @@ func Check(txns []Txn, final map[Key][]Value, level Level) Report {
 	return r
 }
 
-// lostUpdates finds transactions that read the same version of a list and then wrote
-// to it.
+// lostUpdates finds lost updates: several transactions read the same version of a list, and each
+// then appended to that list.
 func (b *analysis) lostUpdates() {
 	type state struct {
 		key Key
@@ -112,8 +112,8 @@ func (b *analysis) lostUpdates() {
 // possibly as a less severe anomaly.
 const maxTries = 200
 
-// class describes a kind of cycle. The cycle starts with one edge of the kind in the field first,
-// and is closed by a path whose edges have the kinds in the field rest.
+// class describes a kind of cycle in the dependency graph. The cycle starts with one edge whose
+// kind is class.first. The kinds of all its other edges are in the set class.rest.
 type class struct {
 	name  string
 	first kind

@@ -73,7 +73,7 @@ func (b *analysis) writer(k Key, v Value) (int, bool) {
 func (g *graph) addRead(b *analysis, i int, o Op) {
 	l := b.order[o.Key]
 	if !isPrefix(o.Read, l) {
-		return // already reported as an anomaly; the read has no position in the version order
+		return // add no edge: the read was already reported as an anomaly, and has no position in the version order
 	}
 	if n := len(o.Read); n > 0 {
 		if w, ok := b.writer(o.Key, o.Read[n-1]); ok {
@@ -87,8 +87,8 @@ func (g *graph) addRead(b *analysis, i int, o Op) {
 	}
 }
 
-// addRealTime adds an edge from each completed transaction to each one that begins later, omitting
-// edges that are implied by transitivity.
+// addRealTime adds an edge from each completed transaction to each transaction that begins after
+// that completion. It omits edges that are implied by transitivity.
 func (g *graph) addRealTime(b *analysis) {
 	type event struct {
 		at    int64
@@ -111,7 +111,7 @@ func (g *graph) addRealTime(b *analysis) {
 		}
 		return ms[i].begin && !ms[j].begin // equal times count as concurrent
 	})
-	var ended []int // the frontier: completed transactions that no other completed transaction follows in real time
+	var ended []int // the completed transactions that have no completed successor in real time
 	for _, m := range ms {
 		if m.begin {
 			for _, e := range ended {

@@ -13,7 +13,8 @@ type Anomaly struct {
 	Text string
 }
 
-// maxPerName is how many anomalies of each name are described. The rest are only counted.
+// maxPerName is how many anomalies of each kind a report describes. Further anomalies are only
+// counted.
 const maxPerName = 5
 
 // findings collects anomalies.
@@ -90,8 +91,8 @@ func (b *analysis) index() {
 	}
 }
 
-// orders takes the longest read of each list as its version order, and determines which
-// transactions committed.
+// orders determines the order of each list's values from the longest read of that list. It also
+// determines which transactions committed.
 func (b *analysis) orders() {
 	longer := func(k Key, l []Value) {
 		if len(l) > len(b.order[k]) {
@@ -216,8 +217,8 @@ func (b *analysis) checkRead(i int, o Op) {
 	}
 }
 
-// checkFreshness finds stale reads: those that miss a write acknowledged before their transaction
-// began.
+// checkFreshness finds stale reads. A read is stale if it misses a write that was acknowledged
+// before the reading transaction began.
 func (b *analysis) checkFreshness() {
 	type acked struct {
 		end int64

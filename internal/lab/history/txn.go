@@ -114,7 +114,7 @@ func (l Level) String() string {
 const (
 	G0          = "G0"                  // dirty write: a cycle of write-write edges
 	G1a         = "G1a"                 // aborted read: a value of an aborted transaction is visible
-	G1b         = "G1b"                 // intermediate read: a read ends with a value that is not its writer's last append
+	G1b         = "G1b"                 // intermediate read: a read sees some, but not all, of another transaction's appends to a list
 	G1c         = "G1c"                 // circular information flow: a cycle of write-write and write-read edges
 	LostUpdate  = "lost update"         // two transactions read the same version of a list and appended to it
 	GSingle     = "G-single"            // read skew: a cycle with one read-write edge
@@ -127,7 +127,7 @@ const (
 	StaleRead   = "stale read"          // a read misses a write that was acknowledged before its transaction began
 	FuzzyRead   = "fuzzy read"          // two reads in one transaction differ, although it wrote nothing in between
 	OwnWrite    = "own write"           // a transaction does not see its own write
-	Internal    = "internal"            // after writing, a transaction sees other transactions' writes that its last read did not show
+	Internal    = "internal"            // after writing to a list, a transaction sees values from other transactions that its previous read did not show
 	RealTimeTag = "-realtime"           // suffix for the name of a cycle that needs a real-time edge
 )
 
