@@ -89,8 +89,9 @@ func (n Node) WriteConfig(s Settings) error {
 	return nil
 }
 
-// relative returns a relative path for a file in the same directory as the configuration file, so
-// that the directory can be moved.
+// relative returns the path of a file as it is written in the node's configuration. The path is
+// relative if the file is in the same directory as the configuration file, so that the directory
+// can be moved.
 func (n Node) relative(path string) string {
 	if filepath.Dir(path) == filepath.Dir(n.ConfigFile) {
 		return filepath.Base(path)

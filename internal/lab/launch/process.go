@@ -15,16 +15,17 @@ import (
 type Command struct {
 	Program string
 	Args    []string
-	Env     []string // added to the environment of this process
+	Env     []string // variables that the child process gets in addition to the caller's environment
 	LogFile string   // file to which the process's output is appended
 	// ParentDeath is the signal that the child process receives if the calling process dies. The
 	// default is SIGKILL, which also ends a paused process.
 	ParentDeath syscall.Signal
-	// Redirect, if not nil, returns a file that receives the output instead of the log, and a function
-	// that is called after the process has exited.
+	// Redirect, if not nil, intercepts the process's output. It returns the file to which the
+	// process writes instead of the log, and a cleanup function that is called after the process
+	// has exited.
 	Redirect func(log io.Writer) (output *os.File, finish func(), err error)
 	// Within, if not nil, wraps the start of the process, for example to enter a network namespace.
-	// It must call start on the current thread.
+	// It must call its argument on the current thread.
 	Within func(start func() error) error
 }
 
@@ -34,16 +35,16 @@ type Process struct {
 	exited chan struct{}
 }
 
-// Start starts a process in a process group of its own, so that Ctrl-C in a terminal reaches only
-// the caller, which can then stop its processes gracefully.
+// Start starts a process in a new process group. Ctrl-C in a terminal therefore reaches only the
+// caller, which can then stop its child processes gracefully.
 func Start(c Command) (*Process, error) {
 	p := &Process{cmd: exec.Command(c.Program, c.Args...), exited: make(chan struct{})}
 	p.cmd.Env = append(os.Environ(), c.Env...)
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: cmp.Or(c.ParentDeath, syscall.SIGKILL)}
 	started := make(chan error)
 	go func() {
-		// The kernel sends the parent-death signal when the thread that started the child exits, so
-		// that thread must outlive the child.
+		// Stay on this thread until the child exits. The kernel sends the parent-death signal as
+		// soon as the thread that started the child exits.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		defer close(p.exited)
