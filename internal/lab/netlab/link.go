@@ -28,10 +28,11 @@ const (
 	maxQueueDelay = 2 * time.Second // frames that would queue longer on a rate-limited link are dropped
 )
 
-// relay forwards frames between a node's veth and the peer bridge in user space, because the
-// kernel's queueing disciplines are not available everywhere.
+// relay shapes a node's link by forwarding frames between the node's veth interface and the peer
+// bridge. It works in user space, because the kernel's queueing disciplines are not available on
+// every machine.
 type relay struct {
-	veth, bridge *os.File // a packet socket on the veth; a TAP device that replaces the veth on the bridge
+	veth, bridge *os.File // veth is a packet socket on the node's veth interface; bridge is the TAP device that replaces that interface on the bridge
 	out, in      lane     // traffic from the node, and traffic to the node
 	done         sync.WaitGroup
 	closing      atomic.Bool
@@ -109,7 +110,8 @@ func (lab *Lab) removeRelay(i int) error {
 	return nil
 }
 
-// forward starts the two goroutines for one direction. They exit when the files are closed.
+// forward starts the two goroutines, a reader and a writer, that forward frames in one direction.
+// They exit when the files are closed.
 func (r *relay) forward(l *lane, from, to *os.File) {
 	l.frames = make(chan frame, backlog)
 	r.done.Go(func() {
@@ -130,7 +132,7 @@ func (r *relay) forward(l *lane, from, to *os.File) {
 	r.done.Go(func() {
 		for f := range l.frames {
 			time.Sleep(time.Until(f.due))
-			_, _ = to.Write(f.bytes) // dropped if the link is down
+			_, _ = to.Write(f.bytes) // an error is ignored: the frame is dropped if the link is down
 		}
 	})
 }
@@ -201,7 +203,7 @@ func openTAP(name string, bridge netlink.Link) (*os.File, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("make TAP device: %w", err), unix.Close(fd))
 	}
-	f := os.NewFile(uintptr(fd), name) // the descriptor can be polled only after the TUNSETIFF ioctl
+	f := os.NewFile(uintptr(fd), name) // wrap the descriptor only now, because it cannot be polled before the TUNSETIFF ioctl
 	tap, err := netlink.LinkByName(name)
 	if err == nil {
 		if err = netlink.LinkSetMaster(tap, bridge); err == nil {

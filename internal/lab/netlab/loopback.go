@@ -7,9 +7,9 @@ import (
 	"sync"
 )
 
-// Loopback returns a loopback address that is unique to this process, on which a free port stays
-// free. That is not true of 127.0.0.1, which outgoing loopback connections use as their source
-// address. Such a connection could take the port of a stopped server and prevent its restart.
+// Loopback returns a loopback address that is unique to this process. A free port on this address
+// stays free. In contrast, outgoing loopback connections use 127.0.0.1 as their source address, so
+// one of them could take the port of a stopped server there and prevent the server's restart.
 func Loopback() string {
 	pid := os.Getpid()
 	return fmt.Sprintf("127.%d.%d.%d", 1+pid>>16&0x3f, pid>>8&0xff, pid&0xff)
@@ -35,7 +35,7 @@ func FreePorts(host string, n int) ([]int, error) {
 		if err != nil {
 			return nil, fmt.Errorf("find free port: %w", err)
 		}
-		defer l.Close() // keep it open until the end, so that the kernel offers a different port each time
+		defer l.Close() // keep the listener open until the function returns, so that the kernel offers a different port each time
 		if port := l.Addr().(*net.TCPAddr).Port; !allocated.ports[port] {
 			allocated.ports[port] = true
 			ports = append(ports, port)

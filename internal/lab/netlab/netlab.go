@@ -1,7 +1,8 @@
-// Package netlab builds test networks on this machine: one kernel namespace per node, with links
-// that can be partitioned or given latency, a bandwidth limit and packet loss. It needs root, and
-// no traffic leaves the machine. Labs are isolated from each other, and the leftovers of a killed
-// process are removed when its slot is reused.
+// Package netlab builds test networks on this machine. Each node gets a kernel namespace, with
+// links that can be partitioned or given latency, a bandwidth limit and packet loss. The package
+// needs root, and no traffic leaves the machine. Each test network (Lab) has a unique slot number,
+// and is isolated from the others. If a process is killed, its namespaces and links are removed
+// when its slot number is reused.
 package netlab
 
 import (
@@ -269,8 +270,9 @@ func (lab *Lab) Close() {
 	lab.slot.Close()
 }
 
-// sweep deletes the lab's namespaces and links. It deletes the veths explicitly, because deleting a
-// namespace removes them only asynchronously, and the next lab needs their names.
+// sweep deletes the lab's namespaces and links. It deletes the veth interfaces explicitly, because
+// the next lab needs their names, and deleting a namespace removes its interfaces only
+// asynchronously.
 func (lab *Lab) sweep(nodes int) {
 	names := []string{lab.tag + "p", lab.tag + "c"}
 	for i := 1; i <= nodes; i++ {

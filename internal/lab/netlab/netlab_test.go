@@ -56,7 +56,7 @@ func (p *peers) reaches(t *testing.T, from, to int, timeout time.Duration) bool 
 	buf := make([]byte, len(mark))
 	for end := time.Now().Add(timeout); time.Now().Before(end); {
 		if _, err := p.conns[from].WriteTo(mark, p.addrs[to]); err != nil {
-			t.Logf("send: %v", err) // for example after a failed ARP lookup; it is retried
+			t.Logf("send: %v", err) // sending can fail, for example after a failed ARP lookup; the loop retries
 		}
 		if err := p.conns[to].SetReadDeadline(time.Now().Add(50 * time.Millisecond)); err != nil {
 			t.Fatal(err)
@@ -74,8 +74,8 @@ func (p *peers) reaches(t *testing.T, from, to int, timeout time.Duration) bool 
 	return false
 }
 
-// dropTimeout is how long to wait to confirm that nothing arrives, and deliveryTimeout how long a
-// delivery may take.
+// dropTimeout is how long a test waits to confirm that nothing arrives. deliveryTimeout is how long
+// a delivery may take.
 const dropTimeout, deliveryTimeout = 300 * time.Millisecond, 30 * time.Second
 
 func TestSetPathBlocksOneDirectionOnly(t *testing.T) {
