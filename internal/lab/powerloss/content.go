@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	blockSize  = 4096 // unit in which overwritten content is saved
-	sectorSize = 512  // unit that survives a power cut atomically
+	blockSize  = 4096 // granularity, in bytes, at which the old content of overwritten data is saved
+	sectorSize = 512  // size of a sector; after a power cut, each sector is either entirely old or entirely new
 	// maxOld limits how many overwritten blocks are saved per file (64 MiB). At the limit, the file
 	// is synced, as a kernel would do under memory pressure.
 	maxOld  = 16384
@@ -134,8 +134,8 @@ func (c *content) sync() {
 	clear(c.old)
 }
 
-// cut reverts the file to its synced state. If chance is not nil, a random part of the unsynced
-// writes survives.
+// cut simulates a power cut by reverting the file to its synced state. If a random generator is
+// given, a random part of the unsynced writes survives.
 func (c *content) cut(chance *rand.Rand) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -157,7 +157,8 @@ func (c *content) cut(chance *rand.Rand) error {
 		}
 	}
 	if chance != nil && size > c.synced {
-		// Each appended sector may or may not survive. The new size can survive without the data.
+		// Each appended sector may or may not survive the power cut. The file can keep its new size
+		// even if the appended data is lost.
 		for off := (c.synced + sectorSize - 1) / sectorSize * sectorSize; off < size; off += sectorSize {
 			if chance.IntN(2) == 0 {
 				continue
@@ -175,8 +176,8 @@ func (c *content) cut(chance *rand.Rand) error {
 	return nil
 }
 
-// restore writes back the synced content of a block. If chance is not nil, it restores only
-// randomly chosen sectors of the block.
+// restore writes back the synced content of a block. If a random generator is given, it restores
+// only randomly chosen sectors of the block.
 func (c *content) restore(off int64, p []byte, chance *rand.Rand) error {
 	for i := 0; i < len(p); i += sectorSize {
 		if chance != nil && chance.IntN(2) == 0 {

@@ -21,8 +21,8 @@ import (
 // fuseDevice is the kernel's FUSE interface.
 const fuseDevice = "/dev/fuse"
 
-// fsName is the file system subtype in the mount table. In that table, the source field of each
-// mount holds the ID of the process that serves the mount.
+// fsName is the file system subtype that identifies these disks in the mount table. The source
+// field of each such mount holds the ID of the process that serves it.
 const fsName = "powerloss"
 
 // Options configure a Disk.
@@ -128,9 +128,9 @@ func (d *Disk) unmount() error {
 }
 
 // Cut simulates a power cut and restart: unsynced data is lost, faults are cleared, and the disk is
-// mounted again. If chance is not nil, a random part of the unsynced data survives. The caller must
-// first kill all processes with open files on the disk. Killed processes that are still blocked on
-// the disk exit during the call.
+// mounted again. If a random generator is given, a random part of the unsynced data survives. The
+// caller must first kill all processes with open files on the disk. Killed processes that are still
+// blocked on the disk exit during the call.
 func (d *Disk) Cut(chance *rand.Rand) error {
 	if err := d.unmount(); err != nil {
 		return err
@@ -212,6 +212,6 @@ func fillAttr(n *inode, a *fuse.Attr) {
 	}
 }
 
-// cacheTimeout is how long the kernel may cache names and attributes. It can be long, because all
-// changes pass through the kernel.
+// cacheTimeout is how long the kernel may cache names and attributes. A long timeout is safe,
+// because all changes pass through the kernel.
 const cacheTimeout = time.Hour

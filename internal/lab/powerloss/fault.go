@@ -34,8 +34,8 @@ func (d *Disk) Repair() {
 	d.wake()
 }
 
-// Freeze blocks all requests until Cut. It marks the instant of the power cut: processes that are
-// killed afterward cannot change the disk.
+// Freeze blocks all requests until Cut is called. This fixes the moment of the power cut: processes
+// cannot change the disk between Freeze and the time when they are killed.
 func (d *Disk) Freeze() {
 	d.mu.Lock()
 	defer d.mu.Unlock()

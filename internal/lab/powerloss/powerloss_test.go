@@ -39,8 +39,8 @@ func mountDisk(t *testing.T, journal bool) (*Disk, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Rescue the test if the disk hangs, because a process that is blocked on a disk that it serves
-	// itself cannot be killed.
+	// Recover if the disk hangs. The test process both serves and uses the disk, so it could not be
+	// killed while it is blocked on the disk.
 	rescue := time.AfterFunc(time.Minute, func() {
 		t.Error("the disk hangs")
 		_ = d.unmount()
@@ -145,8 +145,9 @@ func TestJournalMakesEarlierDirectoryChangesDurableAtAnySync(t *testing.T) {
 	checkContent(t, at("late"), "-")
 }
 
-// If a file is replaced by a rename, a power cut is sure to leave the old or the new content only
-// if the new file was synced before the rename.
+// The test replaces a file by renaming a new file over it. After a power cut, the file is
+// guaranteed to have either the old or the new content only if the new file was synced before the
+// rename.
 func TestReplacingFileByRenameIsSafeOnlyAfterSync(t *testing.T) {
 	for name, c := range map[string]struct {
 		journal, content, folder bool
@@ -177,8 +178,8 @@ func TestReplacingFileByRenameIsSafeOnlyAfterSync(t *testing.T) {
 	}
 }
 
-// After a random cut, each sector has either its old or its new content, and synced sectors that
-// were not overwritten are intact.
+// After a power cut that randomly keeps some unsynced data, each sector has either its old or its
+// new content. Synced sectors that were not overwritten are intact.
 func TestRandomCutKeepsWholeSectors(t *testing.T) {
 	d, dir := mountDisk(t, false)
 	name := filepath.Join(dir, "f")
@@ -386,8 +387,8 @@ func writeLog(dir string) error {
 	}
 }
 
-// The WAL keeps all synced records, whichever unsynced data survives. The writer is a separate
-// process that is killed at the power cut.
+// After a power cut, the WAL still has all synced records, no matter which unsynced data survives.
+// The writer is a separate process that is killed at the power cut.
 func TestWALKeepsSyncedRecordsAcrossPowerCuts(t *testing.T) {
 	d, dir := mountDisk(t, false)
 	synced := uint64(0)

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// maxChanges limits the unsynced directory changes. At the limit the older half becomes durable, as
-// with the kernel's background writeback.
+// maxChanges limits the number of unsynced directory changes. At the limit, the older half of the
+// changes becomes durable, as with the kernel's background writeback.
 const maxChanges = 4096
 
 // rootID is the node ID that FUSE uses for the root directory.
@@ -123,8 +123,9 @@ func (t *tree) apply(c change) {
 	}
 }
 
-// undoes reports whether c removes a name whose only pending change is its creation. If so, it
-// discards the pending creation, because the creation and the removal cancel out.
+// undoes reports whether a change removes a name whose creation is still unsynced, with no other
+// change to that name in between. If so, undoes discards the pending creation, because the creation
+// and the removal cancel out.
 func (t *tree) undoes(c change) bool {
 	if len(c) != 1 || c[0].node != nil || c[0].dir.durable[c[0].name] != nil {
 		return false
@@ -181,7 +182,7 @@ func (t *tree) rename(from *inode, name string, to *inode, as string, noReplace 
 	return nil
 }
 
-// sync commits the pending directory changes that an fsync of n makes durable.
+// sync makes pending directory changes durable, as far as an fsync of the given inode would.
 func (t *tree) sync(n *inode) {
 	journal := slices.Contains(t.journal, n.area) || slices.Contains(t.journal, "")
 	if !n.dir() && !journal {
@@ -251,7 +252,8 @@ func (t *tree) sweep(force bool) {
 	}
 }
 
-// cut discards the state that is not durable, and treats all files as closed.
+// cut simulates a power cut: it discards the state that is not durable, and treats all files as
+// closed.
 func (t *tree) cut(chance *rand.Rand) error {
 	if chance != nil && len(t.pending) > 0 {
 		t.commit(t.pending[:chance.IntN(len(t.pending)+1)])
