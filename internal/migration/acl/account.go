@@ -34,8 +34,8 @@ func (n Name) reserved() bool {
 	return slices.Contains(reservedUsers, n.User) || strings.HasPrefix(n.User, "phxsql_")
 }
 
-// root reports whether the user is root, which is imported only on request. In a cluster, root is a
-// locked account that serves as a definer.
+// root reports whether the user name is root. A source's root account is imported only on request,
+// because in a cluster, root is a locked account that serves as a definer.
 func (n Name) root() bool { return n.User == "root" }
 
 // Credentials are the authentication data that a server verifies a login against.
@@ -62,7 +62,8 @@ type Account struct {
 	Patterns bool
 }
 
-// Level is the kind of a Grant. The constants are declared in the order in which grants are made.
+// Level is the level at which a Grant applies, such as global, schema or table. The constants are
+// declared in the order in which the grants must be made.
 type Level int
 
 // The levels of grants.
@@ -78,7 +79,7 @@ const (
 	DefaultRole
 )
 
-// grantOption is the privilege to grant static privileges.
+// grantOption is the privilege that lets an account grant its static privileges to others.
 const grantOption = "GRANT OPTION"
 
 // Grant is one privilege on one object, or the membership in one role.
@@ -91,8 +92,8 @@ type Grant struct {
 	Privilege, Column string
 }
 
-// scope returns the grant without its privilege and column. Grants with the same scope fit into one
-// statement.
+// scope returns a copy of the grant with the privilege and column cleared. Grants with the same
+// scope can be combined into one GRANT or REVOKE statement.
 func (g Grant) scope() Grant {
 	g.Privilege, g.Column = "", ""
 	return g

@@ -11,7 +11,8 @@ import (
 type Finding struct {
 	Name     string // a stable identifier
 	What, Do string
-	// After is the advice to show instead of the Do field once the cut-over is complete.
+	// After is the advice to show once the cut-over is complete. It replaces the advice in
+	// Finding.Do.
 	After    string
 	Accounts []string
 	// Blocks means that the cut-over is refused unless the user accepts the finding.
@@ -103,8 +104,9 @@ func (r *Reconciler) findings(j *Job, t *target, failed []step) []Finding {
 	return all
 }
 
-// classify returns the names of the findings about a source account. The parameter reachable tells
-// whether the cluster's clients can use at least one account with the same user name.
+// classify returns the names of the findings about a source account. The last argument tells
+// whether clients can log in to the cluster with the same user name, through this account or
+// another.
 func (r *Reconciler) classify(j *Job, t *target, a *Account, reachable bool) (names []string) {
 	have := t.accounts[a.Name]
 	managed := j.manages(a, have)
@@ -128,7 +130,7 @@ func (r *Reconciler) classify(j *Job, t *target, a *Account, reachable bool) (na
 		names = append(names, "localhost")
 	case !usable && a.Name != j.Self:
 		names = append(names, PasswordNeeded)
-	case a.Host == "localhost": // usable only while proxy.client_addresses is false
+	case a.Host == "localhost": // a localhost account is usable only while proxy.client_addresses is false
 		names = append(names, "localhost")
 	}
 	return names
@@ -143,7 +145,7 @@ func (t *target) lacks(have, source *Account) bool {
 	})
 }
 
-// matchesClients reports whether any client of the cluster can match the host of an account.
+// matchesClients reports whether an account's host value can match any client of the cluster.
 func (t *target) matchesClients(host string) bool {
 	if t.localhost {
 		return host == "" || like("localhost", host)
@@ -152,8 +154,9 @@ func (t *target) matchesClients(host string) bool {
 }
 
 // Forwarded returns a finding about accounts that cannot log in through the cluster's read-write
-// port before the cut-over. The source rejects these logins because it sees a member's address
-// instead of the client's. The list of member addresses can be empty if they are unknown.
+// port before the cut-over. Until then, that port forwards connections to the source, which sees a
+// member's address instead of the client's, and may reject the login. The list of member addresses
+// is empty if they are unknown.
 func Forwarded(source []Account, members []string) []Finding {
 	f := Finding{
 		Name: "address_bound",

@@ -18,14 +18,14 @@ const (
 	patternsKey = "phxsql_patterns"
 )
 
-// mark is the metadata that an import stores in an account's ATTRIBUTE. It is written by the same
-// statement as the change that it describes, so the two are atomic.
+// mark is the metadata that an import stores in an account's ATTRIBUTE. A single statement changes
+// both the account and its mark, so the two always agree.
 type mark struct {
 	// Source holds the Job.ID of the import, if the import created the account after the initial
 	// copy.
 	Source string `json:"source,omitempty"`
-	// Password is set if the account's credentials were converted to another authentication plugin.
-	// It holds their fingerprint.
+	// Password holds the fingerprint of the account's credentials, if they were converted to
+	// another authentication plugin. Otherwise it is empty.
 	Password string `json:"password,omitempty"`
 }
 
@@ -58,7 +58,7 @@ func (a *Account) secret() string {
 
 // fingerprint returns a hash that links an account's converted credentials in the cluster to its
 // credentials on the source. The fingerprint changes if the credentials on either side change. The
-// converted password hash serves as its salt.
+// converted password hash serves as the fingerprint's salt.
 func fingerprint(source *Account, converted Credentials) string {
 	sum := sha256.Sum256([]byte(converted.Hash + "\x00" + source.secret()))
 	return fmt.Sprintf("%x", sum[:16])

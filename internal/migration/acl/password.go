@@ -24,7 +24,8 @@ const (
 // same hash.
 var noPassword = Credentials{Plugin: sha2Password, Hash: "$A$005$THISISACOMBINATIONOFINVALIDSALTANDPASSWORDTHATMUSTNEVERBRBEUSED"}
 
-// verifiable reports whether the server stores a hash of the password.
+// verifiable reports whether the credentials contain a password hash, against which a password can
+// be verified.
 func (c Credentials) verifiable() bool {
 	return slices.Contains([]string{nativePassword, sha2Password, sha256Password}, c.Plugin)
 }

@@ -27,8 +27,9 @@ type step struct {
 	text    string
 }
 
-// restricted is root@localhost, the definer account that every cluster has. A GRANT ... AS this
-// account passes the account's partial revokes on the mysql schema on to the grantee.
+// restricted is root@localhost, the definer account that every cluster has. It has partial revokes
+// on the mysql schema. With GRANT ... AS root@localhost, the grantee inherits those partial
+// revokes.
 var restricted = Name{"root", "localhost"}
 
 var routineTypes = map[Level]string{Function: "FUNCTION", Procedure: "PROCEDURE"}
@@ -52,9 +53,9 @@ func (t *target) plan(have, want *Account) []step {
 		}
 		add(creating, text)
 	}
-	// If the global GRANT OPTION changes, revoke the dynamic privileges first. Changing that option
-	// also changes the dynamic privileges, and leaves duplicates of them in the server's cache,
-	// where they survive a REVOKE.
+	// If the global GRANT OPTION changes, revoke the dynamic privileges first. Otherwise, changing
+	// that option would also change the dynamic privileges, and would leave duplicate entries in
+	// the server's privilege cache that survive a REVOKE.
 	if have.HasGlobal(grantOption) != want.HasGlobal(grantOption) {
 		dynamic, static := &Account{Grants: have.grantsAt(Dynamic)}, *have
 		for _, group := range byScope(dynamic.Grants) {
@@ -115,7 +116,8 @@ func subject(group []Grant) string {
 	return strings.Join(list, ", ") + " ON " + on
 }
 
-// removal returns the statement, if any, that removes grants of one scope.
+// removal returns the statement, if any, that revokes a group of grants with the same scope (see
+// Grant.scope).
 func removal(group []Grant, want *Account) []string {
 	switch group[0].Level {
 	case DefaultRole:
@@ -129,7 +131,8 @@ func removal(group []Grant, want *Account) []string {
 	return []string{"REVOKE IF EXISTS " + subject(group) + " FROM " + want.quoted()}
 }
 
-// addition returns the statement, if any, that adds grants of one scope.
+// addition returns the statement, if any, that makes a group of grants with the same scope (see
+// Grant.scope).
 func (t *target) addition(group []Grant, have *Account) []string {
 	g, tail := group[0], ""
 	inherits := func(g Grant) bool {
@@ -145,7 +148,7 @@ func (t *target) addition(group []Grant, have *Account) []string {
 			return nil
 		}
 		return []string{"REVOKE " + subject(group) + " FROM " + have.quoted()}
-	case t.absent[g.scope()]: // a grant on a missing table must include CREATE; the next plan revokes it
+	case t.absent[g.scope()]: // a grant on a missing table must include CREATE; the next call of plan revokes that extra privilege
 		group = sorted(append(group, perPrivilege(g.scope(), []string{"CREATE"})...))
 	case g.Level == Global && slices.ContainsFunc(group, inherits):
 		tail = " AS " + restricted.quoted()
@@ -173,9 +176,9 @@ func identified(c Credentials) string {
 	return " IDENTIFIED WITH " + sqltext.Text(c.Plugin) + " AS " + hash
 }
 
-// alter returns the statements that change all properties of an account except its privileges. The
-// credentials, the import's mark that describes them, and the account lock change in a single
-// statement.
+// alter returns the statements that change all properties of an account except its privileges. One
+// statement changes three things atomically: the credentials, the import's metadata about them (see
+// mark), and the account lock.
 func alter(have, want *Account) []string {
 	head, clauses := "ALTER USER "+want.quoted(), ""
 	var texts []string

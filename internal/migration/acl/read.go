@@ -28,8 +28,8 @@ func (r row) name(prefix string) Name {
 	return Name{r[prefix+"user"], strings.ToLower(r[prefix+"host"])}
 }
 
-// grantTables are the grant tables other than mysql.user. Each has a prefix for the names of the
-// columns that identify the grantee.
+// grantTables lists the grant tables other than mysql.user. The prefix field is the common prefix
+// of the table's columns that identify the grantee.
 var grantTables = []struct {
 	name, prefix string
 	grants       func(row) []Grant
@@ -123,7 +123,7 @@ func (r row) account() (Account, error) {
 	}
 	a.Credentials = Credentials{r["plugin"], r["authentication_string"], attr.Secondary}
 	if len(attr.Factors) > 0 {
-		a.Plugin += " with further factors" // no server has a plugin of this name, so the first factor alone never allows a login
+		a.Plugin += " with further factors" // alter the plugin name so that no server knows it; the first authentication factor alone then cannot allow a login
 	}
 	a.Options, a.Attribute = r.options(attr), string(attr.Metadata)
 	a.Grants = perPrivilege(Grant{}, r.privileges())

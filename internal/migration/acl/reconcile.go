@@ -22,11 +22,12 @@ type Job struct {
 	// ID identifies the import. Copied holds the accounts that its initial copy created.
 	ID     string
 	Copied map[Name]bool
-	// Password is the password of the account with which the import logs in to the source. Knowing
-	// it allows that account's credentials to be converted automatically.
+	// Password is the password with which the import logs in to the source. Because this password
+	// is known, the credentials of the import's own account can be converted to another
+	// authentication plugin automatically.
 	Password string
-	// Self names the account with which the import logs in, for when the Password field is not
-	// known. No finding asks the user for this account's password.
+	// Self names the account with which the import logs in to the source. It is needed if the
+	// Password field is empty. No finding asks the user for this account's password.
 	Self Name
 	// Replicated means that replication applies the source's account statements, so nothing is
 	// reconciled.
@@ -55,11 +56,11 @@ type Reconciler struct {
 	passwords map[string]Credentials // converted credentials, by Account.secret
 }
 
-// Retry makes the next run execute statements that have failed before.
+// Retry makes the next run try again the statements that failed in earlier runs.
 func (r *Reconciler) Retry() { r.refused = nil }
 
-// maxPasses limits how often one run plans and executes statements. No account needs this many
-// passes; see target.plan.
+// maxPasses limits how many times one run plans and executes statements. Several passes can be
+// needed (see target.plan), but never this many.
 const maxPasses = 8
 
 var errNoEffect = errors.New("the statement does not have the intended effect")
@@ -76,8 +77,8 @@ func Examine(ctx context.Context, j Job) ([]Finding, error) {
 	return new(Reconciler).findings(&j, t, nil), nil
 }
 
-// run implements Run. It also sets the source's password on the requested accounts, even if the
-// import did not create them.
+// run implements Run. For the accounts in the last argument, it also copies the password from the
+// source, even if the import did not create those accounts.
 func (r *Reconciler) run(ctx context.Context, j *Job, requested map[Name]bool) ([]Finding, error) {
 	if r.refused == nil {
 		r.refused = map[string]error{}
@@ -176,8 +177,8 @@ func (r *Reconciler) desired(ctx context.Context, j *Job, t *target, source *Acc
 }
 
 // credentials returns the credentials that let a source account log in to the cluster with the same
-// password. If they were converted to another authentication plugin, it also returns their
-// fingerprint. If no such credentials are known yet, it returns noPassword and false.
+// password. If the credentials were converted to another authentication plugin, it also returns
+// their fingerprint. If no suitable credentials are known yet, it returns noPassword and false.
 func (r *Reconciler) credentials(j *Job, t *target, source *Account) (c Credentials, mark string, ok bool) {
 	if t.plugins[source.Plugin] {
 		return source.Credentials, "", true

@@ -119,7 +119,8 @@ func (p *fixture) job() Job {
 	}}
 }
 
-// sync reconciles, checks that a new leader would have nothing to do, and returns the findings.
+// sync reconciles the accounts and returns the findings. It also checks that a second run, as on a
+// new leader, would have nothing to do.
 func (p *fixture) sync() map[string]string {
 	p.t.Helper()
 	findings, err := p.r.Run(p.t.Context(), p.job())
@@ -162,7 +163,8 @@ func (p *fixture) setPassword(name Name, password string, want error) {
 
 var (
 	words = regexp.MustCompile(`\w+`)
-	// clusterOnly matches the SHOW output that only a cluster or a later version has.
+	// clusterOnly matches the parts of SHOW GRANTS and SHOW CREATE USER output that appear only on
+	// a cluster, or only in later MySQL versions.
 	clusterOnly = regexp.MustCompile(`^REVOKE  ON .*|^REVOKE .* ON .mysql.\..*|"phxsql_import": \{[^}]*\}|ATTRIBUTE|PASSWORD (HISTORY|REUSE INTERVAL|REQUIRE CURRENT) DEFAULT`)
 	credentials = regexp.MustCompile(`IDENTIFIED WITH '\w+'( AS '(\\.|[^'\\])*')?`)
 )
@@ -181,7 +183,7 @@ func (p *fixture) shown(db *sql.DB) (lines []string) {
 		}
 		return values
 	}
-	list("FLUSH PRIVILEGES") // SHOW reads a cache, which some statements leave different from the tables
+	list("FLUSH PRIVILEGES") // reload the privilege cache that SHOW reads, because some statements leave it out of sync with the grant tables
 	for _, account := range list("SELECT CONCAT(QUOTE(user), '@', QUOTE(host)) FROM mysql.user WHERE user LIKE 'u%'") {
 		hash := list("SELECT CONCAT(plugin, HEX(authentication_string)) FROM mysql.user WHERE CONCAT(QUOTE(user), '@', QUOTE(host)) = \"" +
 			strings.ReplaceAll(account, `\`, `\\`) + `"`)
@@ -293,7 +295,7 @@ func (p *fixture) privileges() {
 		"GRANT ALL ON mysql.* TO admin", "GRANT UPDATE ON mysql.user TO tenant", "GRANT SELECT ON `%o%`.* TO tenant", "GRANT INSERT ON `sh%`.* TO tenant",
 		"CREATE TABLE shop.gone (id INT)", "GRANT SELECT, INSERT (id) ON shop.gone TO direct", "DROP TABLE shop.gone",
 		"UPDATE mysql.user SET process_priv = 'Y' WHERE user = 'direct'")
-	p.expect("unmatched_host", "host@web1.example.com") // this server has only a socket
+	p.expect("unmatched_host", "host@web1.example.com") // no host name can match, because clients reach this server only through a Unix socket
 	p.expect("dormant_grants", "direct@% (shop.gone)")
 	p.checkAccess(true, "admin", "", "SELECT * FROM shop.t, mysql.user")
 	p.checkAccess(true, "direct", "", "SELECT * FROM information_schema.innodb_trx")

@@ -12,7 +12,7 @@ import (
 // target is the state of the cluster's server.
 type target struct {
 	accounts   map[Name]*Account
-	converted  []*Account      // accounts whose mark records converted credentials
+	converted  []*Account      // accounts whose credentials the import has converted to another authentication plugin
 	plugins    map[string]bool // active authentication plugins
 	privileges map[string]bool // the privileges that the server supports; nil if they are unknown
 	schemas    []string        // all schemas except system schemas
@@ -61,9 +61,10 @@ func readTarget(ctx context.Context, q Queryer) (*target, error) {
 	return t, nil
 }
 
-// grantable reports whether the cluster's server would accept a grant, given that its object may
-// not exist. The server keeps existing grants on dropped objects, but rejects new grants on them.
-// The exception is a grant on a missing table that includes the CREATE privilege.
+// grantable reports whether the cluster's server would accept a grant. The server rejects a new
+// grant on an object that does not exist, although it keeps existing grants when an object is
+// dropped. As an exception, it accepts a grant on a missing table if the grant includes the CREATE
+// privilege.
 func (t *target) grantable(ctx context.Context, q Queryer, g Grant) (bool, error) {
 	if g.Level != Table && routineTypes[g.Level] == "" {
 		return !g.Role.root() || t.accounts[g.Role] != nil, nil

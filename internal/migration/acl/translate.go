@@ -11,7 +11,7 @@ import (
 // systemWrites are the privileges that no client has on the mysql schema.
 var systemWrites = strings.Split(rewrite.SystemRevoked, ", ")
 
-// translate returns the grants that an account of the source has in the cluster.
+// translate returns the grants that a source account should have in the cluster.
 func (t *target) translate(a *Account) []Grant {
 	all := t.globalGrants(a)
 	global := &Account{Grants: sorted(slices.Clone(all))}
@@ -73,9 +73,10 @@ func allowed(privilege string) []string {
 	return strings.Split(list, ", ")
 }
 
-// schemaGrants returns the schema-level grants. A cluster does not match patterns, so each schema
-// gets the privileges of the most specific pattern that matches it. The pattern is kept as well, for
-// schemas that are created later.
+// schemaGrants returns the schema-level grants that a source account should have in the cluster.
+// The cluster's server does not evaluate wildcard patterns in grants. Each schema therefore gets an
+// explicit grant, with the privileges of the most specific pattern that matches it. The grant on
+// the pattern is kept as well, for schemas that are created later.
 func (t *target) schemaGrants(a *Account) []Grant {
 	privileges := map[string][]string{}
 	var patterns []string
@@ -113,8 +114,9 @@ func (t *target) schemaGrants(a *Account) []Grant {
 	return all
 }
 
-// specificity returns the position of the first wildcard in a pattern, or a large number if it has
-// none. If several patterns match, the server prefers the one with the highest value.
+// specificity returns the position of the first wildcard in a pattern, or a large number if the
+// pattern has no wildcard. If several patterns match a schema, the server prefers the pattern with
+// the highest specificity.
 func specificity(pattern string) int {
 	for i := 0; i < len(pattern); i++ {
 		switch pattern[i] {
