@@ -1,6 +1,6 @@
 // Package failback turns the source server of a completed migration into a replica of the cluster,
-// and later makes it the writable server again. It communicates only with that server; package
-// binlogserver converts the binary log for it.
+// and can later make that server writable again. The package communicates only with the source
+// server. Package binlogserver converts the cluster's binary log for that server.
 package failback
 
 import (
@@ -28,7 +28,7 @@ import (
 // The accounts that a migration creates in the cluster.
 const (
 	User       = "cluster-failback" // the replication account of the former source
-	ImportUser = "cluster-import"   // exists while a command needs an administrator
+	ImportUser = "cluster-import"   // a temporary administrator account that exists only while a command needs it
 )
 
 // pollInterval is how often the replica's status is read.
@@ -38,8 +38,8 @@ const pollInterval = 50 * time.Millisecond
 type Server struct {
 	db      *sql.DB
 	version importer.Version
-	// About holds the server's properties, which the cluster needs in order to send it the binary
-	// log.
+	// About holds the properties of this server that the cluster must know to serve as its
+	// replication source.
 	About api.FormerSource
 	// ReadOnly is the server's super_read_only.
 	ReadOnly bool
@@ -85,11 +85,12 @@ func (s *Server) CommittedBeyond(ctx context.Context, set string) (others string
 // Close closes all connections.
 func (s *Server) Close() error { return s.db.Close() }
 
-// NeedsNativePassword reports whether the server cannot replicate with caching_sha2_password.
+// NeedsNativePassword reports whether the server is too old to replicate with
+// caching_sha2_password, and needs mysql_native_password instead.
 func (s *Server) NeedsNativePassword() bool { return s.version.Before(8, 0, 4) }
 
-// oldTerms converts statements to the syntax of servers before 8.0.23. newTerms converts the
-// lowercase column names of those servers to the current ones.
+// oldTerms converts statements to the syntax of MySQL versions before 8.0.23. newTerms converts the
+// lowercase column names of those versions to the current column names.
 var (
 	oldTerms = strings.NewReplacer("REPLICATION SOURCE", "MASTER", "SOURCE", "MASTER", "REPLICA", "SLAVE")
 	newTerms = strings.NewReplacer("master", "source", "slave", "replica")
@@ -184,9 +185,9 @@ type Link struct {
 	Password string // password of the failback account; see the constant User
 }
 
-// Start makes the server replicate from the first position, and returns when the server has applied
-// the log up to the second. It reports whether the connection uses TLS, which is the case if both
-// sides support TLS.
+// Start makes the server replicate from the first given position, and waits until the server has
+// applied the log up to the second position. It reports whether the connection uses TLS. TLS is
+// used if both sides support it.
 func (s *Server) Start(ctx context.Context, l Link, from, through Position) (tls bool, err error) {
 	const errnoTLS = "2026"
 	change := "CHANGE REPLICATION SOURCE TO SOURCE_HOST = ?, SOURCE_PORT = ?, SOURCE_USER = ?, SOURCE_PASSWORD = ?, SOURCE_SSL = ?," +
@@ -220,8 +221,8 @@ func (s *Server) Pause(ctx context.Context) (Position, error) {
 	if err != nil || !r.applierFailed {
 		return r.Applied, err
 	}
-	// Close any gaps first. Parallel workers may have left transactions unapplied before the failed
-	// one, and then no position describes exactly what was applied.
+	// Close any gaps first. Parallel workers may have left some transactions unapplied before the
+	// transaction that failed. With such gaps, no single position describes what was applied.
 	if err := s.exec(ctx, "START REPLICA SQL_THREAD UNTIL SQL_AFTER_MTS_GAPS"); err != nil {
 		return Position{}, err
 	}
@@ -289,7 +290,8 @@ func (s *Server) MakeWritable(ctx context.Context) error {
 	return err
 }
 
-// EnableEvents enables the events that replication has disabled, unless they are disabled in the cluster.
+// EnableEvents enables the scheduled events that are disabled on this server only because it was a
+// replica. Events that are disabled in the cluster stay disabled.
 func (s *Server) EnableEvents(ctx context.Context, disabled []api.EventName) error {
 	events, err := catalog.Events(ctx, s.db, catalog.Scope{})
 	if err != nil {
