@@ -7,8 +7,8 @@ import (
 	"github.com/phxsql/phxsql/internal/migration/acl"
 )
 
-// accounts reports the accounts that will behave differently in the cluster, and then checks the
-// scheduled events.
+// accounts reports the accounts that will behave differently in the cluster than on the source
+// server. It then checks the scheduled events.
 func (c *checker) accounts(ctx context.Context) error {
 	source, self, err := readAccounts(ctx, c.conn)
 	if err != nil {

@@ -15,7 +15,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
-// Facts are the inputs of Check that come from neither the source server nor the cluster's server.
+// Facts are additional inputs of Check, which it cannot query from the source server or from the
+// cluster's mysqld.
 type Facts struct {
 	// Free is the smallest free disk space of any member, in bytes; 0 if unknown.
 	Free int64
@@ -38,8 +39,8 @@ type checker struct {
 	variables map[string]string
 	report    *Report
 	objects   []Object // the objects that the filter selects
-	// member is true if the source server is a member of a PhxSQL cluster. In that case its node,
-	// not mysqld, serves the binary log.
+	// member is true if the source server is a member of a PhxSQL cluster. In that case, the
+	// member's agent serves the binary log instead of mysqld.
 	member bool
 }
 
@@ -167,7 +168,7 @@ func globalPrivileges(ctx context.Context, server table.Queryer) (map[string]boo
 	have := map[string]bool{}
 	for _, g := range grants {
 		names, _, global := strings.Cut(strings.TrimPrefix(g[0], "GRANT "), " ON *.* TO ")
-		for p := range strings.SplitSeq(names, ",") { // no space follows the commas between dynamic privileges
+		for p := range strings.SplitSeq(names, ",") { // split at the comma alone, because SHOW GRANTS prints no space between dynamic privileges
 			p = strings.TrimSpace(p)
 			have[p] = have[p] || global
 		}
@@ -242,7 +243,8 @@ func (c *checker) binlog(ctx context.Context) error {
 	return c.filters(ctx)
 }
 
-// filters reports changes that the source server omits from its binary log.
+// filters reports binary log filters on the source server, which keep some changes out of its
+// binary log.
 func (c *checker) filters(ctx context.Context) error {
 	query := "SHOW MASTER STATUS"
 	if !c.source.Version.Before(8, 2, 0) {
@@ -284,7 +286,7 @@ func (c *checker) replica(ctx context.Context) (map[string]string, error) {
 }
 
 // minCopyRate is a conservative estimate of the copy rate, in bytes per second. Even a busy cluster
-// reaches it.
+// copies at least this fast.
 const minCopyRate = 5 << 20
 
 // retention compares the binary log retention with the estimated duration of the copy.

@@ -49,9 +49,9 @@ func (c *checker) failback(ctx context.Context) error {
 	return err
 }
 
-// failbackJSON reports tables whose changes may not replicate back to a MySQL 5.7 source. In these
-// tables, MySQL 5.7 locates a row by comparing the bytes of a JSON document, but the cluster may
-// encode the same document differently.
+// failbackJSON reports tables whose changes may not replicate back to a MySQL 5.7 source. To find a
+// row in these tables, MySQL 5.7 compares the bytes of a JSON column. The comparison can fail,
+// because the cluster may encode the same document differently.
 func (c *checker) failbackJSON(ctx context.Context) error {
 	if !c.source.Version.Before(8, 0, 0) {
 		return nil
@@ -71,8 +71,8 @@ func (c *checker) failbackJSON(ctx context.Context) error {
 	return err
 }
 
-// unknownLogFormats returns the cluster's options that produce binary log events which the source's
-// MySQL version cannot read.
+// unknownLogFormats returns the cluster's options that make its binary log unreadable for the
+// source's MySQL version.
 func (c *checker) unknownLogFormats() (options []string) {
 	if c.source.Version.Before(8, 0, 20) && strings.EqualFold(c.variables["binlog_transaction_compression"], "ON") {
 		options = append(options, "binlog_transaction_compression")

@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// selection reports filter patterns that match nothing, and selected objects that depend on
-// excluded tables.
+// selection checks the import's filter. It reports patterns that match nothing, and selected
+// objects that depend on excluded tables.
 func (c *checker) selection(ctx context.Context) error {
 	if c.source.Filter.Empty() {
 		return nil

@@ -15,7 +15,7 @@ import (
 // rows at all.
 var unsupportedEngines = []string{"BLACKHOLE", "FEDERATED", "MRG_MYISAM", "NDB", "NDBCLUSTER"}
 
-// definitions reads the objects that later checks examine.
+// definitions reads the object definitions from the source server, for use by later checks.
 func (c *checker) definitions(ctx context.Context) (err error) {
 	var unreadable []string
 	c.objects, unreadable, err = c.source.objects(ctx, c.conn)
@@ -96,8 +96,8 @@ func (c *checker) jsonColumns(ctx context.Context) error {
 	return err
 }
 
-// foreignKeys reports foreign keys that do not reference a complete unique key, which MySQL 8.4 and
-// later reject by default.
+// foreignKeys reports foreign keys that do not reference a complete unique key. MySQL 8.4 and later
+// reject such foreign keys by default.
 func (c *checker) foreignKeys(ctx context.Context) error {
 	if c.variables["restrict_fk_on_non_standard_key"] == "OFF" {
 		return nil

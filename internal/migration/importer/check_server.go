@@ -159,7 +159,7 @@ func (c *checker) longTransactions(ctx context.Context) error {
 	return err
 }
 
-// cluster reports the objects that the cluster already has.
+// cluster reports the objects that already exist in the target cluster.
 func (c *checker) cluster(ctx context.Context) error {
 	if c.target == nil {
 		c.report.add(Finding{Name: "no_cluster", Severity: Note,
@@ -182,9 +182,9 @@ func (c *checker) cluster(ctx context.Context) error {
 	return err
 }
 
-// schemaDefaults reports databases that already exist in the cluster with a different default
-// collation than on the source. Tables that replication creates in them would inherit the cluster's
-// collation.
+// schemaDefaults reports databases that exist on both sides, but have a different default collation
+// in the cluster than on the source. A replicated CREATE TABLE in such a database would inherit the
+// cluster's collation.
 func (c *checker) schemaDefaults(ctx context.Context, record *Record) error {
 	existing, err := catalog.Schemas(ctx, c.target.db, catalog.Scope{})
 	var differ []string

@@ -22,7 +22,7 @@ type Cluster struct {
 // OpenCluster creates a connection pool for the cluster. It does not connect yet.
 func OpenCluster(c *mysql.Config) (*Cluster, error) {
 	c = c.Clone()
-	c.Logger = &mysql.NopLogger{} // the driver also returns the errors that it logs
+	c.Logger = &mysql.NopLogger{} // disable the driver's log, because the driver also returns each error that it logs
 	c.MaxAllowedPacket = 0        // use the server's value
 	c.InterpolateParams, c.ParseTime = true, false
 	connector, err := mysql.NewConnector(c)
@@ -58,7 +58,7 @@ func (c *Cluster) session(name string) *reconnect.Session {
 	})
 }
 
-// isSnapshotLost reports whether the copy needs a new snapshot.
+// isSnapshotLost reports whether an error means that the copy needs a new snapshot.
 func isSnapshotLost(err error) bool {
 	var lost *snapshotLostError
 	return errors.As(err, &lost)

@@ -18,12 +18,12 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 )
 
-// View is a pair of snapshots that contain the same transactions. The field There is the snapshot
-// of the source server, and Here is the snapshot of its replica.
+// View is a pair of snapshots, on two servers, that contain the same transactions. View.There is
+// the snapshot of the source server, and View.Here is the snapshot of its replica.
 type View struct {
 	There *Reader
 	Here  *sql.Conn
-	// Source provides the filter.
+	// Source supplies the filter that selects the tables to compare.
 	Source *Source
 }
 
@@ -44,20 +44,20 @@ type Comparison struct {
 
 	remaining []catalog.TableStatus
 	listed    bool
-	cursor    table.Range // the key range of the current table, remaining[0], that is still to be compared
+	cursor    table.Range // the key range that remains to be compared in the current table, which is remaining[0]
 	failures  int         // consecutive failures at this cursor
 }
 
 // Difference describes a chunk that differs.
 type Difference struct {
 	Table table.Name
-	// Rows counts the rows that differ, and Keys holds the primary keys of some of those rows. If a
-	// table or column is missing, the field What describes it.
+	// Rows counts the rows that differ, and Keys holds the primary keys of some of those rows. If
+	// the replica lacks the table or a column, Difference.What says what is missing.
 	Rows int
 	Keys []string
 	What string
 
-	confirmed bool // seen in two views
+	confirmed bool // the difference was seen in two pairs of snapshots
 	task      task
 }
 
@@ -73,7 +73,7 @@ const (
 	maxCompareFailures = 3
 )
 
-// Confirmed returns the differences that were seen in two views.
+// Confirmed returns the differences that were seen twice, in two different pairs of snapshots.
 func (c *Comparison) Confirmed() []Difference {
 	return slices.DeleteFunc(slices.Clone(c.Differ), func(d Difference) bool { return !d.confirmed })
 }
@@ -106,7 +106,7 @@ func (d Difference) Report() api.RowDifference {
 // String formats the difference as Report does.
 func (d Difference) String() string { return d.Report().String() }
 
-// Recheck compares the chunks that differed again, in a new pair of snapshots.
+// Recheck uses a new pair of snapshots to repeat the comparison of the chunks that differed.
 func (c *Comparison) Recheck(ctx context.Context, v View) error {
 	var still []Difference
 	for _, d := range c.Differ {
@@ -138,7 +138,8 @@ func (c *Comparison) Recheck(ctx context.Context, v View) error {
 	return nil
 }
 
-// hasAll reports whether a table exists and has all columns of a key.
+// hasAll reports whether a table's columns include all columns of a key. It reports false if the
+// table does not exist.
 func hasAll(columns []table.Column, key []string) bool {
 	for _, k := range key {
 		if !slices.ContainsFunc(columns, func(c table.Column) bool { return c.Name == k }) {

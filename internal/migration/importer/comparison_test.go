@@ -9,8 +9,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 )
 
-// After a copy, no table differs, regardless of its contents. Later changes are reported once they
-// have been seen in two views. A chunk that matches in the second view is not reported.
+// Right after a copy, the comparison finds no difference, whatever the tables contain. A later
+// change is reported once it has been seen in two pairs of snapshots. A chunk that matches in the
+// second pair is not reported.
 func TestComparisonReportsConfirmedDifferences(t *testing.T) {
 	t.Parallel()
 	old := startEdgeCaseSource(t)
@@ -78,7 +79,7 @@ func TestComparisonReportsConfirmedDifferences(t *testing.T) {
 	if err := c.Recheck(testContext(t), view()); err != nil || len(c.Confirmed()) != 3 {
 		t.Errorf("after dropping one table and making another match: %+v, %v", c.Confirmed(), err)
 	}
-	v := view() // an open view must not block DDL on a table that has been compared
+	v := view() // open snapshots must not block DDL on a table that has already been compared
 	compareAll(&Comparison{}, v)
 	for _, db := range []*sql.DB{old.db, to.db} {
 		run(t, db, "SET SESSION lock_wait_timeout = 5", "ALTER TABLE shop.many ADD w INT")

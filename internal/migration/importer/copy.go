@@ -41,8 +41,8 @@ type Result struct {
 	Position Position `json:"position"`
 	Tables   int      `json:"tables"`
 	Rows     int64    `json:"rows"`
-	// Same counts the rows that were not written again, because an earlier run or round had already
-	// copied them.
+	// Same counts the rows that were skipped because the cluster already had them, from an earlier
+	// import or an earlier round of this copy.
 	Same int64 `json:"same_rows"`
 	// WritePause is the longest time for which writes on the source server were paused to start a
 	// snapshot. Failed attempts at a snapshot are not counted.
@@ -50,8 +50,8 @@ type Result struct {
 	// Generated is true if any table has stored generated columns, whose values each member
 	// computes itself.
 	Generated bool `json:"-"`
-	// Locked lists the accounts that need a new password, and LeftOut the objects that the cluster
-	// rejected.
+	// Locked lists the accounts that need a new password. LeftOut lists the objects that the
+	// cluster rejected.
 	Locked  []string `json:"locked_accounts,omitempty"`
 	LeftOut []string `json:"left_out,omitempty"`
 }
@@ -59,7 +59,7 @@ type Result struct {
 const (
 	// maxRounds limits the number of snapshots that one copy takes.
 	maxRounds = 20
-	// roundPause is the delay between two rounds.
+	// roundPause is the delay between two rounds of a copy. Each round uses a new snapshot.
 	roundPause = 3 * time.Second
 )
 
@@ -94,7 +94,7 @@ func Copy(ctx context.Context, source *Source, to *Cluster, o Options) (Result, 
 	for c.round = 1; ; c.round++ {
 		err := c.runRound(ctx)
 		if err != nil && ctx.Err() != nil {
-			return c.res, context.Cause(ctx) // err is only a consequence of the cancellation
+			return c.res, context.Cause(ctx) // return the cause of the cancellation, because err only results from it
 		}
 		if !isSnapshotLost(err) || c.round == maxRounds {
 			return c.res, err
@@ -182,9 +182,10 @@ func lostIfTransient(err error) error {
 	return err
 }
 
-// lostIfAltered turns an error into a snapshotLostError if DDL after the start of the snapshot may
-// have caused it, so that the copy starts another round. This is needed because DDL that does not
-// rebuild the table, such as renaming a column, does not invalidate the snapshot itself.
+// lostIfAltered turns an error into a snapshotLostError if the cause may be DDL that ran after the
+// snapshot started. The copy then starts another round. The conversion is needed because some DDL,
+// such as renaming a column, does not rebuild the table, and therefore does not invalidate the
+// snapshot.
 func (c *copier) lostIfAltered(ctx context.Context, tables []Object, failure error) error {
 	if !isSnapshotLost(failure) {
 		if now, err := c.source.definitions(ctx); err == nil && checksumAll(byKind(now, catalog.Table)) != checksumAll(tables) {
@@ -201,8 +202,9 @@ func collision(names []string) error {
 	return hint.Add(errors.New("the cluster already has objects with these names: "+strings.Join(names, ", ")), "they were not changed; rename or drop them")
 }
 
-// snapshotWithDefinitions starts a snapshot and returns the definitions at its position. A snapshot does not cover
-// definitions, so they are read before and after it starts.
+// snapshotWithDefinitions starts a snapshot, and returns the object definitions as of the
+// snapshot's position. A snapshot does not cover definitions, so they are read twice: before and
+// after the snapshot starts.
 func (c *copier) snapshotWithDefinitions(ctx context.Context) ([]Object, *snapshot, error) {
 	all, err := c.source.definitions(ctx)
 	if err != nil {

@@ -21,14 +21,15 @@ const (
 	// rows.
 	minChunkRows, maxChunkRows = 500, 50_000
 	chunkBytes                 = 8 << 20
-	// resumeChunkRows is the maximum number of rows in a chunk if the cluster already has rows of
-	// the table. Such chunks are smaller, because one changed row causes the whole chunk to be
-	// copied again.
+	// resumeChunkRows is the maximum number of rows in a chunk when the copy of a table is resumed.
+	// Chunks are smaller in that case, because one changed row causes the whole chunk to be copied
+	// again.
 	resumeChunkRows = 2000
 )
 
-// copyRows copies the rows of all tables. One reader splits the tables into chunks while the other
-// readers copy the chunks. If there is only one reader, it splits first and copies afterward.
+// copyRows copies the rows of all tables. One of the snapshot's readers splits the tables into
+// chunks, while the other readers copy the chunks. If there is only one reader, it splits all
+// tables first, and then copies the chunks.
 func (c *copier) copyRows(ctx context.Context, s *snapshot) error {
 	divide := func(ctx context.Context, emit func(task) error) error { return c.splitTables(ctx, s.readers[0], emit) }
 	readers := s.readers[1:]

@@ -155,7 +155,8 @@ func scanText(t *testing.T, db *sql.DB, query string) string {
 	return text.String
 }
 
-// A copy that is interrupted on either side resumes, and is consistent despite concurrent writes.
+// A copy can be resumed after an interruption on the source or in the cluster. The result is
+// consistent despite concurrent writes.
 func TestInterruptedCopyResumesConsistently(t *testing.T) {
 	t.Parallel()
 	old := startSource(t)

@@ -45,8 +45,9 @@ func (m *objectCreator) prepare(ctx context.Context, all []Object) error {
 	return m.tryTriggers(ctx, byKind(all, catalog.Trigger))
 }
 
-// removeStale cleans up after an earlier round. It drops all triggers that the round created, and
-// any other object that no longer exists on the source server or is no longer selected.
+// removeStale cleans up after an earlier round of the copy. It drops all triggers that the round
+// created. It drops the round's other objects if they no longer exist on the source server or are
+// no longer selected.
 func (m *objectCreator) removeStale(ctx context.Context, all []Object) error {
 	keep := map[catalog.ID]bool{}
 	for _, o := range all {
@@ -141,8 +142,9 @@ func (m *objectCreator) create(ctx context.Context, o Object) error {
 	return err
 }
 
-// handleRejection returns the error for a rejected object and removes the object from the record,
-// so that a later object of that name is not attributed to the import.
+// handleRejection returns the error for an object that the cluster rejected. It also removes the
+// object from the import's record, so that a later object with the same name is not attributed to
+// the import.
 func (m *objectCreator) handleRejection(ctx context.Context, conn *sql.Conn, p catalog.ID, err error) error {
 	if isTransient(err) {
 		return err
@@ -168,7 +170,8 @@ func (m *objectCreator) createSchema(ctx context.Context, conn *sql.Conn, o Obje
 	return m.record.put(ctx, conn, o.ID, sum)
 }
 
-// replace drops an object and creates it with the session settings that it had on the source server.
+// replace drops an object, and creates it again with the session settings that the object had on
+// the source server.
 func replace(ctx context.Context, conn *sql.Conn, o Object) error {
 	if o.Kind == catalog.Table {
 		o.Text = withoutLocations(o)
@@ -201,8 +204,8 @@ func (m *objectCreator) tryTriggers(ctx context.Context, triggers []Object) erro
 }
 
 // advanceCounters copies each table's AUTO_INCREMENT value from the source server. The cluster's
-// value can be too low: the table may have been created in an earlier round, and copying the rows
-// does not account for deleted rows.
+// value can be too low for two reasons. The table may have been created in an earlier round of the
+// copy, and the rows with the highest IDs may have been deleted on the source.
 func (m *objectCreator) advanceCounters(ctx context.Context, tables []Object) error {
 	for _, t := range tables {
 		next := autoIncrement(t).At(2).Text
@@ -223,7 +226,7 @@ func (m *objectCreator) advanceCounters(ctx context.Context, tables []Object) er
 	return nil
 }
 
-// existing returns the objects whose names are already in use in the cluster.
+// existing returns the source objects whose names are already in use in the cluster.
 func (m *objectCreator) existing(ctx context.Context, all []Object) (taken []string, err error) {
 	err = m.to.Retry(ctx, "list the objects of the cluster", func(conn *sql.Conn) (err error) {
 		taken, _, err = m.record.foreign(ctx, conn, all)

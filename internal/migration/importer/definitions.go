@@ -116,8 +116,8 @@ func (o *Source) listSelected(ctx context.Context, db table.Queryer, query strin
 	return slices.DeleteFunc(rows, func(r []string) bool { return !o.selects(r[0], r[1]) }), err
 }
 
-// listObjects lists the objects in the schemas of a server. The selects function filters them, and
-// takes the same arguments as Source.selects.
+// listObjects lists the objects in the schemas of a server. It includes only the objects for which
+// the given function returns true. That function takes the same arguments as Source.selects.
 func listObjects(ctx context.Context, db table.Queryer, selects func(schema, name string) bool) (all []catalog.ID, err error) {
 	entries, err := catalog.List(ctx, db, migrated, catalog.Contents...)
 	for _, e := range entries {

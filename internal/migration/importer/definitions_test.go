@@ -146,7 +146,7 @@ func checkUnversioned(t *testing.T, old *sourceServer, from *Source, to *Cluster
 	}
 }
 
-// checkAdopt repeats an import after replication has changed the cluster's objects.
+// checkAdopt tests Adopt: it repeats an import after replication has changed the cluster's objects.
 func checkAdopt(t *testing.T, old *sourceServer, from *Source, to *Cluster) {
 	run(t, to.db, "CREATE TABLE app.own (id INT PRIMARY KEY)")
 	mustCopy(t, from, to)
@@ -162,7 +162,8 @@ func checkAdopt(t *testing.T, old *sourceServer, from *Source, to *Cluster) {
 	run(t, to.db, "DROP TABLE app.own")
 }
 
-// checkValues inserts values that cannot be migrated unchanged, and similar values that can.
+// checkValues tests the checks for values that cannot be migrated unchanged. It inserts such
+// values, and also similar values that migrate correctly.
 func checkValues(t *testing.T, old *sourceServer, from *Source, to *Cluster) {
 	run(t, old.db, "CREATE DATABASE v", "USE v", "CREATE TABLE zoned (id INT PRIMARY KEY, at TIMESTAMP NULL, day DATE AS (DATE(at)) STORED)",
 		"CREATE TABLE fine LIKE zoned", "CREATE TABLE parent (a INT, b INT, PRIMARY KEY (b, a))",
@@ -182,8 +183,8 @@ func checkValues(t *testing.T, old *sourceServer, from *Source, to *Cluster) {
 	}
 }
 
-// checkPrediction verifies that Check reports the same rejected definitions that make the import
-// fail.
+// checkPrediction verifies that Check predicts exactly which definitions the cluster rejects during
+// the import.
 func checkPrediction(t *testing.T, old *sourceServer, from *Source, to *Cluster) {
 	run(t, old.db, "CREATE TABLE app.wide (a INT, id INT AUTO_INCREMENT, PRIMARY KEY (a, id)) ENGINE = MyISAM",
 		"CREATE VIEW other.on_wide AS SELECT a FROM app.wide",

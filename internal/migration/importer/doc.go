@@ -10,7 +10,7 @@
 //
 // Invariants:
 //
-//   - No writer on the source server waits for more than a second; see pause and Reader.
+//   - No writer on the source server waits for more than a second; see the types pause and Reader.
 //   - Nothing in the cluster is changed or dropped unless an import has created it. Each object is
 //     entered in a Record before it is created.
 //   - A row or definition that cannot be reproduced exactly is an error.

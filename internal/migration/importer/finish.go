@@ -27,8 +27,8 @@ func Finish(ctx context.Context, c *Cluster) error {
 	return Forget(ctx, c)
 }
 
-// Forget removes the import's record from the cluster after the cut-over, along with the marks that
-// the import put on accounts. It is idempotent.
+// Forget cleans up after the cut-over. It removes the import's record from the cluster, and removes
+// the marks that identify accounts as imported. It is idempotent.
 func Forget(ctx context.Context, c *Cluster) error {
 	s := c.session("0")
 	defer s.Close()
@@ -52,7 +52,8 @@ func removeRecord(ctx context.Context, s *reconnect.Session) error {
 	})
 }
 
-// Remove removes everything that an import has created in the cluster, and its record.
+// Remove drops everything that an import has created in the cluster, and then drops the import's
+// record.
 func Remove(ctx context.Context, c *Cluster) (removed int, err error) {
 	r, err := c.ReadRecord(ctx)
 	if err != nil || r == nil {

@@ -15,7 +15,8 @@ import (
 // can build each index with a single sort. Unique keys and foreign keys are created with the table.
 
 const (
-	// deferIndexesRows is the row count from which deferring the indexes is worthwhile.
+	// deferIndexesRows is the minimum number of rows for which a table's secondary indexes are
+	// created after its rows are copied.
 	deferIndexesRows = 50_000
 	// withoutIndexes is the marker in the import's record for a table whose deferred indexes have
 	// not been created yet.
@@ -24,16 +25,17 @@ const (
 	errDuplicateKey = 1061
 )
 
-// splitIndexes splits the output of SHOW CREATE TABLE into the indexes that can be created later
-// and the rest of the definition.
+// splitIndexes splits the output of SHOW CREATE TABLE into two parts. The second result holds the
+// indexes that can be created after the rows are copied, and the first result is the remaining
+// definition.
 func splitIndexes(text string) (rest string, indexes []string) {
 	s, e := sqltext.Tokenize(text, sqltext.Mode{}), sqltext.Editor{Text: text}
 	s = s.From(s.Find(0, "(") + 1)
 	s = s[:s.Find(0, ")")+1]
 	var firstKeyColumn, autoIncrement string
 	for previous, n := 0, s.Find(0, ",", ")"); n > 0; n = s.Find(0, ",", ")") {
-		// A column or index definition extends up to its separator, not just to its last token,
-		// because it can end in an executable comment.
+		// Take the text up to the separator that follows the column or index definition. Stopping
+		// at the definition's last token could cut off a trailing executable comment.
 		element, end := s[:n], len(strings.TrimSuffix(text[:s[n].From], "\n"))
 		switch {
 		case element.Is(0, "constraint"):

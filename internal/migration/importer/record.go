@@ -32,11 +32,12 @@ type Record struct {
 	InitialGTIDs string `json:"had,omitempty"`
 	// Position is set when the copy is complete.
 	Position *Position `json:"position,omitempty"`
-	// Events lists the events to enable after a copy without subsequent replication.
+	// Events lists the scheduled events that Finish enables if the import only copies and does not
+	// replicate.
 	Events []string `json:"events,omitempty"`
-	// Kept lists the cluster's objects that did not belong to the import when the copy completed.
-	// It is nil until the copy completes, after a call of Adopt, and in records written by earlier
-	// releases.
+	// Kept lists the cluster's own objects: those that existed when the copy completed, but did not
+	// belong to the import. Kept is nil in three cases: the copy is not complete, Adopt has been
+	// called, or an earlier release wrote the record.
 	Kept []string `json:"kept"`
 	// created holds the checksum of each created definition, or "" if the definition is unknown.
 	created map[catalog.ID]string
@@ -117,7 +118,8 @@ func dropStatement(p catalog.ID) string {
 }
 
 // foreign lists the cluster's objects that were not created by an import. The first result holds
-// the objects whose names collide with a source object, and the second holds the rest.
+// the objects that have the same name as an object on the source server. The second result holds
+// all other such objects.
 func (r *Record) foreign(ctx context.Context, cluster table.Queryer, source []Object) (taken, others []string, err error) {
 	wanted := map[catalog.ID]bool{}
 	for _, o := range source {

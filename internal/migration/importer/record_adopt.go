@@ -10,9 +10,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// Adopt updates the record with the objects that replication has created and dropped since the
-// copy. Another import can then reuse the created objects, and Remove drops them. Adopt must be
-// called right after replication is aborted, before clients create objects.
+// Adopt updates the import's record: it adds the objects that replication has created since the
+// copy, and removes the objects that replication has dropped. A later import can then reuse the
+// added objects, and Remove can drop them. Adopt must be called right after replication is aborted,
+// before clients create objects.
 func Adopt(ctx context.Context, c *Cluster) error {
 	r, err := c.ReadRecord(ctx)
 	if err != nil || r == nil || r.Kept == nil {

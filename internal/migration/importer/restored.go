@@ -8,9 +8,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// Restored returns the position from which a cluster can replicate after it was restored from
-// backups of the source cluster. It fails if the restored cluster has none of the source's
-// transactions.
+// Restored is for a cluster that was restored from backups of the source cluster. It returns the
+// position from which the restored cluster can replicate. It fails if the restored cluster has none
+// of the source's transactions.
 func Restored(ctx context.Context, source *Source, to *Cluster) (Position, error) {
 	var text string
 	if err := to.db.QueryRowContext(ctx, "SELECT @@GLOBAL.gtid_executed").Scan(&text); err != nil {

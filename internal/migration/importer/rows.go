@@ -37,7 +37,7 @@ type sourceTable struct {
 	definition table.Definition // on the source server
 	fresh      bool             // true if the table was empty in the cluster when the round began
 	size       int              // approximate number of rows in a chunk
-	exclusive  sync.Mutex       // serializes the chunks of a table that must be reopened; see table.Group
+	exclusive  sync.Mutex       // serializes the chunks if writing them requires reopening the table; see table.Group.Reopen
 }
 
 // describe reads the definition of a table. If the table does not exist, the returned definition
@@ -77,7 +77,7 @@ type chunkCopier struct {
 	buf    []byte
 	verify bool
 	done   *counter
-	rows   int64 // rows that the current attempt at a chunk has added to the totals in done
+	rows   int64 // rows that the current attempt at a chunk has added to the shared counter
 }
 
 // counter holds the totals of all chunk copiers.
@@ -111,8 +111,8 @@ func (m *chunkCopier) copy(ctx context.Context, t task) error {
 	})
 }
 
-// attempt makes one attempt to copy a chunk. If clean is true, the cluster is known to have no rows
-// in the chunk.
+// attempt makes one attempt to copy a chunk. If the last argument is true, the cluster is known to
+// have no rows in the chunk's key range.
 func (m *chunkCopier) attempt(ctx context.Context, conn *sql.Conn, t task, clean bool) error {
 	if !clean {
 		same, rows, err := t.chunkMatches(ctx, m.from.Conn, conn)

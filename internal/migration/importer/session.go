@@ -18,7 +18,7 @@ import (
 // options. If a MySQL version lacks one of the variables, it does not need that setting.
 var sourceSettings = []string{
 	table.Settings + ", sql_quote_show_create = 1, collation_connection = utf8mb4_bin, autocommit = 1, max_execution_time = 0, wait_timeout = 86400" +
-		", net_write_timeout = 900", // reading from the source stalls while the cluster fails over
+		", net_write_timeout = 900", // allow long stalls, because the import stops reading while the cluster fails over
 	"SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ",
 	"SET SESSION information_schema_stats_expiry = 0", "SET SESSION show_gipk_in_create_table_and_information_schema = ON",
 	"SET SESSION print_identified_with_as_hex = ON",
@@ -79,8 +79,9 @@ func (s *session) identify(ctx context.Context) error {
 }
 
 // kill runs KILL QUERY or KILL CONNECTION on another session. This needs no privilege, because both
-// sessions use the same account. It first checks server_uuid: after a failover, the address may
-// lead to another server, where the connection ID belongs to an unrelated session.
+// sessions use the same account. kill first checks that both sessions have the same server_uuid.
+// After a failover, the source's address may lead to another server, where the connection ID
+// belongs to an unrelated session.
 func (s *session) kill(ctx context.Context, what string, other *session) error {
 	const errUnknownThread = 1094
 	_, err := s.ExecContext(ctx, "KILL "+what+" IF(@@GLOBAL.server_uuid = ?, "+strconv.FormatUint(other.id, 10)+", 0)", other.server)

@@ -17,15 +17,16 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// snapshot is a set of sessions that all see the source server at one binary log position. No lock
-// is used to achieve this. Instead, the sessions start their transactions, and the server's state
-// before and after must prove that nothing was committed in between. Pausing the writers only makes
-// such an attempt more likely to succeed.
+// snapshot is a set of sessions that all see the source server at one binary log position. It is
+// started without a lock: the sessions begin their transactions, and the import checks the server's
+// state before and after, to prove that nothing was committed in between. If the proof fails, the
+// import tries again. Pausing the writers only makes an attempt more likely to succeed.
 type snapshot struct {
 	readers    []*Reader
 	at         Position
 	writePause time.Duration // upper bound on how long writers were paused
-	// control reads binary log positions, and is then used by the watchdog.
+	// control is an extra session. It reads binary log positions while the snapshot starts, and the
+	// watchdog uses it afterward.
 	control *session
 	stop    func() // ends the watchdog
 }
@@ -39,12 +40,12 @@ func (s *snapshot) close() {
 }
 
 const (
-	// unpausedAttempts is how many attempts at a snapshot are made before the source's writers are
-	// paused. The delay between these attempts is attemptInterval.
+	// unpausedAttempts is the number of times that the import tries to start a snapshot without
+	// pausing the source's writers. The delay between these attempts is attemptInterval.
 	unpausedAttempts = 10
 	attemptInterval  = 5 * time.Millisecond
-	// pauseInterval is the delay between two pauses of the writers. Attempts end after
-	// snapshotTimeout.
+	// pauseInterval is the delay between two pauses of the source's writers. snapshotTimeout is how
+	// long the import keeps trying to start a snapshot.
 	pauseInterval   = 2 * time.Second
 	snapshotTimeout = 10 * time.Minute
 )
@@ -185,9 +186,10 @@ const waitingAppliersQuery = `SELECT id FROM information_schema.processlist WHER
 func (s *snapshot) noCommits(ctx context.Context) error {
 	owners, err := s.owners(ctx)
 	if err == nil && owners > 0 {
-		// Waiting appliers own a GTID but are not committing, so count again and subtract them. An
-		// applier that is waiting now still owns its GTID at the second count, unless the binary
-		// log position moves.
+		// Appliers that are waiting own a GTID, but are not committing. Count the GTID owners a
+		// second time, and subtract those appliers. The subtraction is safe: an applier that is
+		// waiting now still owns its GTID at the second count, unless the binary log position
+		// moves.
 		var waiting [][]string
 		if waiting, err = table.Strings(ctx, s.control, waitingAppliersQuery); len(waiting) > 0 {
 			owners, err = s.owners(ctx)
@@ -213,8 +215,9 @@ func (s *snapshot) owners(ctx context.Context) (int, error) {
 	return identified + anonymous, err
 }
 
-// noPreparedXA returns errBusy if an XA transaction is prepared: its rows precede the position in the
-// binary log, but are not visible.
+// noPreparedXA returns errBusy if an XA transaction is prepared. The snapshot would miss the rows
+// of that transaction: they are not visible yet, although they are in the binary log before the
+// snapshot's position.
 func (s *snapshot) noPreparedXA(ctx context.Context) error {
 	n, err := preparedXA(ctx, s.control.Conn)
 	if n > 0 {
@@ -235,8 +238,8 @@ func preparedXA(ctx context.Context, conn *sql.Conn) (int, error) {
 
 const (
 	startSnapshot = "START TRANSACTION WITH CONSISTENT SNAPSHOT"
-	// setSavepoint sets a savepoint before a snapshot has read any table. Rolling back to it
-	// releases the metadata locks.
+	// setSavepoint is a statement that sets a savepoint before a snapshot has read any table.
+	// Rolling back to that savepoint releases the session's metadata locks.
 	setSavepoint = "SAVEPOINT phxsql_untouched"
 )
 

@@ -13,11 +13,12 @@ import (
 )
 
 const (
-	// pauseLimit is the maximum duration of a pause. If the import hangs or is disconnected, the
-	// server's own timeouts end the pause after one second.
+	// pauseLimit is the maximum time for which the source's writers are paused. If the import hangs
+	// or is disconnected, the server's own timeouts end the pause after one second.
 	pauseLimit = 600 * time.Millisecond
-	// maxLockedTables limits how many tables, each with its own session, a pause locks if the
-	// account lacks the RELOAD privilege.
+	// maxLockedTables limits the number of tables that are locked to pause the writers. Tables are
+	// locked individually, each in a separate session, only if the account lacks the RELOAD
+	// privilege.
 	maxLockedTables = 16
 )
 
@@ -75,11 +76,12 @@ func (r *request) ended() bool {
 	}
 }
 
-// lockTimeouts is a statement that limits a pause on the server side. After one second, the server
-// times out a pending lock request, and closes an idle session that holds a lock.
+// lockTimeouts is a statement that makes the server itself end a pause of its writers. After one
+// second, the server times out a pending lock request, and closes an idle session that holds a
+// lock.
 const lockTimeouts = "SET SESSION lock_wait_timeout = 1, wait_timeout = 1"
 
-// pauseWriters begins a pause, which the caller must end.
+// pauseWriters pauses the source server's writers. The caller must end the returned pause.
 func (o *Source) pauseWriters(ctx context.Context, control *session) (*pause, error) {
 	sessions, err := o.sessions(ctx, 1)
 	if err != nil {
@@ -100,8 +102,8 @@ func (o *Source) pauseWriters(ctx context.Context, control *session) (*pause, er
 }
 
 // blockerStatement keeps FLUSH TABLES WITH READ LOCK from being granted. Like a write statement, it
-// holds the global intention lock, but it takes no row locks. It keeps running if its client
-// disconnects, and runs longer than the lock_wait_timeout of the FLUSH.
+// holds the global intention lock, but it takes no row locks. It keeps running even if its client
+// disconnects, and it lasts until after the FLUSH has timed out.
 const blockerStatement = "SELECT SLEEP(4), (SELECT 1 FROM %s WHERE FALSE FOR UPDATE)"
 
 // requestGlobalLock starts the blocker statement and requests the global read lock. It reports
@@ -132,10 +134,10 @@ func (p *pause) requestGlobalLock(ctx context.Context, control *session) (bool, 
 	return p.requests[0].awaitState(ctx, control, "Waiting for global read lock")
 }
 
-// safeToRequest returns errBusy if requesting the global read lock is unsafe now. It is unsafe if
-// the blocker statement could end before the request does. It is also unsafe if a statement is
-// waiting for a transaction's metadata lock, because delaying that transaction would cause a
-// deadlock.
+// safeToRequest returns errBusy if it is unsafe to request the global read lock now. There are two
+// such cases. First, the blocker statement could end while the lock request is still pending.
+// Second, a statement is waiting for a metadata lock that a transaction holds; delaying that
+// transaction would cause a deadlock.
 func (p *pause) safeToRequest(ctx context.Context, control *session, blockerStarted time.Time) error {
 	waiting, err := table.Strings(ctx, control, "SELECT id FROM information_schema.processlist WHERE state = 'Waiting for table metadata lock' LIMIT 1")
 	switch {
@@ -159,7 +161,7 @@ func (r *request) awaitState(ctx context.Context, control *session, state string
 		}
 		_ = retry.Sleep(ctx, time.Millisecond)
 	}
-	reconnect.Discard(r.Conn) // closing the connection releases the lock, in case the server did grant it
+	reconnect.Discard(r.Conn) // close the connection, which releases the lock in case the server did grant it
 	return false, nil
 }
 
@@ -193,8 +195,9 @@ func (p *pause) resume() {
 	})
 }
 
-// withdrawAll interrupts the lock requests, and then the blocker statement. The blocker is
-// interrupted only after the server has answered the requests, so that the lock is never granted.
+// withdrawAll interrupts the lock requests, and then the statement that blocks them
+// (blockerStatement). That statement is interrupted only after the server has answered the
+// requests, so that the lock is never granted.
 func (p *pause) withdrawAll() {
 	answered := p.withdraw(p.requests)
 	p.duration = time.Since(p.began)

@@ -25,8 +25,8 @@ import (
 type Reader struct {
 	*session
 	reading atomic.Pointer[tableRead]
-	// interrupted is canceled, with the reason as its cause, when the reader must no longer be
-	// used.
+	// interrupted is a context that is canceled when the reader must no longer be used.
+	// context.Cause returns the reason.
 	interrupted context.Context //nolint:containedctx // a signal, not the scope of a call
 	interrupt   context.CancelCauseFunc
 }
@@ -49,9 +49,9 @@ const (
 	watchInterval = 100 * time.Millisecond
 )
 
-// verify completes the start of the snapshot, and checks that the session is still on the same
-// server. If the source is a cluster, its proxy may migrate a session, but not within a
-// transaction.
+// verify completes the start of the snapshot, and checks that the session is still connected to the
+// same server. The check is needed if the source is a cluster, whose proxy may migrate a session to
+// another server. The proxy never does so within a transaction.
 func (r *Reader) verify(ctx context.Context, server string) error {
 	if _, err := r.ExecContext(ctx, setSavepoint); err != nil {
 		return fmt.Errorf("start a snapshot of the source server: %w", err)
@@ -77,7 +77,8 @@ func (r *Reader) use(ctx context.Context, t table.Name, f func(context.Context) 
 	return cmp.Or(context.Cause(r.interrupted), err, released)
 }
 
-// watch runs the watchdog until stop is called.
+// watch starts the snapshot's watchdog, which disconnects readers that block other sessions. The
+// returned function stops the watchdog.
 func (s *snapshot) watch(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
@@ -93,7 +94,8 @@ func (s *snapshot) watch(ctx context.Context) (stop func()) {
 	return func() { cancel(); <-done }
 }
 
-// abandon interrupts all readers, which must not continue without the watchdog.
+// abandon interrupts all readers after the snapshot's watchdog has failed. Without the watchdog, a
+// reader could block other sessions on the source server.
 func (s *snapshot) abandon(err error) {
 	for _, r := range s.readers {
 		r.interrupt(&snapshotLostError{fmt.Errorf("watch for lock waits on the source server: %w", err)})
@@ -131,10 +133,10 @@ func (s *snapshot) killBlockingReaders(ctx context.Context) error {
 	return nil
 }
 
-// mayBlock reports whether this table read may be blocking another session, given that session's
-// row of waitersQuery. By default, MySQL 5.7 does not show which lock a session waits for, so
-// mayBlock looks for the table's name in the statement text. If the text is truncated, it assumes
-// that the session is blocked.
+// mayBlock reports whether this table read may be blocking another session. The argument is the row
+// of waitersQuery that describes the waiting session. By default, MySQL 5.7 does not show which
+// lock a session waits for, so mayBlock looks for the table's name in the session's statement text.
+// If the text is truncated, mayBlock returns true.
 func (r *tableRead) mayBlock(waiter []string) bool {
 	s := sqltext.Tokenize(waiter[2], sqltext.Mode{})
 	d := ddl.Parse(s)

@@ -145,8 +145,8 @@ func checkSnapshots(t *testing.T, old *sourceServer, from *Source, write func() 
 	}
 }
 
-// checkReplica takes snapshots of a read-only replica. While its applier is paused, the applier
-// owns a GTID even though it is not committing.
+// checkReplica tests taking snapshots of a source server that is a read-only replica. The
+// difficulty is that a paused applier owns a GTID even though it is not committing.
 func checkReplica(t *testing.T, primary *sourceServer, series string, options []string) {
 	testenv.OnlyLong(t)
 	replica := startSeries(t, series, append(options, "--server-id=8", "--log-slave-updates", "--sync-binlog=1", "--binlog-group-commit-sync-delay=30000")...)

@@ -51,9 +51,9 @@ func (o *Source) Select(f filter.Filter) {
 // OpenSource connects to the source server.
 func OpenSource(ctx context.Context, c *mysql.Config) (*Source, error) {
 	c = c.Clone()
-	c.Logger = &mysql.NopLogger{} // the driver also returns the errors that it logs
+	c.Logger = &mysql.NopLogger{} // disable the driver's log, because the driver also returns each error that it logs
 	c.MaxAllowedPacket = 0        // use the server's value
-	c.InterpolateParams = true    // rows then arrive as text, which can be forwarded as it is
+	c.InterpolateParams = true    // avoid prepared statements, so that rows arrive as text, which can be forwarded unchanged
 	c.ParseTime = false
 	connector, err := mysql.NewConnector(c)
 	if err != nil {

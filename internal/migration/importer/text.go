@@ -7,7 +7,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// autoIncrement returns the table option AUTO_INCREMENT = value, if the definition has it.
+// autoIncrement returns the tokens of the table option "AUTO_INCREMENT = n", if the table's
+// definition has that option.
 func autoIncrement(o Object) sqltext.Tokens {
 	s := o.Tokens()
 	if i := s.Find(0, "auto_increment"); s.Match(i, "auto_increment", "=") && i+2 < len(s) {

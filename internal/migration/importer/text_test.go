@@ -45,7 +45,8 @@ func TestDefinitionChecksumIgnoresAutoIncrement(t *testing.T) {
 	}
 }
 
-// Indexes that the server requires when it creates the table stay in the table's definition.
+// An index is not deferred if the server requires it when the table is created. Such an index stays
+// in the table's definition.
 func TestOnlyDeferrableIndexesAreSplitFromDefinition(t *testing.T) {
 	const head, tail = "CREATE TABLE `t` (\n  `a` int NOT NULL AUTO_INCREMENT,\n  `b` int DEFAULT NULL COMMENT 'KEY',\n", "\n) ENGINE=InnoDB"
 	for keys, want := range map[string]string{

@@ -36,9 +36,9 @@ var scratchName = regexp.MustCompile(scratchPrefix + `\d+`)
 
 func isScratch(schema string) bool { return schema != "" && scratchName.FindString(schema) == schema }
 
-// try creates the objects in scratch schemas, and returns the tables and other objects that the
-// cluster rejects, each with its error. It calls the examine function before it drops the accepted
-// objects again.
+// try creates the objects in scratch schemas. It returns the tables and the other objects that the
+// cluster rejects, each with its error. Before it drops the scratch schemas again, it calls the
+// given function, which can examine the created objects.
 func (c *Cluster) try(ctx context.Context, objects []Object, examine func(*trial) error) (tables, others []string, err error) {
 	t := &trial{to: c.session("check"), scratch: map[string]string{}, known: map[[2]string]bool{}}
 	defer t.to.Close()
@@ -85,9 +85,9 @@ func (t *trial) create(ctx context.Context, o Object) error {
 	return err
 }
 
-// inScratchSchema rewrites an object's definition for its scratch schema. References to other
-// objects matter only in tables and views: the server resolves those at creation, but does not
-// resolve references in the body of a stored program.
+// inScratchSchema rewrites an object's definition so that it is created in a scratch schema.
+// References to other objects need rewriting only in tables and views. The server resolves those
+// references at creation, but does not resolve references in the body of a stored program.
 func (t *trial) inScratchSchema(o Object) Object {
 	s, e := o.Tokens(), sqltext.Editor{Text: o.Text}
 	d := ddl.Parse(s)
@@ -120,7 +120,8 @@ func (t *trial) withRealNames(messages []string) []string {
 	return messages
 }
 
-// dropScratch drops all scratch schemas. The session must be the one named "check".
+// dropScratch drops all scratch schemas that trial runs have created. The session must have been
+// opened with the name "check".
 func dropScratch(ctx context.Context, to *reconnect.Session) error {
 	return to.Retry(ctx, "drop the schemas "+scratchPrefix+"*", func(conn *sql.Conn) error {
 		schemas, err := catalog.Schemas(ctx, conn, catalog.Scope{})
@@ -133,12 +134,12 @@ func dropScratch(ctx context.Context, to *reconnect.Session) error {
 	})
 }
 
-// tryDefinitions runs a trial, and reports the definitions that the cluster rejects. Only a
-// standalone check needs the trial, because an import creates all definitions before it copies any
-// row.
+// tryDefinitions creates the source's definitions in scratch schemas of the cluster, and reports
+// the definitions that the cluster rejects. Only a standalone check needs this trial run. A real
+// import finds the same errors early, because it creates all definitions before it copies any row.
 func (c *checker) tryDefinitions(ctx context.Context) error {
 	if !c.facts.Try || c.target == nil || c.variables["server_uuid"] == c.source.variables["server_uuid"] {
-		return nil // during replication, the cluster's read-write port leads to the source server
+		return nil // skip the trial run; the UUIDs are equal during replication, when the cluster's read-write port leads to the source server
 	}
 	var recomputed []string
 	tables, others, err := c.target.try(ctx, c.objects, func(t *trial) (err error) {
