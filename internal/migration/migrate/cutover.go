@@ -34,9 +34,9 @@ func Finish(ctx context.Context, c *api.Client, req api.FollowFinish, onWait fun
 // compareStallTimeout is how long the cut-over waits for a comparison that makes no progress.
 const compareStallTimeout = 2 * time.Minute
 
-// finishWhenCompared requests the cut-over, and repeats the request for as long as it is refused
-// because rows are still being compared. It needs no delay of its own, because each refusal takes
-// seconds.
+// finishWhenCompared requests the cut-over. It repeats the request while the cluster refuses it
+// because rows are still being compared. No delay between the requests is needed, because each
+// refusal takes several seconds.
 func finishWhenCompared(ctx context.Context, f *api.Client, req api.FollowFinish, onWait func(*api.FollowCompared)) (api.FollowResult, error) {
 	for rows, lastProgress := int64(0), time.Now(); ; {
 		res, err := api.FinishFollow.Call(ctx, f, req)
@@ -58,8 +58,8 @@ type Aborted struct {
 	Removed int    `json:"removed"`          // the number of objects that were dropped
 }
 
-// Abort stops replication. If remove is set, it also drops everything that the import has created.
-// warn is called with an error that does not prevent the abort.
+// Abort stops replication. If the boolean argument is true, it also drops everything that the
+// import has created. An error that does not prevent the abort is passed to the callback.
 func Abort(ctx context.Context, c *api.Client, remove bool, warn func(error)) (done Aborted, err error) {
 	st, err := api.GetFollowStatus.Call(ctx, c)
 	if err != nil {
@@ -86,9 +86,9 @@ func Abort(ctx context.Context, c *api.Client, remove bool, warn func(error)) (d
 	return done, err
 }
 
-// Reverse makes a former primary cluster replicate from the cluster that has taken over from it.
-// The parameter gtids is the new primary's GTID set at the cut-over. If it is empty, Reverse asks
-// the new primary for the set.
+// Reverse makes a former primary cluster replicate from the new primary cluster. The last argument
+// is the new primary's GTID set at the cut-over. If that argument is empty, Reverse asks the new
+// primary for the set.
 func Reverse(ctx context.Context, c *api.Client, source Source, gtids string) (st api.FollowStatus, err error) {
 	if gtids == "" {
 		if gtids, err = cutoverGTIDs(ctx, source.Config); err != nil {
@@ -98,7 +98,7 @@ func Reverse(ctx context.Context, c *api.Client, source Source, gtids string) (s
 	return source.startReplication(ctx, c, importer.Position{GTIDs: gtids}, api.FollowStart{Back: true})
 }
 
-// cutoverGTIDs asks a cluster for its GTID set at the time when it took over.
+// cutoverGTIDs asks a new primary cluster for the GTID set that it had at its cut-over.
 func cutoverGTIDs(ctx context.Context, source *mysql.Config) (string, error) {
 	other, err := importer.OpenSource(ctx, source)
 	if err != nil {

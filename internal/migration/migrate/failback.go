@@ -154,7 +154,7 @@ func FinishFailback(ctx context.Context, c *api.Client, s *failback.Server, limi
 		defer cancel()
 		err = s.Await(wait, failback.Position{File: end.File, Offset: end.Position})
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute) // Ctrl-C must not leave both sides read-only
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute) // ignore cancellation from here on, so that Ctrl-C cannot leave both sides read-only
 	defer cancel()
 	if err == nil {
 		err = s.MakeWritable(ctx)
@@ -186,7 +186,8 @@ func StopFailback(ctx context.Context, c *api.Client) (dropped bool, err error) 
 	return err == nil, err
 }
 
-// forgetFailback lets the cluster trim the log that the source server has not read.
+// forgetFailback unregisters the former source server as a reader of the binary log. The cluster
+// can then trim log entries that this server has not read.
 func forgetFailback(ctx context.Context, c *api.Client) error {
 	_, err := api.ForgetReader.Call(ctx, c, api.ReaderRequest{Name: failback.User, By: c.By})
 	if refused := new(api.Error); errors.As(err, &refused) && refused.Status == http.StatusNotFound {

@@ -111,7 +111,7 @@ func (i *Import) Run(ctx context.Context, c *api.Client) (res Result, err error)
 	return res, err
 }
 
-// load checks the source server and brings its data to all members.
+// load checks the source server and copies its data to all members of the cluster.
 func (i *Import) load(ctx context.Context, c *api.Client, res *Result) error {
 	facts, err := i.facts(ctx, c)
 	if err != nil {
@@ -177,9 +177,9 @@ func (i *Import) copy(ctx context.Context, to *importer.Cluster, res *Result) (e
 	return nil
 }
 
-// checkMembers runs a consistency check after a copy, which repairs followers that differ from the
-// master. They can differ in stored generated columns: followers compute these again, but without
-// the session settings that the master used to reproduce the source's values.
+// checkMembers runs a consistency check after a copy. The check repairs followers whose rows differ
+// from the master's. Stored generated columns can differ, because followers compute them again,
+// without the session settings that the master used to reproduce the source's values.
 func (i *Import) checkMembers(ctx context.Context, c *api.Client) error {
 	st, err := c.Status(ctx)
 	if err != nil || len(st.Members) < 2 {
