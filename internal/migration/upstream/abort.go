@@ -12,7 +12,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// releaseTimeout is how long an abort tries to make an unreachable source writable again.
+// releaseTimeout is how long an abort keeps trying to make the source writable again while the
+// source is unreachable.
 const releaseTimeout = 15 * time.Second
 
 // AbortFollow ends the import, and returns once a master is serving. The status reports a problem
@@ -39,7 +40,8 @@ func (f *Replicator) AbortFollow(ctx context.Context, req api.FollowAbort) (api.
 	return res, nil
 }
 
-// onAbort records the request in the log. It also cancels a cut-over that is not yet complete.
+// onAbort records a request to abort the import in the log. It also cancels a cut-over that is not
+// yet complete.
 func (f *Replicator) onAbort(ctx context.Context, _ paxos.NodeID, req api.FollowAbort) (paxos.Instance, error) {
 	return f.change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		st, ok := Followed(now)
@@ -54,8 +56,8 @@ func (f *Replicator) onAbort(ctx context.Context, _ paxos.NodeID, req api.Follow
 }
 
 // abort performs the abort on the leader. It ends the import only after the leader's server has
-// applied the whole log, because once the import has ended, a transaction that fails can no longer
-// be voided.
+// applied the whole log. The wait is needed because a transaction that fails to apply can be voided
+// only while the import is active.
 func (f *Replicator) abort(ctx context.Context, st State) error {
 	if st.Release {
 		if err := f.cutover.release(ctx, st); err == nil || time.Since(st.Since) < releaseTimeout {

@@ -54,8 +54,8 @@ func (m *mirror) executeMirrored(ctx context.Context, s Statement) error {
 	return m.applier.execute(ctx, s)
 }
 
-// onReset copies the passwords of the accounts that match the request from the source to the
-// cluster.
+// onReset handles a request to reset passwords. For each account that matches the request, it
+// copies the password from the source to the cluster.
 func (m *mirror) onReset(ctx context.Context, _ paxos.NodeID, req api.ResetRequest) (res api.ResetResult, err error) {
 	st, ok := m.state()
 	if !ok {

@@ -27,7 +27,8 @@ const (
 	// reconciliation, but at least minMirrorInterval and at most maxMirrorInterval.
 	minMirrorInterval, maxMirrorInterval = 2 * time.Second, time.Minute
 	mirrorIdleFactor                     = 20
-	// mirrorTimeout bounds a reconciliation that a command waits for.
+	// mirrorTimeout is the time limit for reconciling accounts and events while a command waits for
+	// the result.
 	mirrorTimeout = 30 * time.Second
 	// maxNamed limits the number of accounts or events that a notice lists.
 	maxNamed = 30
@@ -36,9 +37,9 @@ const (
 	AcceptLockedAccounts = "locked_accounts"
 )
 
-// mirror periodically reconciles the cluster's accounts, and the status of its scheduled events,
-// with the source. Replicating the binary log is not sufficient for this; see package acl and
-// eventState.
+// mirror periodically reconciles the cluster with the source: it makes the accounts, and the
+// enabled status of scheduled events, equal on both sides. Replicating the binary log is not
+// sufficient for this; see package acl and eventState.
 type mirror struct {
 	*node
 	account *sourceAccount
@@ -174,8 +175,9 @@ func (m *mirror) start(ctx context.Context, creds login) (stop func()) {
 	return func() { cancel(); running.Wait() }
 }
 
-// reconcile updates accounts and events, and stores the findings. If final is true, the cluster has
-// applied the source's last transaction.
+// reconcile updates the cluster's accounts and events from the source, and stores the findings. The
+// last argument is true for the final reconciliation, when the cluster has applied the source's
+// last transaction.
 func (m *mirror) reconcile(ctx context.Context, s *mirrorSessions, final bool) error {
 	events, err := m.reconcileEvents(ctx, s, final)
 	if err != nil {
@@ -188,9 +190,9 @@ func (m *mirror) reconcile(ctx context.Context, s *mirrorSessions, final bool) e
 	return err
 }
 
-// checkAccounts rejects a cut-over after which some accounts could not log in. It also runs a
-// reconciliation in advance. This leaves no work for the final reconciliation, during which writes
-// are blocked.
+// checkAccounts rejects a cut-over after which some accounts could not log in. It also reconciles
+// the accounts and events in advance, so that the final reconciliation, which runs while writes are
+// blocked, has no work left.
 func (m *mirror) checkAccounts(ctx context.Context, st State, accept []string) error {
 	err := m.withNewConn(ctx, st, func(ctx context.Context, s *mirrorSessions) error {
 		m.reconciler.Retry()
@@ -222,12 +224,12 @@ func lockedOut(findings []acl.Finding, accept []string) (reason, do string) {
 // handover describes what happens to accounts and events when an import ends.
 type handover struct {
 	notices []api.Problem
-	// apply extends the settings change that ends the import.
+	// apply adds the required changes to the settings update that ends the import.
 	apply func(now *journal.Settings, c *entry.Change) error
 }
 
-// synchronize performs the final reconciliation. The parameter stopped tells whether the source has
-// stopped accepting writes.
+// synchronize reconciles accounts and events with the source for the last time, during the
+// cut-over. The last argument tells whether the source has stopped accepting writes.
 func (m *mirror) synchronize(ctx context.Context, st State, stopped bool) (handover, error) {
 	err := m.withNewConn(ctx, st, func(ctx context.Context, s *mirrorSessions) error { return m.reconcile(ctx, s, true) })
 	if reason, do := lockedOut(m.lastFindings(), st.Accept); err == nil && reason != "" && !st.Force {
@@ -239,13 +241,14 @@ func (m *mirror) synchronize(ctx context.Context, st State, stopped bool) (hando
 	return m.handOver(ctx, stopped, err), nil
 }
 
-// withoutSource returns the handover for a source that is unreachable.
+// withoutSource decides what happens to accounts and events if the source is unreachable at the
+// cut-over.
 func (m *mirror) withoutSource(ctx context.Context) handover {
 	return m.handOver(ctx, true, errors.New("it cannot be reached"))
 }
 
-// handOver builds the handover after the final reconciliation. The parameter failed is the error
-// that the reconciliation returned, or nil.
+// handOver decides what happens to accounts and events after their final reconciliation with the
+// source. The last argument is the error that the reconciliation returned, or nil.
 func (m *mirror) handOver(ctx context.Context, stopped bool, failed error) handover {
 	h := m.handOverEvents(ctx, stopped)
 	for _, a := range m.lastFindings() {

@@ -8,14 +8,15 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/notify"
 )
 
-// barrier keeps transactions out of the cluster's log if they come after a given position in the
-// source's binary log. It is used while snapshots are started on both servers. The zero value lets
-// all transactions pass. It is safe for concurrent use.
+// barrier holds back the source's transactions after a given binary log position, so that they do
+// not enter the cluster's log yet. It is used to start snapshots at the same position on the source
+// and on this node's server. The zero value lets all transactions pass. It is safe for concurrent
+// use.
 type barrier struct {
 	mu      sync.Mutex
 	closed  bool
 	through binlogPos        // transactions that end at or before this position may pass
-	changed notify.Broadcast // sent when the fields above change
+	changed notify.Broadcast // signaled when the fields above change
 }
 
 func (b *barrier) set(closed bool, through binlogPos) {

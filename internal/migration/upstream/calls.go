@@ -161,8 +161,8 @@ func (f *Replicator) probeSource(ctx context.Context, st State, req *api.FollowS
 	return a, nil
 }
 
-// checkNoErrantTransactions refuses to replicate from another cluster if that cluster was promoted
-// while it lacked some of this cluster's transactions.
+// checkNoErrantTransactions applies if the source is another cluster. It refuses to replicate if
+// the source cluster was promoted without some of this cluster's transactions.
 func (f *Replicator) checkNoErrantTransactions(ctx context.Context, st State, src *source) error {
 	has, err := src.end(ctx)
 	if err != nil {

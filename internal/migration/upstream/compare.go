@@ -48,15 +48,16 @@ type comparison struct {
 	rows      importer.Comparison // owned by the comparing goroutine
 	status    api.FollowCompared
 	inherited []api.RowDifference // differences that an earlier leader found; reported until this comparison ends
-	rechecked notify.Broadcast    // signals that the differences were compared again; waiting on it requests such a recheck
+	rechecked notify.Broadcast    // signaled after the known differences were compared again; waiting on it requests such a recheck
 
 	began    time.Time // the start of the running pass; zero between passes
-	covered  time.Time // the start of the last complete pass
-	demanded time.Time // a complete pass must start after this time; set by the demand method
+	covered  time.Time // start time of the last complete pass over all rows
+	demanded time.Time // the time after which a complete comparison must start; set by the demand method
 }
 
-// demand requests an immediate, complete pass over all rows, at the audit's VerifyRate. The pass
-// must start after the given time, so a running pass that started earlier is restarted.
+// demand requests an immediate, complete comparison of all rows, at the rate
+// config.Audit.VerifyRate. The comparison must start after the given time, so a running comparison
+// that started earlier is restarted.
 func (c *comparison) demand(since time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -65,8 +66,8 @@ func (c *comparison) demand(since time.Time) {
 	}
 }
 
-// coveredFrom returns the start time of the last complete pass, or zero if no pass has completed
-// for this source.
+// coveredFrom returns the start time of the last complete pass over all rows, or zero if no pass
+// has completed for this source.
 func (c *comparison) coveredFrom(st State) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -76,22 +77,24 @@ func (c *comparison) coveredFrom(st State) time.Time {
 	return c.covered
 }
 
-// urgent reports whether a pass that was requested with demand has not completed yet.
+// urgent reports whether a comparison that was requested through the demand method has not
+// completed yet.
 func (c *comparison) urgent() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.demanded.After(c.covered)
 }
 
-// outdated reports whether the running pass started too early to satisfy the latest call of demand.
+// outdated reports whether the running comparison started before the time that was last passed to
+// the demand method.
 func (c *comparison) outdated() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.demanded.After(c.began)
 }
 
-// startPass starts a pass over all rows, unless a running pass already satisfies the latest call of
-// demand. Known differences are kept.
+// startPass starts a pass over all rows, unless a pass is already running and is not outdated.
+// Known differences are kept.
 func (c *comparison) startPass() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -153,7 +156,8 @@ func (c *comparison) finishRecheck() {
 	c.rechecked.Send()
 }
 
-// recheck has the known differences compared again, and returns the differences that remain.
+// recheck requests another comparison of the rows that are known to differ, and returns the
+// differences that remain.
 func (c *comparison) recheck(ctx context.Context, st State) []string {
 	status := c.compared(st)
 	if status == nil || len(status.Differ) == 0 {
@@ -180,8 +184,8 @@ type comparer struct {
 	r   *stream
 	src *importer.Source // nil until connected
 
-	// sent is the GTID set of the cluster's log, sampled at the time in the field since. It is nil
-	// before the first sample.
+	// The field sent is a sample of the GTID set of the cluster's log, or nil before the first
+	// sample. The field since is the time of that sample.
 	sent  *gtid.Set
 	since time.Time
 }
@@ -249,8 +253,8 @@ func (c *comparer) due() bool {
 		o.Enabled && status != nil && (status.Done.IsZero() || time.Since(status.Done) > o.Interval.D() || c.rows.Rows > 0)
 }
 
-// checkLag returns an error if the replication lag is too large to start a pair of snapshots in
-// time. It does not delay replication.
+// checkLag returns an error if the replication lag is too large to start snapshots on both servers
+// within alignTimeout. The check itself does not delay replication.
 func (c *comparer) checkLag(ctx context.Context) error {
 	if !c.r.lagWithin(alignTimeout / 2) {
 		return errors.New("the cluster has not caught up with the source server")
@@ -287,7 +291,7 @@ func (c *comparer) compareOnce(ctx context.Context) error {
 	c.finishRecheck()
 	rate := c.f.o.Audit().Rate
 	if c.compared(c.st).Done.IsZero() || c.urgent() {
-		rate = max(rate, c.f.o.Audit().VerifyRate) // the cut-over waits for this pass
+		rate = max(rate, c.f.o.Audit().VerifyRate) // compare faster, because the cut-over waits for this comparison
 	}
 	more := true
 	for began := time.Now(); more && time.Since(began) < maxSnapshotAge && !c.recheckRequested() && !c.outdated(); {
@@ -300,7 +304,7 @@ func (c *comparer) compareOnce(ctx context.Context) error {
 		_ = retry.Sleep(ctx, time.Duration(rows)*time.Second/time.Duration(max(rate, 1))-time.Since(chunkStart))
 	}
 	if more || c.rows.HasUnconfirmed() || ctx.Err() != nil {
-		return nil // continue in the next snapshots
+		return nil // the comparison continues with the next pair of snapshots
 	}
 	c.finishPass()
 	return nil

@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	dialTimeout = 10 * time.Second // covers all steps before the binary log dump
+	dialTimeout = 10 * time.Second // time limit for all steps before the binary log dump starts
 	readBuffer  = 256 << 10
-	maxResponse = 1 << 20 // maximum packet size before the dump, in bytes
+	maxResponse = 1 << 20 // maximum size in bytes of a packet that is received before the binary log dump
 )
 
 var errProtocol = errors.New("unexpected packet")

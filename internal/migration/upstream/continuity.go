@@ -64,7 +64,7 @@ func (f *Replicator) checkContinuity(ctx context.Context, st State, creds login,
 }
 
 // executedWith waits briefly for the source to execute transaction g, and then returns the source's
-// executed GTID set.
+// gtid_executed.
 func (s *source) executedWith(ctx context.Context, g gtid.GTID) (*gtid.Set, error) {
 	for began := time.Now(); ; {
 		e, err := s.end(ctx)
@@ -78,9 +78,9 @@ func (s *source) executedWith(ctx context.Context, g gtid.GTID) (*gtid.Set, erro
 }
 
 // expect verifies that a binary log dump begins with transaction g, and that g has the expected
-// commit time. The parameter present tells whether the source has executed g. The check always
-// passes for a plain MySQL server, because such servers and their replicas record different commit
-// times for the same transaction.
+// commit time. The last argument tells whether the source has executed g. If the source is a plain
+// MySQL server, the check always passes, because such a server and its replicas record different
+// commit times for the same transaction.
 func (r *stream) expect(g gtid.GTID, committed time.Time, present bool) error {
 	_ = r.conn.SetDeadline(time.Now().Add(resendTimeout))
 	for {

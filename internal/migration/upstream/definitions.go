@@ -68,9 +68,10 @@ func readDefinitions(ctx context.Context, s table.Session, selected filter.Filte
 	return all, nil
 }
 
-// differingDefinitions describes the definitions that exist only on the source or only in the
-// cluster. Columns and indexes are reported only if both sides have their table. Other objects are
-// reported only if they are missing from the cluster, because the cluster may have data of its own.
+// differingDefinitions describes the definitions that exist on only one side: on the source or in
+// the cluster. Columns and indexes are reported only for tables that exist on both sides. Other
+// objects are reported only if the cluster lacks them, because the cluster may have additional
+// objects of its own.
 func differingDefinitions(source, cluster map[definition]bool) (differ []string) {
 	shared := func(d definition) bool {
 		t := definition{"table", d.schema, d.table, ""}
@@ -90,8 +91,8 @@ func differingDefinitions(source, cluster map[definition]bool) (differ []string)
 	return differ
 }
 
-// compareDefinitions returns a notice if definitions differ. It compares twice, because DDL may
-// still be in flight from the source.
+// compareDefinitions returns a notice if object definitions differ between the source and the
+// cluster. It compares twice, because the cluster may not have applied the source's latest DDL yet.
 func (c *cutover) compareDefinitions(ctx context.Context, st State) []api.Problem {
 	differ, err := c.diffDefinitions(ctx, st)
 	if err == nil && len(differ) > 0 {

@@ -3,8 +3,8 @@
 // members apply them.
 //
 // The source is a replicated setting, and the replication position is derived from the log, so a
-// new leader resumes at exactly the next transaction. Transactions keep their GTIDs. Those without
-// one are numbered in binary log order; see Mark.
+// new leader resumes at exactly the next transaction. Transactions keep their GTIDs. If the
+// source has no GTIDs, the cluster assigns them in binary log order; see Mark.
 //
 // Package decide reads the same setting to keep the cluster read-only. Package importer makes the
 // initial copy of the data.

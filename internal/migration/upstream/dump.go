@@ -29,7 +29,8 @@ const (
 // ErrPurged means that the source has purged the binary log at the required position.
 var ErrPurged = errors.New("the source has purged binary log files that are still needed")
 
-// dumpStart is where a binary log dump begins: after a GTID set, or at a file and position.
+// dumpStart is the starting point of a binary log dump: either the GTID set to skip, or a file and
+// position.
 type dumpStart struct {
 	executed *gtid.Set // if nil, file and position are used
 	file     string

@@ -17,7 +17,7 @@ const maxStatement = 64 << 20
 // eventReader reads the source's events and assembles transactions.
 type eventReader struct {
 	p         packetReader
-	unpacked  io.Reader // read instead of p while inside a compressed transaction
+	unpacked  io.Reader // the decompressed events of a compressed transaction; while set, it is read instead of field p
 	checksum  bool      // the events have checksums
 	trusted   bool      // the source is a PhxSQL cluster, whose statements need no rewriting
 	version   int       // version of the server that wrote the events; see sqltext.ParseVersion
@@ -121,8 +121,8 @@ func (r *eventReader) verify(h binlog.Header, sum uint32) error {
 }
 
 // copyEvent copies an event of any size to w and appends a checksum. The parameter prefix holds the
-// bytes of the event that were already read. For a row event, the bits in rowFlags are set in the
-// copy.
+// bytes of the event that were already read. If the event is a row event, the copy also gets the
+// flag bits given in rowFlags.
 func (r *eventReader) copyEvent(w io.Writer, h binlog.Header, prefix []byte, rowFlags byte) error {
 	n, err := r.size(h)
 	if err != nil {

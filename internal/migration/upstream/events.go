@@ -20,8 +20,9 @@ func (m *mirror) enabled(e sqladmin.Event) bool {
 	return e.Status != "DISABLED" && !m.o.Journal.Disabled().Has(e.Schema, e.Name)
 }
 
-// eventsAtStart returns the value of eventsKey for a new import. If there was no initial copy, all
-// data in the cluster, including all events, is considered to come from the source.
+// eventsAtStart returns the initial state of the scheduled events for a new import. If there was no
+// initial copy, all data in the cluster, including all events, is considered to come from the
+// source.
 func (m *mirror) eventsAtStart(ctx context.Context) (es eventState, err error) {
 	own, end, err := m.o.Server.Session(ctx)
 	if err != nil {
@@ -42,8 +43,9 @@ func (m *mirror) eventsAtStart(ctx context.Context) (es eventState, err error) {
 }
 
 // readScheduler reads whether the source's event scheduler is off, and stores the result in
-// eventState.SchedulerOff. If the source is a PhxSQL cluster, it also stops its scheduler while it
-// is read-only, and briefly before and after. These temporary stops are ignored.
+// eventState.SchedulerOff. A source that is a PhxSQL cluster also stops its scheduler temporarily:
+// while the source is read-only, and briefly before and after that period. readScheduler ignores
+// these temporary stops.
 func (m *mirror) readScheduler(ctx context.Context, s *mirrorSessions) (eventState, error) {
 	var off, readOnly bool
 	if err := s.source.QueryRowContext(ctx, "SELECT @@GLOBAL.event_scheduler <> 'ON', @@GLOBAL.super_read_only").Scan(&off, &readOnly); err != nil {
@@ -80,9 +82,9 @@ func sourceEvents(ctx context.Context, source *sql.Conn) (map[eventName]string, 
 	return statuses, nil
 }
 
-// reconcileEvents gives each imported event the status that it has on the source. An event that is
-// missing on the source is left alone unless final is true, because replication may be about to
-// drop or rename it.
+// reconcileEvents gives each imported event the status that it has on the source. If an event is
+// missing on the source, replication may be about to drop or rename it in the cluster. Such an
+// event is therefore left alone, except in the final reconciliation.
 func (m *mirror) reconcileEvents(ctx context.Context, s *mirrorSessions, final bool) (notices []api.Problem, err error) {
 	es, err := m.readScheduler(ctx, s)
 	if err != nil {
@@ -101,7 +103,7 @@ func (m *mirror) reconcileEvents(ctx context.Context, s *mirrorSessions, final b
 		status, found := statuses[nameOf(e)]
 		enable := status == "ENABLED"
 		if undecided := found && s.cluster && !enable && status != "DISABLED"; undecided || es.owns(e) || !found && !final {
-			continue // if a primary cluster reports neither ENABLED nor DISABLED, the replicated statements determine the status
+			continue // skip the event: the primary cluster reports it as neither ENABLED nor DISABLED, so the replicated statements determine its status
 		}
 		if enable && es.SchedulerOff {
 			idle = append(idle, e.Schema+"."+e.Name)

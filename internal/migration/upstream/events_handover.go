@@ -19,7 +19,8 @@ import (
 const settleTimeout = 10 * time.Second
 
 // handOverEvents decides whether the imported events run in the cluster after the cut-over. The
-// parameter stopped tells whether the source can no longer run them.
+// last argument is true if the source has stopped accepting writes, and thus can no longer run the
+// events.
 func (m *mirror) handOverEvents(ctx context.Context, stopped bool) handover {
 	now, _ := m.o.Journal.Settings()
 	es := eventsKey.Get(now)
@@ -71,9 +72,10 @@ func (m *mirror) importedEvents(ctx context.Context, es eventState) (enabled []s
 	return enabled, len(events) > 0, err
 }
 
-// releaseEvents returns a settings change that keeps the status of each event, and sets
-// engine.run_events to the given value unless that is empty. The change starts the scheduler only
-// if an import or a restore stopped it, never if the user did.
+// releaseEvents returns a settings change that leaves each scheduled event enabled or disabled as
+// it is. If the argument is not empty, the change sets engine.run_events to it. The change starts
+// the event scheduler only if an import or a restore stopped the scheduler, never if the user
+// stopped it.
 func releaseEvents(run string) func(*journal.Settings, *entry.Change) error {
 	return func(now *journal.Settings, c *entry.Change) error {
 		eventsKey.Unset(c, now)
@@ -85,9 +87,9 @@ func releaseEvents(run string) func(*journal.Settings, *entry.Change) error {
 	}
 }
 
-// holdEvents keeps the imported events from running when an import ends. It turns the scheduler off
-// in the same settings change that ends the import, which is possible in any state. Later,
-// settleEvents disables the events and restores the scheduler.
+// holdEvents keeps the imported events from running when an import ends. It turns the event
+// scheduler off in the same settings change that ends the import; this step works in any state of
+// the cluster. Later, settleEvents disables the imported events and restores the scheduler.
 func holdEvents(now *journal.Settings, c *entry.Change) error {
 	es := eventsKey.Get(now)
 	if es.Held, es.RunEvents = true, now.Values[config.RunEventsKey].Value; es.RunEvents != "false" {

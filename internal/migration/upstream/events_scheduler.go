@@ -9,8 +9,8 @@ import (
 const eventsKey journal.Key[eventState] = "follow.events"
 
 // SchedulerOffAsOnSource reports whether a cut-over left the event scheduler off because the
-// source's scheduler was off. In that case, a master sets the status of each event as usual, but
-// does not start the scheduler.
+// source's scheduler was off. In that case, a new master enables and disables the individual events
+// as usual, but does not start the scheduler.
 func SchedulerOffAsOnSource(s *journal.Settings) bool {
 	run := s.Values[config.RunEventsKey]
 	return !eventsKey.IsSet(s) && run.Value == "false" && run.By == systemAuthor

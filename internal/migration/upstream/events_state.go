@@ -19,8 +19,8 @@ type eventState struct {
 	Own []eventName `json:"own,omitempty"`
 	// SchedulerOff is the last known state of the source's scheduler.
 	SchedulerOff bool `json:"scheduler_off,omitempty"`
-	// Held means that the import has ended, and that the master must disable all events except
-	// those listed in Own.
+	// Held means that the import has ended, and that the master must still disable the imported
+	// events, which are all events not listed in the field Own.
 	Held bool `json:"held,omitempty"`
 	// RunEvents is the value of engine.run_events that the master restores after disabling the
 	// events. It is empty if the setting had no value.

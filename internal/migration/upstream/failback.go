@@ -26,9 +26,9 @@ type formerSource struct {
 	User string `json:"user,omitempty"` // the account with which the import logged in
 }
 
-// recordCutover extends the settings change that ends replication with the information that a
-// failback needs. It also turns off read-only mode, because a former primary cluster stays
-// read-only until it is promoted again.
+// recordCutover adds the information that a failback needs to the settings change that ends
+// replication. It also turns off the cluster's read-only mode. That mode is on if the cluster is a
+// former primary cluster, which stays read-only until it is promoted again.
 func recordCutover(f *cutover, st State, now *journal.Settings, c *entry.Change) error {
 	settings.ReadOnlyKey.Unset(c, now)
 	former := formerSource{FormerSource: api.FormerSource{GTIDs: !st.byPosition()}, User: st.User}
@@ -40,7 +40,8 @@ func recordCutover(f *cutover, st State, now *journal.Settings, c *entry.Change)
 	return formerKey.Set(c, former)
 }
 
-// describeFormer renders formerKey for the history of the settings, without the password hash.
+// describeFormer formats a value of formerKey for display in the settings history. It omits the
+// password hash.
 func describeFormer(value string) string {
 	former, err := formerKey.Decode(value)
 	if err != nil {
@@ -49,7 +50,7 @@ func describeFormer(value string) string {
 	return "MySQL " + former.Version + " " + former.UUID
 }
 
-// Failback lets the source of the last cut-over replicate from the cluster.
+// Failback lets the former source server replicate from the cluster after a cut-over.
 type Failback struct {
 	journal *journal.Journal
 	peers   *peers.Peers

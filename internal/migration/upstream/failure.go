@@ -73,8 +73,9 @@ func (f *failureTracker) get() applyFailure {
 
 func (f *failureTracker) persists() bool { return f.get().persists }
 
-// update calls the given function to modify the current failure. It does nothing if the current
-// failure no longer has the given executed GTID set.
+// update calls the given function to modify the current failure. It does nothing if the server has
+// applied more transactions in the meantime, that is, if the failure's executed GTID set is no
+// longer the given set.
 func (f *failureTracker) update(executed *gtid.Set, change func(*applyFailure)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -83,8 +84,8 @@ func (f *failureTracker) update(executed *gtid.Set, change func(*applyFailure)) 
 	}
 }
 
-// applier gets transactions applied on all members: it writes them to the log, and voids any
-// transaction that fails.
+// applier makes all members apply a transaction, by writing the transaction to the log. It voids a
+// transaction that the members fail to apply.
 type applier struct {
 	*node
 	writer   writer
@@ -93,9 +94,9 @@ type applier struct {
 }
 
 // Retries reports whether the caller should respond to an applier error by simply restarting the
-// applier. This is the case if the error may come from a source transaction that fails on all
-// members. It must be called each time this node's server is observed, with the server's executed
-// GTID set and the error that stopped its applier, if any.
+// applier. It returns true if the error may come from a source transaction that fails on all
+// members. The caller must call Retries each time it observes this node's server. The arguments are
+// the server's executed GTID set and the error that stopped its applier, if any.
 func (f *Replicator) Retries(executed *gtid.Set, errno int, message string) bool {
 	return f.applier.observe(executed, errno, message)
 }
@@ -186,8 +187,8 @@ func (a *applier) watchFailures(ctx context.Context) {
 	}
 }
 
-// resolve asks the other members about a failed transaction. If it fails on all of them, the leader
-// voids it.
+// resolve asks the other members whether they have applied a transaction that failed on this node.
+// If the transaction has failed on all members, the leader voids it.
 func (a *applier) resolve(ctx context.Context, cur applyFailure) error {
 	first, found, err := journal.FirstMissing(a.o.Journal, cur.executed)
 	if err != nil || !found {
@@ -204,7 +205,7 @@ func (a *applier) resolve(ctx context.Context, cur applyFailure) error {
 	a.failure.update(cur.executed, func(is *applyFailure) { is.txn, is.appliedElsewhere = first.GTID, is.appliedElsewhere || all.Applied })
 	st, _ := a.state()
 	epoch, leads := a.o.Leads()
-	// A transaction from before the import was acknowledged to a client, and is never voided.
+	// Never void a transaction from before the import, because it was acknowledged to a client.
 	if !leads || !cur.persists || cur.appliedElsewhere || all.Applied || all.Pending || st.From == 0 || first.Instance < st.From {
 		return nil
 	}

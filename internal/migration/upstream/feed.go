@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	groupSize = 1 << 20 // approximate maximum size of a value with several transactions, in bytes
-	chunkSize = 1 << 20 // maximum chunk size of a transaction that does not fit in one value
+	groupSize = 1 << 20 // approximate size limit, in bytes, of a log value that holds several transactions
+	chunkSize = 1 << 20 // size limit, in bytes, of each chunk of a transaction that is too large for one log value
 )
 
 // errNotChosen means that a proposal was rejected or its outcome is unknown, because this node is
@@ -50,14 +50,14 @@ type feed struct {
 	mu       sync.Mutex
 	buffered bool       // true if builder holds transactions
 	inFlight []proposal // proposals whose outcome is not known yet, oldest first
-	chosen   proposal   // the newest chosen proposal; its txns field is the total so far
+	chosen   proposal   // the newest chosen proposal; its txns field counts all transactions chosen so far
 	at       paxos.Instance
-	drained  notify.Broadcast // sent when no proposal is in flight
+	drained  notify.Broadcast // signaled when no proposal is in flight
 }
 
 // proposal describes a proposed value.
 type proposal struct {
-	end  binlogPos // zero for all chunks of a transaction except the last
+	end  binlogPos // end position in the source's binary log; zero if the value is a chunk that does not end its transaction
 	txns int
 }
 
@@ -184,8 +184,9 @@ func (f *feed) empty() bool {
 	return !f.buffered && len(f.inFlight) == 0
 }
 
-// progress returns the end position of the newest chosen transaction, the number of chosen
-// transactions, and the log instance through which they are stored.
+// progress returns the end position of the newest chosen transaction in the source's binary log,
+// the number of chosen transactions, and the position of the newest chosen transaction in the
+// cluster's log.
 func (f *feed) progress() (end binlogPos, txns int, at paxos.Instance) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -25,8 +25,8 @@ import (
 const (
 	// cutoverTimeout limits each wait during a cut-over, because writes are blocked meanwhile.
 	cutoverTimeout = 30 * time.Second
-	// idleTimeout limits how long a forced cut-over waits for the source to become idle, if the
-	// cluster has not made the source read-only.
+	// idleTimeout limits how long a forced cut-over waits for writes on the source to stop. It
+	// applies only if the cluster has not made the source read-only.
 	idleTimeout = 10 * time.Second
 )
 
@@ -55,7 +55,7 @@ type cutover struct {
 	altered    alterations
 
 	mu        sync.Mutex
-	demanded  time.Time // the cut-over waits for a comparison that starts after this time
+	demanded  time.Time // the cut-over requires a row comparison that started after this time
 	requested time.Time // when a cut-over was last refused because the comparison was incomplete
 }
 
@@ -66,7 +66,7 @@ type cutover struct {
 func (c *cutover) takeOver(ctx context.Context, st State, r *stream, src *source, done <-chan error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	go func() { // cancel the cut-over on an abort, which must make the source writable again at once
+	go func() { // cancel the cut-over if the import is aborted, so that the source becomes writable again at once
 		if _, active, err := c.awaitState(ctx, func(st State) bool { return st.Aborting }); active && err == nil {
 			cancel(errStateChanged)
 		}
@@ -93,7 +93,7 @@ func (c *cutover) takeOver(ctx context.Context, st State, r *stream, src *source
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case errors.Is(err, errStateChanged), errors.As(err, new(*pauseError)):
-		return err // handled by the next step of this leader or its successor
+		return err // the next call of leaderStep, on this leader or its successor, handles the error
 	case isUnreachable(err) && time.Since(st.Since) < cutoverTimeout:
 		return err // the cut-over continues after reconnecting
 	}
@@ -101,8 +101,8 @@ func (c *cutover) takeOver(ctx context.Context, st State, r *stream, src *source
 	return errors.Join(errStateChanged, err)
 }
 
-// drain returns when this node's server has applied everything that the source has committed. The
-// result stopped tells whether the source has stopped accepting writes.
+// drain waits until this node's server has applied everything that the source has committed. The
+// first result tells whether the source has stopped accepting writes.
 func (c *cutover) drain(ctx context.Context, st State, r *stream, src *source, done <-chan error) (stopped bool, err error) {
 	if stopped, err = c.awaitLastTransaction(ctx, st, r, src); err != nil {
 		return false, err
@@ -130,7 +130,8 @@ func isUnreachable(err error) bool {
 	return !wire.IsServerError(err) && !errors.As(err, new(*api.Error)) && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, errNotChosen)
 }
 
-// awaitLastTransaction makes the source read-only, and returns when the log has its last transaction.
+// awaitLastTransaction makes the source read-only, and waits until the cluster's log has the
+// source's last transaction.
 func (c *cutover) awaitLastTransaction(ctx context.Context, st State, r *stream, src *source) (stopped bool, err error) {
 	ctx, lost := context.WithCancelCause(ctx)
 	defer lost(nil)
@@ -141,7 +142,7 @@ func (c *cutover) awaitLastTransaction(ctx context.Context, st State, r *stream,
 	if st.Force && (st.ReadOnly || err != nil) { // the operator has stopped the applications
 		begun := time.Now()
 		err := await(ctx, idleTimeout, func() bool { return r.idleSince(begun) })
-		_ = c.progress.pollSource(ctx, src) // record the source's GTID set, to report missing transactions if it still accepts writes
+		_ = c.progress.pollSource(ctx, src) // record the source's GTID set; if the source still accepts writes, the set shows which transactions the cluster lacks
 		a, queryErr := src.info(ctx)
 		return queryErr == nil && a.readOnly, wrapWaitError(err)
 	}
@@ -211,8 +212,8 @@ func truncateSet(set string) string {
 	return set
 }
 
-// conclude ends the import in the log. The parameter complete tells whether the cluster has every
-// transaction of the source.
+// conclude completes the cut-over by recording the end of the import in the log. The boolean
+// argument tells whether the cluster has every transaction of the source.
 func (c *cutover) conclude(ctx context.Context, st State, complete bool, h handover) error {
 	if err := c.canServe(); err != nil {
 		return err
@@ -244,8 +245,8 @@ func (c *cutover) conclude(ctx context.Context, st State, complete bool, h hando
 	return err
 }
 
-// lost describes the source's transactions that the cluster lacks. It can include only transactions
-// that some member knows about.
+// lost describes the source's transactions that the cluster lacks. The description may be
+// incomplete, because it covers only the transactions that some member knows about.
 func (c *cutover) lost(st State, have *gtid.Set) string {
 	s, _ := c.o.Journal.Settings()
 	if st.byPosition() {
@@ -292,7 +293,7 @@ func (c *cutover) fail(ctx context.Context, why error) {
 	}
 }
 
-// checkDeadline ends a cut-over that has been blocked for too long.
+// checkDeadline ends a cut-over that has not completed within cutoverTimeout.
 func (c *cutover) checkDeadline(ctx context.Context, st State, why error) {
 	if st.Finishing && time.Since(st.Since) > cutoverTimeout {
 		c.fail(ctx, why)
@@ -306,7 +307,7 @@ func (c *cutover) finishWithoutSource(ctx context.Context, st State, epoch uint6
 		return
 	}
 	if !st.ReadOnly && time.Since(st.Since) < cutoverTimeout {
-		return // the source was reachable when the cut-over began, so this may be a short partition
+		return // keep trying: the source was reachable when the cut-over began, so this may be a short partition
 	}
 	voidedAt := c.voidedAt()
 	err := c.o.Journal.Confirm(ctx, epoch, c.o.Journal.Through())

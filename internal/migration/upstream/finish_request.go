@@ -21,7 +21,8 @@ const (
 	// because writes are blocked while the backlog is applied.
 	maxUnapplied = 5000
 	maxLag       = 10 * time.Second
-	// readyTimeout bounds each wait of the checks before a cut-over, while the source is still writable.
+	// readyTimeout is the time limit for each wait in the checks that precede a cut-over. The
+	// source is still writable during these checks.
 	readyTimeout = 10 * time.Second
 	// fewRows is the number of rows that can be compared in about a second.
 	// cutover.requireComparison explains how fewRows and repeatedWithin are used.
@@ -39,7 +40,7 @@ func (f *Replicator) FinishFollow(ctx context.Context, req api.FollowFinish) (ap
 		return api.FollowResult{}, err
 	}
 	if active {
-		_ = await(ctx, readyTimeout, func() bool { st, _ := f.state(); return !st.Release }) // if the source stays read-only, the status reports it
+		_ = await(ctx, readyTimeout, func() bool { st, _ := f.state(); return !st.Release }) // wait until the source is writable again; if it stays read-only, the status reports the problem
 		return api.FollowResult{}, api.Refused("not_taken_over", st.Refused, st.Hint)
 	}
 	if err := f.awaitMaster(ctx); err != nil {
@@ -82,7 +83,7 @@ func (c *cutover) onFinish(ctx context.Context, _ paxos.NodeID, req api.FollowFi
 		if !ok || cur.Aborting {
 			return entry.Change{}, errNotReplicating
 		}
-		if fenced := cur.Release || cur.Finishing && !cur.ReadOnly; !fenced { // otherwise the cluster itself has made the source read-only
+		if fenced := cur.Release || cur.Finishing && !cur.ReadOnly; !fenced { // record the source's read-only state, unless the cluster itself has made the source read-only
 			cur.ReadOnly, cur.HadReadOnly = readOnly || err != nil, hadReadOnly
 		}
 		cur.Finishing, cur.Force, cur.Accept, cur.Since = true, req.Force, req.Accept, time.Now().UTC()
@@ -92,8 +93,8 @@ func (c *cutover) onFinish(ctx context.Context, _ paxos.NodeID, req api.FollowFi
 }
 
 // fencing determines how writes on the source will be stopped. The result readOnly is true if the
-// operator has already stopped them. This is the case if super_read_only is on. It is also the case
-// if read_only is on and no account has the privilege to bypass it, as on a hosted service.
+// operator has already stopped the writes, in one of two ways. Either super_read_only is on, or
+// read_only is on and no account has the privilege to bypass it, as on a hosted service.
 func (c *cutover) fencing(ctx context.Context, st State, force bool) (readOnly, hadReadOnly bool, err error) {
 	err = c.account.withSource(st, func(src *source) error {
 		if replica, err := src.replicates(ctx); err != nil && !force {
@@ -148,11 +149,13 @@ func (c *cutover) checkReady(ctx context.Context, st State, accept []string) err
 	return c.checkRowsMatch(ctx, st)
 }
 
-// requireComparison waits for a complete comparison of all rows, and refuses the cut-over if none
-// finishes in time. The comparison must have started after the last table DDL. With fewer than
-// fewRows rows, it must have started after this request. A request that is repeated within
-// repeatedWithin reuses the start time that the earlier request required, so that continual DDL
-// cannot postpone the cut-over forever.
+// requireComparison waits for a complete comparison of all rows, and refuses the cut-over if no
+// comparison finishes in time.
+//
+// The comparison must have started after the last table DDL. If the source has fewer than fewRows
+// rows, the comparison must have started after this request. If a request is repeated within the
+// duration repeatedWithin, the start time that the earlier request required still applies.
+// Otherwise, continual DDL could postpone the cut-over forever.
 func (c *cutover) requireComparison(ctx context.Context, st State) error {
 	status := c.comparison.compared(st)
 	c.mu.Lock()

@@ -12,8 +12,8 @@ import (
 // is derived from the original UUID. If the alias is voided too, it gets an alias in turn. The log
 // alone therefore determines which of the source's transactions are in effect.
 
-// aliasOf returns the GTID source (UUID and tag) under which voided transactions of s enter the log
-// again.
+// aliasOf returns the alias of a GTID source (a UUID and tag). A voided transaction gets a GTID
+// with this alias when it enters the log again.
 func aliasOf(s gtid.Source) gtid.Source {
 	sum := sha256.Sum256([]byte("phxsql alias " + s.UUID.String() + ":" + s.Tag))
 	return gtid.Source{UUID: gtid.UUID(sum[:16])}
@@ -28,8 +28,8 @@ func historyOf(j *journal.Journal) history {
 	return history{executed: j.Executed(), voided: journal.Voided(j)}
 }
 
-// inEffect returns the GTID set of the log, minus the voided transactions that have not entered the
-// log again under an alias.
+// inEffect returns the GTIDs of the transactions that have taken effect. These are all transactions
+// in the log, except voided transactions that have not yet been added again under an alias GTID.
 func (h history) inEffect() *gtid.Set {
 	set := h.executed.Clone()
 	for s := range h.voided.Sources() {
@@ -38,8 +38,8 @@ func (h history) inEffect() *gtid.Set {
 	return set
 }
 
-// pending returns the voided transactions of one GTID source that have not entered the log again
-// under an alias.
+// pending returns the voided transactions of one GTID source (a UUID and tag) that have not yet
+// been added to the log again under an alias GTID.
 func (h history) pending(s gtid.Source) *gtid.Set {
 	set := renamed(h.voided, s, s)
 	if set.Empty() {
@@ -52,8 +52,8 @@ func (h history) pending(s gtid.Source) *gtid.Set {
 	return set
 }
 
-// renamed selects the transactions of one GTID source (from) in a set, and returns them under
-// another GTID source (to).
+// renamed selects the GTIDs of the first given GTID source from a set. It returns the same
+// transaction numbers under the second GTID source.
 func renamed(set *gtid.Set, from, to gtid.Source) *gtid.Set {
 	out := &gtid.Set{}
 	for s, intervals := range set.Sources() {

@@ -55,7 +55,8 @@ func (a *applier) execute(ctx context.Context, statements ...Statement) error {
 	return nil
 }
 
-// inject proposes a statement, and returns its GTID when the journal has it.
+// inject proposes a statement to the log, waits until this node's journal has it, and returns its
+// GTID.
 func (a *applier) inject(ctx context.Context, s Statement) (gtid.GTID, error) {
 	st, _ := a.state()
 	own, err := gtid.ParseUUID(st.Own)
@@ -87,11 +88,11 @@ func (a *applier) inject(ctx context.Context, s Statement) (gtid.GTID, error) {
 	return g, a.confirm(ctx, to)
 }
 
-// outcome waits until this node's server has applied a transaction, or it is voided.
+// outcome waits until a transaction is either applied by this node's server or voided.
 func (a *applier) outcome(ctx context.Context, g gtid.GTID) error {
 	for {
 		have, err := a.o.Server.Executed(ctx)
-		if journal.Voided(a.o.Journal).Contains(g) { // must follow the query of the executed set, which also includes voided transactions
+		if journal.Voided(a.o.Journal).Contains(g) { // check this after reading the executed set, because that set also includes voided transactions
 			s, _ := a.o.Journal.Settings()
 			r := refusalKey.Get(s)
 			if r.GTID != g.String() {

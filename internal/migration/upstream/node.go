@@ -15,8 +15,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// node is this member's access to the log, its own server and the other members. It has no state of
-// its own; the other parts of the package share it.
+// node gives the other types of this package access to the log, the local mysqld and the other
+// members. It has no state of its own, so those types share one node.
 type node struct{ o Options }
 
 func (n *node) state() (State, bool) {
@@ -106,8 +106,9 @@ func (n *node) voidedAt() paxos.Instance {
 	return journal.VoidKey.ChangedAt(s)
 }
 
-// awaitApplied waits until this node's server has applied the whole log. It returns errStateChanged
-// if transactions are voided after the log position voidedAt.
+// awaitApplied waits until this node's server has applied the whole log. The last argument is the
+// log position of the last known voiding of transactions. If more transactions are voided after
+// that position, awaitApplied returns errStateChanged.
 func (n *node) awaitApplied(ctx context.Context, limit time.Duration, voidedAt paxos.Instance) error {
 	all := n.o.Journal.Executed()
 	var queryErr error
@@ -125,8 +126,8 @@ func (n *node) awaitApplied(ctx context.Context, limit time.Duration, voidedAt p
 	return nil
 }
 
-// confirm flushes a feed, and waits until this node's journal has all transactions that were added
-// to the feed.
+// confirm proposes the transactions that a feed has buffered, and waits until this node's journal
+// has all transactions of the feed.
 func (n *node) confirm(ctx context.Context, to *feed) error {
 	if err := to.flush(); err != nil {
 		return err
@@ -138,8 +139,9 @@ func (n *node) confirm(ctx context.Context, to *feed) error {
 	return n.o.Journal.Confirm(ctx, to.epoch, at)
 }
 
-// applyNow is like awaitApplied, but also closes the sessions on the read-only port that block the
-// applier, as a promotion does. It is used while clients are waiting for a master.
+// applyNow is like awaitApplied, but also closes any session on the read-only port that blocks the
+// applier. A promotion closes such sessions too. applyNow is used while clients are waiting for a
+// master.
 func (n *node) applyNow(ctx context.Context, limit time.Duration, voidedAt paxos.Instance) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var expediting sync.WaitGroup

@@ -19,7 +19,8 @@ import (
 // way. Later releases drop either all tables or none. The statement is therefore rewritten for the
 // members to name only the tables that the source actually dropped.
 
-// Error codes of statements that the source has logged although they failed.
+// These error codes occur in statements that failed on the source, but were still written to its
+// binary log.
 const (
 	errUnknownTable = 1051
 	errReferenced   = 1217
@@ -68,10 +69,10 @@ func (n *node) foreignKeysAfter(ctx context.Context, r *stream) (foreignKeys, er
 	return keys, err
 }
 
-// effectOfDrop rewrites a DROP TABLE that partly failed because of a foreign key, so that it names
-// only the tables that were dropped. It reports false if no table was dropped. If the dropped
-// tables cannot be determined, the statement keeps its error code, which pauses the import. Other
-// statements are returned unchanged.
+// effectOfDrop handles a DROP TABLE that partly failed on the source because of a foreign key. It
+// rewrites the statement to name only the tables that were dropped, and reports false if no table
+// was dropped. If the dropped tables cannot be determined, the statement keeps its error code,
+// which pauses the import. Other statements are returned unchanged.
 func (r *eventReader) effectOfDrop(q query) (effect query, changes bool, err error) {
 	t := r.txn
 	undecided := t.logGTID.GNO != 0 && !t.skip && t.replacement == ""

@@ -33,7 +33,8 @@ func (n *node) protectedAtStart(ctx context.Context) (protected, error) {
 	return protected(p).shortened(), err
 }
 
-// shortened shrinks p to fit into a setting, by protecting the largest databases as a whole.
+// shortened shrinks the list of protected objects so that it fits into a setting. For the databases
+// with the most objects, it drops the object names and protects the whole database instead.
 func (p protected) shortened() protected {
 	const maxNames = 400
 	for {

@@ -18,8 +18,8 @@ const (
 // tableMaps holds the table map events of the statement whose row events are being read.
 type tableMaps struct {
 	events   []byte          // the table map events of replicated tables
-	written  bool            // the events have already been written for the next row event
-	excluded map[uint64]bool // by table ID
+	written  bool            // true if the table map events have already been written for the next row event
+	excluded map[uint64]bool // the tables that are not replicated, by table ID
 }
 
 // tableMap processes a table map event.
@@ -46,9 +46,9 @@ func (r *eventReader) tableMap(h binlog.Header, head []byte) error {
 	return nil
 }
 
-// rows processes a row event. If the statement also changes excluded tables, each replicated row
-// event is marked as the end of a statement, because it is not yet known whether another replicated
-// row event follows.
+// rows processes a row event. If the statement also changes tables that the filter excludes, the
+// event with the end-of-statement flag may be omitted later. In that case, rows sets the flag on
+// every replicated row event, because it cannot know whether another one follows.
 func (r *eventReader) rows(h binlog.Header, head []byte) error {
 	prefix := make([]byte, rowsPrefix)
 	if n, err := r.size(h); err != nil || n < rowsPrefix {

@@ -43,7 +43,8 @@ func (c selection) table(n ddl.Name) bool {
 	return selected
 }
 
-// together reports whether tables are replicated, and fails if only some of them are.
+// together reports whether all the given tables are replicated. It returns an error if some are
+// replicated and others are not.
 func (c selection) together(tables ...ddl.Name) (selected bool, err error) {
 	selected = c.table(tables[0])
 	for _, n := range tables[1:] {
@@ -81,8 +82,9 @@ func (c selection) definition(e *sqltext.Editor) (keep bool, err error) {
 	}
 }
 
-// list removes items from the statement's list of objects, and reports whether any remain. It calls
-// selects with the index of each.
+// list removes the objects that are not replicated from the statement's list of objects, and
+// reports whether any objects remain. It calls the given function with the index of each object, to
+// ask whether that object is replicated.
 func (c selection) list(e *sqltext.Editor, selects func(int) (bool, error)) (keep bool, err error) {
 	objects := c.ddl.Objects
 	for i, n := range objects {
@@ -105,7 +107,8 @@ func (c selection) list(e *sqltext.Editor, selects func(int) (bool, error)) (kee
 	return keep, nil
 }
 
-// changesOnlyExcluded reports whether a DML statement has a single target, which is not replicated.
+// changesOnlyExcluded reports whether a DML statement changes only one table, and that table is
+// excluded from replication.
 func (c selection) changesOnlyExcluded() bool {
 	s, i := c.s, 1
 	for s.Is(i, "low_priority", "high_priority", "delayed", "quick", "ignore") {

@@ -19,10 +19,12 @@ const (
 	refusalKey  journal.Key[refusal]         = "follow.refusal"
 )
 
-// passwordLabel binds the encrypted password of the source account to its purpose.
+// passwordLabel is the label with which the source account's password is encrypted. The label keeps
+// the ciphertext from being used for another purpose.
 const passwordLabel = "follow"
 
-// Descriptions returns, by name, the functions that render this package's settings for the history.
+// Descriptions returns the functions that format this package's settings for display in the
+// settings history. The keys are the names of the settings.
 func Descriptions() map[string]func(value string) string {
 	return map[string]func(string) string{string(stateKey): describeState, string(formerKey): describeFormer}
 }

@@ -20,8 +20,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// queryTimeout limits one query. lockTimeout limits how long running transactions may delay making
-// the source read-only.
+// queryTimeout is the time limit for one query. lockTimeout is how long the statement that makes
+// the source read-only may wait for running transactions.
 const (
 	queryTimeout = 5 * time.Second
 	lockTimeout  = 5 * time.Second
@@ -36,7 +36,7 @@ func (l login) config() (*mysql.Config, error) {
 	c.User, c.Passwd, c.Net, c.Addr = l.user, l.password, "tcp", l.addrs[0]
 	c.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) { return l.connect(ctx) }
 	c.Timeout, c.ReadTimeout, c.TLSConfig = dialTimeout, 2*lockTimeout, "preferred"
-	c.Logger = nopLogger{} // the driver also returns the errors that it logs
+	c.Logger = nopLogger{} // disable the driver's log, because the driver also returns each error that it logs
 	if l.ca != "" {
 		var err error
 		if c.TLS, err = l.tls(); err != nil {
@@ -156,8 +156,8 @@ func (s *source) persistReadOnly(ctx context.Context, st State) error {
 	return nil
 }
 
-// replicates reports whether the source is itself a running replica. No read-only setting stops a
-// replica from applying transactions.
+// replicates reports whether the source is itself a running replica. This matters because a replica
+// keeps applying transactions even when it is read-only.
 func (s *source) replicates(ctx context.Context) (running bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()

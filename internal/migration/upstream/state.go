@@ -38,9 +38,9 @@ type State struct {
 	// Filter selects what is replicated.
 	Filter    filter.Filter `json:"filter,omitzero"`
 	Protected protected     `json:"protected,omitempty"`
-	// From is the log position that separates earlier transactions from the transactions of this
-	// import. Own is the UUID in the GTIDs of statements that the import itself issues. The first
-	// leader of the import sets both fields.
+	// From is the log position at which the transactions of this import begin. The field Own is the
+	// UUID in the GTIDs of statements that the import itself issues. The first leader of the import
+	// sets both fields.
 	From paxos.Instance `json:"from,omitempty"`
 	Own  string         `json:"own,omitempty"`
 	// Overridden counts the transactions that the operator has skipped or replaced.
@@ -57,8 +57,8 @@ type State struct {
 	ReadOnly bool      `json:"read_only,omitempty"`
 	// Accept names the cut-over checks that the operator has waived.
 	Accept []string `json:"accept,omitempty"`
-	// Notices are the problems that the checks before the cut-over found, but that did not prevent
-	// the cut-over.
+	// Notices lists the problems that were found before the cut-over and were not serious enough to
+	// prevent it.
 	Notices []api.Problem `json:"notices,omitempty"`
 	// HadReadOnly means that the source had read_only on, but not super_read_only, before the
 	// cut-over. If the cut-over is undone, read_only stays on.
@@ -79,7 +79,7 @@ type State struct {
 // transaction ends, and the GTID number that the cluster assigned to that transaction. A leader
 // resumes reading at the checkpoint, and skips the transactions that the log already has.
 type Mark struct {
-	Numbers  string `json:"numbers"` // State.Numbers of the import that the mark belongs to
+	Numbers  string `json:"numbers"` // identifies the import that this checkpoint belongs to; equals its State.Numbers
 	Number   int64  `json:"number"`
 	File     string `json:"file"`
 	Position uint64 `json:"position"`
@@ -90,7 +90,8 @@ type Mark struct {
 func Followed(s *journal.Settings) (State, bool) {
 	st := stateKey.Get(s)
 	st.at = stateKey.ChangedAt(s)
-	// An unreadable setting must not be treated as absent, or a master would start accepting writes.
+	// Report an import even if its setting cannot be decoded. Otherwise, a master would start
+	// accepting writes.
 	return st, stateKey.IsSet(s)
 }
 
@@ -113,8 +114,8 @@ func (st State) Addrs() []string { return append([]string{st.Addr()}, st.Others.
 // the GTIDs.
 func (st State) byPosition() bool { return st.GTIDs == "" }
 
-// sameSource reports whether st and o describe the same import, and the operator has not skipped or
-// replaced a transaction between the two states.
+// sameSource reports whether two states belong to the same import. It reports false if the operator
+// skipped or replaced a transaction between the two states.
 func (st State) sameSource(o State) bool {
 	return st.Addr() == o.Addr() && st.Numbers == o.Numbers && st.GTIDs == o.GTIDs && st.File == o.File && st.Position == o.Position &&
 		st.Overridden == o.Overridden

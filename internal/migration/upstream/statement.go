@@ -69,13 +69,15 @@ func (r *eventReader) statement(h binlog.Header, head []byte) error {
 	return err
 }
 
-// storesRows reports whether a DDL statement calls for a new comparison of rows. This is the case
-// if it can compute stored values, or move rows to a table name that has not been compared yet.
+// storesRows reports whether rows must be compared again after a DDL statement. They must if the
+// statement can compute stored values, or can move rows to a table name that has not been compared
+// yet.
 func (q query) storesRows() bool {
 	return q.ddl.Unknown || q.ddl.Kind == ddl.Table && slices.Contains([]ddl.Verb{ddl.Create, ddl.Alter, ddl.Rename}, q.ddl.Verb)
 }
 
-// translate returns the event that members apply in place of a statement, or nil.
+// translate returns the event that members apply in place of a statement, or nil if they apply
+// nothing.
 func (r *eventReader) translate(q query) []byte {
 	t := r.txn
 	needsContext := t.context
@@ -103,7 +105,7 @@ var emptiesMemoryTable = regexp.MustCompile("^DELETE FROM (`(?:[^`]|``)+`\\.`(?:
 
 // dataStatement processes DML in statement format, which members do not apply.
 func (r *eventReader) dataStatement(q query) {
-	if r.selection(q).changesOnlyExcluded() { // omit the statement; an example is the heartbeat of a hosted service
+	if r.selection(q).changesOnlyExcluded() { // omit a statement that changes only an excluded table, such as a hosted service's heartbeat table
 		return
 	}
 	if m := emptiesMemoryTable.FindStringSubmatch(q.Text); m != nil && !r.txn.changes {
@@ -143,9 +145,9 @@ func (r *eventReader) definition(q query) []byte {
 	}
 	failed := queryevent.ErrorCode(q.event)
 	if q.ddl.Is(ddl.Drop, droppable...) && (!r.trusted || !r.filter.Empty()) {
-		// Make the DROP tolerate missing objects. The cluster may lack an object that was excluded
-		// by the filter, left out of the copy or skipped. Also, if some objects of a DROP did not
-		// exist, MySQL 5.7 logs the statement with an error code.
+		// Make the DROP tolerate missing objects. The cluster may lack an object because it was
+		// excluded by the filter, left out of the copy or skipped. The source may have lacked the
+		// object too; MySQL 5.7 then logs the DROP with an error code.
 		if failed == errUnknownTable || failed == errNotAView {
 			failed = 0
 		}
@@ -171,7 +173,7 @@ func (r *eventReader) definition(q query) []byte {
 	} else {
 		queryevent.RepairCharset(event)
 	}
-	if q.ddl.Is(ddl.Create, ddl.Table) { // for CREATE TABLE ... SELECT, MySQL 5.7 logs zero-date defaults that it would itself reject
+	if q.ddl.Is(ddl.Create, ddl.Table) { // allow zero dates: for CREATE TABLE ... SELECT, MySQL 5.7 logs zero-date defaults that it would itself reject
 		event = queryevent.AllowingZeroDates(event)
 	}
 	return event
@@ -186,10 +188,10 @@ func (r *eventReader) rewrite(q query, text string) (instead, why string) {
 	return rewrite.Followed(q.Schema, rewrite.Older(text, q.Mode, r.version), q.Mode)
 }
 
-// credentials matches the part of a statement that may contain a password. It matches the two words
-// anywhere, even where they are not keywords. Tokenizing would be unreliable, because the server
-// logs account statements with its own quoting, regardless of the event's SQL mode. Redacting too
-// much is harmless.
+// credentials matches the part of a statement that may contain a password. It matches IDENTIFIED
+// and PASSWORD anywhere, even where they are not keywords, because redacting too much is harmless.
+// Tokenizing would be unreliable, because the server logs account statements with its own quoting,
+// regardless of the event's SQL mode.
 var credentials = regexp.MustCompile(`(?is)(IDENTIFIED|PASSWORD).*`)
 
 // display returns the statement for an operator: in UTF-8, and without credentials.

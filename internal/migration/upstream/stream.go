@@ -31,7 +31,7 @@ type stream struct {
 	number       int64          // number of the newest transaction, if the cluster assigns GTIDs
 	assignedUUID gtid.UUID      // UUID of the GTIDs that the cluster assigns; zero if the source has GTIDs
 	history      history        // state of the cluster's log when the stream began
-	voidedAt     paxos.Instance // log position at which the voided GTID set in history was last changed
+	voidedAt     paxos.Instance // log position of the last change to the set history.voided
 	decision     decision
 	altered      func([]ddl.Name) // called for table DDL
 	skipped      func(statement, why string)
@@ -87,7 +87,8 @@ func (r *stream) run(ctx context.Context) error {
 	}
 }
 
-// moveTo advances the position, given the low 32 bits that an event header stores.
+// moveTo advances the stream's binary log position. The argument is the low 32 bits of the new
+// position, which is all that an event header stores.
 func (r *stream) moveTo(low uint32) {
 	pos := r.pos&^0xffffffff | uint64(low)
 	if pos < r.pos {
@@ -126,7 +127,7 @@ func (r *stream) event(h binlog.Header, head []byte, inside bool) (bool, error) 
 }
 
 // readFormatDescription processes a format description event. This event always has a checksum
-// field, and the byte before it tells whether the following events have checksums.
+// field. The byte before that field tells whether the following events have checksums.
 func (r *stream) readFormatDescription(h binlog.Header, head []byte) error {
 	event, err := r.events.readRaw(h, head)
 	if err != nil {
@@ -170,8 +171,8 @@ func (r *stream) currentGTID() gtid.GTID {
 	return gtid.GTID{Source: gtid.Source{UUID: r.assignedUUID}, GNO: r.number + 1}
 }
 
-// begin starts a transaction. It looks up whether the log already has it, and whether the operator
-// chose to skip or replace it.
+// begin starts reading a transaction of the source. It looks up whether the cluster's log already
+// has the transaction, and whether the operator chose to skip or replace it.
 func (r *stream) begin(h binlog.Header, head []byte) error {
 	if err := r.events.begin(h, head); err != nil {
 		return err
@@ -231,7 +232,8 @@ func (r *stream) reached() (file string, position uint64) {
 	return r.done.file, r.done.position
 }
 
-// recordLag records the age of the newest transaction on arrival, and whether the source is idle.
+// recordLag records the replication lag, which is how old the newest transaction was when it
+// arrived. It also records whether the source is idle.
 func (r *stream) recordLag(lag time.Duration, idle bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -49,7 +49,7 @@ type transaction struct {
 	changes   bool // true if the transaction changes a replicated object
 	tableDDL  bool
 	named     []ddl.Name // the objects that the transaction's statements refer to
-	context   bool       // true if an event with session state for the next statement was omitted
+	context   bool       // true if an event that sets session state for the next statement was omitted
 	maps      tableMaps
 	soleEvent []byte           // a query event that replaces the whole body
 	omitted   [2]string        // a statement that was omitted, and why
@@ -122,9 +122,9 @@ func (r *eventReader) examine(h binlog.Header, head []byte) error {
 	return r.copyEvent(io.Discard, h, head, 0)
 }
 
-// finish returns the events that precede the transaction's body. If no part of the transaction is
-// applied, it becomes an empty transaction with the same GTID. If isolated is true, members apply
-// the transaction only after all earlier transactions.
+// finish returns the events that precede the transaction's body. If members must apply no part of
+// the transaction, finish turns it into an empty transaction with the same GTID. If the argument is
+// true, members apply the transaction only after all earlier transactions.
 func (t *transaction) finish(isolated bool) ([]byte, error) {
 	empty := t.skip || !t.changes && t.soleEvent == nil
 	if empty || t.soleEvent != nil {
@@ -135,7 +135,7 @@ func (t *transaction) finish(isolated bool) ([]byte, error) {
 			return nil, err
 		}
 	}
-	head := t.tagged // the length field is not updated, because replicas find the end of a transaction from its events
+	head := t.tagged // keep the source's GTID event; its length field may be wrong now, but replicas find the end of a transaction from its events
 	if t.logGTID.Tag == "" {
 		tx := t.tx
 		if tx.GTID = t.logGTID; isolated || t.soleEvent != nil {
@@ -149,7 +149,8 @@ func (t *transaction) finish(isolated bool) ([]byte, error) {
 	return head, nil
 }
 
-// gtidEvent encodes the first event of a transaction whose other events have the given size.
+// gtidEvent encodes the GTID event that begins a transaction. The last argument is the total size
+// of the transaction's other events.
 func gtidEvent(tx binlog.Transaction, serverID uint32, at time.Time, size uint64) []byte {
 	for tx.Length = size; ; {
 		head := binlog.AppendGTID(nil, tx, serverID, at, 0)

@@ -58,7 +58,7 @@ type Options struct {
 	// Lag returns the replication lag of this node's server behind the log.
 	Lag func() time.Duration
 	// Expedite waits until this node's server has applied a GTID set, and closes the sessions that
-	// block it.
+	// block the applier.
 	Expedite func(ctx context.Context, set *gtid.Set) error
 	// Replicates reports whether this node's server is running and applies the log.
 	Replicates func() bool
@@ -75,8 +75,8 @@ type Options struct {
 	Logger *slog.Logger
 }
 
-// Replicator replicates from a server outside the cluster while an import is recorded in the log
-// and this node is the leader. It is safe for concurrent use.
+// Replicator replicates from a server outside the cluster. It is active only while an import is
+// recorded in the log and this node is the leader. It is safe for concurrent use.
 type Replicator struct {
 	*node
 	progress
@@ -258,7 +258,7 @@ func (f *Replicator) open(ctx context.Context, st State, creds login, epoch uint
 	if err != nil {
 		return nil, nil, err
 	}
-	to := f.applier.writer.newFeed(epoch, f.o.Self, fail) // create the feed first, so that voiding a transaction from now on interrupts it
+	to := f.applier.writer.newFeed(epoch, f.o.Self, fail) // create the feed first, so that the feed is interrupted if any transaction is voided from now on
 	var r *stream
 	if err = f.checkContinuity(ctx, st, creds, src); err == nil {
 		r, err = f.dump(ctx, st, creds, src)
@@ -357,15 +357,17 @@ func (f *Replicator) watch(ctx context.Context, st State, r *stream, src *source
 	}
 }
 
-// pendingMark is a checkpoint that is not recorded in the log until this node's server has applied
-// all transactions before it. The delay ensures that none of those transactions is voided later,
-// because transactions before a recorded Mark are never read again.
+// pendingMark is a checkpoint (Mark) that is not recorded in the log yet. It is recorded once this
+// node's server has applied all transactions before it, because those transactions can then no
+// longer be voided. Recording it earlier would be unsafe: transactions before a recorded Mark are
+// never read again.
 type pendingMark struct {
 	Mark
 	log *gtid.Set // nil if no mark is pending
 }
 
-// mark records how far a source without GTIDs has been replicated.
+// mark records a checkpoint that shows how far replication has progressed, for a source that has no
+// GTIDs.
 func (f *Replicator) mark(ctx context.Context, r *stream, m *pendingMark) error {
 	end, txns, at := r.feed.progress()
 	if r.assignedUUID.IsZero() || txns == 0 || end.position > 1<<32-1 {

@@ -8,13 +8,13 @@ import (
 )
 
 // writer is the only path by which this package proposes transactions. It keeps the chunks of a
-// transaction together, and allows failed transactions to be voided while no value is in flight. It
-// is safe for concurrent use.
+// large transaction adjacent in the log. It can also stop all proposals, so that failed
+// transactions are voided while no value is in flight. It is safe for concurrent use.
 type writer struct {
 	to Proposer
 
 	order      sync.Mutex // held while proposing; guards generation
-	generation uint64     // feeds of an earlier generation are rejected
+	generation uint64     // incremented by interrupt; proposals from feeds with an older generation are rejected
 	inFlight   sync.WaitGroup
 }
 
@@ -25,8 +25,9 @@ func (w *writer) newFeed(epoch uint64, node paxos.NodeID, fail context.CancelCau
 	return &feed{to: w, generation: w.generation, epoch: epoch, node: uint64(node), fail: fail}
 }
 
-// exclusively calls f while no other goroutine can propose, so f may call propose. It returns
-// errStateChanged instead if the feeds of the given generation were interrupted.
+// exclusively calls f while no other goroutine can propose, so f may call the propose method. If
+// interrupt has been called since the given generation, exclusively returns errStateChanged and
+// does not call f.
 func (w *writer) exclusively(generation uint64, f func() error) error {
 	w.order.Lock()
 	defer w.order.Unlock()
@@ -37,7 +38,7 @@ func (w *writer) exclusively(generation uint64, f func() error) error {
 }
 
 func (w *writer) propose(data []byte, done func(paxos.Instance, error)) error {
-	var once sync.Once // reports the outcome only once, because the callback may or may not run for a refused value
+	var once sync.Once // report the outcome only once, because the callback may or may not run for a rejected proposal
 	w.inFlight.Add(1)
 	err := w.to.Propose(data, func(i paxos.Instance, err error) {
 		done(i, err)
