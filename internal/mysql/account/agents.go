@@ -23,9 +23,10 @@ type Agents struct {
 	files      Files
 
 	twoPasswords atomic.Bool // true while the server accepts both the old and the new passwords; see Rotate
-	// copies is non-nil while CopyUser can log in. During that time, batched apply is suspended,
-	// and copies holds the function that resumes it. The reason is that a member running an earlier
-	// release cannot complete the GTID set of a clone that contains a batch.
+	// copies is non-nil while CopyUser can log in to clone this server. During that time, batched
+	// apply is suspended, and this field holds the function that resumes it. The suspension
+	// protects members that run an earlier release: they cannot recover the full GTID set from a
+	// clone that contains a batch.
 	copies atomic.Pointer[func()]
 
 	mu     sync.Mutex
@@ -47,7 +48,8 @@ func OpenAgents(server *sqladmin.Admin, supervisor sqladmin.Supervisor, files Fi
 	return &Agents{server: server, supervisor: supervisor, files: files, secret: secret}, nil
 }
 
-// WriteInitFile writes the statements that create the agent accounts at the next start.
+// WriteInitFile writes the init file, whose statements create the agent accounts at the server's
+// next start.
 func (a *Agents) WriteInitFile() error { return a.writeInitFile(a.Password()) }
 
 func (a *Agents) writeInitFile(secret string) error {
@@ -118,8 +120,8 @@ func (a *Agents) ForgetOld(ctx context.Context) error {
 // CopiesAllowed reports whether CopyUser can log in.
 func (a *Agents) CopiesAllowed() bool { return a.copies.Load() != nil }
 
-// EndCopies records that the account CopyUser is locked. Call it when a server process starts,
-// because every start locks the account.
+// EndCopies records that the account CopyUser is locked. Call EndCopies whenever mysqld starts,
+// because every start locks that account.
 func (a *Agents) EndCopies() {
 	if resume := a.copies.Swap(nil); resume != nil {
 		(*resume)()
@@ -159,9 +161,9 @@ func (a *Agents) AllowCopies(ctx context.Context, on bool) error {
 }
 
 // setLocked locks or unlocks CopyUser by updating mysql.user directly. It is a fallback for when a
-// client holds the backup lock, which blocks ALTER USER but not cloning. It is not used otherwise,
-// because its FLUSH PRIVILEGES clears the authentication cache, so clients must do a full
-// authentication again.
+// client holds the backup lock, which blocks ALTER USER but not cloning. ALTER USER is preferred,
+// because setLocked must run FLUSH PRIVILEGES. That statement clears the authentication cache,
+// which forces all clients to do a full authentication again.
 func setLocked(ctx context.Context, conn *sql.Conn, locked bool) error {
 	flag := "N"
 	if locked {
@@ -238,15 +240,15 @@ func (a *Agents) withAccountsWritable(ctx context.Context, f func(*sql.Conn) err
 	return a.server.WriteLocally(ctx, f)
 }
 
-// addPasswords makes the server accept the new passwords as well, verifies them, and then switches
-// the agent to them.
+// addPasswords makes the server accept the new passwords in addition to the old passwords. It then
+// verifies the new passwords, and makes the agent use them.
 func (a *Agents) addPasswords(ctx context.Context, conn *sql.Conn, secret string) error {
 	old := a.Password()
 	for _, change := range []struct{ user, before, after string }{
 		{sqladmin.AgentUser, old, secret}, {sqladmin.CopyUser, copySecret(old), copySecret(secret)},
 	} {
 		if a.accepts(ctx, change.user, change.after) == nil {
-			continue // an interrupted rotation already set it; setting it again would discard the old password
+			continue // an interrupted rotation already set the new password; setting it again would discard the old password
 		}
 		err := sqladmin.ExecOn(ctx, conn, "set a new password", fmt.Sprintf(
 			"ALTER USER '%s'@'%s' IDENTIFIED WITH caching_sha2_password BY ? RETAIN CURRENT PASSWORD", change.user, sqladmin.AgentHost), change.after)

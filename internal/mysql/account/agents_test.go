@@ -107,8 +107,9 @@ func TestRotate(t *testing.T) {
 	}
 }
 
-// Accounts can be changed while a replica is replicating. The change is rejected while the applier
-// waits for a lock, because super_read_only could then not be turned back on.
+// The agent accounts can be changed while a replica is replicating. The change briefly turns off
+// super_read_only. It is therefore rejected while the applier waits for a lock, because
+// super_read_only could not be turned back on during that wait.
 func TestAccountChangeRejectedWhileApplierWaitsForLock(t *testing.T) {
 	t.Parallel()
 	source, replica := pair(t)

@@ -97,8 +97,8 @@ func (a *Clients) complete(ctx context.Context, name, password string) error {
 	return a.server.Exec(ctx, "unlock user", "ALTER USER ?@'%' IDENTIFIED BY ? ACCOUNT UNLOCK", name, password)
 }
 
-// createDefiner creates root@'%' as a locked account. Many containerized MySQL servers have this
-// account, so views and routines in dumps often name it as their definer.
+// createDefiner creates root@'%' as a locked account. Views and routines in dumps often name this
+// account as their definer, because many containerized MySQL servers have it.
 func (a *Clients) createDefiner(ctx context.Context) error {
 	err := a.server.Exec(ctx, "create a definer", "CREATE USER IF NOT EXISTS 'root'@'%' IDENTIFIED BY ? ACCOUNT LOCK", rand.Text())
 	if err != nil {
@@ -110,7 +110,8 @@ func (a *Clients) createDefiner(ctx context.Context) error {
 	return a.server.Exec(ctx, "create a definer", "REVOKE IF EXISTS "+rewrite.SystemRevoked+" ON mysql.* FROM 'root'@'%'")
 }
 
-// knownPrivileges returns the privileges in want that this server version supports.
+// knownPrivileges filters the given privileges, and returns those that this server version
+// supports.
 func (a *Clients) knownPrivileges(ctx context.Context, want []string) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, sqladmin.QueryTimeout)
 	defer cancel()

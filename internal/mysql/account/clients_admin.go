@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// Client is an account that belongs to clients.
+// Client describes a client account, as opposed to an account of the server or the agent.
 type Client struct {
 	User, Host string
 	Locked     bool // cannot log in; also true for roles
@@ -89,9 +89,9 @@ func (a *Clients) OfLocalhost(ctx context.Context) ([]string, error) {
 	return all, nil
 }
 
-// WantsTLS reports whether a login with this user name needs TLS all the way to the server, because
-// the account requires it (REQUIRE SSL, X509 and similar) or because its authentication plugin
-// treats no other transport as secure.
+// WantsTLS reports whether a login with this user name needs TLS on the connection from the proxy
+// to the server too. This is the case if the account requires TLS (REQUIRE SSL, X509 and similar),
+// or if its authentication plugin accepts only TLS as a secure transport.
 func (a *Clients) WantsTLS(ctx context.Context, user string) (bool, error) {
 	var n int
 	row := a.server.DB().QueryRowContext(ctx,

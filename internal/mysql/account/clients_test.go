@@ -51,7 +51,7 @@ func TestClientAccountGetsOnlySafePrivileges(t *testing.T) {
 		"INSERT INTO d.defaults VALUES (), ()", // rows without any value cannot be logged with the MINIMAL row image
 		"SHOW PROCESSLIST",
 		"FLUSH TABLES",
-		// Statements that dumps and tools need.
+		// Clients may run the following statements, which dumps and tools need.
 		"CREATE DEFINER = root@localhost VIEW d.v AS SELECT a FROM d.t",
 		"SELECT * FROM d.v",
 		"CREATE DEFINER = root@'%' TRIGGER d.tr2 AFTER INSERT ON d.t FOR EACH ROW SET @last = NEW.a",
@@ -93,7 +93,8 @@ func TestClientAccountGetsOnlySafePrivileges(t *testing.T) {
 		"CREATE FUNCTION x RETURNS INTEGER SONAME 'x.so'",
 		"CLONE LOCAL DATA DIRECTORY = '/tmp/never'",
 		"SELECT * FROM d.t INTO OUTFILE '/tmp/never'",
-		// Statements that affect the agent accounts, or run with their privileges.
+		// The following statements must fail, because they affect the agent accounts or run with
+		// their privileges.
 		"GRANT phxsql_copy@localhost TO reader@'%'",
 		"CREATE USER thief DEFAULT ROLE phxsql_copy@localhost",
 		"CREATE DEFINER = phxsql_copy@localhost PROCEDURE d.steal() CLONE LOCAL DATA DIRECTORY = '/tmp/never'",
@@ -112,9 +113,9 @@ func TestClientAccountGetsOnlySafePrivileges(t *testing.T) {
 	}
 }
 
-// settableVariables checks the session variables that clients may set through a stored procedure,
-// although they lack the privilege to set them directly. The values must apply to the whole
-// session, not only within the procedure.
+// settableVariables checks the session variables that clients lack the privilege to set directly,
+// but may set through a stored procedure. The new values must apply to the whole session, not only
+// within the procedure.
 func settableVariables(t *testing.T, db *sql.DB) {
 	t.Helper()
 	conn, err := db.Conn(sqltest.Context(t))
@@ -181,7 +182,7 @@ func TestAdminsFromEarlierReleaseGetCurrentPrivileges(t *testing.T) {
 	} {
 		sqltest.Exec(t, s, q)
 	}
-	for range 2 { // the second call finds no accounts
+	for range 2 { // the second call must succeed too, although no account is left to update
 		if err := s.Accounts.RenewAdmins(sqltest.Context(t)); err != nil {
 			t.Fatal(err)
 		}
@@ -368,8 +369,8 @@ func TestSetPasswordUnlocksAccount(t *testing.T) {
 	}
 }
 
-// Not even the agent can uninstall the semi-sync plugin, because a commit that does not wait for
-// its acknowledgement could be lost silently.
+// Not even the agent can uninstall the semi-sync plugin. Without the plugin, commits would not wait
+// for an acknowledgement, and could be lost silently.
 func TestSemiSyncCannotBeUnloaded(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})

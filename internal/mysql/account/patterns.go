@@ -15,14 +15,14 @@ import (
 
 // With partial_revokes on, the server does not match schema patterns in grants. A grant on a
 // pattern is therefore expanded into a grant on each matching schema. The expansions are recorded
-// in the account attribute named by patternAttribute. A later REVOKE thus stays in effect, no
-// matter how it reaches the server or which node is the master. The attribute has three kinds of
-// keys:
+// in the account attribute named by patternAttribute. This record keeps a later REVOKE in effect,
+// no matter how the REVOKE reaches the server or which node is the master. The attribute has three
+// kinds of keys:
 //
 //	k<hash>:        always 1. The hash identifies a pattern and a schema. The pattern has been
-//	                expanded for that schema, and is not expanded for it again.
-//	p<hex pattern>: the privileges that the pattern had. Any that it has lost since then must be
-//	                revoked from the matching schemas. The key is written before any expansion.
+//	                expanded for that schema, and must not be expanded for it again.
+//	p<hex pattern>: the last known privileges of the pattern. If the pattern loses a privilege,
+//	                the matching schemas must lose it too. The key is written before any expansion.
 //	o<hex schema>:  the privileges that the schema had before a pattern granted them too. They are
 //	                kept when the pattern is revoked.
 //
@@ -32,8 +32,9 @@ const (
 	// recordProcedure names the stored procedure that propagates a REVOKE on a pattern to the
 	// matching schemas, and updates patternAttribute. It processes all accounts.
 	recordProcedure = "phxsql_record_patterns"
-	// keepProcedure names the stored procedure that records the direct grants on schemas before a
-	// pattern is granted.
+	// keepProcedure names the stored procedure that runs before a GRANT on a pattern. It records
+	// the privileges that were granted directly on schemas, so that they are kept when the pattern
+	// is revoked.
 	keepProcedure = "phxsql_keep_grants"
 
 	systemSchemas = "('mysql', 'sys', 'information_schema', 'performance_schema')"
@@ -46,8 +47,8 @@ const (
 	// These are SQL expressions on a row of the join patternMatches.
 	matchKey      = "CONVERT(CONCAT('k', LEFT(SHA2(CONCAT(HEX(d.db), '.', HEX(s.schema_name)), 256), 16)) USING ascii)"
 	matchRecorded = "IFNULL(JSON_CONTAINS_PATH(u.user_attributes, 'one', CONCAT('$.metadata." + patternAttribute + ".', " + matchKey + ")), FALSE)"
-	// matchDecided is true if the account already has a grant or a partial revoke on the schema
-	// itself.
+	// matchDecided is an SQL condition that is true if the account already has a grant or a partial
+	// revoke directly on the matching schema.
 	matchDecided = `(EXISTS (SELECT 1 FROM mysql.db e WHERE e.user = d.user AND e.host = d.host AND e.db = s.schema_name)
 		OR IFNULL(JSON_CONTAINS(u.user_attributes, JSON_OBJECT('Database', s.schema_name), '$.Restrictions'), FALSE))`
 )
@@ -73,8 +74,8 @@ func grantProcedure() string {
 }
 
 // patternTables returns a WITH clause that defines common table expressions. The table "grants" is
-// mysql.db with the privileges as a bit mask. The table "notes" has a row for each p or o key of
-// patternAttribute.
+// mysql.db with the privileges as a bit mask. The table "notes" has a row for each key of
+// patternAttribute that begins with p (pattern) or o (schema).
 func patternTables() string {
 	return `WITH grants AS (SELECT d.user, d.host, CONVERT(d.db USING utf8mb4) COLLATE utf8mb4_bin db, ` + privilegeMask() + ` mask,
 			INSTR(d.db, '%') OR INSTR(d.db, CHAR(92)) is_pattern FROM mysql.db d),
@@ -91,7 +92,8 @@ func maskOf(table, condition string) string {
 	return "(SELECT BIT_OR(x.mask) FROM " + table + " x WHERE x.user = e.user AND x.host = e.host AND " + condition + ")"
 }
 
-// These are SQL expressions on a row, with the alias e, of a table that patternTables defines.
+// These SQL expressions apply to a row of one of the tables that patternTables defines. The row
+// must have the alias e.
 var (
 	heldMask     = maskOf("grants", "x.db = e.db")
 	ownMask      = maskOf("notes", "x.kind = 'o' AND x.db = e.db")
@@ -110,13 +112,13 @@ func alterAttributes(changes string) string {
 		" FROM (" + changes + ") c GROUP BY user, host"
 }
 
-// executeEach returns the body of a stored procedure that runs a query and executes the statements
-// which the query generates. The query may read the tables of patternTables. It returns each
-// statement in column q, and the execution order in column step. Each ? in the query stands for one
-// of the procedure's parameters.
+// executeEach returns the body of a stored procedure. The procedure runs a query that generates SQL
+// statements, and then executes those statements. The query may read the tables of patternTables.
+// It must return each statement in the column "q", and the execution order in the column "step".
+// Each ? in the query stands for one of the procedure's parameters.
 //
-// The query is prepared anew at each call, because MySQL 8.4 loses rows when a session executes it
-// a second time.
+// The query is prepared again at each call, because MySQL 8.4 loses rows when a session executes
+// the same prepared query a second time.
 func executeEach(with, query string, parameters ...string) string {
 	text := patternTables() + with + " SELECT JSON_ARRAYAGG(JSON_ARRAY(step, q)) INTO @phxsql FROM (" + query + ") steps"
 	text = strings.ReplaceAll(strings.Join(strings.Fields(text), " "), "?", "(CONVERT(X'?' USING utf8mb4) COLLATE utf8mb4_bin)")
@@ -133,9 +135,10 @@ func executeEach(with, query string, parameters ...string) string {
 }
 
 // recordPatternsProcedure returns the definition of recordProcedure, which takes no input and
-// grants nothing. A single query finds both the privileges to revoke and the attribute keys to
-// update. A privilege is therefore never removed from a key without being revoked. The procedure
-// also covers dropped schemas, because the server keeps their grants.
+// grants nothing. A single query finds both the privileges to revoke and the keys of
+// patternAttribute to update. A privilege therefore disappears from the attribute only if it is
+// also revoked. The procedure also covers dropped schemas, because the server keeps the grants on
+// them.
 func recordPatternsProcedure() string {
 	var names []string
 	for _, p := range schemaPrivileges {
@@ -158,9 +161,10 @@ func recordPatternsProcedure() string {
 		revokes+" UNION ALL "+alterAttributes(strings.Join(changes, " UNION ALL ")))
 }
 
-// keepGrantsProcedure returns the definition of keepProcedure, which records the privileges that do
-// not come from a pattern. The procedure's arguments only narrow its work to the schemas and
-// accounts that a GRANT may affect, so no argument can make it record anything wrong.
+// keepGrantsProcedure returns the definition of keepProcedure, which records the privileges that
+// were granted directly, not through a pattern. The procedure's arguments only limit its work to
+// the schemas and accounts that a GRANT may affect. A caller therefore cannot make it record wrong
+// data.
 func keepGrantsProcedure() string {
 	own := "e.mask & ~" + patternsMask + " & ~" + recordedMask
 	return "(pattern" + exactText + ", accounts" + exactText + ") SQL SECURITY DEFINER " + executeEach("", alterAttributes(
@@ -210,8 +214,8 @@ func (a *Clients) RevokeExpansions(ctx context.Context) error {
 	return a.server.Exec(ctx, "update grants on patterns", "CALL mysql."+recordProcedure+"()")
 }
 
-// CheckRevoked returns an error if an account that the REVOKE may have named still has privileges
-// on the schema r.Missed.
+// CheckRevoked verifies a REVOKE on a schema pattern. It returns an error if any account that the
+// statement may have named still has privileges on the schema r.Missed.
 func (a *Clients) CheckRevoked(ctx context.Context, r rewrite.PatternRevoke) error {
 	var n int
 	row := a.server.DB().QueryRowContext(ctx, "SELECT COUNT(*) FROM mysql.db WHERE db = IF(@@lower_case_table_names, LOWER(?), ?) AND INSTR(?, user)",
@@ -229,12 +233,13 @@ func (a *Clients) CheckRevoked(ctx context.Context, r rewrite.PatternRevoke) err
 // been expanded yet.
 type patternMatch struct{ user, host, pattern, schema, key, privileges string }
 
-// GrantPatterns expands grants on schema patterns, such as `joe\_%` or `my\_app`, to the matching
-// schemas that never had a grant of their own. This is needed for schemas that were created after
-// the GRANT, and for GRANT statements that bypassed package rewrite. It calls RevokeExpansions
-// first, and writes to the binary log.
+// GrantPatterns expands each grant on a schema pattern, such as `joe\_%` or `my\_app`, into grants
+// on the matching schemas. It skips schemas that have, or once had, a grant of their own. The
+// expansion is needed for schemas that were created after the GRANT, and for GRANT statements that
+// bypassed package rewrite. GrantPatterns calls RevokeExpansions first, and writes to the binary
+// log.
 func (a *Clients) GrantPatterns(ctx context.Context) error {
-	var used bool // this runs often, and most clusters have no patterns
+	var used bool // first check whether any pattern is used, because this function runs often and most clusters have no patterns
 	err := a.server.QueryRow(ctx, "look for grants on patterns", `SELECT EXISTS (SELECT 1 FROM mysql.db WHERE INSTR(db, '%') OR INSTR(db, CHAR(92)))
 		OR EXISTS (SELECT 1 FROM mysql.user WHERE JSON_LENGTH(user_attributes, '$.metadata.`+patternAttribute+`') > 0)`, &used)
 	if err != nil || !used {

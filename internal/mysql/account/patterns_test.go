@@ -73,8 +73,9 @@ func patternsFollowModel(t *testing.T, s *Server, db *sql.DB) {
 	}
 }
 
-// unrecordedExpansionIsRevoked checks that a REVOKE also removes grants that the previous release
-// expanded from a pattern without recording the expansion.
+// unrecordedExpansionIsRevoked checks that a REVOKE on a pattern also removes the schema grants
+// that the previous release derived from that pattern. That release did not record which grants it
+// derived.
 func unrecordedExpansionIsRevoked(t *testing.T, s *Server) {
 	for _, q := range []string{"CREATE USER older", "GRANT SELECT ON `m%`.* TO older", "GRANT SELECT ON m_a.* TO older", "",
 		"REVOKE SELECT ON `m%`.* FROM older", ""} {

@@ -8,8 +8,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 )
 
-// procedures returns the statements that create the procedures which package rewrite calls. They
-// are in the mysql schema, where no client can change them.
+// procedures returns the statements that create PhxSQL's stored procedures. Client statements that
+// package rewrite has rewritten call these procedures. The procedures are in the mysql schema,
+// where no client can change them.
 func procedures() []string {
 	definitions := map[string]string{
 		rewrite.InstanceLocks["lock"]:   "() SQL SECURITY DEFINER LOCK INSTANCE FOR BACKUP",
@@ -43,8 +44,8 @@ func identifierOf(expression string) string {
 	return "CONCAT('`', REPLACE(" + expression + ", '`', '``'), '`')"
 }
 
-// commitAndEnd is the end of a stored procedure's body. It commits, so that the procedure leaves no
-// transaction open, just like GRANT and REVOKE.
+// commitAndEnd is the SQL text that ends a stored procedure's body. It includes a COMMIT, so that
+// the procedure leaves no transaction open, just like GRANT and REVOKE.
 const commitAndEnd = " COMMIT AND NO CHAIN NO RELEASE; END"
 
 // whereAccount is a WHERE clause that selects the account whose user and host are in the SQL
@@ -72,10 +73,10 @@ func revokeAllProcedure() string {
 }
 
 // revokeAccount returns an SQL block that revokes all privileges of one account. It revokes global
-// privileges first, because revoking at the schema level while they are held would add partial
-// revokes. Some global privileges are restricted: the caller lacks them on the mysql schema. The
-// block names a restricted privilege only if the account holds it, because the server rejects the
-// statement otherwise.
+// privileges first, because a schema-level REVOKE of a privilege that is held globally would add a
+// partial revoke. Some global privileges are restricted, which means that the caller lacks them on
+// the mysql schema. The block names a restricted privilege only if the account holds it, because
+// the server rejects the REVOKE otherwise.
 func revokeAccount() string {
 	restricted := strings.Split(rewrite.SystemRevoked, ", ")
 	others := slices.DeleteFunc(slices.Concat(rewrite.AdminPrivileges, rewrite.AdminDynamic), func(p string) bool { return slices.Contains(restricted, p) })
@@ -104,17 +105,18 @@ func revokeAccount() string {
 		" LOOP" + revoke("'IF EXISTS GRANT OPTION'") + " FETCH targets INTO target, held;" + revoke("'IF EXISTS ', held") + " END LOOP; END"
 }
 
-// fillers are the privileges that revokeDynamicProcedure can add to a REVOKE, with their columns in
-// mysql.user. They are static privileges that administrators hold without a partial revoke.
+// fillers are the static privileges that revokeDynamicProcedure can add to a REVOKE to avoid error
+// 3879, each with its column in mysql.user. Administrators hold these privileges without a partial
+// revoke.
 var fillers = []struct{ column, name string }{
 	{"drop_role_priv", "DROP ROLE"}, {"create_role_priv", "CREATE ROLE"}, {"show_db_priv", "SHOW DATABASES"},
 	{"repl_client_priv", "REPLICATION CLIENT"}, {"process_priv", "PROCESS"}, {"create_user_priv", "CREATE USER"},
 }
 
 // revokeDynamicProcedure returns a stored procedure that executes a REVOKE of dynamic privileges.
-// If the server refuses the statement with error 3879, the procedure retries with a static
-// privilege added to the list. It picks a privilege that none of the accounts holds, so the effect
-// is the same.
+// If the server refuses the statement with error 3879, the procedure adds a static privilege to the
+// REVOKE and retries. It picks a privilege that none of the named accounts holds, so the addition
+// does not change the statement's effect.
 func revokeDynamicProcedure() string {
 	filler := "CASE"
 	for _, p := range fillers {

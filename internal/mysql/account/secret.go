@@ -14,8 +14,9 @@ import (
 // longest password that replication accepts.
 const secretSize = 16
 
-// loadSecret returns the password of the agent account, and generates it on first use. Losing the
-// file is harmless, because the next start gives the account the new password.
+// loadSecret reads the password of the agent account from a file. If the file does not exist, it
+// generates a new password. Losing the file is harmless, because the server's next start assigns
+// the new password to the account.
 func loadSecret(path string) (string, error) {
 	b, err := os.ReadFile(path)
 	if s := strings.TrimSpace(string(b)); err == nil && len(s) == 2*secretSize && isHex(s) {

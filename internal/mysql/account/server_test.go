@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 )
 
-// Server is a mysqld.Server as the tests of this package see it.
+// Server wraps a mysqld.Server for the tests of this package.
 type Server struct {
 	*sqladmin.Admin
 	sqltest.Process

@@ -28,14 +28,15 @@ func initScript(secret string) string {
 	lines = append(lines, agentAccounts(secret)...)
 	lines = append(lines, rootAsDefiner()...)
 	lines = append(lines, batch.StartStatements()...)
-	const end = "$$\n" // the server accepts only this delimiter and the semicolon
+	const end = "$$\n" // in an init file, the server accepts only this delimiter and the semicolon
 	return "delimiter " + end + strings.Join(append(lines, procedures()...), end) + end
 }
 
-// agentAccounts returns statements that recreate the agent accounts. Recreating them removes any
-// privileges granted to them and any use of them as roles, even in data cloned from another node.
-// The accounts have the SYSTEM_USER privilege, so accounts without it cannot alter them, use them
-// as roles, or name them as the definer of a routine.
+// agentAccounts returns statements that recreate the agent accounts. Recreating the accounts
+// removes any privileges that were granted to them, and any grants of them as roles, even in data
+// cloned from another node. The accounts have the SYSTEM_USER privilege. Accounts without that
+// privilege therefore cannot alter an agent account, use it as a role, or name it as the definer of
+// a routine.
 func agentAccounts(secret string) []string {
 	by := " IDENTIFIED WITH caching_sha2_password BY '" // the password is hexadecimal, so it needs no escaping
 	return []string{
