@@ -1,8 +1,9 @@
-// Package batch merges consecutive transactions into one for a replica, which saves most of the
-// applier's CPU time.
+// Package batch merges consecutive transactions into one transaction, called a batch, before they
+// are sent to a replica. This saves most of the applier's CPU time.
 //
 // A batch carries the GTID of its last transaction, called its label. The batch also writes all its
 // GTIDs to a row of Table, so the data always records which transactions it contains. Window
-// divides transactions into batches and builds them. Ledger tracks the batches whose other GTIDs
-// have not yet been added to the server's gtid_executed.
+// divides transactions into batches and builds the batches. When a batch commits, the server adds
+// only the label to gtid_executed. Ledger tracks each batch until its other GTIDs have been added
+// too.
 package batch

@@ -15,17 +15,17 @@ const (
 	// behindAfter is how long a batch may stay uncommitted before the applier is considered to be
 	// lagging.
 	behindAfter = 500 * time.Millisecond
-	// urgentFor is how long the source keeps sending without delay after a caller has waited for
-	// the replica.
+	// urgentFor is how long transactions are still sent to the replica without batching delay after
+	// a caller has stopped waiting for the replica.
 	urgentFor = 100 * time.Millisecond
 	// maxIdle is how long the applier may be left without work while a backlog is held back by
 	// Ledger.Pause.
 	maxIdle = 500 * time.Millisecond
-	// minHeld and maxSplit detect a backlog during a pause. Batches of at least minHeld
-	// transactions are split into separate transactions until maxSplit transactions have been sent
-	// this way; further such batches are held back. Applying maxSplit transactions separately takes
-	// about as long as a pause. A follower that keeps up has no backlog, so its batches are smaller
-	// than minHeld and are never held back.
+	// minHeld and maxSplit determine which batches are held back while Ledger.Pause is in effect.
+	// Only a follower with a backlog gets batches of at least minHeld transactions; smaller batches
+	// are never held back. The large batches are first split into separate transactions. Once
+	// maxSplit transactions have been sent this way, further large batches are held back. Applying
+	// maxSplit transactions separately takes about as long as a pause.
 	minHeld, maxSplit = 64, 1024
 )
 
@@ -59,13 +59,13 @@ type pending struct {
 // reused only after the server has stored that row's GTIDs in gtid_executed. After a crash, the
 // complete GTID set can therefore be recovered from Table.
 type Ledger struct {
-	// reading is read-locked while Executed queries gtid_executed and adds the GTIDs of batches to
-	// the result.
+	// reading is a lock that the Executed method holds for reading while it queries gtid_executed
+	// and adds the GTIDs of batches to the result.
 	reading sync.RWMutex
 
 	mu      sync.Mutex
 	pending []pending // in the order of the log
-	stored  []pending // batches that are no longer pending, but that a concurrent query of gtid_executed may still miss
+	stored  []pending // batches that are no longer pending, but whose GTIDs a concurrent query of gtid_executed may still miss
 	used    uint64    // bitmap of the rows of Table that pending batches use
 	stream  Stream
 	changed notify.Broadcast
@@ -85,10 +85,10 @@ type Ledger struct {
 // begins or ends, or Hurry is called.
 func (l *Ledger) Changed() <-chan struct{} { return l.changed.Wait() }
 
-// Attach begins a new stream and ends all earlier streams. The parameter received holds the GTIDs
-// that the replica has executed or received. For each batch whose label is in that set, Attach adds
-// the batch's other GTIDs to the set. It discards the remaining batches, which the replica has
-// lost.
+// Attach begins a new connection from the replica, and invalidates all earlier connections. The
+// argument is the set of GTIDs that the replica has executed or received. If the set contains the
+// label (last GTID) of a batch, Attach adds the batch's other GTIDs to the set. It discards all
+// other batches, because the replica has lost them.
 func (l *Ledger) Attach(received *gtid.Set) Stream {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -110,8 +110,8 @@ func (l *Ledger) remove(which func(pending) bool) {
 	l.changed.Send()
 }
 
-// complete extends a GTID set: for each batch whose label is in the set, it adds the batch's other
-// GTIDs. The caller holds mu.
+// complete extends a GTID set: if the set contains the label (last GTID) of a batch, it adds the
+// batch's other GTIDs. The caller holds mu.
 func (l *Ledger) complete(set *gtid.Set) {
 	for _, list := range [][]pending{l.stored, l.pending} {
 		for _, p := range list {
@@ -193,8 +193,9 @@ func (l *Ledger) Stored(executed *gtid.Set) {
 	}
 }
 
-// Next returns the label of the batch whose commit the caller should wait for before it adds GTIDs
-// to gtid_executed. It returns false if no batch is pending.
+// Next returns the label (last GTID) of a pending batch. The caller should wait for that batch to
+// commit, and then add the missing GTIDs to gtid_executed. Next returns false if no batch is
+// pending.
 func (l *Ledger) Next() (label gtid.GTID, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -208,7 +209,8 @@ func (l *Ledger) Next() (label gtid.GTID, ok bool) {
 }
 
 // Pressed reports whether the GTIDs of committed batches should be added to gtid_executed without
-// delay. This is the case if a caller is waiting for them, or if Table will soon have no free rows.
+// delay. This is the case if a caller is waiting for those GTIDs, or if Table will soon have no
+// free rows.
 func (l *Ledger) Pressed() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -236,10 +238,10 @@ func (l *Ledger) Suspend() (resume func()) {
 	return l.increment(&l.suspended)
 }
 
-// Pause is like Suspend, but the caller must resume within a fraction of a second. Unlike Suspend,
-// it holds back a backlog until then. Otherwise, the source could send so many separate
-// transactions that the applier would need many seconds to execute them. If overlapping pauses last
-// longer than maxIdle, the backlog is sent as separate transactions after all.
+// Pause disables batching like Suspend, but the caller must resume within a fraction of a second.
+// Unlike Suspend, Pause holds back a backlog of transactions until the caller resumes. Sent
+// separately, those transactions could occupy the applier for many seconds. If overlapping pauses
+// last longer than maxIdle, the backlog is sent as separate transactions anyway.
 func (l *Ledger) Pause() (resume func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -249,7 +251,8 @@ func (l *Ledger) Pause() (resume func()) {
 	return l.increment(&l.paused)
 }
 
-// increment raises a counter until undo is called. The caller holds mu.
+// increment adds 1 to a counter, and returns a function that subtracts it again. The caller holds
+// mu.
 func (l *Ledger) increment(counter *int) (undo func()) {
 	*counter++
 	l.changed.Send()
@@ -289,9 +292,9 @@ func (l *Ledger) Serialize(d time.Duration) {
 	l.serialUntil = time.Now().Add(d)
 }
 
-// Hurry records that the caller is waiting for the replica until done is called. Meanwhile the
-// source sends accumulated transactions immediately, and GTIDs are stored as soon as their batch is
-// committed.
+// Hurry records that the caller is waiting for the replica, until the returned function is called.
+// Meanwhile, accumulated transactions are sent to the replica immediately, and a batch's GTIDs are
+// added to gtid_executed as soon as the batch commits.
 func (l *Ledger) Hurry() (done func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

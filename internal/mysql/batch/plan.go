@@ -10,14 +10,15 @@ const (
 	// time.
 	maxTransactions = 256
 	maxBytes        = 512 << 10
-	// minTransactions is the smallest batch size at which the savings exceed the cost of the GTID
-	// bookkeeping. While a caller is waiting for the replica, the bookkeeping is done separately
-	// for each batch, so the higher minimum minUrgent applies.
+	// minTransactions is the smallest batch size at which the savings exceed the cost of updating
+	// gtid_executed. While a caller is waiting for the replica, gtid_executed is updated after
+	// every batch. That costs more, so the higher minimum minUrgent applies.
 	minTransactions = 4
 	minUrgent       = 16
 )
 
-// The applier's costs in microseconds. Only their proportions matter.
+// These constants estimate how long the applier takes for each operation, in microseconds. Only
+// their proportions matter.
 const (
 	commitCost    = 200
 	recordCost    = 100 // cost of updating a batch's row in Table
@@ -27,7 +28,8 @@ const (
 	diskReadCost  = 500 // per row event
 )
 
-// Applier describes the replica's applier, for which transactions are divided into batches.
+// Applier describes the state of the replica's applier, which determines how transactions are
+// divided into batches.
 type Applier struct {
 	Workers   int  // number of transactions applied in parallel
 	DiskBound bool // the applier reads rows from disk
@@ -86,8 +88,8 @@ func divide(txns []transaction, minSize, maxSize int) []unit {
 	return units
 }
 
-// duration estimates when the applier commits the last unit. The applier starts and commits units
-// in order.
+// duration estimates how long the applier takes to commit the given units (batches or single
+// transactions). The applier starts and commits units in order.
 func duration(txns []transaction, units []unit, a Applier) int {
 	committed := make([]int, len(units))
 	committedAt := func(i int) int {
@@ -110,8 +112,8 @@ func duration(txns []transaction, units []unit, a Applier) int {
 			cost += t.rowEvents*perEvent + len(t.statements)/bytesPerCost
 			after = max(after, t.order.After)
 		}
-		// Count the earlier units that must commit before this unit starts: the units that contain
-		// a sequence number no higher than the variable after.
+		// Count the earlier units that must commit before this unit starts. These are the units
+		// that contain a sequence number up to the value of the variable "after".
 		needed, _ := slices.BinarySearchFunc(units[:i], after+1, func(u unit, sequence int64) int {
 			return int(txns[u.from].order.Sequence - sequence)
 		})

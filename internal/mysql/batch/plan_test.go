@@ -6,8 +6,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 )
 
-// chain returns n transactions, each of which depends on the one that is distance positions
-// earlier.
+// chain returns n transactions. Each depends on the transaction that precedes it by the given
+// distance.
 func chain(n int, distance int64) []transaction {
 	txns := make([]transaction, n)
 	for i := range txns {

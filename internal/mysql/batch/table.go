@@ -19,8 +19,8 @@ const (
 )
 
 // StartStatements returns the statements that a server must execute at each start, without binary
-// logging. They create Table. They also add to gtid_executed the GTIDs of batches that were
-// committed just before the server crashed or its data was copied.
+// logging. The statements create Table, and complete gtid_executed from it. GTIDs can be missing
+// there if a batch was committed just before the server crashed or its data was copied.
 func StartStatements() []string {
 	rows := make([]string, slots)
 	for slot := range rows {
@@ -36,8 +36,8 @@ func StartStatements() []string {
 	}
 }
 
-// appendRecord appends a statement that stores a GTID set in a row of Table. The text of the GTIDs of one
-// batch fits into a BLOB.
+// appendRecord appends the binary log events that store a batch's GTID set in a row of Table. The
+// set is stored as text, which always fits into the BLOB column.
 func appendRecord(b []byte, h binlog.Header, slot int, set *gtid.Set) []byte {
 	const (
 		typeLong, typeBlob = 3, 252

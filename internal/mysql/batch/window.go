@@ -94,8 +94,8 @@ type Output interface {
 	Write(gtidEvent, rest []byte) error
 }
 
-// Flush divides the window's transactions into batches, and writes them to the Output in order. The
-// window is already empty when the first method of the Output is called.
+// Flush divides the window's transactions into batches, and writes them to the Output in order. It
+// empties the window before it calls any method of the Output.
 func (w *Window) Flush(clock *binlog.Clock, a Applier, out Output) error {
 	txns := w.txns
 	w.txns, w.block, w.size = nil, w.block[:0], 0
@@ -135,7 +135,8 @@ func (w *Window) write(txns []transaction, clock *binlog.Clock, serial bool, out
 	return nil
 }
 
-// merge returns the events of a batch that follow its GTID event.
+// merge combines transactions into one batch. It returns all events of the batch except the GTID
+// event.
 func (w *Window) merge(txns []transaction, slot int, all *gtid.Set) []byte {
 	last := &txns[len(txns)-1]
 	begin := last.begin
