@@ -79,8 +79,8 @@ func AppendFormatDescription(b []byte, serverVersion string, serverID uint32, no
 	return seal(b, start, position)
 }
 
-// AppendPreviousGTIDs appends the event that lists the GTIDs of all earlier files. The GTID set
-// must be in its binary encoding, in which the empty set is 8 zero bytes.
+// AppendPreviousGTIDs appends the event that lists the GTIDs of all earlier binary log files. The
+// GTID set must be in MySQL's binary encoding; an empty set is 8 zero bytes.
 func AppendPreviousGTIDs(b []byte, set []byte, serverID uint32, now time.Time, position uint32) []byte {
 	h := Header{Timestamp: unix(now), Type: PreviousGTIDs, ServerID: serverID, Flags: FlagIgnorable}
 	b, start := open(b, h)
@@ -124,9 +124,9 @@ func (x XAID) String() string {
 //	magic | format description, in use | previous GTIDs: executed
 //	for each: GTID | XA START | XA END | XA_PREPARE
 //
-// These event groups tell crash recovery that the transactions were prepared; see recoveryOrder.
-// They have no rows, and use an already executed GTID, so they are never sent to a replica. The
-// body of an XA_PREPARE event:
+// Each group of events tells crash recovery that one transaction was prepared; see recoveryOrder.
+// The groups have no rows, and use an already executed GTID, so they are never sent to a replica.
+// This is the body of an XA_PREPARE event:
 //
 //	+-----------+--------+-------------+-------------+--------+--------+
 //	| one phase | format | global size | branch size | global | branch |

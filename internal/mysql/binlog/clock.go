@@ -19,14 +19,14 @@ type Clock struct {
 
 	server uint32 // server ID of the previous transaction
 	last   int64  // the previous transaction's sequence number in the stream
-	offset int64  // added to the current binary log's sequence numbers to get stream numbers
+	offset int64  // added to a sequence number of the current binary log to get its sequence number in the stream
 	first  int64  // stream sequence number of the first transaction of the current binary log
 
 	event   []byte // the last result of Write
 	barrier int64  // the replica's sequence number of the last serially applied transaction
 	merged  int64  // how many sequence numbers were eliminated by merging transactions into batches
-	// recent holds the latest transactions that were written. Dependencies on older transactions
-	// need no entry, because the Workers limit already enforces them.
+	// recent holds the transactions that were most recently passed to Write. Older transactions
+	// need not be remembered, because the Workers limit already enforces any dependency on them.
 	recent  [64]written
 	written int
 }
@@ -51,13 +51,14 @@ const (
 	sequenceAt      = 34
 )
 
-// NextAlone is like Next, for a transaction that must not overlap with any other.
+// NextAlone is like Next, but makes the replica apply the transaction serially, while no other
+// transaction is running.
 func (c *Clock) NextAlone(events []byte) (gtid, rest []byte) { return c.next(events, true) }
 
 // Next renumbers the next transaction in the stream, given its leading events. It returns a
-// renumbered copy of the GTID event, valid until the next call, and the remaining events. It does
-// not modify its input, which other readers share. If the GTID event is incomplete, the whole input
-// is returned as the remaining events.
+// renumbered copy of the GTID event, and the remaining events. The copy is valid until the next
+// call. Next does not modify its input, because other readers share it. If the GTID event is
+// incomplete, the whole input is returned as the remaining events.
 func (c *Clock) Next(events []byte) (gtid, rest []byte) { return c.next(events, false) }
 
 func (c *Clock) next(events []byte, alone bool) (gtid, rest []byte) {
@@ -83,10 +84,11 @@ func (c *Clock) Read(event []byte) Order {
 	return Order{After: max(t.LastCommitted+c.offset, c.first-1, 0), Sequence: c.last}
 }
 
-// Write returns a renumbered copy of a GTID event, valid until the next call. The copy has the same
-// size, and stands for one transaction that merges the consecutive transactions listed in
-// contained. Later transactions are renumbered to close the gap that merging leaves, because at a
-// gap in the sequence numbers a replica waits for all its workers.
+// Write returns a renumbered copy of a GTID event. The copy has the same size as the original, and
+// is valid until the next call. It represents one transaction that merges the consecutive
+// transactions given in the last argument. Merging leaves a gap in the sequence numbers, at which a
+// replica would wait for all its workers. Later transactions are therefore renumbered to close the
+// gap.
 func (c *Clock) Write(event []byte, alone bool, contained ...Order) []byte {
 	c.event = append(c.event[:0], event...)
 	first, last := contained[0].Sequence, contained[len(contained)-1].Sequence
@@ -112,9 +114,9 @@ func (c *Clock) Write(event []byte, alone bool, contained ...Order) []byte {
 }
 
 // numberOf translates a dependency from a stream sequence number to the number that the replica
-// sees. The parameters first and number describe the batch being written, as in the type written.
-// If the dependency lies inside that batch, it may hide a dependency on any earlier transaction, so
-// the batch must wait for all of them.
+// sees. The last two arguments describe the batch being written, like the fields of the struct type
+// "written". A dependency on a transaction in the same batch may hide a dependency on any earlier
+// transaction. In that case, the batch must wait for all earlier transactions.
 func (c *Clock) numberOf(sequence, first, number int64) int64 {
 	if c.merged == 0 {
 		return sequence
@@ -146,7 +148,8 @@ func setNumbers(event Event, after, sequence int64) {
 	event.UpdateChecksum()
 }
 
-// HasStatements reports whether a valid GTID event has FLAG_MAY_HAVE_SBR set.
+// HasStatements reports whether a valid GTID event has FLAG_MAY_HAVE_SBR set, which means that the
+// transaction may contain statements and not only row events.
 func HasStatements(event []byte) bool {
 	flags := event[HeaderSize:]
 	if Type(event[4]) == GTIDTagged {

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// An event header holds the second in which its transaction began. The test data has only short
-// transactions from a real server, with and without GTID tags, so each commit time must be shortly
-// after that second.
+// The timestamp in an event header is the second in which the transaction began. Each commit time
+// must be shortly after that timestamp, because the test data has only short transactions. They
+// come from a real server, with and without GTID tags.
 func TestCommitTimeMatchesServerEvents(t *testing.T) {
 	found := map[Type]int{}
 	for _, e := range mixed(t) {

@@ -26,8 +26,8 @@ func body(b []byte, types ...Type) ([]byte, error) {
 // MaxFileName is the longest name of a binlog file in bytes.
 const MaxFileName = 511
 
-// ParseRotate reads the name of the next file and the position of the first
-// event to come from it.
+// ParseRotate parses a rotate event. It returns the name of the next binary log file, and the
+// position in that file at which the events continue.
 //
 //	+--------------+---------------------+
 //	| position u64 | file name, the rest |
@@ -53,9 +53,10 @@ func AppendRotate(b []byte, file string, position uint64, serverID uint32) []byt
 	return seal(b, start, 0)
 }
 
-// AppendHeartbeat appends the event that an idle source sends, with the replica's current file and
-// position. The position must fit in 32 bits, and must not be lower than the position that the
-// replica has reached. Use AppendHeartbeatV2 if the replica requested that version.
+// AppendHeartbeat appends the heartbeat event that an idle source sends. The event holds the
+// replica's current file and position. The position must fit in 32 bits, and must not be lower than
+// the position that the replica has reached. If the replica requested version 2 heartbeats, use
+// AppendHeartbeatV2 instead.
 func AppendHeartbeat(b []byte, file string, position uint32, serverID uint32) []byte {
 	h := Header{Type: Heartbeat, ServerID: serverID, LogPos: position}
 	b, start := open(b, h)
@@ -71,7 +72,7 @@ const (
 	heartbeatPosition = 2
 )
 
-// AppendHeartbeatV2 is AppendHeartbeat for positions of any size.
+// AppendHeartbeatV2 is like AppendHeartbeat, but supports 64-bit positions.
 //
 //	+--------+---------+--------+--------+------+------------------------+--------+
 //	| 1 (u8) | length  | file   | 2 (u8) | size | position, packed       | 0 (u8) |

@@ -83,8 +83,9 @@ func Peek(b []byte) (h Header, body []byte, complete bool, err error) {
 	return h, b[HeaderSize:min(len(b), int(h.Size)-ChecksumSize)], int(h.Size) <= len(b), nil
 }
 
-// Events yields the events of b. If b ends inside an event or has a malformed one, the last pair is a
-// nil event and an error. For input that arrives in parts, see Splitter and Reader.
+// Events iterates over the events in b. If b ends inside an event or contains a malformed event,
+// the last iteration yields a nil event and an error. For input that arrives in parts, see Splitter
+// and Reader.
 func Events(b []byte) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		for rest := b; len(rest) > 0; {

@@ -12,9 +12,9 @@ import (
 
 // Transaction holds the fields of the GTID event that starts a transaction.
 type Transaction struct {
-	// Statements makes AppendGTID flag the transaction as possibly containing statements, not only
-	// row events. Without the flag, a replica applies the transaction in READ COMMITTED and refuses
-	// most statements. The parsing functions do not set this field.
+	// Statements tells AppendGTID to set the flag that says that the transaction may contain
+	// statements, not only row events. Without the flag, a replica applies the transaction in READ
+	// COMMITTED and refuses most statements. The parsing functions do not set this field.
 	Statements bool
 	GTID       gtid.GTID
 	// Length is the total size in bytes of the transaction's events, including the GTID event and
@@ -172,8 +172,8 @@ func taggedField(b []byte, field uint64) (number []byte, ok bool) {
 	return nil, false
 }
 
-// serialReader reads values in the mysql::serialization format. After the first truncated or
-// invalid value, it sets its bad field, and all reads return zero.
+// serialReader reads values in the mysql::serialization format. At the first truncated or invalid
+// value, it sets the field serialReader.bad, and all later reads return zero.
 type serialReader struct {
 	b   []byte
 	bad bool
@@ -297,8 +297,8 @@ func AppendGTID(b []byte, t Transaction, serverID uint32, now time.Time, positio
 	return seal(b, start, position)
 }
 
-// AppendEvent appends an event of any type whose body is given. It fills in
-// the size, the end position if position is not 0, and the CRC32.
+// AppendEvent appends an event with the given header and body. It fills in the size and the CRC32.
+// If the given position is not 0, it also fills in the end position.
 func AppendEvent(b []byte, h Header, body []byte, position uint32) []byte {
 	b, start := open(b, h)
 	b = append(b, body...)

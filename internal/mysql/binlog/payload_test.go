@@ -24,8 +24,9 @@ func eventsOf(size int, types ...Type) (b []byte) {
 	return b
 }
 
-// A replica checks the transaction length, which includes the size of the length field itself. The
-// tested sizes cover the points at which that field grows.
+// Pack must update the transaction length, because a replica checks it. That length includes the
+// size of the variable-width length field itself. The tested sizes cover the points at which the
+// field gets wider.
 func TestPackPreservesEventsAndUpdatesLength(t *testing.T) {
 	for size := range 400 {
 		others := eventsOf(size, Query, TableMap, WriteRows, XID)

@@ -51,7 +51,8 @@ func (r *Reader) Skip() error {
 	return unexpectedEOF(err)
 }
 
-// Body reads the body of the current event, or its first limit bytes if it is longer.
+// Body reads the body of the current event. If the body is longer than the given limit, only that
+// many bytes are read.
 func (r *Reader) Body(limit int) ([]byte, error) {
 	body := make([]byte, max(0, min(limit, r.left-r.checksum)))
 	return body, r.read(body)

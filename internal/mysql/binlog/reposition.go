@@ -16,8 +16,9 @@ func Move(head []byte, pos uint32) (checksum uint32) {
 	le := binary.LittleEndian
 	old, size := le.Uint32(head[posAt:]), le.Uint32(head[9:])
 	le.PutUint32(head[posAt:], pos)
-	// CRC32 is linear: the checksums of two events of the same size differ by the checksum of their
-	// XOR, which here is the changed bytes followed by zeros.
+	// CRC32 is linear: for two events of the same size, the XOR of their checksums is the checksum
+	// of the XOR of their bytes. Here, the XOR of the bytes is the change to the position field,
+	// followed by zeros.
 	diff := le.AppendUint32(nil, old^pos)
 	sum := ^crc32.Update(^uint32(0), crc32.IEEETable, diff)
 	return timesX(sum, 8*(uint64(size)-posAt-4-ChecksumSize))

@@ -6,7 +6,7 @@ import (
 	"iter"
 )
 
-// streamBuffer is the size of the parts in which StreamEvent writes, in bytes.
+// streamBuffer is the size, in bytes, of each write that StreamEvent makes.
 const streamBuffer = 32 << 10
 
 // StreamEvent writes an event whose body is the concatenation of parts, without assembling the

@@ -13,13 +13,14 @@ import (
 // corresponds to a binary log file of about 200 MiB.
 const maxRecoveryEntries = 1 << 18
 
-// recoveryOrder orders XA identifiers, and adds placeholders, so that MySQL's crash recovery can
-// look up each identifier again. Recovery rolls back any transaction that it fails to look up.
+// recoveryOrder orders XA identifiers, and adds placeholder identifiers, to work around a bug in
+// MySQL's crash recovery. Recovery inserts the identifiers into a red-black tree, and rolls back
+// any transaction that it cannot find in that tree afterward.
 //
-// Recovery inserts the identifiers into a red-black tree. In MySQL 8.0.29 to 9.7, the tree's
-// comparison is not a strict weak ordering: x is less than y if x has a lower format ID or lower
-// data. The comparison is consistent only within one format ID, and against placeholders whose data
-// is higher than all real data and grows with the format ID.
+// In MySQL 8.0.29 to 9.7, the tree's comparison is not a strict weak ordering: x is less than y if
+// x has a lower format ID or lower data. The comparison is consistent in only two cases: between
+// identifiers with the same format ID, and between an identifier and a placeholder. For that
+// purpose, a placeholder's data is higher than all real data, and grows with the format ID.
 //
 // The result therefore describes a perfect tree with one subtree for each format ID. The root and
 // right half of each subtree are placeholders, and so are all nodes above the subtrees. The nodes
