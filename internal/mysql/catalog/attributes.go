@@ -28,7 +28,7 @@ func Schemas(ctx context.Context, q table.Queryer, scope Scope) ([]SchemaDefault
 
 // SchemaCollation returns the default collation of a schema, or "" if the schema does not exist.
 func SchemaCollation(ctx context.Context, q table.Queryer, schema string) (string, error) {
-	if schema == "" { // an empty name in a Scope would select all schemas
+	if schema == "" { // return early, because a Scope with an empty name would select all schemas
 		return "", nil
 	}
 	found, err := Schemas(ctx, q, Scope{Schema: schema})
@@ -50,7 +50,8 @@ type TableStatus struct {
 	Rows, RowLength, DataBytes, IndexBytes int64
 }
 
-// Exists reports whether StatusOf has found a table or view.
+// Exists reports whether the table or view exists. It is false for the zero value, which StatusOf
+// returns for a missing table.
 func (s TableStatus) Exists() bool { return s.Type != "" }
 
 // IsInnoDB reports whether the table's storage engine is InnoDB.
@@ -84,7 +85,7 @@ func Statuses(ctx context.Context, q table.Queryer, scope Scope) ([]TableStatus,
 // StatusOf describes one table or view. The result is the zero value if the table or view does not
 // exist.
 func StatusOf(ctx context.Context, q table.Queryer, name table.Name) (TableStatus, error) {
-	if name.Schema == "" || name.Name == "" { // an empty name in a Scope would select other tables
+	if name.Schema == "" || name.Name == "" { // return early, because a Scope with an empty name would select other tables
 		return TableStatus{}, nil
 	}
 	found, err := Statuses(ctx, q, Only(name))

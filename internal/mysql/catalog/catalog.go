@@ -90,8 +90,8 @@ func (s Scope) where(schemaColumn, tableColumn string) (condition string, args [
 // Entry is an object in the result of List.
 type Entry struct {
 	ID
-	// Table is the object's own name for a table or view, and the name of the associated table for
-	// a trigger. It is empty for other kinds.
+	// Table is the name of the table that the object belongs to. For a table or view, this is the
+	// object's own name. For a trigger, it is the trigger's table. It is empty for other kinds.
 	Table string
 }
 

@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// ErrUnrepresentable means that a name or comment has characters that the object's client character
-// set lacks.
+// ErrUnrepresentable means that a name or comment of an object contains characters that do not
+// exist in the object's client character set.
 var ErrUnrepresentable = errors.New("cannot represent")
 
 var errSyntax = fmt.Errorf("%w: the definition has unexpected syntax", table.ErrInexact)
@@ -46,9 +46,10 @@ func (o Object) encodeProgram(ctx context.Context, s table.Session) (string, err
 // routineCharacteristics matches the RETURNS clause and the indented lines that precede a body.
 var routineCharacteristics = regexp.MustCompile(`^.*\n(?: {4}.*\n)*`)
 
-// splitProgram splits the text of a stored program into the parts of a program value. MySQL 5.7,
-// which has no data dictionary, prints more of the text in the client's character set: the head of
-// a routine, and everything in a trigger except the definer.
+// splitProgram splits the text of a stored program into the parts that the type program defines.
+// The split differs for MySQL 5.7, which has no data dictionary. That version also prints the
+// following in the client's character set: the head of a routine, and all of a trigger except the
+// definer.
 func (o Object) splitProgram(hasDictionary bool) (p program, ok bool) {
 	text, isRoutine := o.Text, o.Kind == Function || o.Kind == Procedure
 	headMode, clientHead := o.Mode(), isRoutine && !hasDictionary
@@ -85,8 +86,8 @@ func (o Object) splitProgram(hasDictionary bool) (p program, ok bool) {
 }
 
 // nonASCII matches the parts of a statement that need character set conversion. The ASCII parts,
-// which include all SQL syntax, are not converted, because sjis would turn a backslash into two
-// bytes.
+// which include all SQL syntax, are not converted, because conversion to sjis would turn a
+// backslash into two bytes.
 var nonASCII = regexp.MustCompile(`[^[:ascii:]]+`)
 
 func needsConversion(text, charset string) bool {

@@ -132,10 +132,10 @@ func (o Object) disabledEvent() string {
 	return e.String()
 }
 
-// CreateAll calls create for each object. Because views can depend on each other, it retries the
-// rejected objects as long as each pass creates at least one more. It returns the errors for the
-// objects that remain rejected. If fatal returns true for an error, CreateAll stops and returns
-// that error as its second result.
+// CreateAll calls the create function for each object. Because views can depend on each other, it
+// retries the rejected objects until a pass creates no further object. It returns the errors for
+// the objects that remain rejected. If the last function classifies an error as fatal, CreateAll
+// stops and returns that error as its second result.
 func CreateAll[T any](objects []T, create func(T) error, fatal func(error) bool) (rejected []error, err error) {
 	for {
 		var remaining []T
