@@ -68,8 +68,8 @@ func (s *singleByte) NewDecoder() *encoding.Decoder {
 	})}
 }
 
-// NewEncoder returns an encoder that leaves all ASCII characters unchanged. This includes swe7,
-// which assigns letters to some of these bytes, because MySQL's lexer still reads them as
+// NewEncoder returns an encoder that leaves all ASCII characters unchanged. It does this even for
+// swe7, which assigns letters to some ASCII codes, because MySQL's lexer still reads those codes as
 // punctuation.
 func (s *singleByte) NewEncoder() *encoding.Encoder {
 	return &encoding.Encoder{Transformer: byCharacter(func(dst, src []byte, atEOF bool) (int, int, error) {
