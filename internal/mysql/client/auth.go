@@ -18,7 +18,8 @@ const (
 	sha256Password = "sha256_password"
 )
 
-// maxAuthSteps exceeds the number of server packets in any valid authentication exchange.
+// maxAuthSteps limits the number of server packets during authentication. Every valid exchange
+// needs fewer.
 const maxAuthSteps = 8
 
 // Authenticate sends the login packet, which must already contain the response to the greeting's

@@ -9,7 +9,8 @@ import (
 // maxColumns limits the number of columns in the result of QueryRow. A wider result is an error.
 const maxColumns = 100
 
-// Send sends a command, whose first byte is its code. The caller reads the response.
+// Send sends a command packet. The first byte of the payload is the command code. The caller reads
+// the response.
 func (c *Conn) Send(command []byte) error {
 	c.seq = 0
 	return c.writePacket(command)

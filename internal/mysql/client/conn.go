@@ -47,7 +47,7 @@ type Conn struct {
 	conn         net.Conn
 	br           *bufio.Reader // nil without a read buffer
 	seq          byte          // sequence number of the next packet
-	capabilities uint32        // as sent in the handshake response
+	capabilities uint32        // capability flags that the client sent in its handshake response
 }
 
 // New wraps a connection on which the server's greeting has not been read yet.

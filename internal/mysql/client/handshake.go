@@ -48,8 +48,9 @@ func (c *Conn) Handshake(cfg Config) error {
 		login.Plugin = g.Plugin
 	}
 	if login.Answer, err = c.authResponse(login.Plugin, cfg.Password, g.Nonce); err != nil {
-		// This client does not support the server's default plugin, so it offers another. The
-		// server then switches to the account's plugin if that differs.
+		// This client does not support the server's default plugin, so it offers
+		// mysql_native_password. If the account uses a different plugin, the server then asks the
+		// client to switch.
 		login.Plugin = nativePassword
 	}
 	_, err = c.Authenticate(&login, cfg.Password, g.Nonce)
@@ -70,8 +71,8 @@ func (c *Conn) ReadGreeting() (wire.Greeting, error) {
 }
 
 // StartTLS adds CapSSL to the login's capabilities, and sends the SSL request. It then calls the
-// function upgrade, and continues on the connection that the function returns. Buffered plaintext
-// is discarded.
+// given function to establish TLS, and continues on the connection that the function returns.
+// Buffered plaintext is discarded.
 func (c *Conn) StartTLS(login *wire.Login, upgrade func() (net.Conn, error)) error {
 	login.Capabilities |= wire.CapSSL
 	if err := c.writePacket(login.Append(nil)[:wire.TLSRequestSize]); err != nil {
