@@ -20,14 +20,15 @@ import (
 // server. It serves one server process at a time, and is safe for concurrent use.
 type Addresses struct {
 	server netip.AddrPort
-	// replaced finds the *clientConn for a Unix socket that has replaced a TCP socket in the
-	// server. Its key is the socket's inode. It is needed because a signal can make the kernel
-	// repeat getpeername after the replacement, and the result must be the same.
+	// replaced maps the inode of a Unix socket to its *clientConn. It covers the Unix sockets that
+	// have replaced TCP sockets in the server. The map is needed because a signal can make the
+	// kernel repeat getpeername after the replacement, and the repeated call must return the same
+	// address.
 	replaced sync.Map
 
 	mu       sync.Mutex
 	clients  map[netip.AddrPort]*clientConn // by the local address of this program's connection
-	dialing  int                            // dials in progress, which are not in clients yet
+	dialing  int                            // number of dials in progress; their connections are not in the clients map yet
 	dialDone notify.Broadcast               // sent when a dial finishes
 	err      error                          // the result of Err
 	starts   uint64                         // number of server starts
@@ -64,8 +65,8 @@ func (a *Addresses) Err() error {
 	return a.err
 }
 
-// Fault returns the reason why this system cannot pass client addresses to the server. It returns
-// nil if the mechanism works, or if that is not known yet.
+// Fault returns an error if this system cannot pass client addresses to the server. It returns nil
+// if passing addresses works, or has not been tried yet.
 func (a *Addresses) Fault() error {
 	if err := a.Err(); !errors.Is(err, errNotRunning) {
 		return err
@@ -73,9 +74,9 @@ func (a *Addresses) Fault() error {
 	return nil
 }
 
-// begin resets the state for a new server process, and returns a function that sets the result of
-// Err. The function has no effect after the next call of begin, because the goroutine that serves a
-// process can outlive that process.
+// begin resets the state for a new server process. It returns a function that sets the error that
+// Err reports. That function has no effect after the next call of begin, so that a goroutine left
+// over from an earlier server process cannot overwrite the new state.
 func (a *Addresses) begin() (set func(error)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -92,7 +93,8 @@ func (a *Addresses) begin() (set func(error)) {
 }
 
 // Dial connects to the server on behalf of a client. It waits until the server has called
-// getpeername, or has sent something without doing so, such as a "too many connections" error.
+// getpeername for the connection. It also returns if the server sends data without calling
+// getpeername, such as a "too many connections" error.
 func (a *Addresses) Dial(ctx context.Context, client netip.AddrPort) (net.Conn, error) {
 	if err := a.Err(); err != nil {
 		return nil, fmt.Errorf("connect to the local server: %w", err)

@@ -15,9 +15,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A round trip over TCP costs both ends several times as much as over a Unix socket. The server
-// checks only once that a connection is TCP, so after that check its TCP socket is replaced with a
-// Unix socket.
+// A round trip over TCP costs several times as much as over a Unix socket, at both ends. The server
+// checks only once that a connection uses TCP. After that check, this package therefore replaces
+// the server's TCP socket with a Unix socket.
 
 // clientConn is a connection to the server that this program has opened for a client.
 type clientConn struct {
@@ -25,7 +25,7 @@ type clientConn struct {
 	tcp     *net.TCPConn
 
 	mu          sync.Mutex
-	waitEnded   bool     // Dial no longer waits for a replacement
+	waitEnded   bool     // Dial has stopped waiting, so the socket must no longer be replaced
 	replacement *os.File // this program's end of the socket pair that replaced tcp, or nil
 	inode       uint64   // the key in Addresses.replaced
 }
@@ -117,10 +117,10 @@ type addFDRequest struct {
 	mode  uint32
 }
 
-// replaceSocket replaces the descriptor in the server's getpeername call with a Unix socket. On
-// failure, nothing is changed.
+// replaceSocket replaces a TCP socket in the server with a Unix socket. The socket is the one for
+// which the server has just called getpeername. On failure, nothing is changed.
 func (s *server) replaceSocket(n notification, v *clientConn, nonblocking bool) error {
-	v.mu.Lock() // lock first: the TCP connection closes before v.replacement is set
+	v.mu.Lock() // lock before the replacement, which closes the TCP connection before v.replacement is set
 	defer v.mu.Unlock()
 	if v.waitEnded || v.replacement != nil {
 		return errWaitEnded
@@ -164,8 +164,8 @@ type conn struct {
 // LocalAddr returns the local address of the TCP connection.
 func (c *conn) LocalAddr() net.Addr { return c.local }
 
-// Close unregisters the client, and then closes the socket. In the reverse order, a new connection
-// could reuse the local address and be unregistered by mistake.
+// Close unregisters the client, and then closes the socket. If the socket were closed first, a new
+// connection could reuse the local address and be unregistered by mistake.
 func (c *conn) Close() error {
 	c.once.Do(c.forget)
 	return c.stream.Close()

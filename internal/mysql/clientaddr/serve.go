@@ -30,7 +30,7 @@ type response struct {
 }
 
 // serve receives the seccomp notification descriptor from the launcher, and handles notifications
-// until the server exits. It calls the function set whenever the result of Err changes.
+// until the server exits. It reports each change of the error for Err through the given callback.
 func (a *Addresses) serve(launcher *os.File, pid int, set func(error)) {
 	fd, err := receive(launcher)
 	_ = launcher.Close()
@@ -48,7 +48,7 @@ func (a *Addresses) serve(launcher *os.File, pid int, set func(error)) {
 	s := &server{a: a, fd: fd, pidfd: pidfd, pid: pid}
 	if err := s.check(); err != nil {
 		set(err)
-		s.loop() // keep answering, although every connection is refused
+		s.loop() // keep answering the server's getpeername calls, although each answer now refuses the connection
 		return
 	}
 	set(nil)

@@ -143,7 +143,8 @@ func TestDialWhenServerSkipsGetpeername(t *testing.T) {
 	}
 }
 
-// The goroutine of an earlier server process must not overwrite the state of its successor.
+// A goroutine left over from an earlier server process must not overwrite the state of the current
+// server process.
 func TestEarlierServerDoesNotChangeState(t *testing.T) {
 	var a Addresses
 	earlier := a.begin()
