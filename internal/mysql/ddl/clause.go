@@ -131,8 +131,8 @@ func definition(whole, s sqltext.Tokens) Clause {
 	return Clause{Op: AddColumn, Name: s.At(0).Value(), Tokens: whole, Definition: s}
 }
 
-// keyOp returns the Add operation for the index or constraint definition at the start of s. It
-// returns Other if s does not start with such a definition.
+// keyOp returns the operation, such as AddIndex, that adds the index or constraint defined at the
+// start of s. It returns Other if s does not start with an index or constraint definition.
 func keyOp(s sqltext.Tokens) Op {
 	switch {
 	case s.Is(0, "index", "key"):

@@ -97,8 +97,8 @@ func TestClauses(t *testing.T) {
 	}
 }
 
-// For any text, the parsed names must lie within the tokens, and the statement must name its
-// objects unless it is marked as unknown.
+// FuzzParse checks two properties for any text. Each parsed name must lie within the tokens. A DDL
+// statement must either name its objects or be marked as unknown.
 func FuzzParse(f *testing.F) {
 	for text := range statements {
 		f.Add(text, false)

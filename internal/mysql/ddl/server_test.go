@@ -39,9 +39,9 @@ var catalogQuery = strings.ReplaceAll(`
 	UNION ALL SELECT 'event', event_schema, event_name, '', event_comment FROM information_schema.events WHERE event_schema OURS`,
 	"OURS", "IN ('"+strings.Join(schemas, "', '")+"')")
 
-// A scenario is a sequence of statements. In a template, {x|y} is a choice, $t to $w are the scenario's
-// objects, $c and $d are columns, $s is a database and $n is a new number. Each statement must change
-// the catalog or the rows of a table.
+// scenarios are sequences of statement templates. In a template, {x|y} is a random choice, $t to $w
+// are the scenario's objects, $c and $d are columns, $s is a database and $n is a new number. Each
+// statement must change the catalog or the rows of a table.
 var scenarios = [][]string{
 	{
 		createTable("$t", ""), createTable("$u", ""),
@@ -97,7 +97,7 @@ func createTable(name, options string) string {
 	return "CREATE TABLE {|IF NOT EXISTS} " + name + " ( id INT PRIMARY KEY , $c INT ) " + options + " SELECT $n AS id"
 }
 
-// Names that need quotes, and names that do not.
+// These are sample object names. The first list needs quoting, and the second does not.
 var (
 	quotedNames = []string{"rename", "to", "if", "on", "table", "column", "x.y", "x, y", "b`t", `q"t`, "/* c */", "as"}
 	plainNames  = []string{"t", "1st", "größe", "exchange", "modify", "tables", "temporary", "definer", "view", "truncate", "algorithm", "enable"}
@@ -124,8 +124,8 @@ func (g *generator) begin() {
 	for i, variable := range []string{"$t", "$u", "$v", "$w", "$c", "$d", "$g"} {
 		g.objects[variable] = object{schema: g.pick(g.current, g.pick(schemas...)), name: names[i]}
 	}
-	// A trigger must be in the schema of its table. $g is the trigger and $o is its table, whose
-	// name needs no schema when it follows $g.
+	// Put the trigger $g in the same schema as its table $o, as MySQL requires. In a statement that
+	// names $g first, $o therefore needs no schema.
 	g.objects["$g"] = object{schema: g.objects["$t"].schema, name: g.objects["$g"].name}
 	g.objects["$o"], g.objects["$s"] = g.objects["$t"], object{schema: g.pick(schemas...)}
 }
@@ -255,8 +255,8 @@ func covers(d ddl.Statement, o object, description string) bool {
 	return o.kind == string(d.Kind) && (in(d.Objects, o.name) || len(d.Renames) > 0 && in([]ddl.Name{d.Renames[0].New}, o.name))
 }
 
-// readCatalog includes a checksum in the description of each table, because TRUNCATE and EXCHANGE
-// PARTITION change only rows.
+// readCatalog returns the server's current objects. Each table's description includes a checksum of
+// its rows, because TRUNCATE and EXCHANGE PARTITION change only rows.
 func readCatalog(t *testing.T, db *sql.DB) catalog {
 	t.Helper()
 	c, rows := catalog{}, query(t, db, catalogQuery)

@@ -57,8 +57,9 @@ var kinds = map[string]Kind{
 type Statement struct {
 	Verb Verb
 	Kind Kind
-	// Unknown reports that the statement begins like DDL, but that its kind or one of its names could
-	// not be read. The other fields hold what was read, and the statement may affect any other object.
+	// Unknown reports that the statement begins like DDL, but that the parser could not read its
+	// object type or one of its names. The other fields hold what the parser could read. The caller
+	// must assume that the statement can affect any object.
 	Unknown     bool
 	Temporary   bool
 	Conditional bool // the statement has IF EXISTS or IF NOT EXISTS
@@ -131,7 +132,8 @@ func (d Statement) Tables() []Name {
 	return tables
 }
 
-// headTokens exceeds the number of tokens up to the last object name in any CREATE statement.
+// headTokens is how many tokens of a CREATE statement are read. It is enough to reach the last
+// object name in any CREATE statement.
 const headTokens = 64
 
 // ParseText is like Parse, but tokenizes no more than it needs to find all objects. The Clauses of
@@ -176,7 +178,8 @@ func verbOf(s sqltext.Tokens) Verb {
 	return verbs[i]
 }
 
-// readKind reads everything before the first name.
+// readKind reads the part of the statement before the first object name, which gives the type of
+// object.
 func (d *Statement) readKind(s sqltext.Tokens) {
 	switch d.Verb {
 	case Create, Alter, Drop:
@@ -244,8 +247,9 @@ func (d *Statement) readNewName(s sqltext.Tokens, old Name, i int) bool {
 	return ok
 }
 
-// readDetails reads the part of the statement after the object names. It reports whether it could
-// read all other names in that part, such as the table of an index.
+// readDetails reads the part of the statement after the object names. That part can contain further
+// names, such as the table of an index. readDetails reports whether it could read all of these
+// names.
 func (d *Statement) readDetails(s sqltext.Tokens) bool {
 	switch {
 	case d.Is(Create, Table):

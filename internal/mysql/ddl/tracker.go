@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// maxTracked limits the number of names in a Tracker. Beyond it, all tables count as changed.
+// maxTracked limits the number of names in a Tracker. If more names are recorded, the Tracker
+// treats all tables as changed.
 const maxTracked = 10_000
 
 // Tracker records when DDL last changed each table, so that a comparison of rows can tell which of
@@ -16,7 +17,7 @@ const maxTracked = 10_000
 type Tracker struct {
 	mu     sync.Mutex
 	newest time.Time
-	all    time.Time // any table may have been changed up to this time
+	all    time.Time // time of the latest change that may have affected all tables
 	tables map[tableKey]time.Time
 }
 
