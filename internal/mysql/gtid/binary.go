@@ -22,7 +22,7 @@ const (
 )
 
 // AppendBinary appends the binary form of the set. It uses the classic form unless the set has a
-// tag, because servers before 8.3 support only that form.
+// tagged GTID, because servers before MySQL 8.3 support only the classic form.
 func (s *Set) AppendBinary(b []byte) []byte {
 	le := binary.LittleEndian
 	all := s.sorted()

@@ -1,12 +1,13 @@
 // Package gtid implements global transaction identifiers and GTID sets, in MySQL's text and binary
 // forms.
 //
-// A set holds a list of intervals for each source (server UUID and tag). Adding the next number of
-// the most recently used source needs no search and no allocation, because a master does that for
-// every transaction.
+// A set holds a list of intervals for each source (server UUID and tag). A master adds the next
+// number of the same source for every transaction, so this operation needs no search and no
+// allocation.
 //
-// A set does not identify log contents: a number may be reused for another transaction after a
-// rollback, and only the log's index determines which of the two is valid.
+// A GTID set does not identify the contents of the replicated log. After a rollback, mysqld may
+// reuse a number for another transaction, and only the log position determines which of the two
+// transactions is valid.
 //
 // Invariants of a set: the intervals of a source are ascending and nonempty, and neither overlap
 // nor touch; sources without intervals are removed. Two sets with the same members therefore have

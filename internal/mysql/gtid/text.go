@@ -68,7 +68,7 @@ func (s *Set) parseSource(text string) error {
 		return err
 	}
 	src := Source{UUID: u}
-	wanted := true // an interval must follow the UUID and every tag
+	wanted := true // true while an interval is still required; one must follow the UUID and each tag
 	for rest != "" {
 		var word string
 		word, rest, _ = strings.Cut(rest, ":")
