@@ -8,7 +8,7 @@ type Bitmap []byte
 // Has reports whether the set contains a page.
 func (b Bitmap) Has(page uint32) bool { return int(page/8) < len(b) && b[page/8]&(1<<(page%8)) != 0 }
 
-// Growth returns the number of bytes that Add would allocate.
+// Growth returns the number of bytes by which the bitmap would grow if the page were added.
 func (b Bitmap) Growth(page uint32) int { return max(0, int(page/8)+1-len(b)) }
 
 // Add inserts a page.

@@ -5,11 +5,11 @@ import "slices"
 const (
 	// firstChild is the lowest page number that a child page can have.
 	firstChild = 4
-	// maxNullColumns is how many variable-length columns may be NULL in a page's first record, from
-	// which the record layout is inferred.
+	// maxNullColumns limits the inference of the record layout from a page's first record. The
+	// inference works if at most this many of the record's variable-length columns are NULL.
 	maxNullColumns = 2
-	// maxPrefix is how many bytes before the next record's header are searched for the end of a
-	// record.
+	// maxPrefix limits the search for the end of a record. The search covers this many bytes before
+	// the next record's header.
 	maxPrefix = 32
 )
 
@@ -38,7 +38,7 @@ func (p page) pointers(pages int64) (pointers []pointer) {
 	h := heap{p, slices.Concat(live, p.list(p.u16(offsetFree), top)), top, pages}
 	slices.Sort(h.origins)
 	var ends map[int]int
-	for missing := range maxNullColumns + 1 { // infer the bytes before each origin from the first record, allowing for NULLs
+	for missing := range maxNullColumns + 1 { // infer the size of a record's prefix from the first record, trying each possible number of NULL columns
 		if fitted := h.fit(h.origins[0] - heapStart + missing); len(fitted) >= len(ends) {
 			ends = fitted
 		}
@@ -74,10 +74,11 @@ func (h heap) plausible(origin, end int) bool {
 	return child >= firstChild && int64(child) < h.pages
 }
 
-// fit finds the ends of the records that have the page's most common layout, and returns them by
-// origin. A record's length has a variable part and a fixed part. The variable part is the sum of
-// the length bytes before the record's header. The fixed part is taken to be the remaining length
-// that occurs most often on the page.
+// fit finds where the records with the page's most common layout end. It returns a map from each
+// record's origin to its end offset. A record's length has a variable part and a fixed part. The
+// variable part is the sum of the length bytes before the record's header. The fixed part is
+// unknown, so fit subtracts the variable part from each record's length, and takes the most
+// frequent result.
 func (h heap) fit(prefix int) map[int]int {
 	variable := func(origin int) (sum int) {
 		for _, length := range h.page[origin-prefix : origin-recordHeader] {
@@ -101,9 +102,10 @@ func (h heap) fit(prefix int) map[int]int {
 	return ends
 }
 
-// search finds the end of a record that has NULL or long values, which fit cannot handle. It takes
-// the last plausible page number before the next record's header. A small page number also looks
-// plausible when it is read one byte too late, so the earlier of two adjacent matches wins.
+// search finds the end of a record that has NULL or long values, which the method fit cannot
+// handle. A record ends with a child page number, so search looks for the last plausible page
+// number before the next record's header. A small page number also looks plausible when it is read
+// one byte too late, so the earlier of two adjacent matches wins.
 func (h heap) search(origin int) (end int, ok bool) {
 	limit := h.limit(origin, recordHeader)
 	for end = limit; end > limit-maxPrefix; end-- {

@@ -84,8 +84,8 @@ func (t *Tablespace) AddPages(ctx context.Context, pages *Bitmap, indexes ...Ind
 }
 
 // Translate converts a set of pages to key ranges. It also returns the pages that the ranges do not
-// cover. It subtracts the memory that the ranges use from budget, and stops translating when the
-// budget is used up.
+// cover. The parameter budget is the number of bytes available for the ranges. Translate subtracts
+// the memory that it uses, and stops when the budget is used up.
 func (t *Tablespace) Translate(ctx context.Context, pages Bitmap, budget *int) (indexes []IndexRanges, rest Bitmap, err error) {
 	rest = slices.Clone(pages)
 	for position, root := range t.roots {
@@ -106,9 +106,9 @@ func (t *Tablespace) Translate(ctx context.Context, pages Bitmap, budget *int) (
 	return indexes, rest, nil
 }
 
-// ranges finds the leaf pages of one index that are in the given set, and returns their key ranges
-// and their number. It descends only into pages of the set, because the parent of a cached page is
-// nearly always cached.
+// ranges finds the leaf pages of one index that are in the given set. It returns their key ranges,
+// and the count of these pages. It descends only into pages of the set, because the parent of a
+// cached page is nearly always cached.
 func (t *Tablespace) ranges(ctx context.Context, root node, pages Bitmap, budget *int) (ranges []Range, leaves int, err error) {
 	err = t.walk(ctx, root, func(n node) bool {
 		if !pages.Has(n.number) || *budget <= 0 {
@@ -128,10 +128,10 @@ func (t *Tablespace) ranges(ctx context.Context, root node, pages Bitmap, budget
 	return ranges, leaves, err
 }
 
-// chooseOrder guesses the key order of an index. It translates the ranges back to pages under each
-// order, and scores the order by the wanted pages minus the unwanted pages that it finds. It stores
-// the best order in x, and returns that order's pages. It sets no order unless the score exceeds
-// half the number of leaf pages.
+// chooseOrder guesses the key order of an index. For each candidate order, it translates the ranges
+// back to pages. The order's score is the number of wanted pages found, minus the number of
+// unwanted pages found. chooseOrder stores the best order in x, and returns the pages found with
+// that order. It sets no order unless the best score exceeds half the number of leaf pages.
 func (t *Tablespace) chooseOrder(ctx context.Context, x *IndexRanges, wanted Bitmap, leaves int) (found Bitmap, err error) {
 	best := leaves / 2
 	for _, order := range []Order{binaryOrder, caseInsensitive, descending} {

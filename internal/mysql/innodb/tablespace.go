@@ -115,14 +115,15 @@ func (t *Tablespace) walk(ctx context.Context, root node, visit func(node) bool)
 	return descend(root)
 }
 
-// children returns the children of a non-leaf node, or none if its page has been reused.
+// children returns the children of a non-leaf node. It returns nil if the node's page has since
+// been reused for another index or level.
 func (n node) children(p page, pages int64) (children []node) {
 	if !p.isIndex() || p.indexID() != n.index || p.level() != n.level {
 		return nil
 	}
 	for i, pointer := range p.pointers(pages) {
 		children = append(children, node{pointer.child, n.level - 1, n.index, n.keys})
-		if i > 0 { // the first child inherits the lower bound; its own key is not one
+		if i > 0 { // the first child keeps the parent's lower bound, because its own key is not a valid lower bound
 			children[i-1].keys.To, children[i].keys.From = pointer.key, pointer.key
 		}
 	}
