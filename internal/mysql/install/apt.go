@@ -126,14 +126,14 @@ func (a *apt) config() string {
 	set("Acquire::Languages", "none")
 	set("Acquire::Retries", "3")
 	if os.Geteuid() == 0 {
-		// apt's sandbox user may have no access to the cache directory.
+		// Download as root, because apt's sandbox user may have no access to the cache directory.
 		set("APT::Sandbox::User", "root")
 	}
 	return b.String()
 }
 
-// pretendInstalled returns a dpkg status file that lists perl as installed. The server package
-// depends on perl only for helper scripts that are not used here.
+// pretendInstalled returns a dpkg status file that lists perl as installed, so that apt does not
+// download perl. The server package needs perl only for helper scripts that are not used here.
 func (a *apt) pretendInstalled() string {
 	var b strings.Builder
 	for _, name := range []string{"perl", "perl-base"} {

@@ -13,15 +13,16 @@ import (
 	"strings"
 )
 
-// condaLocks holds conda/PLATFORM/RELEASE.txt for each pinned release. The file lists its packages' paths
-// in the channel, with their SHA-256 checksums.
+// condaLocks holds a lock file, conda/PLATFORM/RELEASE.txt, for each pinned release. Each file
+// lists the release's packages, with their paths in the conda channel and their SHA-256 checksums.
 //
 //go:embed conda
 var condaLocks embed.FS
 
 const (
 	condaChannel = "conda-forge"
-	// defaultSeries is fetched from conda-forge if no series is specified. It is the latest LTS series there.
+	// defaultSeries is the MySQL series that is downloaded from conda-forge if no series is
+	// specified. It is the latest LTS series that conda-forge offers.
 	defaultSeries = "8.4"
 )
 
@@ -63,8 +64,8 @@ func FetchRelease(ctx context.Context, o Options, release string) (Install, erro
 	return in, err
 }
 
-// createEnvironment installs a release as a conda environment in the directory root. The caller
-// later renames that directory to the path final.
+// createEnvironment installs a release as a conda environment. The parameter root is the directory
+// to install into, and final is the path to which the caller later renames that directory.
 func createEnvironment(ctx context.Context, o Options, release, work, root, final string) error {
 	program, err := findMicromamba()
 	if err != nil {

@@ -39,7 +39,7 @@ func tarballOf(t *testing.T, release string) []byte {
 	return b.Bytes()
 }
 
-// cacheWith returns options that find only the given releases.
+// cacheWith returns search options with which Find sees only the given releases.
 func cacheWith(t *testing.T, releases ...string) Options {
 	t.Helper()
 	t.Setenv(EnvBasedir, "")

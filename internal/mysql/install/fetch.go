@@ -29,8 +29,8 @@ type tree struct {
 	// only restricts unpacking to the files that match these tar patterns. If it is nil, all files
 	// are unpacked.
 	only []string
-	// fill, if set, is called instead of downloading Debian's packages. It writes the tree to the
-	// directory root, and may keep temporary files in the directory work.
+	// fill, if set, is called instead of downloading Debian's packages. Its parameter root is the
+	// directory for the tree, and work is a directory for temporary files.
 	fill func(ctx context.Context, work, root string) (manifest, error)
 }
 
@@ -67,9 +67,10 @@ func fetchDebian(ctx context.Context, o Options) (Install, error) {
 	return in, err
 }
 
-// fetchTree returns the root of a private tree, and fetches the tree if it does not exist. The
-// function check must accept the tree both before and after it is renamed into place. If several
-// processes call fetchTree concurrently, one downloads and the others wait.
+// fetchTree returns the root of a private tree (an installation in the cache directory), and
+// downloads the tree if it does not exist. The given callback verifies the tree, both before and
+// after the tree is renamed into place. If several processes call fetchTree concurrently, one
+// downloads and the others wait.
 func fetchTree(ctx context.Context, o Options, t tree, check func(root string) error) (string, error) {
 	cache, err := o.cacheDir()
 	if err != nil {
@@ -161,7 +162,7 @@ func moveIntoPlace(root, final string) (string, error) {
 func (t tree) unpack(ctx context.Context, root string, debs []string) error {
 	for _, deb := range debs {
 		cmd := t.extract(ctx, root, deb)
-		cmd.Dir = root // this user may be unable to enter the current directory
+		cmd.Dir = root // do not inherit the current directory, which this user may be unable to enter
 		out, err := cmd.CombinedOutput()
 		if err != nil {
 			return fmt.Errorf("unpack %s: %w: %s", filepath.Base(deb), err, firstLine(out))
@@ -208,8 +209,8 @@ func (t tree) trim(root string) error {
 	return nil
 }
 
-// manifest takes the version from the main package's file name, which is
-// NAME_VERSION_ARCH.deb with ':' written as %3a.
+// manifest returns the tree's manifest. It takes the version from the main package's file name,
+// which is NAME_VERSION_ARCH.deb with ':' written as %3a.
 func (t tree) manifest(debs []string) manifest {
 	m := manifest{Name: t.name, Version: "0", Suite: suite}
 	for _, deb := range debs {

@@ -34,19 +34,20 @@ import (
 // names none. Its value is a base directory or the path of mysqld.
 const EnvBasedir = "PHXSQL_ENGINE"
 
-// ErrNotFound is returned by Find when no usable engine is on this machine. Ensure may still be able
-// to download one.
+// ErrNotFound is returned by Find if this machine has no usable MySQL installation. Ensure may
+// still be able to download MySQL.
 var ErrNotFound = errors.New("no suitable MySQL server is installed")
 
 // versionTimeout bounds one run of "mysqld --version".
 const versionTimeout = 20 * time.Second
 
-// Options controls the search for an engine. The zero value selects the default search.
+// Options controls the search for a MySQL installation (an engine). The zero value selects the
+// default search.
 type Options struct {
-	// Basedir is the configured engine: a base directory (containing bin/mysqld or sbin/mysqld),
-	// the root of a private tree (containing usr/sbin/mysqld), or the path of mysqld. If it is
-	// empty, EnvBasedir is used. An engine specified in either way is used or rejected; the search
-	// does not fall back to another one.
+	// Basedir is the configured MySQL installation: a base directory (containing bin/mysqld or
+	// sbin/mysqld), the root of a private tree (containing usr/sbin/mysqld), or the path of mysqld.
+	// If Basedir is empty, the environment variable EnvBasedir is used. If the specified
+	// installation is unusable, the search fails rather than trying other installations.
 	Basedir string
 	// Series, such as "8.4", restricts the search and the download to that series.
 	Series string
@@ -76,7 +77,7 @@ func (o Options) cacheDir() (string, error) {
 	return filepath.Join(dir, "phxsql"), nil
 }
 
-// Install is a usable engine: a server and the client programs of the same version.
+// Install is a usable MySQL installation: a server and the client programs of the same version.
 type Install struct {
 	// Version is the server's release.
 	Version Version
@@ -92,7 +93,7 @@ type Install struct {
 	profile string // the AppArmor profile that confines Server; empty if there is none
 }
 
-// fileID changes when a file is replaced or rewritten.
+// fileID identifies one version of a file. It changes when the file is replaced or rewritten.
 type fileID struct {
 	inode   uint64
 	changed unix.Timespec
@@ -118,8 +119,8 @@ func (in Install) CheckUnchanged(ctx context.Context) error {
 		in.Server, now.Version, in.Version.Series())
 }
 
-// Private reports whether the programs run from a private tree, through the
-// tree's own loader and libraries.
+// Private reports whether the programs run from a private tree, that is, from an installation that
+// was downloaded into the cache directory.
 func (in Install) Private() bool { return in.Root != "" }
 
 func (in Install) String() string {
@@ -130,8 +131,9 @@ func (in Install) String() string {
 // wraps ErrNotFound and lists the rejected candidates.
 func Find(ctx context.Context, o Options) (Install, error) { return FindPreferred(ctx, o) }
 
-// findBest returns the first usable engine whose version has the lowest rank. It runs each
-// candidate at most once, and stops searching when it finds one of rank 0.
+// findBest returns the usable MySQL installation to whose version the given function assigns the
+// lowest rank. In a tie, the first installation wins. It runs each candidate's mysqld at most once,
+// and stops searching when it finds a candidate of rank 0.
 func findBest(ctx context.Context, o Options, rank func(Version) int) (Install, error) {
 	paths, unlisted := o.candidates()
 	refused := []error{fmt.Errorf("find MySQL %s: %w", cmp.Or(o.Series, "8.4 or later"), ErrNotFound), unlisted}
@@ -173,9 +175,9 @@ func (o Options) candidates() ([]string, error) {
 	return append(paths, roots...), err
 }
 
-// Ensure is like Find, but downloads an engine if none is installed. It also refuses an engine that
-// AppArmor confines to the distribution's data directory, unless the user named that engine
-// explicitly.
+// Ensure is like Find, but downloads MySQL if no installation is found. It also refuses a mysqld
+// that AppArmor confines to the distribution's data directory, unless the user specified that
+// installation explicitly.
 func Ensure(ctx context.Context, o Options) (Install, error) {
 	in, err := Find(ctx, o)
 	if errors.Is(err, ErrNotFound) {
@@ -196,8 +198,8 @@ func Ensure(ctx context.Context, o Options) (Install, error) {
 	return in, nil
 }
 
-// download fetches an engine. It uses Debian's packages where they are available, and otherwise
-// conda-forge's.
+// download fetches MySQL. It uses Debian's packages where they are available, and conda-forge's
+// packages otherwise.
 func download(ctx context.Context, o Options, s system) (Install, error) {
 	if o.Series != "" && NewerSeries(fmt.Sprintf("%d.%d", minMajor, minMinor), o.Series) {
 		return Install{}, fmt.Errorf("fetch MySQL %s: a node requires %d.%d or later", o.Series, minMajor, minMinor)
@@ -239,7 +241,8 @@ func installed() []string {
 	return found
 }
 
-// open is like inspect, but refuses an engine that a node cannot use, or that has the wrong series.
+// open is like inspect, but refuses an installation that a node cannot use, or that has the wrong
+// release series.
 func (o Options) open(ctx context.Context, path string) (Install, error) {
 	in, err := inspect(ctx, path)
 	if err != nil {

@@ -11,7 +11,8 @@ import (
 type Regression struct {
 	// Dir holds the directories t, include, suite and std_data.
 	Dir string
-	// root is the private tree of an engine. The mysqltest client uses its loader and libraries.
+	// root is the root directory of a downloaded MySQL installation. The mysqltest client uses that
+	// installation's dynamic loader and libraries.
 	root string
 }
 
@@ -32,7 +33,8 @@ var regressionTree = tree{
 
 // FetchRegression returns the suite from the user's cache directory, and downloads it if necessary.
 func FetchRegression(ctx context.Context, o Options) (Regression, error) {
-	// The client needs the C library of Debian's engine, even if another engine is installed.
+	// Fetch Debian's MySQL even if another MySQL is installed, because mysqltest needs the C
+	// library that comes with it.
 	in, err := fetchDebian(ctx, o)
 	if err != nil {
 		return Regression{}, err

@@ -60,10 +60,10 @@ func FindPreferred(ctx context.Context, o Options, series ...string) (Install, e
 	})
 }
 
-// FindUpgrade returns the installation with the latest series to which data of the given release
-// can be upgraded. If every later installation would skip an LTS series, it still returns one of
-// them, and the caller must refuse the upgrade. If no later series is installed, it behaves like
-// Find.
+// FindUpgrade returns the installation to upgrade to from the given release: the latest installed
+// series that MySQL supports as a direct upgrade. If later series are installed but each would skip
+// an LTS series, FindUpgrade still returns one of them, and the caller must refuse the upgrade. If
+// no later series is installed, it behaves like Find.
 func FindUpgrade(ctx context.Context, o Options, from string) (Install, error) {
 	const last = 1 << 30 // greater than the numeric value of any series
 	return findBest(ctx, o, func(v Version) int {

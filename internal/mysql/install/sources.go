@@ -63,8 +63,8 @@ func listOption(options, name string) string {
 	return ""
 }
 
-// parseDeb822 reads the stanza format of sources.list(5). A stanza stands for
-// every pair of its URIs and suites.
+// parseDeb822 reads the stanza format of sources.list(5). A stanza yields one source for each
+// combination of its URIs and suites.
 func parseDeb822(text string) []source {
 	var out []source
 	for _, fields := range stanzas(text) {
@@ -120,8 +120,8 @@ func isNo(v string) bool {
 	return slices.Contains([]string{"no", "false", "without", "off", "disable"}, strings.ToLower(v))
 }
 
-// keyringPath returns a signed-by value only if it is the path of a single keyring. For
-// fingerprints and inline keys it returns "", which selects the default keyring.
+// keyringPath returns the value of apt's signed-by option if the value is the path of a single
+// keyring. For fingerprints and inline keys it returns "", which selects the default keyring.
 func keyringPath(v string) string {
 	if strings.HasPrefix(v, "/") && !strings.ContainsAny(v, ", \n") {
 		return v

@@ -67,8 +67,9 @@ func (s system) micromambaHint(arch string) string {
 	return fmt.Sprintf("run these commands, then repeat this one:\n  %s\nAlternatively, %s", strings.Join(commands, "\n  "), tarballHint)
 }
 
-// libraryHint returns an installation hint if the output is a dynamic loader error about a library
-// that MySQL's generic tarball needs. It returns "" for other errors.
+// libraryHint examines a program's error output. If the dynamic loader could not find a library
+// that MySQL's generic tarball needs, libraryHint returns a hint for installing the library. It
+// returns "" for other errors.
 func (s system) libraryHint(output string) string {
 	aio, numa := strings.Contains(output, "libaio.so.1: cannot open"), strings.Contains(output, "libnuma.so.1: cannot open")
 	switch {

@@ -123,9 +123,9 @@ func (m manifest) write(root string) error {
 	return os.WriteFile(filepath.Join(root, manifestName), append(b, '\n'), 0o644)
 }
 
-// WriteWrapper writes an executable shell script that runs one of the engine's
-// programs with the script's own arguments, so that a user or another
-// program can call it like an installed one.
+// WriteWrapper writes an executable shell script that runs one of the installation's programs, and
+// passes its arguments on. Users and other programs can call the script as if the program were
+// installed on the system.
 func (in Install) WriteWrapper(script, name string) error {
 	cmd := in.Command(context.Background(), name, "\x00")
 	var line []string

@@ -9,10 +9,10 @@ import (
 	"strings"
 )
 
-// Update downloads the latest release from the source that provided the current engine: Debian's
-// current release, or the pinned conda-forge release of the same series. The current engine is
-// kept. isNew reports whether a newer release was available. Update fails if the engine was
-// installed in another way.
+// Update downloads the latest MySQL release from the source that provided the current installation.
+// For Debian, this is Debian's current release; for conda-forge, it is the pinned release of the
+// same series. The current installation is kept. The result isNew reports whether a newer release
+// was available. Update fails if MySQL was installed in another way.
 func Update(ctx context.Context, o Options) (in Install, isNew bool, err error) {
 	old, err := Find(ctx, o)
 	if err != nil {

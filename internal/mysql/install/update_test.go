@@ -29,8 +29,8 @@ func TestParseOfferedVersion(t *testing.T) {
 	}
 }
 
-// Update does not replace an engine that was installed by other means, and its error says how to
-// update it.
+// Update does not replace a MySQL installation that it did not download. The error explains how to
+// update that installation.
 func TestUpdateRejectsSystemEngine(t *testing.T) {
 	server := fakeServer(t, "/usr/sbin/mysqld  Ver 8.4.6 for Linux on x86_64 (MySQL Community Server - GPL)")
 	cache := t.TempDir()

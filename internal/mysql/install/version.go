@@ -14,8 +14,9 @@ type Version struct {
 	Flavor string
 }
 
-// minMajor and minMinor are the oldest supported release. The binary log reset of package mysqld
-// was verified with the "replica" terminology and with tagged GTIDs, which earlier releases lack.
+// minMajor and minMinor give the oldest supported MySQL release. Earlier releases lack the
+// "replica" terminology and tagged GTIDs, and the binary log reset in package mysqld was verified
+// only with releases that have both.
 const (
 	minMajor = 8
 	minMinor = 4
@@ -31,9 +32,9 @@ func (v Version) Release() string {
 // Series is the release without its patch level, such as "9.7".
 func (v Version) Series() string { return fmt.Sprintf("%d.%d", v.Major, v.Minor) }
 
-// vendorOptions returns the server options that disable vendor extensions that are unsafe in a
-// cluster. Percona Server's telemetry component creates an account with REPLICATION SLAVE, outside
-// the replicated log.
+// vendorOptions returns the server options that disable a vendor's unsafe extensions. Percona
+// Server's telemetry component is unsafe in a cluster, because it creates an account with the
+// REPLICATION SLAVE privilege outside the replicated log.
 func (v Version) vendorOptions() []string {
 	if v.Flavor != "Percona Server" {
 		return nil
