@@ -18,7 +18,7 @@ func (s *Server) keepBinlog(data string) {
 	}
 	entries, err := os.ReadDir(data)
 	if err != nil {
-		return // resetBinlog reports the error
+		return // ignore the error here, because resetBinlog reports it
 	}
 	var newest string
 	var last uint64

@@ -14,7 +14,7 @@ import (
 // resetBinlog replaces all binary logs in the data directory of a stopped server with one empty
 // file, whose sequence number has not been used before.
 //
-// The steps are ordered so that the next call gives the same result after a crash at any point. No
+// The steps are ordered so that resetBinlog can safely be repeated after a crash at any point. No
 // sync is needed: the next server reads the files through the same page cache, and every start
 // calls this function first.
 func resetBinlog(data, serverVersion string, serverID uint32, now time.Time) error {
@@ -54,9 +54,9 @@ func replaceBinlog(data string, content []byte) error {
 	return nil
 }
 
-// emptyDir recreates the server's private replica_load_tmpdir. The server checks that directory by
-// creating a test file. If it is killed meanwhile, the leftover file makes the check fail at every
-// later start.
+// emptyDir deletes and recreates a directory. It is used for replica_load_tmpdir, which the server
+// checks by creating a test file. If the server is killed during that check, the leftover file
+// makes the check fail at every later start.
 func emptyDir(path string) error {
 	if err := os.RemoveAll(path); err != nil {
 		return fmt.Errorf("empty the replication directory: %w", err)

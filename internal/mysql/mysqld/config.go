@@ -40,12 +40,12 @@ type Config struct {
 	// are rebuilt when the server starts; see sqladmin.FullTextIndexes. Zero means
 	// DefaultFullTextRebuildLimit.
 	FullTextRebuildLimit int64
-	// Options are additional server options. Options that safety depends on are rejected. An option
-	// with an empty value is written to the option file as a bare name, unless it is a string
-	// option such as sql_mode.
+	// Options are additional server options. Options that could compromise safety are rejected. An
+	// option with an empty value is written to the option file as a bare name, unless it is a
+	// string option such as sql_mode.
 	Options map[string]string
-	// KeepBinlog, if not nil, is called before each start with the newest binary log,
-	// which is removed afterward. It must not block.
+	// KeepBinlog, if not nil, is called before each start with the path of the newest binary log.
+	// The file is removed afterward. KeepBinlog must not block.
 	KeepBinlog func(file string) error
 	// Clients is the TCP address on which the server accepts the client connections that the agent
 	// forwards. If the address is invalid, the server does not listen on TCP.

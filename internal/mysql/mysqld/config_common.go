@@ -14,8 +14,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 )
 
-// commonOptions determine what a statement stores or returns, or which statements are valid. They
-// must be the same on all members of a cluster.
+// commonOptions are the options that must be the same on all members of a cluster. They determine
+// what a statement stores or returns, or which statements are valid.
 var commonOptions = makeSet(`
 	activate_all_roles_on_login auto_increment_increment auto_increment_offset autocommit automatic_sp_privileges
 	block_encryption_mode character_set_filesystem character_set_server collation_server completion_type
@@ -62,8 +62,8 @@ type Options struct {
 	life *supervisor
 
 	mu      sync.Mutex        // guards the fields below
-	options map[string]string // set by Configure; nil means Config.Options
-	forAll  map[string]string // set by ForAll
+	options map[string]string // desired options, set by Configure; if nil, Config.Options applies
+	forAll  map[string]string // options that operators have set for all members; see ForAll
 	zone    string
 	applied runtimeOptions // the values of the most recently started server
 }
@@ -77,9 +77,9 @@ func (o *Options) Configure(options map[string]string, zone string) {
 	o.options, o.zone = maps.Clone(options), zone
 }
 
-// ForAll replaces the options that operators have set for all members, which need not be common
-// options. They override the options passed to Open, and take effect at the next start, or with
-// Apply.
+// ForAll replaces the options that operators have set for all members. These can be any options,
+// and not only those that CommonOption accepts. They override the options passed to Open, and take
+// effect at the next start, or with Apply.
 func (o *Options) ForAll(options map[string]string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -115,13 +115,14 @@ func (o *Options) configured() Config {
 	c := o.cfg
 	c.Options = o.wanted()
 	o.applied = newRuntimeOptions(c.Options, o.zone)
-	delete(o.applied.options, namedZone(c.Options)) // a named time zone is applied only after the server has started
+	delete(o.applied.options, namedZone(c.Options)) // do not record a named time zone as applied: it is set only after the server has started
 	return c
 }
 
-// withCommon merges two sets of options: it takes the common options from the second set, and all
-// remaining options from the first. The remaining options must be kept because the agent adds some
-// itself, such as the server certificate.
+// withCommon merges two sets of options. It takes the options that must be equal on all members
+// (see CommonOption) from the second set, and the node-specific options from the first. The
+// node-specific options must be kept because the agent adds some itself, such as the server
+// certificate.
 func withCommon(own, others map[string]string) map[string]string {
 	all := map[string]string{}
 	for name, v := range own {
@@ -137,8 +138,9 @@ func withCommon(own, others map[string]string) map[string]string {
 	return all
 }
 
-// namedZone returns "default_time_zone" if that option is set to a named zone, otherwise "". A
-// server with empty time zone tables does not start with a named zone.
+// namedZone returns "default_time_zone" if that option is set to a named zone, such as
+// Europe/Paris, and otherwise "". Named zones need special handling, because a server with empty
+// time zone tables refuses to start with a named zone.
 func namedZone(options map[string]string) string {
 	for name, v := range options {
 		if usual, _ := CommonOption(name); usual == "default_time_zone" && v != "" && !strings.EqualFold(v, "SYSTEM") && !strings.ContainsAny(v[:1], "+-") {
@@ -170,8 +172,9 @@ func (o *Options) environment(env []string) []string {
 	return append(slices.Clone(env), "TZ="+o.zone)
 }
 
-// Apply sets the options from Configure and ForAll on the running server. It returns the options
-// that the server rejected, and whether any of these would take effect after a restart.
+// Apply sets the options from Configure and ForAll on the running server. It returns the names of
+// the options that the server rejected, and whether a restart would put any rejected option into
+// effect.
 func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err error) {
 	o.mu.Lock()
 	told, want, proc := o.applied, newRuntimeOptions(o.wanted(), o.zone), o.life.current()

@@ -9,8 +9,9 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 )
 
-// If the time zone, sql_mode and similar options differ between members, a failover changes what is
-// stored. A running server applies the options that it can, and reports those that need a restart.
+// Options such as the time zone and sql_mode must be equal on all members, or a failover would
+// change the values that statements store. Apply sets these options on a running server where
+// possible, and reports the options that need a restart.
 func TestApplyCommonOptions(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)
@@ -54,7 +55,7 @@ func TestApplyCommonOptions(t *testing.T) {
 	apply(true, "default_time_zone", "innodb_ft_min_token_size")
 	s.Options.Configure(map[string]string{"innodb_ft_min_token_size": "2"}, "UTC")
 
-	// ForAll also accepts options that are not common.
+	// ForAll also accepts options that may differ between members.
 	s.Options.ForAll(map[string]string{"long_query_time": "0.5", "slow_query_log": "", "sql_mode": "ANSI", "back_log": "77"})
 	apply(true, "back_log")
 	look := "SELECT CONCAT_WS(' ', @@GLOBAL.long_query_time, @@GLOBAL.slow_query_log, @@GLOBAL.sql_mode LIKE '%ANSI', @@back_log = 77)"

@@ -105,9 +105,9 @@ func isOn(v string) bool {
 	return false
 }
 
-// secureTransport is the option that rejects clients without TLS. mysqld treats every client as
-// secure, because all of them arrive through the agent on the same machine, so the proxy must
-// enforce the option.
+// secureTransport is the option that rejects clients without TLS. The proxy must enforce this
+// option, because mysqld treats every client as secure: all clients arrive through the agent on the
+// same machine.
 const secureTransport = "require_secure_transport"
 
 // SplitSecureTransport returns the options without any spelling of require_secure_transport, and
@@ -214,8 +214,8 @@ func CheckOption(name, value string) error {
 	return nil
 }
 
-// harmfulOptions may not be added to a configuration. They are tolerated if the configuration
-// already has them.
+// harmfulOptions are options that users may not add to a configuration. They are tolerated in a
+// configuration that already contains them.
 var harmfulOptions = map[string]refusal{
 	"binlog_space_limit":      {"Percona Server would purge binary logs that the node still reads", "remove it; log.limit bounds the replicated log"},
 	"proxy_protocol_networks": {"Percona Server would reject connections that the node forwards without a PROXY header", "use proxy.trusted_proxies"},
@@ -225,8 +225,8 @@ var harmfulOptions = map[string]refusal{
 // CheckOption still accepts such an option, so that existing nodes that have it can start.
 func CheckNewOption(name string) error {
 	base := canonical(name)
-	// mysqld accepts the prefix "plugin_" before a plugin's option. Such a name would bypass the
-	// checks.
+	// Reject the prefix "plugin_", which mysqld accepts before a plugin's option. A name with this
+	// prefix would bypass the safety checks.
 	if plain, ok := strings.CutPrefix(base, "plugin_"); ok && plain != "load_add" {
 		return refusal{"options with the prefix plugin_ are not checked for safety", "write " + plain}.of(name)
 	}

@@ -162,8 +162,9 @@ func TestOpenRejectsUnsupportedMySQLVersion(t *testing.T) {
 	}
 }
 
-// A server that is killed while testing replica_load_tmpdir leaves a file there, which would keep
-// its applier from ever starting again.
+// The directory replica_load_tmpdir must be emptied before a start. A server that is killed while
+// checking that directory leaves a file there, which would keep the applier from ever starting
+// again.
 func TestReplicaLoadDirIsEmptied(t *testing.T) {
 	c := Config{Dir: t.TempDir(), ServerID: 3}.withDefaults()
 	dir := c.path(loadName)

@@ -44,8 +44,8 @@ func (c Config) Validate(ctx context.Context) error {
 	return nil
 }
 
-// optionErrors extracts the option errors from the output of mysqld. They include plugins that
-// cannot be loaded, which mysqld reports in the same format although it continues without them.
+// optionErrors extracts the option errors from the output of mysqld. A plugin that cannot be loaded
+// also counts as an error: mysqld reports it in the same format, but continues without the plugin.
 func optionErrors(out string) []string {
 	var faults []string
 	for line := range strings.Lines(out) {

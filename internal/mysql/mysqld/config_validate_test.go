@@ -67,8 +67,8 @@ func TestHarmfulOptionsAreRefusedWithAReason(t *testing.T) {
 	}
 }
 
-// User options for accounts and sessions must not affect the agent. Otherwise the server would not
-// start, or the agent's statements would time out or never commit.
+// Server options that users configure for accounts and sessions must not affect the agent.
+// Otherwise the server would not start, or the agent's statements would time out or never commit.
 func TestSessionOptionsDoNotAffectAgent(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)

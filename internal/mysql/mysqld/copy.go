@@ -41,7 +41,8 @@ type Donor struct {
 	Bytes    int64  // size of the donor's data
 }
 
-// Copies clones other servers, and prepares this server to be a donor.
+// Copies clones the data of another server to this server. It also prepares this server to be the
+// donor of a clone.
 type Copies struct {
 	*sqladmin.Client
 	cfg    Config
@@ -71,7 +72,7 @@ func (c *Copies) PrepareDonor(ctx context.Context) error {
 
 // Size returns the number of bytes cloned so far.
 func (c *Copies) Size() int64 {
-	n, _ := dirSize(c.cfg.path(dataCopyName)) // unreadable files count as not yet received
+	n, _ := dirSize(c.cfg.path(dataCopyName)) // unreadable files are left out of the size
 	return n
 }
 
@@ -104,7 +105,7 @@ func (c *Copies) Fetch(ctx context.Context, d Donor) error {
 		err = c.clone(ctx, d, dir, true)
 	}
 	if err != nil {
-		_ = c.cfg.discard(dataCopyName) // the next Fetch also removes it first
+		_ = c.cfg.discard(dataCopyName) // an error is harmless: the next Fetch begins by removing the incomplete clone
 		return err
 	}
 	if err := c.complete(dir); err != nil {
@@ -124,7 +125,7 @@ func (c *Copies) clone(ctx context.Context, d Donor, dir string, tls bool) error
 	if err != nil {
 		return fmt.Errorf("clone another server: %w", err)
 	}
-	defer conn.Close() //nolint:errcheck // back to the pool
+	defer conn.Close() //nolint:errcheck // only returns the connection to the pool
 	var id uint64
 	if err := conn.QueryRowContext(ctx, "SELECT CONNECTION_ID()").Scan(&id); err != nil {
 		return fmt.Errorf("clone another server: %w", err)
@@ -263,8 +264,9 @@ func (c Config) discard(name string) error {
 	return nil
 }
 
-// recoverCopy finishes a replacement that a crash interrupted. If there is no data directory, a
-// complete clone takes its place, or else the old data is restored. An incomplete clone is removed.
+// recoverCopy finishes a replacement of the data directory that a crash interrupted. If the data
+// directory is missing, recoverCopy installs a complete clone or, if there is no complete clone,
+// restores the old data. It removes an incomplete clone.
 func (c Config) recoverCopy() error {
 	_, err := os.Stat(c.path(dataName))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

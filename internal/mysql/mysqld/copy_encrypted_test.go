@@ -56,8 +56,8 @@ func write(t *testing.T, path, text string) {
 	}
 }
 
-// The donor sends the keys of encrypted tables only over TLS, so the clone must retry with TLS. The
-// cloned data must also find its keyring.
+// The donor sends the keys of encrypted tables only over TLS, so the recipient must retry the clone
+// with TLS. The recipient must also find its keyring when it starts on the cloned data.
 func TestEncryptedTablesAreCopied(t *testing.T) {
 	t.Parallel()
 	server := func(id uint32) *Server {

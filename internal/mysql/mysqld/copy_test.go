@@ -9,8 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 )
 
-// A server clones another through the donor's socket, and keeps running on its own data until it
-// adopts the clone. The old data is kept.
+// A server clones a donor through the donor's socket. The server keeps running on its own data
+// until Adopt installs the clone. The old data is kept.
 func TestCloneReplacesData(t *testing.T) {
 	t.Parallel()
 	donor := startServer(t, testConfig(t))
@@ -78,7 +78,7 @@ func TestCloneReplacesData(t *testing.T) {
 	}
 }
 
-// A crash at any step of a replacement leaves exactly one valid data directory.
+// A crash at any step of replacing the data with a clone leaves exactly one valid data directory.
 func TestRecoverInterruptedClone(t *testing.T) {
 	for name, c := range map[string]struct {
 		have []string // existing directories; each gets a file with its original name
@@ -144,5 +144,5 @@ func TestCertificatesStayReadable(t *testing.T) {
 	}
 }
 
-// Ready reports whether a complete copy waits to be adopted.
+// Ready reports whether a complete clone exists that Adopt can install.
 func (c *Copies) Ready() bool { return c.cfg.copyComplete() }

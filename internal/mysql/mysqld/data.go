@@ -13,8 +13,8 @@ type Data struct{ cfg Config }
 // Initialized reports whether a data directory created by this package exists.
 func (d *Data) Initialized() bool { return d.cfg.checkData() == nil }
 
-// Damaged returns an error if the data directory exists, but is no longer recognized as created by
-// this package. It returns nil if the directory is intact or missing.
+// Damaged returns an error if the data directory exists, but lacks a valid marker file that
+// identifies it as created by this package. It returns nil if the directory is intact or missing.
 func (d *Data) Damaged() error {
 	err := d.cfg.checkData()
 	if errors.Is(err, ErrNotInitialized) {
@@ -27,8 +27,8 @@ func (d *Data) Damaged() error {
 // Prove.
 func (d *Data) Unproved() bool { return d.cfg.unproved() }
 
-// Prove marks the current data as verified. It also removes the previous data, unless the previous
-// data is retained for inspection.
+// Prove marks the current data as verified. It also removes the previous data directory, unless
+// that directory is retained for inspection.
 func (d *Data) Prove() error {
 	if err := d.cfg.writeMarker(d.cfg.path(dataName), false); err != nil {
 		return err
@@ -39,8 +39,8 @@ func (d *Data) Prove() error {
 	return d.cfg.discard(dataOldName)
 }
 
-// Refused returns the path at which rejected replacement data is kept, and whether that path
-// exists.
+// Refused returns the directory that keeps replacement data (such as a clone) that was found to be
+// wrong. It also reports whether that directory exists.
 func (d *Data) Refused() (path string, exists bool) {
 	path = d.cfg.path(dataRefusedName)
 	_, err := os.Stat(path)
@@ -58,8 +58,8 @@ func (d *Data) Replaced() (path string, keep, exists bool) {
 	return path, err == nil, true
 }
 
-// differencesName is a file in the data directory that exists while its data is known to differ from
-// the master's. Such data is kept when it is replaced.
+// differencesName is the name of a file in the data directory. The file exists while the local data
+// is known to differ from the master's data. Data that differs is not deleted when it is replaced.
 const differencesName = "phxsql_differences.json"
 
 // DifferencesFile returns the path of the file that lists the tables that differ from the master's.

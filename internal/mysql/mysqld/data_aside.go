@@ -13,14 +13,15 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// Data on which the server cannot run is set aside and replaced with an empty data directory, which
-// the log or a clone then fills. To confirm that the data is at fault rather than the machine, the
-// server must first start on the new directory.
+// If the server cannot run on its data, the data is set aside and replaced with an empty data
+// directory. The replicated log or a clone then fills the new directory. Before the replacement,
+// the server must start successfully on the new directory, which confirms that the data is at fault
+// rather than the machine.
 //
 // Replacement data is unverified until Prove is called. The original data is never discarded in
 // favor of unverified data: if unverified data must be replaced again, the unverified data is
 // removed and the original stays. Replacement data that was found to be wrong is retained for
-// inspection in a separate directory, which holds only the latest such data.
+// inspection in a separate directory, which holds only the most recently rejected data.
 
 // freshSize is the disk space needed for a new data directory and a trial start on it.
 const freshSize = 256 << 20
@@ -44,7 +45,7 @@ func (s *Server) SetAside(ctx context.Context) error {
 		return fmt.Errorf("set data aside: %w", err)
 	}
 	if err := s.tryFresh(ctx); err != nil {
-		_ = os.RemoveAll(s.cfg.path(dataNewName)) // the next attempt also removes it first
+		_ = os.RemoveAll(s.cfg.path(dataNewName)) // an error is harmless: the next attempt begins by removing this directory
 		return fmt.Errorf("set data aside: the server does not start with new data either: %w (hint: the data is kept; see %s)", err, s.errorLog)
 	}
 	if err := s.cfg.replaceData(dataNewName, false); err != nil {
@@ -76,9 +77,10 @@ func (s *Server) tryFresh(ctx context.Context) error {
 	return s.Kill()
 }
 
-// replaceData installs the given directory as the data directory, and moves the current data aside.
-// There is one exception: if the current data is unverified and its predecessor still exists, the
-// predecessor stays. The current data is then deleted, or moved to data.refused if keep is set.
+// replaceData installs the given directory as the data directory, and moves the current data aside
+// to data.old. There is one exception: if the current data is unverified and data.old still exists,
+// data.old stays unchanged. The current data is then deleted, or moved to data.refused if keep is
+// true.
 func (c Config) replaceData(from string, keep bool) error {
 	data := c.path(dataName)
 	if _, err := os.Stat(filepath.Join(data, differencesName)); err == nil {
@@ -113,9 +115,10 @@ func (c Config) replaceData(from string, keep bool) error {
 	return syncTree(data)
 }
 
-// vacate removes or renames a directory of replaced data, so that its name can be reused. Old data
-// that is marked to be kept is renamed, because it differed from the master's and may be the only
-// copy of some rows. Anything else, including a rejected clone, is deleted.
+// vacate removes or renames a directory of replaced data, so that its name can be reused. If
+// data.old is marked as retained for inspection, it is renamed: its data differed from the master's
+// data, and may be the only copy of some rows. Any other directory, including a rejected clone, is
+// deleted.
 func (c Config) vacate(name string) error {
 	if _, err := os.Stat(filepath.Join(c.path(name), keepName)); name != dataOldName || errors.Is(err, fs.ErrNotExist) {
 		return c.discard(name)
@@ -137,7 +140,8 @@ func (c Config) readMarker(name string) (m marker, err error) {
 	return m, err
 }
 
-// writeMarker durably writes the marker.
+// writeMarker durably writes the marker file, which identifies dir as a data directory of this
+// package.
 func (c Config) writeMarker(dir string, unproved bool) error {
 	return datadir.Save(filepath.Join(dir, markerName), marker{
 		Format: 1, Engine: c.Install.Version.String(), Created: time.Now().UTC().Format(time.RFC3339), Unproved: unproved,

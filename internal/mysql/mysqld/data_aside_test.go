@@ -13,9 +13,9 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 )
 
-// Data on which the server cannot start is replaced, and kept until the new data is verified. If
-// the server does not start on new data either, nothing is replaced. If the new data is replaced in
-// turn, the original data is still kept.
+// If the server cannot start on its data, the data is replaced with a new directory. The original
+// data is kept until the new data is verified, even if the new data is replaced in turn. If the
+// server does not start on a new directory either, nothing is replaced.
 func TestDamagedDataIsSetAside(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)
@@ -110,8 +110,8 @@ func TestDataWithoutMarkerCountsAsDamaged(t *testing.T) {
 	}
 }
 
-// Data that is known to differ from the master's is kept when it is replaced, and also through
-// later rebuilds.
+// If a node's data is known to differ from the master's data, a rebuild keeps it. Later rebuilds do
+// not delete it either.
 func TestDataThatDifferedIsNeverDiscarded(t *testing.T) {
 	c := Config{Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)}
 	data := Data{cfg: c}

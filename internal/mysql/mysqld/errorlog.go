@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// maxErrorLog is the size above which a start moves the error log aside.
+	// maxErrorLog is the size in bytes above which the error log is rotated when the server starts.
 	maxErrorLog = 16 << 20
 	// errorLogWindow is the number of bytes at the end of the error log that are searched for the
 	// cause of an exit.
@@ -50,7 +50,7 @@ func pickErrors(text string) string {
 	var all, marked []string
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
-		if line == "" || strings.Contains(line, "'"+sqladmin.AlterChannel+"'") { // rolling back a HeldAlter logs errors
+		if line == "" || strings.Contains(line, "'"+sqladmin.AlterChannel+"'") { // skip the errors from rolling back a HeldAlter, which are expected
 			continue
 		}
 		all = append(all, line)

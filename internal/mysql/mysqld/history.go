@@ -7,8 +7,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 )
 
-// OpenedBy returns the version of the newest server that has opened the data in dir, according to
-// MySQL's upgrade history. It returns "" if there is no history.
+// OpenedBy reads MySQL's upgrade history in the data directory dir, and returns the newest MySQL
+// version that has opened the data. It returns "" if there is no history.
 func OpenedBy(dir string) (string, error) {
 	type history struct {
 		Upgrades []struct {

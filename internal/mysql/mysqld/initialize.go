@@ -38,8 +38,8 @@ type marker struct {
 	Unproved bool `json:"unproved,omitempty"`
 }
 
-// checkData returns nil for a data directory that this package created, ErrNotInitialized if there
-// is none, and ErrForeignData for any other.
+// checkData returns nil if this package created the data directory. It returns ErrNotInitialized if
+// there is no data directory, and ErrForeignData if the directory has another origin.
 func (c Config) checkData() error {
 	data := c.path(dataName)
 	m, found, err := datadir.Load[marker](filepath.Join(data, markerName))
@@ -93,9 +93,9 @@ func (c Config) makeFresh(ctx context.Context, run func(context.Context) error, 
 }
 
 // syncTree makes dir, its directory entry and everything below it durable. On the file systems in
-// reliableSyncfs, one syncfs call suffices. Other file systems, such as FUSE, may never receive
-// that call, so syncTree also syncs each of their files. That takes seconds for ten thousand files,
-// even if all are clean.
+// reliableSyncfs, one syncfs call suffices. Other file systems, such as FUSE, may never receive the
+// syncfs call, so on them syncTree also syncs each file. Syncing ten thousand files takes seconds,
+// even if no file has unwritten changes.
 func syncTree(dir string) error {
 	if err := syncFileSystem(dir); err != nil {
 		return err

@@ -11,7 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
-// TestMain runs the tests, or the supervisor process that one of them starts.
+// TestMain runs the tests. When a test starts this binary as a helper process, TestMain supervises
+// a server instead.
 func TestMain(m *testing.M) {
 	if dir := os.Getenv("PHXSQL_TEST_SUPERVISE"); dir != "" {
 		supervise(dir)
@@ -56,7 +57,7 @@ func startServer(t *testing.T, cfg Config) *Server {
 	return s
 }
 
-// helperConfig is testConfig for a helper process, with an existing directory.
+// helperConfig is like testConfig, but is for a helper process and uses an existing directory.
 func helperConfig(dir string) (Config, error) {
 	in, err := install.Find(context.Background(), install.Options{})
 	return Config{Install: in, Dir: dir, ServerID: 7, BufferPool: 32 << 20, StartTimeout: sqltest.Timeout}, err

@@ -114,21 +114,22 @@ func (c Config) runOptionFile() string {
 func (c Config) preferences(f *optionFile) {
 	f.comment("defaults")
 	f.set("binlog_row_image", "FULL")              // binary log consumers need full rows
-	f.set("binlog_row_metadata", "FULL")           // they also need the column names
+	f.set("binlog_row_metadata", "FULL")           // binary log consumers also need the column names
 	f.set("log_bin_trust_function_creators", "ON") // clients lack SUPER; row-based logging makes this safe
-	f.set("local_infile", "ON")                    // the only form of LOAD DATA available
+	f.set("local_infile", "ON")                    // LOAD DATA LOCAL is the only form of LOAD DATA that clients can use
 	f.set("max_binlog_size", c.maxBinlogSize())    // files are purged when no longer needed
 	f.set("binlog_expire_logs_seconds", 600)
 	f.set("replica_net_timeout", 10)
 	f.set("character_set_server", "utf8mb4")            // MySQL's default, but some builds have utf8mb3
 	f.set("innodb_buffer_pool_dump_at_shutdown", "OFF") // the agent saves the page list; see sqladmin.BufferPool
 	f.set("innodb_buffer_pool_dump_pct", 100)
-	// With the default flush method, O_DIRECT, InnoDB never syncs its doublewrite files. In a power
-	// failure, a disk that caches writes could then tear both a page and its doublewrite copy.
+	// Avoid the default flush method, O_DIRECT, with which InnoDB never syncs its doublewrite
+	// files. In a power failure, a disk that caches writes could tear both a page and its
+	// doublewrite copy.
 	f.set("innodb_flush_method", "fsync")
-	// With the default low-water mark of 10% dirty pages, InnoDB writes each page after every few
-	// changes, which delays the log's syncs on the same disk. The redo log size still limits dirty
-	// pages.
+	// Disable the low-water mark for dirty pages. With the default of 10%, InnoDB writes each page
+	// after every few changes, which delays the syncs of the replicated log on the same disk. The
+	// redo log size still limits the number of dirty pages.
 	f.set("innodb_max_dirty_pages_pct_lwm", 0)
 	// A master tracks the last transaction that changed each row, so that followers know which
 	// transactions they can apply in parallel. Keep this history small: MySQL's default of millions
@@ -143,8 +144,8 @@ func (c Config) preferences(f *optionFile) {
 	}
 }
 
-// smallBufferPool is the size below which MySQL's default log and doublewrite buffers would be larger
-// than the buffer pool.
+// smallBufferPool is the threshold for a small buffer pool, in bytes. A smaller pool would take
+// less memory than MySQL's default log and doublewrite buffers.
 const smallBufferPool = 64 << 20
 
 // smallServer shrinks the log and doublewrite buffers if the buffer pool is small. This saves 110
@@ -188,7 +189,7 @@ func (c Config) replication(f *optionFile) {
 	f.set("binlog_format", "ROW")
 	f.set("binlog_checksum", "CRC32")
 	f.set("binlog_order_commits", "ON")
-	f.set("log_replica_updates", "OFF") // or the applier's commits would wait for semi-sync
+	f.set("log_replica_updates", "OFF") // if the applier's commits were logged, they would wait for semi-sync acknowledgements
 	f.set("replicate_same_server_id", 1)
 	f.flag("skip_replica_start")
 	f.set("relay_log", "relay")
@@ -228,8 +229,8 @@ func (c Config) maxBinlogSize() int64 {
 	return min(max(c.VolumeSize/32>>20<<20, least), most)
 }
 
-// schedulerWanted reports whether the configuration lets the scheduler run on a master, which is
-// MySQL's default.
+// schedulerWanted reports whether the configuration lets the event scheduler run on a master. By
+// default the scheduler runs, as in MySQL.
 func (c Config) schedulerWanted() bool {
 	for name, v := range c.Options {
 		if canonical(name) != "event_scheduler" {

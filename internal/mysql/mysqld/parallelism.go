@@ -19,12 +19,13 @@ const (
 // 2 to 16. More workers would only add context switches.
 func cpuBoundWorkers() int { return min(max(2, proc.CPUs()), 16) }
 
-// applierWorkers is the number of replication worker threads. Each has one disk read in flight at most.
+// applierWorkers returns the number of replication worker threads. Each worker issues at most one
+// disk read at a time.
 func applierWorkers() int { return min(4*cpuBoundWorkers(), 32) }
 
 // Parallelism returns a function that reports how many transactions the server should apply
-// concurrently: one per core, or one per worker while it is disk-bound. The function is cheap, and
-// safe for concurrent use.
+// concurrently. The number is normally one per CPU core, and rises to the number of worker threads
+// while the server is disk-bound. The function is cheap, and safe for concurrent use.
 func (s *Server) Parallelism() func() (workers int, diskBound bool) {
 	return parallelism(func() (uint64, error) { return proc.DiskRead(s.PID()) })
 }

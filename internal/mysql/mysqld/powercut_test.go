@@ -86,7 +86,7 @@ func powerTables(t *testing.T, s *Server) {
 func powerLoad(t *testing.T, s *Server, random *rand.Rand, cut func()) {
 	t.Helper()
 	db := sql.OpenDB(sqltest.Connector(t, s))
-	defer db.Close() //nolint:errcheck // its server is gone
+	defer db.Close() //nolint:errcheck // the server has been killed
 	ctx, cancel := context.WithTimeout(t.Context(), powerLimit)
 	defer cancel()
 	done := make(chan struct{}, powerCommits)
@@ -146,7 +146,7 @@ func cutPower(t *testing.T, s *Server, disk *powerloss.Disk, random *rand.Rand) 
 	if err := errors.Join(p.signal(syscall.SIGKILL), disk.Cut(random)); err != nil {
 		t.Fatal(err)
 	}
-	<-p.exited // a process that is blocked on the disk exits only after Cut
+	<-p.exited // a process that is blocked on disk I/O exits only after the simulated power cut
 }
 
 // powerVerify checks every page and every row.

@@ -100,8 +100,8 @@ func (p *process) reason() string {
 }
 
 // crashReason explains an unexpected exit. The parameter offset is where this process's part of the
-// error log begins. The log is not consulted for a killed server, which writes nothing about its
-// exit, so the last lines would mislead.
+// error log begins. If the server was killed, crashReason does not read the error log: a killed
+// server logs nothing about its exit, so the last lines would mislead.
 func (p *process) crashReason(errorLog string, offset int64) string {
 	var status syscall.WaitStatus
 	if exit, ok := errors.AsType[*exec.ExitError](p.err); ok {
@@ -116,8 +116,8 @@ func (p *process) crashReason(errorLog string, offset int64) string {
 	return p.reason() + ": by another process, or by the kernel for lack of memory"
 }
 
-// openErrorLog opens the server's error log, which also receives what the server prints before
-// opening the log itself. A large file is rotated first.
+// openErrorLog opens the server's error log, after rotating it if it is large. The file also
+// receives the output that the server prints before it starts logging.
 func (c Config) openErrorLog() (f *os.File, size int64, err error) {
 	path := c.path(errorLogName)
 	if err := moveLargeLog(path, maxErrorLog); err != nil {

@@ -21,8 +21,8 @@ import (
 // on a failed disk may take longer; no server is started in that case.
 const orphanTimeout = 15 * time.Second
 
-// closingTimeout limits the wait for an exiting server to close its socket. Such a process is not
-// found as an orphan, because its command line is already empty.
+// closingTimeout limits the wait for an exiting server to close its socket. The search for orphaned
+// servers misses an exiting server, because its command line in /proc is already empty.
 const closingTimeout = 3 * time.Second
 
 // ErrSocketTaken is returned if an unrelated process listens on the socket.
@@ -64,7 +64,7 @@ func (c Config) isOurs(pid int) bool {
 // does. If the process cannot be inspected, the result is true. That is the safe answer, because a
 // process that shares the directory must exit before the data is used.
 func (c Config) sharesDirWith(pid int) bool {
-	dir, err := filepath.EvalSymlinks(c.Dir) // resolve links here: they would resolve against our root, not the other process's
+	dir, err := filepath.EvalSymlinks(c.Dir) // resolve symbolic links first: under /proc, they would resolve against this process's root directory
 	if err != nil {
 		return true
 	}
@@ -96,8 +96,8 @@ func (c Config) killOrphans(ctx context.Context) error {
 }
 
 // killOrphan kills a process, and waits until it has closed its files. It uses a pidfd, which
-// protects against PID reuse and signals the actual exit. Polling the command line would not
-// suffice, because it disappears while the socket is still open.
+// protects against PID reuse and signals the actual exit. Polling the process's command line in
+// /proc would not suffice, because the command line disappears while the socket is still open.
 func (c Config) killOrphan(ctx context.Context, pid int) error {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if errors.Is(err, unix.ESRCH) {

@@ -9,8 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// A starting node must not kill the servers of nodes in containers, although their paths are the
-// same.
+// A starting node must not kill the mysqld of another node that runs in a container, even if both
+// servers use the same paths.
 func TestServersInContainersAreNotOrphans(t *testing.T) {
 	testenv.NotShort(t)
 	if out, err := exec.Command("unshare", "--user", "--map-root-user", "--mount", "true").CombinedOutput(); err != nil {

@@ -11,8 +11,8 @@ import (
 // errNoProgress aborts the start of a server that neither responds nor makes progress.
 var errNoProgress = errors.New("it has stopped making progress")
 
-// resourceUsage is the cumulative CPU time and I/O of a process. Crash recovery may take hours, and
-// counts as progressing while these grow.
+// resourceUsage is the cumulative CPU time and I/O of a process. Crash recovery may take hours; it
+// is considered to make progress as long as these counters grow.
 type resourceUsage struct {
 	busy  time.Duration // CPU time
 	bytes uint64        // read and written

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// A recovery that takes longer than the start timeout must not be killed. It would start over each
-// time and never finish.
+// A server must not be killed during a crash recovery that takes longer than the start timeout. The
+// recovery would start over each time and never finish.
 func TestProgressTimeoutAllowsLongRecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()

@@ -23,10 +23,10 @@ var (
 	ErrRunning = errors.New("mysqld is running")
 )
 
-// Server is the MySQL server of one directory. Its own methods and those of the supervisor manage
-// the process lifecycle; all other operations belong to Admin and the other components. All methods
-// may be called from any goroutine. Initialize, Start and Shutdown are mutually exclusive; Kill aborts
-// any of them.
+// Server is the MySQL server of one directory. The methods of Server and of the embedded supervisor
+// manage the process lifecycle; all other operations belong to Admin and the other components. All
+// methods may be called from any goroutine. Initialize, Start and Shutdown are mutually exclusive;
+// Kill aborts any of them.
 type Server struct {
 	*supervisor
 	*sqladmin.Admin
@@ -278,10 +278,10 @@ func (s *Server) beforeStart(ctx context.Context) error {
 	return s.prepareFiles()
 }
 
-// syncData makes the writes of earlier server processes durable. InnoDB syncs only its own writes,
-// so a page that a killed server wrote may exist only in the kernel's page cache, for up to 30
-// seconds. The next server would read that page, find it newer than the redo log, and assume that
-// it is durable. A power failure would then lose changes that a checkpoint relies on.
+// syncData makes the writes of earlier server processes durable. A page that a killed server wrote
+// may exist only in the kernel's page cache, for up to 30 seconds, and InnoDB syncs only the writes
+// of its own process. The next server would read that page, find it newer than the redo log, and
+// assume that it is durable. A power failure would then lose changes that a checkpoint relies on.
 func (s *Server) syncData(ctx context.Context) error {
 	done := make(chan error, 1) // a hung disk blocks the sync, but must not block a canceled caller
 	go func() { done <- syncTree(s.cfg.path(dataName)) }()
@@ -331,8 +331,7 @@ func (s *Server) waitReady(ctx context.Context, p *process, offset int64) error 
 // errWrongServer is returned if the server that responds does not have the required configuration.
 var errWrongServer = errors.New("the server is misconfigured")
 
-// verify checks that a newly started server has the expected server_id and is fenced against
-// writes.
+// verify checks that a newly started server has the expected server_id and does not accept writes.
 func (s *Server) verify(ctx context.Context) error {
 	var id uint64
 	var readOnly, semiSync, wait, replicaUpdates int

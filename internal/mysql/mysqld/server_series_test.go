@@ -12,6 +12,7 @@ import (
 )
 
 // A package upgrade can replace mysqld with another release series while the agent keeps running.
+// The agent must refuse to start the new mysqld.
 func TestMysqldReplacedByAnotherSeriesIsNotStarted(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "mysqld")
 	installRelease := func(release string) {

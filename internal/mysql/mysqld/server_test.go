@@ -156,8 +156,8 @@ func TestStartedServerIsFenced(t *testing.T) {
 	}
 }
 
-// A commit, including DDL, waits for its acknowledgement because no replica is attached. The next
-// start rolls it back.
+// With no semi-sync replica attached, a commit (including DDL) keeps waiting for its
+// acknowledgement. The next start of the server must roll the transaction back.
 func TestUnacknowledgedCommitIsRolledBack(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct{ name, query, check string }{

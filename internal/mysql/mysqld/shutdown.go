@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	// unfencedGrace limits the shutdown of a server that is not known to be read-only. Such a
-	// server must be killed in time: about 8 s after SIGTERM, it would report any commits that
-	// still wait for an acknowledgement as successful.
+	// unfencedGrace limits the shutdown time of a server that may still be writable. The server
+	// must be killed in time: about 8 s after SIGTERM, it would report success for commits that
+	// still wait for an acknowledgement.
 	unfencedGrace = 4 * time.Second
 	// shutdownStallTimeout is how long a read-only server may make no progress during its shutdown.
 	shutdownStallTimeout = 15 * time.Second
@@ -23,7 +23,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	s.work.Lock()
 	defer s.work.Unlock()
 	p := s.current()
-	if p == nil || s.Alters.Holding() { // a normal shutdown would end the sessions that block the held ALTER, and let it commit
+	if p == nil || s.Alters.Holding() { // a normal shutdown would end the sessions that block a HeldAlter, so its ALTER TABLE would commit
 		return s.Kill()
 	}
 	ctx, cancel := s.prepareShutdown(ctx, p)
@@ -51,7 +51,7 @@ func (s *Server) prepareShutdown(ctx context.Context, p *process) (context.Conte
 	}
 	settle, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	_ = s.Batches.Settle(settle) // in case of a downgrade: earlier releases do not fill GTID gaps at startup
+	_ = s.Batches.Settle(settle) // fill the gaps in gtid_executed now, because after a downgrade an earlier release would not fill them
 	s.Sessions.EndDumps(ctx)
 	return withProgressTimeout(ctx, shutdownStallTimeout, func() resourceUsage { return usageOf(p.pid) })
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// Only a read-only server is given time to finish its shutdown, because it cannot have commits that
-// wait for an acknowledgement.
+// Shutdown waits for a slow server only if the server is read-only, because a read-only server has
+// no commits that wait for an acknowledgement.
 func TestShutdownDependsOnReadOnlyMode(t *testing.T) {
 	s := startServer(t, testConfig(t))
 	binlog := sqltest.Row(t, s, "SHOW BINARY LOG STATUS")
@@ -19,7 +19,7 @@ func TestShutdownDependsOnReadOnlyMode(t *testing.T) {
 	if err := reader.Start(); err != nil {
 		t.Fatal(err)
 	}
-	go reader.Wait() //nolint:errcheck // the server disconnects it
+	go reader.Wait() //nolint:errcheck // the server disconnects the reader
 	dumps := func() int {
 		return sqltest.Scan[int](t, s, "SELECT COUNT(*) FROM information_schema.processlist WHERE command LIKE 'Binlog Dump%'")
 	}

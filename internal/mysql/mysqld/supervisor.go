@@ -17,14 +17,13 @@ type supervisor struct {
 	log      *slog.Logger
 	errorLog string // path of the server's error log
 
-	// work is the lock that is held while the server is started or its data is replaced. Operations
-	// also hold it if they need the server to keep running with unchanged data. Kill does not
-	// acquire it.
+	// work is held while the server is started or its data is replaced. Other operations hold this
+	// lock to keep the server running with unchanged data. Kill does not acquire it.
 	work sync.Mutex
 
 	mu      sync.Mutex // guards the fields below
 	proc    *process   // the most recently started process; nil before the first start
-	ready   bool       // proc has responded
+	ready   bool       // whether the current process has responded to a query
 	crashes Crashes
 	closed  bool
 }
@@ -64,7 +63,8 @@ func (s *supervisor) current() *process {
 	return s.proc
 }
 
-// close kills the process and prevents further starts. It reports false if it was already called.
+// close kills the process and prevents further starts. It returns false if the supervisor was
+// already closed.
 func (s *supervisor) close() (first bool, err error) {
 	s.mu.Lock()
 	first = !s.closed
@@ -172,7 +172,7 @@ func (s *supervisor) Kill() error {
 func (s *supervisor) forgetCrashes() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.crashes = Crashes{} // earlier crashes occurred on the data that was replaced
+	s.crashes = Crashes{} // reset the count, because the earlier crashes occurred on data that has been replaced
 }
 
 // forAdmin returns the operations that the packages sqladmin and account may use.

@@ -11,7 +11,8 @@ const (
 	// firstPause is the restart delay after the second consecutive crash. It doubles with each
 	// further crash. There is no delay after the first.
 	firstPause = 500 * time.Millisecond
-	// maxPause limits the delay, so the server restarts within this time once the cause is gone.
+	// maxPause limits the restart delay, so the server restarts within this time once the cause of
+	// its crashes is removed.
 	maxPause = 30 * time.Second
 )
 

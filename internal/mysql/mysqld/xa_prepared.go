@@ -11,13 +11,13 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-// An XA transaction that a replica's applier has prepared is not in the server's own binary log.
-// The next start rolls it back, and the source then sends it again. Worse, if the server becomes
-// the master, it executes XA COMMIT for that transaction without logging it: the client sees
-// success, but no other node receives the commit.
+// When a replica's applier prepares an XA transaction, the replica does not write the transaction
+// to its own binary log. The next start therefore rolls the transaction back, and the replication
+// source sends it again. Worse, if the replica becomes the master, it executes XA COMMIT for that
+// transaction without logging it: the client sees success, but no other node receives the commit.
 //
 // Before promotion, a replica that has prepared transactions is therefore restarted with a binary
-// log that lists them. This takes a second or two.
+// log that lists them. The restart takes a second or two.
 
 // errNotQuiesced prevents the restart of a server that may still be written to.
 var errNotQuiesced = errors.New("the server is writable or replicating")
