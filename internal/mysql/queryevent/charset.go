@@ -64,9 +64,9 @@ func (st queryStatus) isSwe7() bool {
 	return st.client != nil && charset.IsSwe7(binary.LittleEndian.Uint16(st.client))
 }
 
-// escapeLetters escapes two letters for the swe7 character set, by doubling them. In swe7, é has
-// the code of a backtick and must be escaped in names. Ö has the code of a backslash and must be
-// escaped in strings.
+// escapeLetters doubles the two letters that need escaping in the swe7 character set. In swe7, é
+// has the code of a backtick and must be escaped in names. Ö has the code of a backslash and must
+// be escaped in strings.
 func (st queryStatus) escapeLetters(part string) string {
 	switch comment := strings.HasPrefix(part, "\n") || strings.HasPrefix(part, " RETURNS"); {
 	case st.isSwe7() && !comment:
@@ -79,8 +79,8 @@ func (st queryStatus) escapeLetters(part string) string {
 
 // unescapeHead removes the backslash escapes from the strings in a routine's return type and
 // comment, as NO_BACKSLASH_ESCAPES requires. It pads each string with spaces to its original
-// length. If again is true, the text may have been processed before, so strings that are already
-// followed by a space are skipped.
+// length. Set the parameter again if the text may have been processed before; unescapeHead then
+// skips strings that are already followed by a space.
 func unescapeHead(text []byte, mode sqltext.Mode, again bool) {
 	head := sqltext.Head(string(text), mode, headTokens)
 	open := head.Find(0, "(")
@@ -116,10 +116,11 @@ func RepairEscapes(event binlog.Event) {
 // span is a range of a text that may be padded with trailing spaces.
 type span struct{ from, to int }
 
-// serverParts returns the parts of a logged definition that the server has generated. For CREATE
-// VIEW and ALTER VIEW, that is everything before the query. For CREATE PROCEDURE and CREATE
-// FUNCTION, it is everything before the parameters, and also the return type and comment. For
-// CREATE TRIGGER and CREATE EVENT, it is only the definer.
+// serverParts returns the parts of a logged definition that the server has generated, rather than
+// copied from the client's statement. For CREATE VIEW and ALTER VIEW, the server generates
+// everything before the query. For CREATE PROCEDURE and CREATE FUNCTION, it generates everything
+// before the parameters, and also the return type and comment. For CREATE TRIGGER and CREATE EVENT,
+// it generates only the definer.
 func serverParts(text string, client sqltext.Mode) ([]span, bool) {
 	server := client
 	server.Encoding = sqltext.UTF8
@@ -127,7 +128,7 @@ func serverParts(text string, client sqltext.Mode) ([]span, bool) {
 	switch d := ddl.Parse(s); {
 	case d.Verb == ddl.Drop:
 	case d.Kind == ddl.View:
-		s = sqltext.Tokenize(text, server) // the column list can be long
+		s = sqltext.Tokenize(text, server) // tokenize the whole text, because a view's column list can be long
 		as := s.Find(d.Keyword, "as")
 		return []span{{0, s.At(as).From - 1}}, as >= 0
 	case d.Kind == ddl.Procedure, d.Kind == ddl.Function:
@@ -170,9 +171,9 @@ func routineParts(text string, parameters int, client sqltext.Mode) ([]span, boo
 	return parts, true
 }
 
-// RepairCharset corrects, in place, two defects in the statement of a complete query event.
-// Server-generated text can be in the wrong character set, and can contain backslash escapes
-// although sql_mode disables them.
+// RepairCharset corrects two defects in the statement of a complete query event, in place. First,
+// text that the server generated can be in the wrong character set. Second, that text can contain
+// backslash escapes although sql_mode disables them.
 func RepairCharset(b []byte) {
 	event, ok := First(b)
 	if !ok || len(event) != len(b) {

@@ -18,8 +18,8 @@ func queryOf(text string, client byte) []byte {
 	return binlog.AppendEvent(nil, binlog.Header{Type: binlog.Query}, body, 0)
 }
 
-// A server-generated statement is labeled as UTF-8 for any client character set, and nothing else
-// in any event changes.
+// RepairCharset labels a server-generated statement as UTF-8, whatever the client's character set
+// is. It changes nothing else in the event, and leaves other events unchanged.
 func TestRepairCharsetLabelsGeneratedStatementsAsUTF8(t *testing.T) {
 	const latin1, gbk, utf8mb3 = 8, 28, 33
 	for _, c := range loggedStatements {
@@ -78,7 +78,8 @@ func TestRepairCharsetConvertsGeneratedHead(t *testing.T) {
 	}
 }
 
-// loggedStatements are statements as the server logs them, and whether it generated them.
+// loggedStatements are sample statements as they appear in the binary log. Each has a flag that
+// tells whether the server generated the text.
 var loggedStatements = []struct {
 	text string
 	want bool

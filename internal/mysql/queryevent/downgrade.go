@@ -36,9 +36,9 @@ func MapCollations(event []byte, with func(id uint16) uint16) {
 // limit for status variables in every server version.
 const maxPadding = 2048
 
-// AppendNoOp appends a BEGIN and a COMMIT event that can replace the event with header h. They have
-// its time and server ID, and are padded so that their total size equals its size. AppendNoOp
-// reports false if that size cannot be matched.
+// AppendNoOp appends a BEGIN and a COMMIT event, as a replacement for the event with header h. The
+// new events have the original event's time and server ID, and are padded so that together they
+// have the original's size. AppendNoOp reports false if that size cannot be matched.
 func AppendNoOp(b []byte, h binlog.Header) ([]byte, bool) {
 	const overhead = binlog.HeaderSize + queryFixed + 1 + binlog.ChecksumSize
 	padding := int(h.Size) - 2*overhead - len("BEGIN") - len("COMMIT")

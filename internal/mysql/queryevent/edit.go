@@ -21,7 +21,9 @@ type Session struct {
 	TimeZone string
 	// Client and Collation are collation IDs; 0 stands for utf8mb4.
 	Client, Collation uint16
-	// Effective marks the statement as one that has changed something; see ReadEventChange.
+	// Effective flags the statement as committed in the storage engine (atomic DDL). Without this
+	// flag, ReadEventChange treats the statement as a no-op, like CREATE EVENT IF NOT EXISTS for an
+	// existing event.
 	Effective bool
 }
 
@@ -55,7 +57,8 @@ func ErrorCode(event []byte) uint16 { return binary.LittleEndian.Uint16(event[bi
 // same character set. The copy has error code 0, so the statement is expected to succeed.
 func WithText(event []byte, text string) []byte { return replaceText(event, text, false) }
 
-// WithUTF8Text is WithText for a statement in UTF-8, whatever the client's character set was.
+// WithUTF8Text is like WithText, but the new statement is in UTF-8, regardless of the client's
+// original character set.
 func WithUTF8Text(event []byte, text string) []byte { return replaceText(event, text, true) }
 
 func replaceText(event binlog.Event, text string, utf8 bool) []byte {

@@ -46,8 +46,8 @@ func EmptyReplacement(events []byte, now time.Time) ([]byte, error) {
 	}
 	h := event.Header()
 	if t.GTID.Tag != "" {
-		// A tagged GTID event is copied unchanged. Its transaction length is then wrong, which is
-		// harmless: replicas find the end of a transaction from its events.
+		// A tagged GTID event is copied unchanged. The transaction length in that event is then
+		// wrong, which is harmless: replicas find the end of a transaction by reading its events.
 		return appendBeginCommit(bytes.Clone(event), h.ServerID, now, h.LogPos), nil
 	}
 	// Keep the original end position of the GTID event, because a replica reports the end positions
@@ -55,8 +55,9 @@ func EmptyReplacement(events []byte, now time.Time) ([]byte, error) {
 	return buildEmpty(t, h.ServerID, now, max(h.LogPos, emptyGTIDSize)-emptyGTIDSize), nil
 }
 
-// These are the sizes of the parts of an empty transaction. The GTID event can be measured with a
-// transaction length of zero, because the real length also takes one byte.
+// These are the sizes of the parts of an empty transaction. To measure the GTID event, it is
+// encoded with a transaction length of zero. The size is the same as with the real length, because
+// both values take one byte.
 var (
 	emptyGTIDSize   = uint32(len(binlog.AppendGTID(nil, binlog.Transaction{}, 0, time.Unix(1, 0), 0)))
 	beginCommitSize = uint32(len(appendBeginCommit(nil, 0, time.Unix(1, 0), 0)))

@@ -16,8 +16,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// Execution is one execution of a DDL statement: its text, and everything else that a query event
-// can tell a replica about it.
+// Execution describes one execution of a DDL statement: the SQL text, and the session state that a
+// query event passes to a replica.
 type Execution struct {
 	Text    []byte `json:"text"` // in the client's character set
 	Schema  string `json:"schema,omitempty"`
@@ -29,9 +29,9 @@ type Execution struct {
 	// Collations are the IDs for character_set_client, collation_connection, collation_server and
 	// default_collation_for_utf8mb4.
 	Collations [4]uint16 `json:"collations"`
-	// ClientCollations lists all collations of character_set_client. The server logs one of them,
-	// but does not reveal which one in advance. Any of them is a match, because only the character
-	// set affects the statement.
+	// ClientCollations lists all collations of character_set_client. The server logs one of these
+	// collations, but it is not known in advance which. A logged event matches with any of them,
+	// because only the character set affects the statement.
 	ClientCollations []uint16 `json:"client_collations,omitempty"`
 	// AutoIncrement is auto_increment_increment and auto_increment_offset.
 	AutoIncrement [2]uint16 `json:"auto_increment"`
@@ -54,7 +54,8 @@ var sqlModeBits = map[string]int{
 	"TIME_TRUNCATE_FRACTIONAL": 32, "INTERPRET_UTF8_AS_UTF8MB4": 33,
 }
 
-// ParseSQLMode converts a value of sql_mode, as the server prints it, for Execution.SQLMode.
+// ParseSQLMode converts the text of sql_mode, as the server prints it, to the bit mask for
+// Execution.SQLMode.
 func ParseSQLMode(value string) (uint64, error) {
 	var bits uint64
 	for name := range strings.FieldsFuncSeq(value, func(r rune) bool { return r == ',' }) {
@@ -67,7 +68,7 @@ func ParseSQLMode(value string) (uint64, error) {
 	return bits, nil
 }
 
-// Tokens splits the statement as the server does.
+// Tokens splits the statement into tokens, using the execution's sql_mode and character set.
 func (e *Execution) Tokens() sqltext.Tokens {
 	st := queryStatus{sqlMode: e.SQLMode, client: binary.LittleEndian.AppendUint16(nil, e.Collations[0])}
 	return sqltext.Tokenize(string(e.Text), st.mode())
@@ -139,7 +140,7 @@ func (e *Execution) Transaction(g gtid.GTID, serverID uint32) []byte {
 
 	header := binlog.Header{Timestamp: uint32(e.Started / 1e6), Type: binlog.Query, ServerID: serverID}
 	t := binlog.Transaction{GTID: g, SequenceNumber: 1}
-	for { // repeat until stable: the length includes its own variable-size field
+	for { // repeat until the transaction length is stable, because it includes the variable-size field that stores it
 		at := uint32(binlog.MagicSize)
 		b := binlog.AppendGTID(nil, t, serverID, time.UnixMicro(e.Started), at)
 		b = binlog.AppendEvent(b, header, body, at+uint32(len(b)))
@@ -154,7 +155,7 @@ func (e *Execution) Transaction(g gtid.GTID, serverID uint32) []byte {
 // its text.
 type Origin struct{ Session, Second, Text uint32 }
 
-// Origin returns the origin that the execution has in the binary log.
+// Origin returns the Origin that this execution's statement has when it appears in the binary log.
 func (e *Execution) Origin() Origin {
 	return Origin{e.Session, uint32(e.Started / 1e6), crc32.ChecksumIEEE(e.Text)}
 }
@@ -179,8 +180,8 @@ func ParseLogged(events []byte) (Logged, bool) {
 }
 
 // Difference names the first property in which the logged statement differs from the execution e,
-// or returns "" if they match. If they match, a replica gets the same result from both, provided
-// that it uses the session variables attached to the event; see Variables.
+// or returns "" if they match. Matching statements give the same result on a replica, provided that
+// the replica uses the session variables attached to the event; see Variables.
 func (l Logged) Difference(e *Execution) string {
 	switch {
 	case l.query.Text != string(e.Text):
@@ -214,7 +215,7 @@ func (l Logged) Difference(e *Execution) string {
 		logged[statusSQLMode] = binary.LittleEndian.AppendUint64(nil, e.SQLMode)
 	}
 	delete(logged, statusXID)
-	delete(logged, statusDatabases) // only a scheduling hint, which does not affect the result
+	delete(logged, statusDatabases) // ignore the list of updated databases: it is only a scheduling hint, and does not affect the result
 	for _, s := range e.settings() {
 		value, present := logged[s.kind]
 		if (present || !s.onUse) && !bytes.Equal(value, s.value) {

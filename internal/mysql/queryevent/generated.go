@@ -9,10 +9,11 @@ import (
 
 // The server logs some statements not as the client sent them, but in a form that it generates
 // itself in UTF-8: account statements with the password hash, grants with the effective roles, and
-// CREATE TABLE with a generated key. It still labels them with the client's character set. If that
-// is not UTF-8, every replica reads different names: it creates another account, or fails to find a
-// schema and stops (observed on 9.7.4). Such statements are therefore labeled as UTF-8 in the log.
-// Statements that were logged verbatim are unchanged.
+// CREATE TABLE with a generated key. It still labels these statements with the client's character
+// set. If the client's character set is not UTF-8, replicas misread the names: they create the
+// wrong account, or fail to find a schema and stop (observed on 9.7.4). Generated statements are
+// therefore labeled as UTF-8 in the replicated log. Statements that were logged verbatim are
+// unchanged.
 //
 // For views and routines, the server generates only the head and logs the body verbatim. The head
 // is converted to the client's character set instead; see convertHeadToClientCharset.
@@ -39,13 +40,15 @@ func isServerGenerated(text string, mode sqltext.Mode) bool {
 	return false
 }
 
-// isGeneratedCreateTable reports whether the server generated the text of a CREATE TABLE. It does
-// so for a table with a generated invisible primary key, and for CREATE TABLE ... SELECT.
+// isGeneratedCreateTable reports whether the server generated the text of a CREATE TABLE. The
+// server generates the text for a table with a generated invisible primary key, and for CREATE
+// TABLE ... SELECT.
 func isGeneratedCreateTable(text string) bool {
 	return utf8.ValidString(text) && (strings.HasPrefix(text, "CREATE TABLE `") && strings.Contains(text, generatedKeyColumn) || isCreateSelect(text))
 }
 
-// isCreateSelect reports whether a CREATE TABLE is the one that the server logs for CREATE TABLE ... SELECT.
+// isCreateSelect reports whether the text is the CREATE TABLE statement that the server logs in
+// place of CREATE TABLE ... SELECT.
 func isCreateSelect(text string) bool {
 	return strings.HasPrefix(text, "CREATE TABLE ") && strings.Contains(text, " (\n  ") &&
 		(strings.HasSuffix(text, " START TRANSACTION") || strings.Contains(text, " START TRANSACTION\n"))

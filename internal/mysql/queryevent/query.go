@@ -74,8 +74,8 @@ func leadingQuery(events []byte) (body []byte, truncated bool) {
 	return body, !complete
 }
 
-// SplitBody returns the default schema, which is always in UTF-8, and the text in the body of a query
-// event. Both are nil if the body ends before the text.
+// SplitBody extracts the default schema and the SQL text from the body of a query event. The schema
+// is always in UTF-8. Both results are nil if the body ends before the SQL text.
 func SplitBody(body []byte) (schema, text []byte) {
 	if len(body) < queryFixed {
 		return nil, nil

@@ -65,7 +65,8 @@ func parseEventChange(text, schema string, st queryStatus) (EventChange, bool) {
 		c.Renamed, ok = st.eventName(d.Renames[0].New, schema)
 		next = d.Renames[0].New.To
 	}
-	// Without a status, CREATE EVENT enables the event and ALTER EVENT leaves it as it is.
+	// If the statement has no ENABLE or DISABLE clause, CREATE EVENT enables the event, and ALTER
+	// EVENT leaves the status unchanged.
 	if clause := s.Find(next, "enable", "disable", "do"); s.Is(clause, "enable", "disable") {
 		c.Status = strings.ToUpper(s[clause].Text)
 	}

@@ -40,8 +40,8 @@ func withStatus(event binlog.Event, status []byte) []byte {
 }
 
 // HasTimeZone reports whether the event names a time zone. The server logs the time zone only if
-// the statement has used it. For a BEGIN event, the statement that counts is the transaction's
-// first statement that changed a row.
+// the statement has used it. A BEGIN event has a time zone only if the transaction's first
+// row-changing statement used it.
 func HasTimeZone(event []byte) bool {
 	return len(withoutTimeZone(statusOf(event))) < len(statusOf(event))
 }
@@ -73,7 +73,7 @@ func WithVariables(event []byte, variables map[string]string) []byte {
 	return withStatus(event, slices.Concat(statusOf(event), []byte{statusVariables}, object, size, []byte(variablesMark)))
 }
 
-// Variables returns what WithVariables has added, or nil.
+// Variables returns the session variables that WithVariables has attached to the event, or nil.
 func Variables(event []byte) (variables map[string]string) {
 	if _, object := cutVariables(statusOf(event)); object == nil || json.Unmarshal(object, &variables) != nil {
 		return nil

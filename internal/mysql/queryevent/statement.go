@@ -12,20 +12,21 @@ type RoutineChange uint8
 
 // The effects of a statement on a routine.
 const (
-	RoutineUntouched  RoutineChange = iota // none of the other cases
+	RoutineUntouched  RoutineChange = iota // the statement neither creates nor drops a routine
 	RoutineDropped                         // DROP {PROCEDURE | FUNCTION | LIBRARY}
 	RoutineCreated                         // CREATE {PROCEDURE | FUNCTION | LIBRARY}
 	RoutineUnreadable                      // may create or drop a routine that cannot be identified
 	numRoutineChanges = iota
 )
 
-// headTokens is the number of tokens that covers any DDL statement from its start to the token
-// after its object's name.
+// headTokens is how many tokens are read from the start of a DDL statement. It is enough to reach
+// the token after the object's name in any statement.
 const headTokens = 32
 
-// tokenize returns at most limit tokens of a logged statement. The text is incomplete if cut is
-// true, or if it ends inside a token or comment. In that case, tokenize omits a last token that may
-// be truncated.
+// tokenize returns the first tokens of a logged statement, up to the given limit. The parameter cut
+// means that the text is only the beginning of the statement. The second result is true if cut is
+// set, or if the text ends inside a token or comment. In that case, tokenize omits a last token
+// that may be truncated.
 func tokenize(text string, mode sqltext.Mode, cut bool, limit int) (s sqltext.Tokens, incomplete bool) {
 	l := sqltext.NewLexer(text, mode)
 	s = l.Take(limit)

@@ -51,7 +51,7 @@ func TestParseRoutine(t *testing.T) {
 	}
 }
 
-// A truncated statement is never attributed to another routine, wherever it is cut.
+// Wherever a statement is truncated, the parser never returns the name of a different routine.
 func TestTruncatedStatementIsNotMisread(t *testing.T) {
 	for _, text := range []string{
 		"/* x */ DROP PROCEDURE IF EXISTS `d`.`proc``e`;", "drop function dd.ff ", "CREATE DEFINER=`u`@`h` PROCEDURE dd.pp ()",

@@ -43,7 +43,7 @@ const maxStatusDatabases = 16
 type queryStatus struct {
 	sqlMode   uint64
 	sqlModeAt []byte // the bytes of sql_mode within the event; nil if absent
-	effective bool   // the statement has changed something in the engine
+	effective bool   // the statement was committed in the storage engine (atomic DDL), so it was not a no-op
 	client    []byte // the client's u16 collation ID within the event; nil if absent
 }
 
@@ -114,9 +114,9 @@ const (
 	modeNoBackslashEscapes = 1 << 20
 )
 
-// mode returns the lexer settings of the statement. All executable comments are treated as
-// executed, because the server turns the ones that it skipped into ordinary comments before
-// logging.
+// mode returns the lexer settings of the statement. It treats all executable comments as executed.
+// This is correct because the server converts any executable comment that it skipped to an ordinary
+// comment before logging.
 func (st queryStatus) mode() sqltext.Mode {
 	m := sqltext.Mode{ANSIQuotes: st.sqlMode&modeANSIQuotes != 0, NoBackslashEscapes: st.sqlMode&modeNoBackslashEscapes != 0, Version: math.MaxInt32}
 	if st.client != nil {

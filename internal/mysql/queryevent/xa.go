@@ -48,8 +48,8 @@ type XAReader struct {
 // Close releases the resources used for decompression.
 func (x *XAReader) Close() { x.payloads.Close() }
 
-// Read returns the XA identifier and kind of the transaction whose events r supplies. For a non-XA
-// transaction, it stops at the first event after the GTID event.
+// Read reads a transaction's events from r, and returns the transaction's XA identifier and kind.
+// For a non-XA transaction, it stops at the first event after the GTID event.
 func (x *XAReader) Read(r io.Reader) (id string, kind XAKind, err error) {
 	x.id, x.kind, x.rows = "", XANone, false
 	if err := x.events(binlog.NewReader(r)); err != nil {
