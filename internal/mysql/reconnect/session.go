@@ -2,8 +2,8 @@
 // retries interrupted work on a new connection for several minutes. It serves long-running commands
 // such as import; nodes do not use it.
 //
-// Each session holds a named lock. Acquiring the lock guarantees that no statement from an earlier
-// connection of the same job is still running.
+// Each session holds a named lock (GET_LOCK). Acquiring the lock guarantees that no statement from
+// an earlier connection of the same job is still running.
 package reconnect
 
 import (
@@ -22,8 +22,8 @@ const (
 	RetryTimeout = 5 * time.Minute
 	// retryPause is the default delay between attempts.
 	retryPause = 500 * time.Millisecond
-	// lockTimeout is how long to wait for the session of an interrupted attempt to release the
-	// lock.
+	// lockTimeout is how long a new connection waits for the named lock, which the connection of an
+	// interrupted attempt may still hold.
 	lockTimeout = 30 * time.Second
 )
 
@@ -99,8 +99,8 @@ func IsTransient(err error) bool {
 }
 
 // Retry calls f with the session's connection until f succeeds, f fails permanently, or
-// RetryTimeout has passed. An attempt that appears to fail may still have taken effect, if only its
-// response was lost.
+// RetryTimeout has passed. An attempt that appears to fail may still have taken effect, because the
+// connection can break after the server has executed a statement.
 func (s *Session) Retry(ctx context.Context, what string, f func(*sql.Conn) error) error {
 	for began := time.Now(); ; {
 		err := s.Open(ctx, lockTimeout)
