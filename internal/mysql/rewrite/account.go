@@ -7,8 +7,8 @@ import (
 )
 
 // DropUserProcedure names the stored procedure that drops an account, given its user and host. The
-// procedure ignores a missing account. It also spares the caller's own account, without which the
-// session could not load the rest of a dump.
+// procedure ignores a missing account. It never drops the caller's own account, which the session
+// needs to load the rest of a dump.
 const DropUserProcedure = "phxsql_drop_user"
 
 // reservedUsers are the accounts at localhost that belong to the server or to the agent.
@@ -34,8 +34,8 @@ func isReserved(account sqltext.Tokens) bool {
 	return slices.Contains(reservedUsers, account.At(0).Value()) && account.Is(1, "@") && account.At(2).Value() == "localhost"
 }
 
-// account rewrites an account statement in a dump. It reports whether it has handled the statement;
-// if not, other rules can still apply.
+// account rewrites an account statement in a dump. It returns true if the statement needs no
+// further rewriting, and false if other rules can still apply.
 func (r *rewriter) account(s stmt) (done bool) {
 	switch account := soleAccount(s.Tokens); {
 	case len(account) == 0:
@@ -57,7 +57,7 @@ func (r *rewriter) account(s stmt) (done bool) {
 	return true
 }
 
-// nativePassword returns the range of an IDENTIFIED clause that uses mysql_native_password.
+// nativePassword returns the token range of an IDENTIFIED clause that uses mysql_native_password.
 func nativePassword(account sqltext.Tokens) (from, to int) {
 	from = 1
 	if account.Is(1, "@") {

@@ -1,8 +1,8 @@
 package rewrite
 
 // InstanceLocks names the procedures in the mysql schema that take and release the backup lock.
-// Clients cannot run LOCK INSTANCE directly, because its privilege, BACKUP_ADMIN, would also let
-// them clone data onto the machine.
+// Clients cannot run LOCK INSTANCE directly: it requires BACKUP_ADMIN, which would also let clients
+// clone data onto the machine.
 var InstanceLocks = map[string]string{"lock": "phxsql_lock_instance", "unlock": "phxsql_unlock_instance"}
 
 func (r *rewriter) instanceLock(s stmt) {

@@ -2,19 +2,20 @@ package rewrite
 
 import "slices"
 
-// dumpMarkers identify a dump: they are the system variables that a dump saves in its header and
-// restores in its footer. Options of mysqldump can suppress any one marker, but not all at once.
-// Ordinary scripts save the same variables, so a marker counts only in an executable comment, or if
-// it is saved under a name that only mysqldump uses.
+// dumpMarkers are the system variables by which a dump is recognized. A dump saves them in user
+// variables in its header, and restores them in its footer. Options of mysqldump can suppress any
+// one marker, but not all at once. Ordinary scripts save the same variables. A marker therefore
+// counts only in an executable comment, or if its user variable has a name that only mysqldump
+// uses.
 var dumpMarkers = [...]struct {
 	user, system string
 	plain        bool // the marker counts even outside an executable comment
-	last         bool // restoring this variable ends the dump, even if others are still saved
+	last         bool // restoring this variable ends the dump, even if other markers have not been restored
 }{
 	{user: "old_character_set_client", system: "character_set_client", last: true},
 	{user: "old_time_zone", system: "time_zone"},
 	markerSQLMode: {user: "old_sql_mode", system: "sql_mode"},
-	{user: "saved_cs_client", system: "character_set_client"}, // saved around each definition, even with --compact
+	{user: "saved_cs_client", system: "character_set_client"}, // mysqldump saves this variable around each definition, even with --compact
 	{user: "mysqldump_temp_log_bin", system: "sql_log_bin", plain: true},
 }
 
@@ -38,9 +39,10 @@ func (s *Session) trackDump(item setItem, versioned bool) {
 	}
 }
 
-// pumpHeader lists the variables that each of the first statements of mysqlpump output sets. That
-// output has no executable comments, so dumpMarkers do not detect it. MySQL Workbench scripts begin
-// similarly but do not match, because they save and set sql_mode in one statement.
+// pumpHeader describes the header of mysqlpump output: for each of the first statements, it lists
+// the variables that the statement sets. mysqlpump writes no executable comments, so dumpMarkers do
+// not detect its output. MySQL Workbench scripts begin similarly but do not match, because they
+// save and set sql_mode in one statement.
 var pumpHeader = [...][]string{
 	{"old_unique_checks", "unique_checks"},
 	{"old_foreign_key_checks", "foreign_key_checks"},

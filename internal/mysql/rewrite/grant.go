@@ -10,19 +10,21 @@ import (
 )
 
 // GrantProcedure names the stored procedure that executes a GRANT or REVOKE for all schemas that
-// match a pattern. Its arguments are the text before the pattern, the pattern, and the text after
-// it.
+// match a pattern. Its three arguments are the parts of the statement: the text before the pattern,
+// the pattern, and the text after the pattern.
 const GrantProcedure = "phxsql_grant"
 
 // equivalents maps overly broad global privileges to the narrower privileges that tools actually
 // need.
 var equivalents = map[string][]string{
-	// RELOAD also allows RESET BINARY LOGS AND GTIDS.
+	// RELOAD is replaced, because it would also allow RESET BINARY LOGS AND GTIDS.
 	"RELOAD": {"FLUSH_OPTIMIZER_COSTS", "FLUSH_STATUS", "FLUSH_TABLES", "FLUSH_USER_RESOURCES"},
-	// BACKUP_ADMIN is dropped; the procedures in InstanceLocks replace it.
+	// BACKUP_ADMIN is removed from the statement. Clients call the procedures in InstanceLocks
+	// instead.
 	"BACKUP_ADMIN": nil,
-	// REPLICATION SLAVE would let a client acknowledge commits as a semi-sync replica. Its
-	// replacement only marks the account as allowed to replicate.
+	// REPLICATION SLAVE is replaced, because it would let a client acknowledge commits as a
+	// semi-sync replica. GROUP_REPLICATION_STREAM serves only as a marker that the account may
+	// replicate.
 	"REPLICATION SLAVE": {"GROUP_REPLICATION_STREAM"},
 	"ALL":               allClientPrivileges,
 	"ALL PRIVILEGES":    allClientPrivileges,
@@ -71,19 +73,19 @@ func RevokesByProcedure(warnings []string) bool {
 // accounts.
 const RevokeAllProcedure = "phxsql_revoke_all"
 
-// revokeAll replaces REVOKE ALL ON *.* and REVOKE ALL, GRANT OPTION with a call of
-// RevokeAllProcedure. These statements cover every privilege level. The server refuses them unless
-// the revoking account and the target account have the same partial revokes.
+// revokeAll replaces the statements "REVOKE ALL ON *.*" and "REVOKE ALL, GRANT OPTION" with a call
+// of RevokeAllProcedure. Both statements cover every privilege level. The server would refuse them
+// unless the revoking account and the target account have the same partial revokes.
 func (r *rewriter) revokeAll(s stmt, rest sqltext.Tokens) {
 	if accounts, ignore := r.revokedAccounts(rest); accounts != "" {
 		r.call(s, ruleRevokeAll, RevokeAllProcedure, accounts, strconv.FormatBool(ignore))
 	}
 }
 
-// RevokeDynamicProcedure names the stored procedure that executes a global REVOKE of dynamic
-// privileges only. The server refuses such a REVOKE if the revoking account has partial revokes and
-// the target account has none. The arguments are the text before ON, the remaining text, and the
-// accounts as for RevokeAllProcedure.
+// RevokeDynamicProcedure names the stored procedure that executes a global REVOKE whose list has
+// only dynamic privileges. It is needed because the server refuses this REVOKE if only the revoking
+// account has partial revokes. The arguments are the text before ON, the remaining text, and the
+// accounts in the format of RevokeAllProcedure.
 const RevokeDynamicProcedure = "phxsql_revoke_dynamic"
 
 // revokeDynamic replaces a global REVOKE of dynamic privileges with a call of
@@ -91,7 +93,7 @@ const RevokeDynamicProcedure = "phxsql_revoke_dynamic"
 func (r *rewriter) revokeDynamic(s stmt, first, on int, rest sqltext.Tokens) bool {
 	names := privilegeNames(s.Tokens[first:on])
 	// GRANT OPTION counts as a static privilege only if the list has another static privilege.
-	// Otherwise it applies to the listed dynamic privileges.
+	// Otherwise GRANT OPTION refers to the listed dynamic privileges.
 	static := slices.Contains(names, "RELOAD") || slices.Contains(names, "REPLICATION SLAVE")
 	var kept []string
 	for _, name := range names {
@@ -142,7 +144,7 @@ func (r *rewriter) revokedAccounts(rest sqltext.Tokens) (array string, ignoreUnk
 	return "JSON_ARRAY(" + strings.Join(names, ", ") + ")", ignoreUnknown
 }
 
-// withoutPassword removes the password hash that MariaDB repeats in GRANT.
+// withoutPassword removes the password hash that MariaDB includes in its GRANT statements.
 func (r *rewriter) withoutPassword(s sqltext.Tokens, on int) sqltext.Tokens {
 	account := soleAccount(s)
 	at := len(s) - len(account)
@@ -154,7 +156,8 @@ func (r *rewriter) withoutPassword(s sqltext.Tokens, on int) sqltext.Tokens {
 	return slices.Delete(s, at+from, at+to)
 }
 
-// privilegeNames returns the names in uppercase, or nil if the list holds anything but words.
+// privilegeNames returns the names in a privilege list, in uppercase. It returns nil if a list item
+// contains a token other than a word.
 func privilegeNames(list sqltext.Tokens) []string {
 	var names []string
 	for _, words := range list.Split(",") {
@@ -186,8 +189,8 @@ func (r *rewriter) globalPrivileges(list sqltext.Tokens, dumped bool) {
 	}
 }
 
-// systemRevoke removes write privileges from the list of a REVOKE on the mysql schema. No client
-// holds them there, so no client can revoke them.
+// systemRevoke removes the write privileges from a REVOKE on the mysql schema. Clients have no
+// write privileges on that schema, and therefore cannot revoke them.
 func (r *rewriter) systemRevoke(s stmt, list sqltext.Tokens) {
 	names, revoked := privilegeNames(list), strings.Split(SystemRevoked, ", ")
 	switch kept := slices.DeleteFunc(names, func(name string) bool { return slices.Contains(revoked, name) }); len(kept) {
@@ -199,9 +202,9 @@ func (r *rewriter) systemRevoke(s stmt, list sqltext.Tokens) {
 	}
 }
 
-// schemaPattern rewrites a GRANT or REVOKE whose schema name, the token at the given index, is a
-// pattern. With partial_revokes the server reads schema names literally, but tools write patterns,
-// with \_ for an underscore.
+// schemaPattern rewrites a GRANT or REVOKE whose schema name is a pattern. The parameter at is the
+// index of the schema name's token. With partial_revokes, the server reads schema names literally,
+// but tools still write patterns, with \_ for an underscore.
 func (r *rewriter) schemaPattern(s stmt, at int) {
 	pattern := s.At(at).Value()
 	name, literal := literalSchema(pattern, r.Mode.Encoding)

@@ -7,17 +7,18 @@ import (
 )
 
 // modeTracker tracks changes to sql_mode and character_set_client within a multi-statement text.
-// Such a change affects how the next statement is parsed, before the server has had a chance to
-// report it.
+// These changes affect how the next statement is parsed, but the server cannot report them until it
+// has executed the text.
 type modeTracker struct {
 	sqlModeUnknown, charsetUnknown bool
-	// saved maps each user variable in which a dump has saved sql_mode or character_set_client to
-	// the lexer mode at that time.
+	// saved holds the lexer modes that a dump has saved. Each key is a user variable to which the
+	// dump assigned sql_mode or character_set_client. The value is the lexer mode at the time of
+	// that assignment.
 	saved map[string]sqltext.Mode
 }
 
-// savedModes maps each user variable that dumps use to save a lexer setting to the system variable
-// that it saves.
+// savedModes lists the user variables in which dumps save lexer settings. It maps each user
+// variable to the system variable whose value it holds.
 var savedModes = map[string]string{
 	"old_sql_mode": "sql_mode", "saved_sql_mode": "sql_mode",
 	"old_character_set_client": "character_set_client", "saved_cs_client": "character_set_client",
@@ -25,7 +26,8 @@ var savedModes = map[string]string{
 
 func (m *modeTracker) forget() { *m = modeTracker{sqlModeUnknown: true, charsetUnknown: true} }
 
-// ambiguous reports whether the token boundaries of a text depend on an unknown setting.
+// ambiguous reports whether the text cannot be tokenized reliably, because its token boundaries
+// depend on an unknown sql_mode or character set.
 func (m *modeTracker) ambiguous(text string) bool {
 	for i := 1; m.charsetUnknown && i < len(text); i++ {
 		if text[i-1] >= 0x80 && strings.IndexByte("\\`@", text[i]) >= 0 {
@@ -70,7 +72,8 @@ func (m *modeTracker) save(name string, mode sqltext.Mode, known bool) {
 }
 
 // evaluate computes the lexer mode that results from one assignment, and reports whether the
-// assigned value is known. Only the fields that depend on the assigned variable are meaningful.
+// assigned value is known. In the returned mode, only the fields that the assigned variable
+// controls are valid.
 func (m *modeTracker) evaluate(item setItem) (mode sqltext.Mode, known bool) {
 	v := item.value
 	if len(v) == 2 && v.Is(0, "@") {

@@ -36,7 +36,7 @@ func (r *rewriter) numbering(s sqltext.Tokens) {
 
 // hasAutoIncrement reports whether a clause of ALTER TABLE defines an AUTO_INCREMENT column.
 func hasAutoIncrement(c ddl.Clause) bool {
-	d := c.Definition // the name, the type, and attributes
+	d := c.Definition // the column's name, type and attributes
 	at := d.Find(2, "auto_increment", "serial")
 	isAttribute := at >= 0 && !d.Is(at-1, "after") && (d.Is(at, "auto_increment") || d.Is(at+1, "default"))
 	return (c.Op == ddl.AddColumn || c.Op == ddl.ModifyColumn) && (d.Is(1, "serial") || isAttribute)
@@ -74,8 +74,8 @@ func NumberingOf(text string, mode sqltext.Mode) (n Numbering, ok bool) {
 	return n, ok
 }
 
-// Prepared is like Session.Rewrite for the text of COM_STMT_PREPARE. Only the AUTO_INCREMENT
-// numbering rule applies.
+// Prepared is like Session.Rewrite, but for the text of a COM_STMT_PREPARE command. It applies only
+// one rule, which forces ALGORITHM=COPY when ALTER TABLE adds an AUTO_INCREMENT column.
 func Prepared(text string, mode sqltext.Mode) (rewritten string, warnings []string) {
 	s := alterTable(text, mode)
 	if s == nil {

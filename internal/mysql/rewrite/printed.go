@@ -19,7 +19,7 @@ func PrintedProgram(text string, mode sqltext.Mode) string {
 	e := sqltext.Editor{Text: text}
 	header := printedHeader(text, sqltext.Head(text, mode, maxTokens))
 	for i, t := range header {
-		if t.Kind == sqltext.String { // the server doubles quotes, so the string ends at the same byte in both modes
+		if t.Kind == sqltext.String { // the server escapes a quote by doubling it, so the string ends at the same byte with or without backslash escapes
 			e.Replace(header[i:i+1], mode.Text(sqltext.Head(t.Text, escaping, 1).At(0).Value()))
 		}
 	}
@@ -35,7 +35,7 @@ func printedHeader(text string, s sqltext.Tokens) sqltext.Tokens {
 	case d.Is(ddl.Create, ddl.Procedure, ddl.Function):
 		header := s.From(s.SkipParentheses(d.Next))
 		for i, t := range header {
-			if text[t.From-1] == '\n' { // characteristics are indented, and the body is not
+			if text[t.From-1] == '\n' { // the body starts here: SHOW CREATE indents a routine's characteristics, but not its body
 				return header[:i]
 			}
 		}

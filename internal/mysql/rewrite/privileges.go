@@ -2,11 +2,15 @@ package rewrite
 
 import "slices"
 
-// AdminPrivileges are the static privileges of a client administrator, on all schemas except mysql.
+// AdminPrivileges are the static privileges that a client administrator has on all schemas except
+// mysql.
 //
-// Excluded are SHUTDOWN and SUPER (they can release or bypass unacknowledged commits), RELOAD
-// (RESET BINARY LOGS AND GTIDS), REPLICATION SLAVE (a second semi-sync replica could acknowledge
-// commits), and FILE and CREATE TABLESPACE (access to the machine's files).
+// The list deliberately omits these privileges:
+//
+//   - SHUTDOWN and SUPER, which can release or bypass unacknowledged commits.
+//   - RELOAD, which allows RESET BINARY LOGS AND GTIDS.
+//   - REPLICATION SLAVE, with which a second semi-sync replica could acknowledge commits.
+//   - FILE and CREATE TABLESPACE, which give access to the machine's files.
 var AdminPrivileges = []string{
 	"SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "DROP", "PROCESS", "REFERENCES", "INDEX", "ALTER",
 	"SHOW DATABASES", "CREATE TEMPORARY TABLES", "LOCK TABLES", "EXECUTE", "REPLICATION CLIENT",
@@ -14,11 +18,16 @@ var AdminPrivileges = []string{
 	"CREATE ROLE", "DROP ROLE",
 }
 
-// AdminDynamic are the dynamic privileges of a client administrator. Excluded are
-// SYSTEM_VARIABLES_ADMIN and SESSION_VARIABLES_ADMIN (semi-sync, super_read_only, sql_log_bin),
-// BINLOG_ADMIN and all privileges that control replication, CLONE_ADMIN and BACKUP_ADMIN (cloning
-// the data onto the machine), INNODB_REDO_LOG_ENABLE, and SYSTEM_USER, which protects the agent
-// accounts.
+// AdminDynamic are the dynamic privileges of a client administrator.
+//
+// The list deliberately omits these privileges:
+//
+//   - SYSTEM_VARIABLES_ADMIN and SESSION_VARIABLES_ADMIN, which can change semi-sync,
+//     super_read_only and sql_log_bin.
+//   - BINLOG_ADMIN and all privileges that control replication.
+//   - CLONE_ADMIN and BACKUP_ADMIN, which allow cloning data onto the machine.
+//   - INNODB_REDO_LOG_ENABLE.
+//   - SYSTEM_USER, so that clients cannot change the agent's accounts.
 var AdminDynamic = []string{
 	"ALLOW_NONEXISTENT_DEFINER", "APPLICATION_PASSWORD_ADMIN", "CONNECTION_ADMIN", "FLUSH_OPTIMIZER_COSTS",
 	"FLUSH_PRIVILEGES", "FLUSH_STATUS", "FLUSH_TABLES", "FLUSH_USER_RESOURCES", "GROUP_REPLICATION_STREAM",

@@ -6,8 +6,8 @@ import (
 )
 
 // program rewrites the definition of a stored program, given its text up to the first semicolon. It
-// returns the offset at which the definition ends. The body is not executed yet, so only the rules
-// for definitions, such as CREATE TABLE, apply within it.
+// returns the offset at which the definition ends. Within the body, it applies only the rules for
+// DDL such as CREATE TABLE, because the body is stored rather than executed.
 func (r *rewriter) program(head stmt) (end int) {
 	skipped := r.session.inDump() && definesSystemObject(head.Tokens, r.Schema)
 	text := r.editor.Text
@@ -56,8 +56,8 @@ func bodyStart(s sqltext.Tokens) int {
 	return i
 }
 
-// depthChange returns the change in the nesting depth of compound statements, from the statement at
-// index i to the next semicolon.
+// depthChange returns how much the nesting depth of compound statements (such as BEGIN ... END)
+// changes between token i and the next semicolon.
 func depthChange(s sqltext.Tokens, i int) (change int) {
 	for {
 		switch {
@@ -100,7 +100,8 @@ func afterKeyword(s sqltext.Tokens, from int, keyword string) int {
 	return len(s)
 }
 
-// afterConditions returns the index after the conditions of a handler.
+// afterConditions returns the index of the token after the condition list of a DECLARE ... HANDLER
+// statement.
 func afterConditions(s sqltext.Tokens, i int) int {
 	for {
 		i = max(s.Skip(i, "not"), s.Skip(i, "sqlstate"), s.Skip(i, "sqlstate", "value")) + 1

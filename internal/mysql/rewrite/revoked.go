@@ -9,9 +9,9 @@ import (
 
 // PatternRevoke describes an executed REVOKE whose schema name is a pattern.
 type PatternRevoke struct {
-	// Missed is set if the REVOKE may have succeeded without any effect, and names the schema that
-	// it was meant for. A GRANT on `my\_app` is rewritten to `my_app`, so REVOKE IF EXISTS on
-	// `my\_app` finds no grant, but still succeeds.
+	// Missed is the schema that the REVOKE was meant for. It is set only if the REVOKE may have
+	// succeeded without any effect. For example, a GRANT on `my\_app` is rewritten to `my_app`, so
+	// REVOKE IF EXISTS on `my\_app` finds no grant, but still succeeds.
 	Missed string
 	// Accounts is the text that names the accounts.
 	Accounts string

@@ -11,8 +11,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// step is a command and the text that the server should receive for it. The output "=" means that
-// the command is unchanged. "warn x" means that it is skipped with a warning that contains x.
+// step is a test case: a command, and the text that the server should receive for it. The expected
+// text "=" means that the command is unchanged. "warn x" means that the command is skipped with a
+// warning that contains x.
 type step struct{ in, out string }
 
 const (
@@ -208,8 +209,8 @@ func TestAccountStatementsInDumpAreRewritten(t *testing.T) {
 	})
 }
 
-// The servers reject nontransactional storage engines. Applications that request one get InnoDB,
-// including for temporary tables in their routines.
+// A cluster's servers reject nontransactional storage engines, so these engines are replaced with
+// InnoDB. This also applies to temporary tables in stored routines.
 func TestOtherEnginesAreReplacedWithInnoDB(t *testing.T) {
 	play(t, []step{
 		{"CREATE TEMPORARY TABLE t (a INT) ENGINE = MEMORY", "CREATE TEMPORARY TABLE t (a INT) ENGINE = InnoDB"},
@@ -330,7 +331,7 @@ func TestEveryRuleIsDocumented(t *testing.T) {
 	}
 }
 
-// No input causes a panic or a change without a warning.
+// FuzzRewrite checks that no input causes a panic, and that every change comes with a warning.
 func FuzzRewrite(f *testing.F) {
 	for _, text := range []string{
 		"SET @@", "GRANT ON *.*", "REVOKE IF EXISTS ALL ON *.* FROM x", "/*!40101 SET NAMES gbk, sql_mode=@old_sql_mode */",

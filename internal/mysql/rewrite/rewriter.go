@@ -35,9 +35,9 @@ func newRewriter(text string, c Context, s Session) rewriter {
 	return rewriter{Context: c, session: s, lexer: sqltext.NewLexer(text, c.Mode), editor: sqltext.Editor{Text: text}}
 }
 
-// run rewrites the statements of the text. It stops at the first statement whose end it cannot find
-// with certainty. It then also treats any dump as ended, because the dump's footer may be in the
-// unread text.
+// run rewrites the statements of the text. If it cannot find the end of a statement with certainty,
+// it stops there. If the session is loading a dump, run then treats the dump as finished, because
+// the dump's footer may be in the unread text.
 func (r *rewriter) run() {
 	text := r.editor.Text
 	for from := 0; from < len(text); {
@@ -138,9 +138,9 @@ func (r *rewriter) call(s stmt, why rule, procedure string, arguments ...string)
 	r.warn(why)
 }
 
-// skip neutralizes a statement. It substitutes a COMMIT if the statement would commit implicitly,
-// and otherwise a SIGNAL that only raises a warning. The server still responds, so the order of
-// results and the status flags stay correct.
+// skip replaces a statement with a harmless substitute. The substitute is COMMIT if the original
+// would commit implicitly, and otherwise a SIGNAL that only raises a warning. The server still
+// responds, so the order of results and the status flags stay correct.
 func (r *rewriter) skip(s stmt, why rule) {
 	if s.Is(0, "set", "insert", "replace") {
 		r.editor.ReplaceRange(s.from, s.to, "SIGNAL SQLSTATE '01000' SET MESSAGE_TEXT = '"+why.warning()+"'")

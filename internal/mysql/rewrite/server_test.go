@@ -98,7 +98,7 @@ func TestAcceptedScriptsStayUnchanged(t *testing.T) {
 		want := strings.ReplaceAll(script, "{other}", "InnoDB")
 		server.Exec(t, "USE d; SET NAMES latin1, sql_mode = ''; DROP TRIGGER IF EXISTS g")
 		if _, err := server.DB.ExecContext(t.Context(), want); err != nil {
-			continue // the script is invalid, for example a string needs another sql_mode
+			continue // skip a script that the server rejects, for example because a string needs another sql_mode
 		}
 		accepted++
 		for _, engine := range []string{"InnoDB", "MyISAM", "'heap'"} {

@@ -10,7 +10,8 @@ import (
 // Session is the state that rewriting keeps between the commands of one connection. It can be
 // copied. The zero value is a new or reset session.
 type Session struct {
-	// saved has a bit for each of dumpMarkers that a dump has saved and not yet restored.
+	// saved has one bit for each entry of dumpMarkers. A bit is set while a dump has saved that
+	// variable and not yet restored it.
 	saved uint8
 	// pump counts the consecutive statements that match pumpHeader.
 	pump uint8
@@ -21,8 +22,9 @@ type Context struct {
 	Mode            sqltext.Mode
 	Schema          string
 	MultiStatements bool
-	// NoPartialRevokes means that the session's account is known to have no partial revokes. It
-	// matters only for statements for which RevokesByProcedure is true.
+	// NoPartialRevokes means that the session's account is known to have no partial revokes. The
+	// field affects only the REVOKE statements that would be replaced with a procedure call; see
+	// RevokesByProcedure.
 	NoPartialRevokes bool
 }
 
@@ -50,7 +52,7 @@ func Dumped(text string, mode sqltext.Mode) string {
 // rewrittenVerbs are the first keywords of the statements that can be rewritten outside a dump.
 var rewrittenVerbs = []string{"set", "grant", "revoke", "lock", "unlock", "flush", "create", "alter"}
 
-// mayRewrite quickly reports whether any rule might apply to a text. It errs on the side of true,
+// mayRewrite quickly reports whether any rule might apply to a text. It can return false positives,
 // because it treats every semicolon as the end of a statement.
 func mayRewrite(text string, c Context) bool {
 	const longestVerb = len("revoke")

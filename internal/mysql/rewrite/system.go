@@ -12,9 +12,9 @@ import (
 // systemSchema holds the server's own tables. Clients cannot write to it.
 const systemSchema = "mysql"
 
-// systemTables lists the tables in the mysql schema of MariaDB and of MySQL 5.5 and later. Any
-// other table in that schema may hold user data, so statements on it are not skipped, and the
-// server refuses them.
+// systemTables lists the standard tables in the mysql schema, for MariaDB and for MySQL 5.5 and
+// later. A dump's statements on these tables are skipped. Any other table in that schema may hold
+// user data, so its statements are passed to the server, which refuses them.
 var systemTables = strings.Fields(`
 	column_masking_policy column_stats columns_priv component db default_roles engine_cost event func
 	general_log global_grants global_priv host index_stats innodb_index_stats innodb_table_stats

@@ -80,8 +80,8 @@ func (r *rewriter) tableOptions(s sqltext.Tokens, i int) int {
 	}
 }
 
-// partitionEngines rewrites the ENGINE options in a list of partition definitions. Their
-// expressions contain no column names, so a column named "engine" cannot be mistaken for the
+// partitionEngines rewrites the ENGINE options in a list of partition definitions. Partition
+// definitions contain no column names, so a column named "engine" cannot be mistaken for the
 // option.
 func (r *rewriter) partitionEngines(s sqltext.Tokens) {
 	for i := range s {

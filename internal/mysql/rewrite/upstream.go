@@ -17,7 +17,7 @@ func Followed(schema, text string, mode sqltext.Mode) (instead, why string) {
 	case s.Is(0, "flush"), d.Temporary:
 		return "", Needless
 	case s.Is(0, "grant", "revoke"), d.Kind == ddl.Account, s.Is(0, "set") && s.Is(1, "password", "default"):
-		return "", Needless // accounts are reconciled from the source's grant tables
+		return "", Needless // skip the statement, because accounts are synchronized separately, from the source's grant tables
 	case s.Is(0, "install", "uninstall"), d.Kind == ddl.Function && s.Is(d.Next, "returns"):
 		return "", "members do not load plugins, components or loadable functions"
 	case d.Verb == ddl.Create, d.Verb == ddl.Alter:

@@ -7,9 +7,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// Settable maps restricted but harmless session variables to their SQL types. The privilege to set
-// them would also cover harmful variables, so clients set each of them through a procedure in the
-// mysql schema.
+// Settable lists the harmless session variables that MySQL lets only privileged users set, with
+// their SQL types. The required privilege would also cover harmful variables, so clients do not get
+// it. They set each listed variable through a procedure in the mysql schema instead.
 var Settable = map[string]string{
 	"internal_tmp_mem_storage_engine": "VARCHAR(64)",
 	"max_error_count":                 "BIGINT",
@@ -19,8 +19,9 @@ var Settable = map[string]string{
 // procedure with NULL restores the default.
 func SetProcedure(variable string) string { return "phxsql_set_" + variable }
 
-// fixedVariables maps restricted session variables to the spellings of their default value. A nil
-// list means that the variable has no effect on InnoDB.
+// fixedVariables lists the session variables that clients may not change. It maps each variable to
+// the possible spellings of its default value. A nil list means that any value counts as the
+// default, because the variable has no effect on InnoDB.
 var fixedVariables = map[string][]string{
 	"binlog_format":                      {"row"},
 	"bulk_insert_buffer_size":            nil,
@@ -31,7 +32,7 @@ var fixedVariables = map[string][]string{
 	"sql_require_primary_key":            {"0", "off", "false"},
 }
 
-// dumpVariables are restricted variables that dumps set.
+// dumpVariables are the variables that dumps set, but that clients lack the privilege to set.
 var dumpVariables = map[scope][]string{
 	scopeSession: {"sql_log_bin", "innodb_strict_mode"},
 	scopeGlobal:  {"gtid_purged", "gtid_slave_pos", "innodb_stats_auto_recalc", "log_bin_trust_function_creators", "log_output", "general_log", "slow_query_log"},
