@@ -19,12 +19,12 @@ type columnValue struct {
 	bytes  string
 }
 
-// batches divides the rows of an UPDATE event into batches, and returns their sizes in bytes. It
-// returns nil if the event cannot be read.
+// batches divides the rows of an UPDATE event into batches of independent rows, and returns the
+// batch sizes in bytes. It returns nil if the event cannot be read.
 //
-// The result ambiguous is true if a before image has the same checksum as a different, earlier
-// image. A replica cannot tell two such images apart if they differ only in a JSON type, such as
-// DECIMAL and DOUBLE.
+// The second result is true if a before image has the same checksum as a different, earlier image.
+// A replica could confuse the two images if they differ only in a JSON type, such as DECIMAL and
+// DOUBLE.
 func (n *netChange) batches(kind binlog.Type, body []byte) (sizes []int, ambiguous bool) {
 	b := batch{map[uint32]bool{}, map[uint32]bool{}, map[columnValue]bool{}}
 	images, results := map[uint32]string{}, map[uint32]string{}
@@ -58,10 +58,11 @@ func (n *netChange) batches(kind binlog.Type, body []byte) (sizes []int, ambiguo
 	return sizes, ambiguous
 }
 
-// conflicts reports whether a row must be applied after the rows of the batch. There are two
-// reasons. First, a replica updates a row twice if the updated row equals another before image. In
-// MySQL 9.7.4, TEXT and JSON values count as equal if their lengths and checksums match. Second,
-// the row may take over a unique key value that an earlier row has given up.
+// conflicts reports whether a row depends on a row of the batch, and must therefore be applied
+// after the batch. There are two kinds of dependency. First, one row's after image may equal
+// another row's before image, which makes a replica update the same row twice. (In MySQL 9.7.4,
+// TEXT and JSON values count as equal if their lengths and checksums match.) Second, the row may
+// take over a unique key value that an earlier row has given up.
 func (b *batch) conflicts(c *RawChange, before, after uint32) bool {
 	if b.searched[after] || b.produced[before] {
 		return true
@@ -87,7 +88,8 @@ func (t *Table) hasJSON() bool {
 	return slices.ContainsFunc(t.Columns, func(c Column) bool { return c.kind == typeJSON })
 }
 
-// completeAfter fills in the unchanged columns, which an after image omits unless binlog_row_image is FULL.
+// completeAfter copies the unchanged columns from the before image to the after image. The after
+// image omits them unless binlog_row_image is FULL.
 func (c *RawChange) completeAfter() {
 	for i := range min(len(c.Before), len(c.After)) {
 		if c.After[i].State == Absent {
@@ -98,8 +100,8 @@ func (c *RawChange) completeAfter() {
 
 // checksum imitates the CRC-32 by which a replica looks up a row (Hash_slave_rows in the MySQL
 // source). It covers the NULL flags and then the values, without their lengths and with JSON as
-// text. The result differs from MySQL's number, but has the same collisions among rows whose values
-// have the same lengths.
+// text. The result is not the number that MySQL computes. However, among rows whose values have the
+// same lengths, both checksums collide for the same rows.
 func (t *Table) checksum(m Image) uint32 {
 	var b []byte
 	for i, cell := range m {

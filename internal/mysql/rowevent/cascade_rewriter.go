@@ -22,16 +22,17 @@ const (
 // the row changes that cascades make, and replicas do not repeat the cascades. In three cases,
 // replicas reject what MySQL 9.7 logs:
 //
-//   - A trigger changes a child row, and then the key of its parent changes. Both changes of the child
-//     are logged before the parent's change, in an event that checks foreign keys. The rewriter disables
-//     the checks in all statements on several tables; the source has already made them.
-//   - The BEFORE DELETE trigger of a row deletes its parent, or rows refer to each other in a cycle. The
-//     row's deletion is logged twice. The rewriter omits the second deletion.
-//   - The BEFORE UPDATE trigger of a row changes the key of its parent. The update is logged with images
-//     that were read before the cascade, but InnoDB has written only the columns in which the images
-//     differ. The rewriter removes the unchanged columns from the after image. With a minimal before
-//     image it cannot identify them, so the event keeps its foreign key checks. The replica then stops
-//     instead of restoring the old key.
+//   - A trigger changes a child row, and then the key of the parent row changes. Both changes of the
+//     child are logged before the parent's change, in an event that checks foreign keys. The
+//     rewriter disables these checks in every statement that changes several tables; the source has
+//     already checked the keys.
+//   - The BEFORE DELETE trigger of a row deletes the parent row, or rows refer to each other in a
+//     cycle. The row's deletion is logged twice. The rewriter omits the second deletion.
+//   - The BEFORE UPDATE trigger of a row changes the key of the parent row. The update is logged with
+//     images that were read before the cascade, but InnoDB has written only the columns in which the
+//     images differ. The rewriter removes the unchanged columns from the after image. A minimal
+//     before image does not show which columns are unchanged, so in that case the event keeps its
+//     foreign key checks. The replica then stops instead of restoring the old key.
 //
 // The last two corrections need a primary key. Without a key, the second image could belong to a
 // duplicate row.
@@ -41,7 +42,7 @@ type cascadeRewriter struct {
 
 	split      binlog.Splitter
 	header     binlog.Header // header of the current event
-	buffered   bool          // the current event is being buffered in the event field
+	buffered   bool          // the current event is being buffered for rewriting
 	event      binlog.Event
 	events     int  // number of row events examined so far
 	mayBeStale bool // the current event may restore a value that a cascade has replaced
@@ -49,7 +50,7 @@ type cascadeRewriter struct {
 	// The current statement.
 	tables  []mappedTable
 	history rowHistory
-	held    binlog.Event // the latest row event, held back in case it must carry the end flag
+	held    binlog.Event // the latest row event; held back because it may need the end-of-statement flag
 }
 
 // mappedTable is a table map that is parsed on demand.
@@ -107,7 +108,7 @@ func (m *cascadeRewriter) body(b []byte) error {
 
 func (m *cascadeRewriter) rows(r rowsHead, body []byte) error {
 	plain := m.header.Type != binlog.DeleteRows && len(m.tables) < 2 && m.history.size == 0
-	if plain || r.flags&rowsCascades == 0 || !binlog.Verify(m.event) { // pass a corrupt event on for the replica to report
+	if plain || r.flags&rowsCascades == 0 || !binlog.Verify(m.event) { // pass a corrupt event on unchanged, so that the replica reports the error
 		m.history = rowHistory{}
 		if err := m.release(); err != nil {
 			return err
@@ -176,8 +177,9 @@ func (m *cascadeRewriter) keyedTable(id uint64) *Table {
 	return mapped.table
 }
 
-// correct records the rows of the current event in the history. If a row needs a correction, it
-// returns the bodies of the replacement events. The list is empty if all rows are omitted.
+// correct records the rows of the current event in the statement's history. If any row needs a
+// correction, it returns the bodies of the events that replace the current event. The list is empty
+// if the correction removes all rows.
 func (m *cascadeRewriter) correct(r rowsHead, body []byte) (bodies [][]byte, corrected bool) {
 	kind := m.header.Type
 	if m.history.size == 0 && (kind == binlog.WriteRows || isUpdate(kind) && r.flags&rowsEnd != 0) {
@@ -228,7 +230,7 @@ func changedColumns(kind binlog.Type, prefix []byte, c *RawChange) []byte {
 	body := after.appendColumns(bytes.Clone(prefix[:len(prefix)-(len(after)+7)/8]))
 	body = t.appendImage(body, c.Before)
 	if kind == binlog.PartialUpdateRows {
-		body = append(append(body, 1), diffs...) // see Table.diffs
+		body = append(append(body, 1), diffs...) // write the bitmap of the columns that hold JSON diffs; see Table.diffs
 	}
 	return t.appendImage(body, after)
 }

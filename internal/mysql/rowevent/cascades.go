@@ -24,12 +24,13 @@ func rewriteStatements(events []byte) ([]byte, bool) {
 	}
 	rewritten := make([]byte, 0, len(events))
 	m := cascadeRewriter{out: func(b []byte) error { rewritten = append(rewritten, b...); return nil }}
-	err := m.write(events) // after an error, the events stay unchanged for the replica to report
+	err := m.write(events) // after an error, the events are sent unchanged, and the replica reports the error
 	return rewritten, err == nil && m.changed && m.held == nil && !m.split.Inside()
 }
 
-// mayNeedRewrite reports whether any statement has its cascades logged, and either changes several
-// tables or deletes rows. It is a quick filter that runs for every transaction.
+// mayNeedRewrite is a quick filter that runs for every transaction. It reports whether the
+// transaction has a statement that was logged with its cascades, and that changes several tables or
+// deletes rows.
 func mayNeedRewrite(events []byte) bool {
 	first := uint64(0) // table ID of the current statement's first row event
 	for event, err := range binlog.Events(events) {

@@ -81,8 +81,8 @@ func (c *changes) events(t *testing.T, b []byte) {
 	}
 }
 
-// Replicas stop on some events that MySQL 9.7 logs for cascades and triggers, unless they are
-// rewritten.
+// MySQL 9.7 logs some events for cascades and triggers that stop replicas with an error.
+// RewriteCascades must correct these events.
 func TestRewriteCascades(t *testing.T) {
 	out := &changes{}
 	for _, logged := range cascades(t) {
@@ -120,8 +120,8 @@ func TestCascadesAreRewrittenInStream(t *testing.T) {
 	}
 }
 
-// Servers before 9.6 do not log cascades. Replicas execute them, but only if foreign key checks
-// stay enabled.
+// Servers before MySQL 9.6 do not log cascades, so replicas must execute the cascades themselves.
+// The rewriter must therefore leave foreign key checks enabled.
 func TestUnloggedCascadesAreNotRewritten(t *testing.T) {
 	var old []byte
 	for event, err := range binlog.Events(cascades(t)[3]) {

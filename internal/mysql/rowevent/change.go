@@ -14,7 +14,8 @@ type Value struct {
 // Row holds the logged columns of a row, in table order.
 type Row []Value
 
-// Change is a row change formatted for display. Before is nil for an insert, After for a delete.
+// Change is a row change formatted for display. Before is nil for an insert, and After is nil for a
+// delete.
 type Change struct {
 	Schema, Table string
 	Before, After Row

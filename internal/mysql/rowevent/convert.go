@@ -22,9 +22,10 @@ var (
 // Charsets maps collation IDs to the names of their character sets.
 type Charsets map[uint16]string
 
-// Convert re-encodes a cell that was logged for an old column definition, so that it fits the new
-// definition col. The new definition must come from NewColumn. Convert never rounds or truncates.
-// Error messages are written to follow the column's name, as in "no longer permits NULL".
+// Convert re-encodes a cell that was logged for an old definition of the column, so that it fits
+// the current definition. The receiver is the current definition, and must come from NewColumn.
+// Convert never rounds or truncates. Its error messages, such as "no longer permits NULL", are
+// meant to be printed after the column's name.
 func (col *Column) Convert(old *Column, cell Cell, sets Charsets) (Cell, error) {
 	var err error
 	same := col.kind == old.kind && col.meta == old.meta
@@ -49,8 +50,8 @@ func (col *Column) Convert(old *Column, cell Cell, sets Charsets) (Cell, error) 
 	return cell, err
 }
 
-// HasUnloggedLimits reports whether the column's definition can restrict values in a way that
-// Convert does not check: an SRID, a geometry type, or the digits of FLOAT(M,D).
+// HasUnloggedLimits reports whether the column's type can have restrictions that Convert does not
+// check. These are an SRID, a specific geometry type, and the number of digits in FLOAT(M,D).
 func (col *Column) HasUnloggedLimits() bool {
 	return col.kind == typeGeometry || col.kind == typeFloat || col.kind == typeDouble
 }

@@ -46,7 +46,7 @@ type Decoder struct {
 	header   binlog.Header // header of the current event
 	event    []byte
 	tables   map[uint64]*Table
-	skip     bool // the rest of the transaction is not wanted
+	skip     bool // the handler does not need the rest of the current transaction
 	payload  payloadStream
 }
 
@@ -121,7 +121,8 @@ func (d *Decoder) body(b []byte) error {
 	return nil
 }
 
-// buffered reports whether an event is collected in memory and passed to decode.
+// buffered reports whether the decoder buffers the whole event with this header, and then decodes
+// it.
 func buffered(h binlog.Header) bool {
 	switch h.Type {
 	case binlog.GTID, binlog.GTIDTagged, binlog.Query, binlog.XAPrepare, binlog.TableMap,

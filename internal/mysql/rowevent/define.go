@@ -60,8 +60,8 @@ func NewColumn(c table.Storage, members []string) (Column, error) {
 // Members returns the members of an ENUM or SET column, in its character set.
 func (col *Column) Members() []string { return col.members }
 
-// RowValue converts a cell to the encoding that table.Row uses, so that it can be compared with a
-// value read from the table.
+// RowValue converts a cell to the encoding that table.Row uses, so that the cell can be compared
+// with a value read from the table.
 func (col *Column) RowValue(cell Cell) []byte {
 	b := cell.Bytes
 	switch {

@@ -11,8 +11,8 @@ import (
 // rowsFlagsAt is the offset of the low byte of the flags in a row event.
 const rowsFlagsAt = rowsHeadEnd - 2
 
-// DeleteMarker sets the flag that disables foreign keys in certain row events. This prevents a
-// replica from cascading deletions that the source did not cascade.
+// DeleteMarker marks certain row events, by setting the flag that disables foreign key checks and
+// cascades. This prevents a replica from cascading deletions that the source did not cascade.
 //
 // In MySQL 9.7, a REPLACE that keeps the referenced key does not change the child rows, but is
 // logged as a deletion and an insertion. A replica would cascade that deletion. REPLACE and DELETE
@@ -20,13 +20,15 @@ const rowsFlagsAt = rowsHeadEnd - 2
 // cascades, DeleteMarker therefore marks each deletion, and the later insertions of the same
 // statement.
 //
-// It reads a stream of events in constant memory. The zero value expects the start of an event.
+// DeleteMarker reads a stream of events in constant memory. The zero value expects the start of an
+// event.
 type DeleteMarker struct {
 	header [binlog.HeaderSize]byte
 	at     int // offset in the current event
-	// logged and marked are running checksums of the original and the marked event, starting at the
-	// flags. They are equal unless the event is marked. A CRC is linear, so their XOR corrects the
-	// event's checksum, and a corrupt event stays invalid.
+	// logged and marked are running checksums of the event before and after marking, starting at
+	// the flags. They are equal if the event is left unchanged. Because a CRC is linear, the
+	// event's checksum is updated by XORing it with both values. Unlike recomputing the checksum,
+	// this keeps a corrupt event invalid.
 	logged, marked uint32
 	deleted        bool // the current statement has deleted rows
 }
@@ -77,7 +79,8 @@ func (m *DeleteMarker) next(b []byte) (n int, flip byte) {
 	return 1, byte((m.logged ^ m.marked) >> (8 * (m.at - checksumAt)))
 }
 
-// enter records a row event and reports whether it must be marked.
+// enter is called for each row event. It updates the state of the current statement, and reports
+// whether the event must be marked.
 func (m *DeleteMarker) enter(kind binlog.Type, flags byte) bool {
 	affected := kind == binlog.DeleteRows || kind == binlog.WriteRows && m.deleted
 	m.deleted = (m.deleted || kind == binlog.DeleteRows) && flags&rowsEnd == 0

@@ -65,7 +65,8 @@ func (e *Encoder) Finish() []byte {
 	return binlog.AppendEvent(e.events, e.header, e.body, 0)
 }
 
-// appendBit appends bit number n to the bitmap at the end of b, which must already have n bits.
+// appendBit adds a bit to the bitmap at the end of b. The parameter n is the number of bits that
+// the bitmap already has.
 func appendBit(b []byte, n int, set bool) []byte {
 	if n%8 == 0 {
 		b = append(b, 0)
@@ -100,7 +101,8 @@ func (t *Table) appendImage(b []byte, m Image) []byte {
 	return b
 }
 
-// prefixSize returns the size of the length that precedes a value; 0 for fixed-size types.
+// prefixSize returns the size in bytes of the length prefix before each value of the column. It
+// returns 0 for fixed-size types.
 func (col *Column) prefixSize() int {
 	switch col.kind {
 	case typeVarchar, typeString:

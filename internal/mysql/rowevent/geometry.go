@@ -9,13 +9,13 @@ import (
 )
 
 // GeometryFinder finds the tables in which a replica might search a SPATIAL index to apply a
-// transaction. Such a table has a geometry column and no known primary key, and the transaction
-// updates or deletes its rows.
+// transaction. A table qualifies if it has a geometry column and no known primary key, and the
+// transaction updates or deletes its rows.
 type GeometryFinder struct {
 	expander expander
 	split    binlog.Splitter
 	kind     binlog.Type
-	want     int    // bytes of the current event's body that are needed
+	want     int    // number of bytes to read from the current event's body
 	body     []byte // the bytes of the body that have been read so far
 
 	mapped map[uint64]*Table

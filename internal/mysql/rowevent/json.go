@@ -32,11 +32,11 @@ const (
 // maxJSONDepth is MySQL's limit on the nesting depth of a JSON document.
 const maxJSONDepth = 100
 
-// jsonText formats a binary JSON document as text. If the document is malformed, bad is set and
-// output stops.
+// jsonText formats a binary JSON document as text. If the document is malformed, it stops the
+// output and sets the field bad.
 type jsonText struct {
 	out    strings.Builder
-	budget int // remaining output limit in bytes; malformed offsets could repeat data endlessly
+	budget int // number of bytes that may still be output; needed because malformed offsets could repeat data endlessly
 	bad    bool
 
 	memberCodes, elementCodes []byte // type codes of object members and array elements; see typedJSON
@@ -251,5 +251,5 @@ func (j *jsonText) opaque(kind byte, b []byte) {
 	}
 }
 
-// zeroDate is used for its length, which is the length of any formatted date.
+// zeroDate is a sample date. Only its length is used, because all formatted dates have that length.
 const zeroDate = "0000-00-00"

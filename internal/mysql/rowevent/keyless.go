@@ -16,12 +16,13 @@ const (
 	// maxCollected is the size of the largest event that is buffered for rewriting. Larger events
 	// pass through unchanged.
 	maxCollected = 16 << 20
-	// largeEvent is the size at or above which a row event is assumed to be followed by many more
-	// in its statement. It is half the default of binlog_row_event_max_size.
+	// largeEvent is a size threshold in bytes. If a row event is at least this large, its statement
+	// is assumed to have many more events. The value is half the default of
+	// binlog_row_event_max_size.
 	largeEvent = 4 << 10
-	// maxScans is how many small events per table and statement pass through unchanged before the
-	// rewriter starts to collect them. There can be many, because triggers and multiple-table
-	// statements log each row in a separate event.
+	// maxScans is how many small row events pass through unchanged, per table and statement. The
+	// rewriter collects any further events, and merges them. A statement can have many small
+	// events, because triggers and multiple-table statements log each row in a separate event.
 	maxScans = 3
 	// maxBatches is the maximum number of events into which a small UPDATE event is split to
 	// preserve the order of its rows. Each event costs the replica a table scan.
@@ -44,27 +45,27 @@ const (
 // index, for each UPDATE and DELETE event, and an event holds only 8 KiB.
 //
 // The changes of a statement are replaced by their net effect: one event that deletes rows,
-// followed by insertions. Merging them into larger UPDATE events would be incorrect. A replica
-// updates rows in the order of its scan, which can violate a unique key on nullable columns. It
-// also updates a row twice if the result equals another before image. The net effect depends
-// neither on indexes nor on order: the table first shrinks to the rows that the statement leaves
-// unchanged, and then grows to its final rows.
+// followed by insertions. Merging the changes into larger UPDATE events would be incorrect. A
+// replica updates rows in the order of its scan, which can violate a unique key on nullable
+// columns. It also updates a row twice if the result equals another before image. The net effect
+// depends neither on indexes nor on order: the table first shrinks to the rows that the statement
+// leaves unchanged, and then grows to its final rows.
 //
-// A reinserted row moves to the end of the table, so small statements keep their UPDATE events,
-// unless the replica is older than exactUpdates. Partial JSON updates, and changes that the replica
-// must cascade itself, also keep their UPDATE events. These events are split wherever a row depends
-// on an earlier row. A table's events pass through unchanged if its table map lacks full metadata
-// or has an FTS_DOC_ID column.
+// A reinserted row moves to the end of the table. Small statements therefore keep their UPDATE
+// events, unless the replica's MySQL version is older than exactUpdates. Partial JSON updates also
+// keep their UPDATE events, as do changes that the replica must cascade itself. These UPDATE events
+// are split wherever a row depends on an earlier row. A table's events pass through unchanged if
+// its table map lacks full metadata or has an FTS_DOC_ID column.
 //
 // KeylessRewriter also makes the corrections of RewriteCascades, for transactions of any size.
 type KeylessRewriter struct {
 	out      func([]byte) error
-	inexact  bool // the replica is older than exactUpdates
+	inexact  bool // the replica's MySQL version predates exactUpdates, so it may update the wrong row
 	expander expander
 	cascades cascadeRewriter
 	split    binlog.Splitter
 	header   binlog.Header // header of the current event
-	buffered bool          // the current event is being buffered in the event field
+	buffered bool          // the current event is being buffered for rewriting
 	event    binlog.Event
 
 	known tableTraits
@@ -75,12 +76,12 @@ type KeylessRewriter struct {
 	maps       int          // number of table maps in the statement
 	pending    []*netChange // the tables that have collected changes
 	store      imageStore
-	limit      int // maxPending, except in tests
+	limit      int // memory limit for collected changes; equals maxPending except in tests
 }
 
-// NewKeylessRewriter returns a rewriter, which the caller must close. It passes its output to the
-// function out, in chunks of any size that are valid only during the call. The parameter release is
-// the replica's MySQL version, such as "8.4.2".
+// NewKeylessRewriter returns a rewriter, which the caller must close. The rewriter passes its
+// output to the given function, in chunks of any size. A chunk is valid only during the call. The
+// parameter release is the replica's MySQL version, such as "8.4.2".
 func NewKeylessRewriter(out func([]byte) error, release string) *KeylessRewriter {
 	k := &KeylessRewriter{out: out, tables: map[uint64]*netChange{}, limit: maxPending}
 	k.inexact = sqltext.ParseVersion(release) < exactUpdates
@@ -173,8 +174,8 @@ func (k *KeylessRewriter) readMap(event binlog.Event) (id uint64, flags uint16, 
 	return readTableID(&c), c.U16(), keyless
 }
 
-// isDocumentID reports whether c is the document ID column of a FULLTEXT index. InnoDB never
-// accepts the same ID twice, so such rows cannot be reinserted.
+// isDocumentID reports whether c is the document ID column of a FULLTEXT index. The rows of a table
+// with this column cannot be reinserted, because InnoDB never accepts the same ID twice.
 func isDocumentID(c Column) bool { return c.Name == "FTS_DOC_ID" }
 
 // rows handles the current row event: it either adds the event to its table's net change, or writes
@@ -182,9 +183,9 @@ func isDocumentID(c Column) bool { return c.Name == "FTS_DOC_ID" }
 func (k *KeylessRewriter) rows() error {
 	r, ok := readRowsHead(k.event)
 	n, end := k.tables[r.table], r.flags&rowsEnd != 0
-	// Disable foreign key checks for the whole statement, because a reinserted row may have no
-	// parent, and InnoDB takes the setting from the statement's first event. This is safe: the
-	// statement changes no parent table, so it has no cascades.
+	// Disable foreign key checks, because a reinserted row may have no parent. They must be
+	// disabled for the whole statement, because InnoDB takes the setting from the statement's first
+	// event. This is safe: the statement changes no parent table, so it has no cascades.
 	if ok && k.maps > 1 && !k.referenced && r.flags&rowsNoForeignKeys == 0 && binlog.Verify(k.event) {
 		r.flags |= rowsNoForeignKeys
 		setFlags(k.event, r.flags)
@@ -214,7 +215,7 @@ func (k *KeylessRewriter) rows() error {
 func (k *KeylessRewriter) update(n *netChange, r rowsHead) error {
 	kind, body := k.header.Type, k.event.Body()
 	sizes, _ := n.batches(kind, body)
-	if len(sizes) < 2 || !binlog.Verify(k.event) { // pass a corrupt event on for the replica to report
+	if len(sizes) < 2 || !binlog.Verify(k.event) { // pass a corrupt event on unchanged, so that the replica reports the error
 		return k.out(k.event)
 	}
 	n.scans += len(sizes) - 1
@@ -233,7 +234,8 @@ func (k *KeylessRewriter) update(n *netChange, r rowsHead) error {
 	return nil
 }
 
-// collect adds the current event to the net change of its table, if that is useful and possible.
+// collect adds the current event to the net change of its table, and reports whether it was added.
+// It leaves out an event that cannot be merged, or whose merging would not help the replica.
 func (k *KeylessRewriter) collect(n *netChange, r rowsHead) bool {
 	kind, body := k.header.Type, k.event.Body()
 	first := len(n.rows) == 0
@@ -242,15 +244,15 @@ func (k *KeylessRewriter) collect(n *netChange, r rowsHead) bool {
 			return false
 		}
 		n.scans++
-		// Also collect updates of tables with JSON columns. Otherwise, when it applies a later
-		// event, the replica could mistake a row that this event has updated for a row that differs
-		// only in a JSON type.
+		// Also collect updates of tables with JSON columns. A replica can confuse rows that differ
+		// only in a JSON type. A later event could therefore match a row that this event has
+		// already updated.
 		many := r.flags&rowsEnd == 0 && (len(k.event) >= largeEvent || n.scans > maxScans || isUpdate(kind) && n.table.hasJSON())
 		if !many && (kind == binlog.DeleteRows || k.updatesInPlace(n, body)) {
 			return false
 		}
 	}
-	if !binlog.Verify(k.event) || !n.add(kind, body) { // pass a corrupt event on for the replica to report
+	if !binlog.Verify(k.event) || !n.add(kind, body) { // pass a corrupt event on unchanged, so that the replica reports the error
 		return false
 	}
 	if n.header, n.flags = k.header, r.flags; first {
@@ -259,8 +261,8 @@ func (k *KeylessRewriter) collect(n *netChange, r rowsHead) bool {
 	return true
 }
 
-// updatesInPlace reports whether the current UPDATE event can stay an UPDATE, because the replica
-// can apply it correctly in a few scans.
+// updatesInPlace reports whether the current UPDATE event can be kept, instead of being converted
+// to deletions and insertions. It can be kept if the replica can apply it correctly in a few scans.
 func (k *KeylessRewriter) updatesInPlace(n *netChange, body []byte) bool {
 	if k.inexact {
 		return false

@@ -23,7 +23,7 @@ type Merger struct {
 	rows    []byte
 	lastRow int // offset in rows of the last row event
 	flags   uint16
-	closed  bool // no more statements can join, because the events' flags differ
+	closed  bool // the merged statement accepts no further statements, because its events do not all have the same flags
 }
 
 // Check reports whether the events are complete statements that may be merged with other
@@ -79,8 +79,9 @@ func (m *Merger) changesKey(event binlog.Event) (changed bool) {
 	return changed || err != nil
 }
 
-// Add merges events that have passed Check into the statement being built. Whenever a merged
-// statement is finished, Add appends it to b. The events must not change until End is called.
+// Add merges the events into the statement being built. The events must have passed Check, and must
+// not change until End is called. Whenever a merged statement is finished, Add appends that
+// statement to b.
 func (m *Merger) Add(b, events []byte) []byte {
 	for len(events) > 0 {
 		size, fits := m.examine(events)
@@ -113,9 +114,9 @@ func (m *Merger) examine(events []byte) (size int, fits bool) {
 	return size, fits
 }
 
-// mapOf returns the current statement's table map that has the same table ID or the same table name
-// as head. IDs alone are unreliable: a master assigns a new ID when it reopens a table, and another
-// master uses the same IDs for other tables.
+// mapOf searches the current statement for a table map with the given table's ID or name. IDs alone
+// are unreliable: a master assigns a new ID when it reopens a table, and another master uses the
+// same IDs for other tables.
 func (m *Merger) mapOf(head MapHead) binlog.Event {
 	for _, event := range m.maps {
 		if known, _ := ReadMapHead(event); known.ID == head.ID || bytes.Equal(known.Name, head.Name) && bytes.Equal(known.Schema, head.Schema) {
@@ -156,8 +157,8 @@ func (m *Merger) End(b []byte) []byte {
 }
 
 // mergedFlags returns the flags that a row event has within a merged statement. If the master logs
-// its cascades, foreign keys are disabled for all events, to match the deletions that DeleteMarker
-// has marked.
+// its cascades, foreign key checks are disabled for all events. This gives them the same flags as
+// the deletions that DeleteMarker has marked.
 func mergedFlags(flags uint16) uint16 {
 	if flags&rowsCascades != 0 {
 		flags |= rowsNoForeignKeys

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// minIdentical is the number of identical rows that a DELETE event may always contain. Only
-	// larger numbers are spread over several events.
+	// minIdentical is the threshold for splitting a DELETE event. Up to this many identical rows
+	// always stay in one event; more may be spread over several events.
 	minIdentical = 100
 	// insertEventSize is the size in bytes at which an INSERT event is closed and a new one is
 	// started.
@@ -58,7 +58,7 @@ func (n *netChange) add(kind binlog.Type, body []byte) bool {
 		if slices.ContainsFunc(m, func(c Cell) bool { return c.State == Absent || c.State == Diff }) {
 			return false
 		}
-		if m != nil { // encoding it again clears the unused bits of the NULL bitmap
+		if m != nil { // re-encode the image, which clears the unused bits of its NULL bitmap
 			scratch = n.table.appendImage(scratch[:0], m)
 			n.rows = append(n.rows, netRow{n.store.add(scratch), gain})
 		}
@@ -77,7 +77,8 @@ func (n *netChange) add(kind binlog.Type, body []byte) bool {
 	return len(n.rows) > old
 }
 
-// combine merges equal row images: the first gets the sum of their gains, and the others get zero.
+// combine merges equal row images. The first of the equal images gets the sum of their net copy
+// counts, and the count of each later image becomes zero.
 func (n *netChange) combine() {
 	seed := maphash.MakeSeed()
 	slots := make([]int32, 2*len(n.rows)) // hash table; a slot holds an index into rows plus one, or 0 if empty
@@ -131,10 +132,10 @@ func (n *netChange) flush(out func([]byte) error, end bool) error {
 	return nil
 }
 
-// deletions returns the DELETE events of the net change. There is only one event, unless many of
-// the rows are identical. For each row that it finds, a replica iterates over all identical rows in
-// the event, each at about a sixteenth of the cost of scanning a row. For d identical rows, the
-// total cost is lowest with 4√d of them per event.
+// deletions returns the DELETE events of the net change. It returns a single event, unless many of
+// the rows are identical. Identical rows are expensive: for each row that a replica finds, it
+// iterates over all identical rows in the event. Each step costs about a sixteenth as much as
+// scanning a row. For d identical rows, the total cost is lowest with 4√d rows per event.
 func (n *netChange) deletions() (events []netEvent) {
 	for _, r := range n.rows {
 		if r.gain >= 0 {

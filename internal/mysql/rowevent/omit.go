@@ -20,8 +20,8 @@ type ColumnOmitter struct {
 	header   binlog.Header
 	buffered bool
 	event    binlog.Event
-	mapped   map[uint64]*omission // tables without a key mapped since the last Query event, by ID
-	known    map[string]*omission // cache keyed by table map minus ID and flags; nil if the table has a key
+	mapped   map[uint64]*omission // the tables without a key in the table maps since the last Query event, by table ID
+	known    map[string]*omission // cache of omissions, by the table map's bytes after its ID and flags; nil for a table with a key
 	size     int                  // total size of the cache's keys, in bytes
 }
 
@@ -31,9 +31,9 @@ type omission struct {
 	omitted  []int
 }
 
-// NewColumnOmitter returns an omitter that passes its output to the function out. The function
-// columns returns the lowercase names of the columns to omit from a table. It is called between two
-// events, before the first change to that table's rows.
+// NewColumnOmitter returns an omitter that passes its output to the first callback. The second
+// callback returns the lowercase names of the columns to omit from a table. It is called between
+// two events, before the first change to that table's rows.
 func NewColumnOmitter(out func([]byte) error, columns func(t *Table) ([]string, error)) *ColumnOmitter {
 	return &ColumnOmitter{out: out, columns: columns, mapped: map[uint64]*omission{}, known: map[string]*omission{}}
 }
@@ -96,7 +96,7 @@ func (o *ColumnOmitter) body(b []byte) error {
 	if o.header.Type == binlog.TableMap {
 		o.noteMap(id, body)
 	} else if m := o.mapped[id]; m != nil && len(m.omitted) > 0 && binlog.Verify(event) {
-		if rewritten, ok := m.rewrite(o.header.Type, body); ok { // a malformed event is passed on for the replica to report
+		if rewritten, ok := m.rewrite(o.header.Type, body); ok { // pass a malformed event on unchanged, so that the replica reports the error
 			event = binlog.AppendEvent(nil, o.header, rewritten, 0)
 		}
 	}

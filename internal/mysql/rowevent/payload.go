@@ -25,8 +25,8 @@ type payloadStream struct {
 	stop    func()
 }
 
-// start begins to decode a payload whose body has the given size. The payload's events, which have
-// no checksums, are passed to the function emit in chunks of any size. That function may return
+// start begins to decode a payload whose body has the given size. It passes the payload's events,
+// which have no checksums, to the given callback in chunks of any size. The callback may return
 // errSkipPayload to stop early.
 func (p *payloadStream) start(size int64, emit func([]byte) error) {
 	p.abandon()
@@ -37,14 +37,16 @@ func (p *payloadStream) start(size int64, emit func([]byte) error) {
 	})
 }
 
-// write supplies the next bytes of the payload's body, and decodes as far as they allow.
+// write supplies the next bytes of the payload's body, and decodes as much of the payload as has
+// arrived.
 func (p *payloadStream) write(b []byte) error {
 	p.input = b
 	p.resume()
 	return p.err
 }
 
-// Read supplies the coroutine with the bytes passed to write.
+// Read implements io.Reader for the decompressor's coroutine. It returns the bytes that were passed
+// to write.
 func (p *payloadStream) Read(b []byte) (int, error) {
 	for len(p.input) == 0 {
 		if !p.suspend(struct{}{}) {

@@ -46,8 +46,8 @@ type Reinsertion struct {
 	maps         int    // number of table maps read so far
 	tableMap     []byte // the table map being read
 	// logged and rewritten are running checksums of the current event, before and after rewriting.
-	// A CRC is linear, so their XOR corrects the event's checksum, and a corrupt event stays
-	// invalid.
+	// Because a CRC is linear, the event's checksum is updated by XORing it with both values.
+	// Unlike recomputing the checksum, this keeps a corrupt event invalid.
 	logged, rewritten uint32
 	out               []byte
 }

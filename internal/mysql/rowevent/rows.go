@@ -40,14 +40,15 @@ func (c Cell) Equal(o Cell) bool { return c.State == o.State && bytes.Equal(c.By
 // Image is a row image, with one cell for each column of the table.
 type Image []Cell
 
-// RawChange is a row change as it is logged. Before is nil for an insert, After for a delete.
+// RawChange is a row change as it is logged. Before is nil for an insert, and After is nil for a
+// delete.
 type RawChange struct {
 	Table         *Table
 	Before, After Image
 	// Whole reports whether the images contain all columns, as with binlog_row_image=FULL.
 	Whole bool
-	// UnloggedCascades reports that foreign key actions may have changed rows that are not in the
-	// log. Servers before MySQL 9.6 do not log them.
+	// UnloggedCascades reports that foreign key actions may have changed further rows, which are
+	// not in the binary log. Servers before MySQL 9.6 do not log cascaded changes.
 	UnloggedCascades bool
 
 	logged []byte // both images, as they are in the event

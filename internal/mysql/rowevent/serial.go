@@ -53,7 +53,7 @@ type traits struct {
 	documentID bool   // the table has an FTS_DOC_ID column
 }
 
-// tableTraits is a cache of traits.
+// tableTraits caches the traits of each table map, so that the map is parsed only once.
 type tableTraits struct {
 	known map[string]traits // keyed by the table map's bytes after its ID and flags
 	size  int               // total size of the keys, in bytes

@@ -54,7 +54,7 @@ type Column struct {
 	collation uint16
 	members   []string // permitted values of an ENUM or SET column
 
-	// Only NewColumn sets these.
+	// The following fields are set only in a Column that NewColumn returns.
 	notNull            bool
 	length, characters int64 // maximum size of a string, in bytes and in characters
 }
@@ -185,7 +185,7 @@ func (col *Column) text() bool {
 
 func (col *Column) isEnumOrSet() bool { return col.kind == typeEnum || col.kind == typeSet }
 
-// option reads an optional field. Unknown fields are skipped.
+// option reads one optional metadata field of a table map. Unknown fields are skipped.
 func (t *Table) option(kind byte, c *wire.Cursor) {
 	switch kind {
 	case fieldSignedness:

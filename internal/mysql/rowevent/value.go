@@ -58,8 +58,8 @@ func (col *Column) padded(b []byte) []byte {
 	return append(append(make([]byte, 0, col.meta), b...), make([]byte, int(col.meta)-len(b))...)
 }
 
-// formatFloat returns the shortest text that round-trips. The server does the same, except that it
-// shows six digits of a FLOAT.
+// formatFloat returns the shortest text that parses back to the same value. MySQL formats a DOUBLE
+// in the same way, but shows only six digits of a FLOAT.
 func formatFloat(v float64, bits int) string {
 	if a := math.Abs(v); a == 0 || a >= 1e-5 && a < 1e15 {
 		return strconv.FormatFloat(v, 'f', -1, bits)
@@ -222,8 +222,8 @@ func formatPacked(v uint64) string {
 	return fmt.Sprintf("%04d-%02d-%02d %02d:%02d:%02d", month/13, month%13, v>>17&31, v>>12&31, v>>6&63, v&63)
 }
 
-// fraction formats fractional seconds with the given number of digits. The stored value v has that
-// number of digits rounded up to an even number.
+// fraction formats fractional seconds with the given number of digits. MySQL stores an even number
+// of digits, so v has one extra digit if the given number is odd.
 func fraction(v uint64, digits int) string {
 	if digits == 0 {
 		return ""

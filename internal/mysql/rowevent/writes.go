@@ -10,8 +10,9 @@ import (
 )
 
 // MayCascade reports whether the events after a BEGIN form a single statement in which MySQL may
-// have executed a foreign key action. If whole is false, the events are only the beginning of the
-// transaction. The function recursive reports whether a table has a foreign key to itself.
+// have executed a foreign key action. If the parameter whole is false, the events are only the
+// beginning of the transaction. The callback must report whether a table has a foreign key to
+// itself.
 func MayCascade(events []byte, whole bool, recursive func(MapHead) bool) bool {
 	var target MapHead // the first table
 	maps, referenced, others, changes, deletes, ended := 0, false, false, false, !whole, false
@@ -37,8 +38,8 @@ func MayCascade(events []byte, whole bool, recursive func(MapHead) bool) bool {
 	return referenced && (others && changes || maps > 1 && !whole || deletes && recursive(target))
 }
 
-// maxWritten limits the number of rows that Writes remembers. Beyond the limit, Writes assumes that
-// the text of every row has been written.
+// maxWritten limits the number of rows that a Writes remembers. Beyond the limit, it assumes that
+// the transaction has written the text columns of every row.
 const maxWritten = 1 << 20
 
 // Writes infers from a transaction's row events how InnoDB has executed the changes: how many undo
@@ -47,8 +48,9 @@ type Writes struct {
 	// UndoRecords is a lower bound on the number of undo log records that the changes needed.
 	UndoRecords int
 	// Unindexed lists the tables whose FULLTEXT indexes may lack a row. This happens if the
-	// transaction writes a row's text, and then changes its primary key to sort earlier. At the
-	// commit, InnoDB finds the row's deleted old record first, and does not index the row.
+	// transaction writes a row's text, and then changes the row's primary key to a value that sorts
+	// earlier. At the commit, InnoDB finds the row's deleted old record first, and does not index
+	// the row.
 	Unindexed []*Table
 
 	describe func(*Table) (fullText, descending bool)
@@ -58,8 +60,8 @@ type Writes struct {
 	decoder  *Decoder
 }
 
-// NewWrites returns a Writes, which the caller must close. The function describe reports whether a
-// table has a FULLTEXT index, and whether its primary key may be in descending order.
+// NewWrites returns a Writes, which the caller must close. The callback must report whether a table
+// has a FULLTEXT index, and whether the table's primary key may be in descending order.
 func NewWrites(describe func(*Table) (fullText, descending bool)) *Writes {
 	w := &Writes{describe: describe, written: map[uint64]bool{}}
 	w.decoder = NewDecoder(writesHandler{w})
