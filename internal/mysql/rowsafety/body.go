@@ -74,7 +74,8 @@ func arguments(s sqltext.Tokens, i int) sqltext.Tokens {
 	return before(s.From(i), ";")
 }
 
-// before returns the tokens that precede the first of the keywords outside parentheses.
+// before returns the tokens up to the first occurrence of any given keyword. It ignores keywords
+// inside parentheses.
 func before(s sqltext.Tokens, words ...string) sqltext.Tokens {
 	if i := s.Find(0, words...); i >= 0 {
 		return s[:i]

@@ -7,12 +7,13 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// catalog is the part of the data dictionary that decides which rows a trigger changes.
+// catalog holds the part of the data dictionary that is needed to determine which rows a trigger
+// changes.
 type catalog struct {
 	session      Session
 	logsCascades bool
 	foldsNames   bool // lower_case_table_names is set
-	inlineKeys   bool // REFERENCES in a column definition creates a foreign key
+	inlineKeys   bool // whether this server creates a foreign key for a REFERENCES clause in a column definition
 
 	triggers    []trigger
 	routines    map[routine]*body

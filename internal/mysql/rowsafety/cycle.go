@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// MayDefine reports whether a text contains a CREATE or ALTER statement. If not, CheckDefinitions
-// can be skipped. It does not allocate.
+// MayDefine reports whether a text contains a CREATE or ALTER statement. If it returns false, the
+// caller can skip CheckDefinitions. MayDefine does not allocate.
 func MayDefine(text string, mode sqltext.Mode) bool {
 	l, first := sqltext.NewLexer(text, mode), true
 	for t := l.Next(); t.Kind != sqltext.End; t = l.Next() {
@@ -23,9 +23,9 @@ func MayDefine(text string, mode sqltext.Mode) bool {
 	return false
 }
 
-// CheckDefinitions returns the reason to reject the statements of a text, or "". It detects
-// definitions that let a BEFORE trigger change its own row through a foreign key. With such a
-// trigger, the server would log the triggering change with a stale before image.
+// CheckDefinitions returns the reason to reject the statements of a text, or "" if they are safe.
+// It detects DDL after which a BEFORE trigger could change its own row through a foreign key
+// cascade. The server would then log the change that fired the trigger with a stale before image.
 func (s Session) CheckDefinitions(text string) (reason string, err error) {
 	statements := rewrite.Split(sqltext.Tokenize(text, s.Mode))
 	if !slices.ContainsFunc(statements, mayCloseCycle) {
@@ -56,7 +56,8 @@ func (s Session) CheckDefinitions(text string) (reason string, err error) {
 // BEFORE UPDATE and BEFORE DELETE triggers do.
 func (t trigger) runsEarly() bool { return t.before && t.event != inserts }
 
-// cycle is a trigger that changes its own row through a foreign key of its table.
+// cycle describes a trigger whose changes cascade, through a foreign key, back to the row that
+// fired the trigger.
 type cycle struct {
 	trigger trigger
 	parent  name
@@ -159,10 +160,10 @@ func (k foreignKey) effects(ch change) (effects []change) {
 	return effects
 }
 
-// replicates reports whether followers can correctly replicate the given effect of a trigger on its
-// own row. At a minimum, they must still find the row by its primary key. Some effects also need
-// the server to log cascades, so that package rowevent can omit a repeated deletion or correct the
-// columns of an update.
+// replicates reports whether followers can correctly apply the given change, which a trigger makes
+// to its own row. At a minimum, followers must still be able to find the row by its primary key.
+// For some changes, the server must also log cascades, so that package rowevent can omit a repeated
+// deletion or correct the columns of an update.
 func (w *walk) replicates(effect change) bool {
 	key := w.catalog.primaryKey(effect.table)
 	switch {

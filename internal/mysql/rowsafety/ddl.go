@@ -9,8 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// mayCloseCycle reports whether a statement could make a trigger change its own row. That is
-// possible if it defines a stored program or a foreign key action, or drops a primary key.
+// mayCloseCycle reports whether a statement could make a trigger change its own row. The result is
+// true if the statement defines a stored program or a foreign key action, or drops a primary key.
 func mayCloseCycle(s sqltext.Tokens) bool {
 	d := ddl.Parse(s)
 	if d.Is(ddl.Create, ddl.Trigger, ddl.Procedure, ddl.Function) || d.Has(ddl.DropPrimaryKey) {
@@ -24,7 +24,8 @@ func mayCloseCycle(s sqltext.Tokens) bool {
 	return false
 }
 
-// apply changes the catalog as a statement would.
+// apply updates the in-memory catalog with the effects of a statement, without executing the
+// statement.
 func (c *catalog) apply(s sqltext.Tokens) {
 	if s.Is(0, "use") {
 		c.session.Schema = s.At(1).Value()

@@ -10,13 +10,14 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// TypeFunction is the function with which a statement can distinguish a DECIMAL 1.5 from a DOUBLE 1.5 in JSON.
+// TypeFunction is the name of the SQL function JSON_TYPE. It lets a statement distinguish JSON
+// values that look equal, such as a DECIMAL 1.5 and a DOUBLE 1.5.
 const TypeFunction = "json_type"
 
-// CheckChanges returns the reason to reject the statements of a text, or "". It detects an UPDATE
-// or DELETE that uses TypeFunction on a table without a primary key, if the table has rows that
-// differ only in a JSON type. A replica treats such rows as equal, and changes the first one that
-// it finds.
+// CheckChanges returns the reason to reject the statements of a text, or "" if they are safe. It
+// examines each UPDATE or DELETE that uses JSON_TYPE on a table without a primary key. The
+// statement is rejected if the table has rows that differ only in a JSON type. A replica would
+// treat these rows as equal, and change whichever row it finds first.
 func (s Session) CheckChanges(text string) (reason string, err error) {
 	for _, statement := range sqltext.Tokenize(text, s.Mode).Split(";") {
 		calls := typeCalls(statement)
@@ -52,9 +53,9 @@ func typeCalls(s sqltext.Tokens) (calls []string) {
 	return calls
 }
 
-// hasAmbiguousRows reports whether the given JSON_TYPE calls distinguish rows of a table that a
-// replica treats as equal. If the calls cannot be evaluated on that table alone, it reports whether
-// the table has any duplicate rows.
+// hasAmbiguousRows reports whether a table has rows that a replica treats as equal, but for which
+// the given JSON_TYPE calls return different results. If the calls cannot be evaluated on that
+// table alone, it reports whether the table has any duplicate rows.
 func (s Session) hasAmbiguousRows(r reference, calls []string) (bool, error) {
 	columns, err := s.columns(r.table)
 	if err != nil || slices.ContainsFunc(columns, func(c column) bool { return c.key }) || !slices.ContainsFunc(columns, func(c column) bool { return c.json }) {
