@@ -32,9 +32,9 @@ const (
 // ErrMalformed is wrapped by every error about an invalid semi-sync packet.
 var ErrMalformed = errors.New("malformed semi-sync packet")
 
-// ParseHeader parses the header before an event, and reports whether a commit is waiting for the
-// event to be acknowledged. Every event has the header once the replica has registered as
-// semi-synchronous. If an event spans several packets, only the first has it.
+// ParseHeader parses the semi-sync header before an event, and reports whether a commit is waiting
+// for the event to be acknowledged. Every event has the header once the replica has registered as
+// semi-synchronous. If an event spans several packets, only the first packet has the header.
 //
 //	+-----------+---------------------+-------+
 //	| u8 = 0xef | u8, bit 0: need ACK | event |
@@ -61,8 +61,8 @@ type Position struct {
 	Pos  uint64
 }
 
-// Compare orders positions by file, and then by offset. The binary log files of one server differ
-// only in their sequence number, so a longer name is a later file.
+// Compare orders positions by file, and then by offset. The names of a server's binary log files
+// differ only in their sequence number, so a longer name means a later file.
 func (p Position) Compare(o Position) int {
 	if p.File != o.File {
 		if len(p.File) != len(o.File) {

@@ -10,9 +10,9 @@ type Tracker struct {
 	chosen Position // newest position through which everything is chosen
 	acked  Position // newest position acknowledged on this connection
 
-	// pending holds the end positions of the values that are proposed but not yet chosen, oldest
-	// first. If a transaction is split into several values, all but the last have the zero
-	// position.
+	// pending holds the binary log end position of each value that is proposed but not yet chosen,
+	// oldest first. If a transaction is split into several values, only the last value has a
+	// nonzero position.
 	pending []Position
 	head    int // pending[:head] are already chosen
 }
@@ -83,8 +83,8 @@ func (t *Tracker) Next() (Position, bool) {
 
 // Reconnected records a new connection to the same server process, so that the newest chosen
 // position is acknowledged again. The previous acknowledgement may have been lost with the old
-// connection. The server would not ask for it again, because the replica reports those transactions
-// as received.
+// connection. The server would not request it again: the replica reports the waiting transactions
+// as received, so the server does not resend them.
 func (t *Tracker) Reconnected() { t.acked = Position{} }
 
 // Drained reports whether everything that the server has sent is chosen and
