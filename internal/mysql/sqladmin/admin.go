@@ -61,8 +61,8 @@ type Config struct {
 
 // Supervisor gives access to the server process.
 type Supervisor struct {
-	// Work is the lock that is held while the server is started or its data is replaced. Operations
-	// also hold it if they need the server to keep running with unchanged data.
+	// Work is held while the server is started or its data is replaced. Other operations hold this
+	// lock to keep the server running with unchanged data.
 	Work *sync.Mutex
 	// PID returns the process ID of the running server, or 0.
 	PID func() int
@@ -75,7 +75,7 @@ type Supervisor struct {
 // ServerProcess is one run of the server.
 type ServerProcess struct {
 	Exited <-chan struct{} // closed when the process has exited
-	Kill   func() error    // kills this process, and never a later one
+	Kill   func() error    // kills this process; never kills a server that was started later
 }
 
 func (p *ServerProcess) running() bool {
@@ -87,8 +87,8 @@ func (p *ServerProcess) running() bool {
 	}
 }
 
-// lifecycle extends Supervisor with a record of the server process, if any, in which a HeldAlter
-// may be running.
+// lifecycle extends Supervisor. It records which server process, if any, may be executing a
+// HeldAlter.
 type lifecycle struct {
 	Supervisor
 	held atomic.Pointer[ServerProcess]
@@ -156,9 +156,9 @@ func (s *Admin) ResetProcessState() {
 	s.FullText.record = nil
 }
 
-// Recover prepares a newly started server to become a master or a follower. It cleans up what an
-// earlier process left unfinished, and installs missing SQL functions. The caller holds
-// Supervisor.Work.
+// Recover prepares a newly started server to become a master or a follower. It cleans up after
+// operations that an earlier server process left unfinished, and installs missing SQL functions.
+// The caller holds Supervisor.Work.
 func (s *Admin) Recover(ctx context.Context) error {
 	if err := errors.Join(s.Replica.removeLeftovers(ctx), s.Spatial.showAtStart(ctx), s.FullText.RecoverAtStart(ctx)); err != nil {
 		return err

@@ -44,9 +44,10 @@ type HeldAlter struct {
 	holder  *holder // nil once released
 }
 
-// Hold starts a HeldAlter. It locks a table, and makes the server replicate one transaction from
-// src, which must alter that table. It returns ErrBusy while the server's accounts or rows are
-// being changed, or while the server may be cloned. After success, the caller must call Close.
+// Hold starts a HeldAlter. It locks the given table, and makes the server replicate one transaction
+// from src. That transaction must be an ALTER TABLE of the locked table. Hold returns ErrBusy while
+// the server's accounts or rows are being changed, or while the server may be cloned. After
+// success, the caller must call Close.
 func (a *Alters) Hold(ctx context.Context, schema, table string, src Source) (*HeldAlter, error) {
 	if st, err := a.replica.Status(ctx); err != nil || !st.SQL {
 		return nil, cmp.Or(err, ErrNotReplicating)
@@ -73,7 +74,7 @@ func (a *Alters) Hold(ctx context.Context, schema, table string, src Source) (*H
 	return h, nil
 }
 
-// Holding reports whether a HeldAlter has not been closed yet.
+// Holding reports whether a HeldAlter is in progress, that is, started and not yet closed.
 func (a *Alters) Holding() bool { return a.life.altering() }
 
 // Exclude prevents new HeldAlters: Hold returns ErrBusy until the caller calls the returned
@@ -151,10 +152,11 @@ func (h *HeldAlter) State(ctx context.Context) (AlterState, error) {
 	return st, err
 }
 
-// PassPreparation lets an in-place ALTER take the first of its two exclusive locks. The ALTER must
-// already be waiting for that lock. A new blocking session queues behind the ALTER, and gets its
-// shared lock when the ALTER downgrades the exclusive lock. A statement that needs only one
-// exclusive lock would not be blocked again, and would commit.
+// PassPreparation lets an in-place ALTER take the first of its two exclusive locks, but keeps it
+// from taking the second. The ALTER must already be waiting for the first lock. A new blocking
+// session queues behind the ALTER, and gets its shared lock when the ALTER downgrades the exclusive
+// lock. Do not use PassPreparation for a statement that needs only one exclusive lock, because that
+// statement would commit.
 func (h *HeldAlter) PassPreparation(ctx context.Context) error {
 	next, err := h.lock(ctx, "PENDING")
 	if err != nil {
@@ -227,7 +229,7 @@ func (h *HeldAlter) removeChannel(ctx context.Context) error {
 		}
 		_ = retry.Sleep(ctx, 5*lockPoll) // cannot fail, because ctx is never canceled
 	}
-	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout) // a worker that has only just started would block STOP REPLICA
+	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout) // set a timeout, because a worker that has only just started could block STOP REPLICA
 	defer cancel()
 	err = ExecOn(ctx, conn, "stop channel", "STOP REPLICA FOR CHANNEL ?", AlterChannel)
 	if err == nil {
@@ -236,7 +238,7 @@ func (h *HeldAlter) removeChannel(ctx context.Context) error {
 	return ignoreCode(err, errNoSuchChannel)
 }
 
-// ignoreCode returns nil for the server error with the given number, and otherwise err.
+// ignoreCode returns nil if err is a MySQL error with the given number. Otherwise it returns err.
 func ignoreCode(err error, number uint16) error {
 	if wire.HasCode(err, number) {
 		return nil

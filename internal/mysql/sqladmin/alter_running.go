@@ -13,8 +13,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// Alters observes ALTER TABLE statements on a master. On a follower, it executes them without
-// letting them commit. Both tasks need the Performance Schema.
+// Alters observes ALTER TABLE statements on a master. On a follower, it executes the same
+// statements, but keeps them from committing (see HeldAlter). Both tasks need the Performance
+// Schema.
 type Alters struct {
 	*Client
 	life     *lifecycle
@@ -49,10 +50,11 @@ func (l TableLock) InPlace() bool {
 	return l.Type != LockExclusive && (l.State == "altering table" || strings.HasPrefix(l.State, "alter table ("))
 }
 
-// lockType is an SQL expression for the actual type of metadata lock l, which thread t owns. MySQL
-// 8.4 still shows SHARED_UPGRADABLE after the lock has been upgraded. An ALTER that copies its
-// table is therefore taken to have upgraded the lock if it is copying rows, or has locked the
-// tablespace of its temporary table.
+// lockType is an SQL expression for the actual type of a metadata lock. The alias l is the lock,
+// and t is the thread that owns it. The expression is needed because MySQL 8.4 still shows
+// SHARED_UPGRADABLE after a lock has been upgraded. It assumes that a table-copying ALTER has
+// upgraded its lock if the ALTER is copying rows, or has locked the tablespace of its temporary
+// table.
 const lockType = `IF(l.LOCK_TYPE = '` + LockUpgradable + `' AND (t.PROCESSLIST_STATE = 'copy to tmp table' OR EXISTS (
 		SELECT 1 FROM performance_schema.metadata_locks s
 		WHERE s.OWNER_THREAD_ID = t.THREAD_ID AND s.OBJECT_TYPE = 'TABLESPACE' AND s.LOCK_TYPE = 'EXCLUSIVE'
@@ -124,7 +126,7 @@ func executionOf(variables map[string]string) (*queryevent.Execution, error) {
 	if err = errors.Join(append(errs, err)...); err != nil {
 		return nil, fmt.Errorf("read session variables: %w", err)
 	}
-	if locale := variables["lc_time_names"]; locale != "en_US" { // the binary log stores the locale's number, which SQL does not expose
+	if locale := variables["lc_time_names"]; locale != "en_US" { // other locales are unsupported: the binary log needs the locale's number, which SQL does not expose
 		return nil, fmt.Errorf("read session variables: lc_time_names is %s", locale)
 	}
 	return e, nil

@@ -24,16 +24,17 @@ var DDLVariables = []string{
 	"innodb_ft_user_stopword_table", "max_sort_length", "old_alter_table", "restrict_fk_on_non_standard_key", "sql_quote_show_create",
 }
 
-// ReadThreads names another unlogged session variable; see DDLVariables. It affects only DDL that
-// assigns numbers to existing rows.
+// ReadThreads is a session variable that MySQL does not log, like the DDLVariables. It affects only
+// DDL that assigns numbers to existing rows.
 const ReadThreads = "innodb_parallel_read_threads"
 
-// ApplierVariables sets the session variables of the replication applier. A thread copies the
-// global values when it starts, so ApplierVariables changes the global variables briefly and
-// restarts the applier meanwhile.
+// ApplierVariables sets the session variables of the replication applier. An applier thread copies
+// the global variables when it starts. ApplierVariables therefore changes the global variables,
+// restarts the applier, and then restores the global variables.
 //
-// InnoDB's variables are an exception: a thread copies them only at their first use. Their global
-// values therefore stay changed until the next call. They do not affect the results of queries.
+// InnoDB's variables are an exception, because a thread copies them only when it first uses them.
+// Their global values therefore stay changed until the applier next stops or restarts. These
+// variables do not affect the results of queries.
 type ApplierVariables struct {
 	// Interrupt, if set, ends an ALTER TABLE that has started with the global values.
 	Interrupt func()
@@ -94,7 +95,7 @@ func (v *ApplierVariables) restart(ctx context.Context, values map[string]string
 		return v.startLocked(ctx, values, v.startApplier)
 	}
 	failed := start()
-	if errors.Is(failed, context.DeadlineExceeded) { // the node has stalled; retry, or the applier would stay stopped
+	if errors.Is(failed, context.DeadlineExceeded) { // a timeout means that the node has stalled; retry, or the applier would stay stopped
 		if failed = v.replica.stopApplier(ctx); failed == nil {
 			failed = start()
 		}
@@ -106,14 +107,15 @@ func (v *ApplierVariables) startApplier(ctx context.Context) error {
 	return v.replica.Exec(ctx, "start the applier", "START REPLICA SQL_THREAD FOR CHANNEL ''")
 }
 
-// resume starts a stopped applier with the values that it had.
+// resume starts a stopped applier with the session variables that it had before it stopped.
 func (v *ApplierVariables) resume(ctx context.Context) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.startLocked(ctx, v.requested, v.startApplier)
 }
 
-// start calls f to start the applier, which then uses the global values.
+// start calls f to start the applier. The applier's session variables get the server's global
+// values.
 func (v *ApplierVariables) start(ctx context.Context, f func(context.Context) error) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -167,16 +169,17 @@ func (v *ApplierVariables) startLocked(ctx context.Context, values map[string]st
 	return f(ctx)
 }
 
-// endClientsAfter kills the client sessions whose connection IDs are greater than newest. They may
-// have begun while the global variables had the applier's values.
+// endClientsAfter kills the client sessions whose connection IDs are greater than the given ID.
+// These sessions may have begun while the global variables were temporarily set to the applier's
+// values.
 func (v *ApplierVariables) endClientsAfter(ctx context.Context, newest uint64) error {
 	ids, err := v.replica.sessions.ids(ctx, "SELECT id FROM information_schema.processlist WHERE "+isClientSession+" AND id > "+strconv.FormatUint(newest, 10))
 	return errors.Join(err, v.replica.sessions.end(ctx, ids))
 }
 
-// closeTables flushes the table cache. The expressions of a cached table keep some variables of the
-// session that opened the table, and the applier would compute generated columns with those stale
-// values.
+// closeTables flushes the table cache. In a cached table, the expressions of generated columns keep
+// some variables of the session that opened the table. Without the flush, the applier would compute
+// these columns with stale variable values.
 func (v *ApplierVariables) closeTables(ctx context.Context) error {
 	conn, err := v.replica.db.Conn(ctx)
 	if err != nil {
@@ -216,8 +219,8 @@ func (v *ApplierVariables) restoreGlobals(ctx context.Context) error {
 	return err
 }
 
-// resolve returns the server's global variables, and a copy in which the given values override
-// them. Variables that this server lacks are omitted. The caller holds v.mu.
+// resolve returns two maps: the server's global variables, and the same variables with the given
+// values applied as overrides. Variables that this server lacks are omitted. The caller holds v.mu.
 func (v *ApplierVariables) resolve(ctx context.Context, values map[string]string) (global, wanted map[string]string, err error) {
 	names := append(slices.Clone(DDLVariables), ReadThreads)
 	for name := range values {

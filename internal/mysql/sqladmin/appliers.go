@@ -13,9 +13,10 @@ import (
 // sessions.
 const LockTolerance = waitStep
 
-// coordinators names the table with one coordinator thread per replication channel. The channel's
-// workers are found as the children of that thread. The table of workers is read only for a stopped
-// channel, because mysqld can crash if a query reads that table while workers exit.
+// coordinators is the Performance Schema table that lists the coordinator thread of each
+// replication channel. Queries find a channel's workers as the child threads of its coordinator.
+// They read the table of workers only for a stopped channel, because mysqld can crash if that table
+// is read while workers exit.
 const coordinators = "performance_schema.replication_applier_status_by_coordinator"
 
 // Applier is a replication thread that executes a transaction. Without the Performance Schema,
@@ -61,9 +62,9 @@ type LockHolder struct {
 	Session uint64
 }
 
-// LockHolder returns a session that holds a lock on the table for which the given session is
-// waiting. It returns the zero value if the Performance Schema is disabled, or if the awaited
-// object is not a table.
+// LockHolder finds the table for which the given session is waiting, and returns a session that
+// holds a lock on that table. It returns the zero value if the Performance Schema is disabled, or
+// if the awaited object is not a table.
 func (r *Replica) LockHolder(ctx context.Context, waiter uint64) (LockHolder, error) {
 	var h LockHolder
 	err := r.inspect(ctx, "find the holder of a lock", `SELECT wanted.OBJECT_SCHEMA, wanted.OBJECT_NAME, holder.PROCESSLIST_ID
@@ -87,9 +88,9 @@ func (c *Client) inspect(ctx context.Context, what, query string, args []any, ro
 	return nil
 }
 
-// VariableColumns waits until the server has executed the GTID set. It then returns the generated
-// columns of a table whose values depend on a session variable. For a missing table it returns no
-// columns, and leaves the error to the applier.
+// VariableColumns waits until the server has executed the GTID set. It then returns the table's
+// generated columns that depend on a session variable. If the table does not exist, it returns no
+// columns and no error; the applier reports the missing table.
 func (r *Replica) VariableColumns(ctx context.Context, executed string, name table.Name) ([]string, error) {
 	if err := r.AwaitExecuted(ctx, executed); err != nil {
 		return nil, err

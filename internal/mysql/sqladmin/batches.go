@@ -22,8 +22,8 @@ const (
 	stalledAfter = 250 * time.Millisecond
 	// serialFor is how long batches run serially after a deadlock among workers.
 	serialFor = 10 * time.Minute
-	// settledFor is how long batching stays suspended after Settle, so that gtid_executed has no
-	// gaps.
+	// settledFor is how long batching stays suspended after Settle, so that the client's query sees
+	// no gaps in gtid_executed.
 	settledFor = 250 * time.Millisecond
 )
 
@@ -39,9 +39,9 @@ type Batches struct {
 // Ledger returns the batches that are in progress.
 func (b *Batches) Ledger() *batch.Ledger { return &b.replica.batches }
 
-// Attach begins a replication stream for a replica that has announced its GTID set. That set has
-// only one GTID for each batch that the replica has executed or received, so Attach adds the other
-// GTIDs of those batches to it.
+// Attach begins a replication stream for a replica that has announced its GTID set. For each batch
+// that the replica has executed or received, the announced set contains only one GTID. Attach adds
+// the remaining GTIDs of those batches to the set.
 func (b *Batches) Attach(ctx context.Context, announced *gtid.Set) (batch.Stream, error) {
 	b.storing.Lock() // the announced set may lack the most recently stored GTIDs
 	defer b.storing.Unlock()
@@ -124,9 +124,9 @@ func (b *Batches) step(ctx context.Context) error {
 }
 
 // noteDeadlocks makes batches run serially if the applier has retried a transaction, which
-// indicates a deadlock. The master ignores the gap locks of unique indexes when it computes
-// dependencies, and these locks conflict far more often between batches than between single
-// transactions.
+// indicates a deadlock. Workers can deadlock because the master ignores the gap locks of unique
+// indexes when it computes dependencies. These locks conflict far more often between batches than
+// between single transactions.
 func (b *Batches) noteDeadlocks(ctx context.Context) error {
 	before := b.retries
 	err := b.replica.QueryRow(ctx, "count repeated transactions",
@@ -148,14 +148,14 @@ func (b *Batches) retrySeparately(ctx context.Context) error {
 		b.replica.cfg.Logger.Warn("replication has stopped; the transactions of its batches are applied separately", "errno", st.SQLErrno)
 		b.Ledger().Fail()
 		if interrupt := b.replica.variables.Interrupt; interrupt != nil {
-			interrupt() // a running ALTER TABLE relies on the relay logs that are discarded next
+			interrupt() // end any running ALTER TABLE, because it relies on the relay logs that are about to be discarded
 		}
 	})
 }
 
 // Renew waits until the server has executed the given GTID set, and then restarts replication to
-// empty Retrieved_Gtid_Set. That set grows by one interval for each batch, and there is no other
-// way to empty it.
+// empty Retrieved_Gtid_Set. Retrieved_Gtid_Set grows by one interval for each batch, and only a
+// restart of replication can empty it.
 func (b *Batches) Renew(ctx context.Context, executed string) error {
 	stream := b.Ledger().Stream()
 	for late := true; late && b.Ledger().Stream() == stream; {
@@ -194,8 +194,8 @@ func (b *Batches) Drain(ctx context.Context) (drained bool, err error) {
 	return true, nil
 }
 
-// gtidMessageRules are error log filter rules that drop the two messages that the server logs for
-// each change of gtid_purged.
+// gtidMessageRules are rules for the error log filter. The server logs two messages for each change
+// of gtid_purged, and the rules drop both.
 const gtidMessageRules = "IF err_code == 10916 THEN drop. IF err_code == 10917 THEN drop."
 
 // SilenceGTIDMessages keeps the gtid_purged messages out of the error log. They are system

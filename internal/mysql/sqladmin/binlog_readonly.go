@@ -34,9 +34,10 @@ func (b *Binlog) recordReadOnlyPosition(ctx context.Context) error {
 	return nil
 }
 
-// Logged returns the GTIDs in want that the server has logged since it became read-only, and that
-// belong to harmless transactions. A transaction is harmless if it has no row events, and the given
-// function accepts all of its statements.
+// Logged searches the binary log for the transactions in the set want, and returns the GTIDs of the
+// harmless ones. It considers only transactions that were logged after the server became read-only.
+// A transaction is harmless if it has no row events, and the given function accepts all of its
+// statements.
 func (b *Binlog) Logged(ctx context.Context, want *gtid.Set, harmless func(statement string) bool) (*gtid.Set, error) {
 	b.mu.Lock()
 	from := b.readOnlyAt
@@ -67,8 +68,8 @@ func (b *Binlog) files(ctx context.Context) ([]binlogFile, error) {
 	return files, nil
 }
 
-// read scans the binary log from a position to the end of its file. For each transaction, it calls
-// pass with the GTID and with whether all statements are harmless.
+// read scans the binary log from the given position to the end of that file. It calls the function
+// pass once per transaction, with the GTID and a flag that is true if all statements are harmless.
 func (b *Binlog) read(ctx context.Context, at binlogPosition, pass func(gtid.GTID, bool), harmless func(string) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()

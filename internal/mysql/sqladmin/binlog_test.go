@@ -45,7 +45,7 @@ func TestSemiSyncIsDisabledOnlyWhileReadOnly(t *testing.T) {
 		t.Fatal(err)
 	}
 	sqltest.SetWritable(t, s, false)
-	if err := s.Binlog.ReleaseCommits(sqltest.Context(t)); err != nil { // simulates a delayed statement
+	if err := s.Binlog.ReleaseCommits(sqltest.Context(t)); err != nil { // simulates a ReleaseCommits that reaches the server late
 		t.Fatal(err)
 	}
 	if err := s.Binlog.CommitsHeld(sqltest.Context(t)); err != nil {

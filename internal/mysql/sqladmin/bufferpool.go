@@ -17,9 +17,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// bufferPoolName is the file in which InnoDB lists its cached pages, one line "tablespace ID,page
-// number" per page. The server loads those pages after it starts, and ignores pages that do not
-// exist.
+// bufferPoolName is the file in which InnoDB lists its cached pages. Each line has the form
+// "tablespace ID,page number". The server loads the listed pages after it starts, and ignores pages
+// that do not exist.
 const bufferPoolName = "ib_buffer_pool"
 
 const (
@@ -42,9 +42,9 @@ type BufferPool struct{ *Client }
 // BufferPool returns the server's buffer pool.
 func (s *Admin) BufferPool() BufferPool { return BufferPool{s.Client} }
 
-// Available reports whether Save and Load may be called. It is false if the user has disabled the
-// feature, and while the list of cached pages is being loaded or cloned, because both methods
-// replace that list.
+// Available reports whether Save and Load may be called. It returns false if the user has disabled
+// the feature. It also returns false while the server is loading its list of cached pages or is
+// being cloned, because Save and Load overwrite that list.
 func (b BufferPool) Available(ctx context.Context) (bool, error) {
 	var available bool
 	err := b.QueryRow(ctx, "check the buffer pool options", `SELECT @@innodb_buffer_pool_load_at_startup AND @@innodb_buffer_pool_filename = '`+bufferPoolName+`'
@@ -78,8 +78,8 @@ func (b BufferPool) Size(ctx context.Context) (uint64, error) {
 
 func (b BufferPool) listPath() string { return filepath.Join(b.cfg.DataDir, bufferPoolName) }
 
-// Save makes the server write the list of cached pages that its next start loads. It returns the
-// listed pages that belong to user tables.
+// Save makes the server write the list of its cached pages to a file, from which the server reloads
+// the pages at its next start. Save returns the listed pages that belong to user tables.
 func (b BufferPool) Save(ctx context.Context) (PageSet, error) {
 	ctx, cancel := context.WithTimeout(ctx, dumpTimeout)
 	defer cancel()

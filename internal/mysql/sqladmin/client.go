@@ -22,8 +22,9 @@ const (
 	// idleConnections is the number of connections that stay open, so that the agent keeps access
 	// when clients use up max_connections.
 	idleConnections = 3
-	// MaxConnections limits the size of the connection pool. A consistency check uses up to nine
-	// connections: one of its own, and two for each of its parallel readers.
+	// MaxConnections limits the size of the agent's connection pool. It leaves room for a
+	// consistency check, which uses up to nine connections: one main connection, and two for each
+	// parallel reader.
 	MaxConnections = 14
 )
 
@@ -54,7 +55,7 @@ func socketConfig(socket, user, password string) *mysql.Config {
 	c.Net, c.Addr = "unix", socket
 	c.Timeout = dialTimeout
 	c.InterpolateParams = true
-	c.Logger = &mysql.NopLogger{} // the driver also returns the errors that it would log
+	c.Logger = &mysql.NopLogger{} // disable the driver's logging, because the driver also returns these errors
 	c.Params = agentSessionVariables()
 	return c
 }
@@ -70,8 +71,8 @@ type Client struct {
 // Socket is the path of the server's Unix socket.
 func (c *Client) Socket() string { return c.cfg.Socket }
 
-// DB returns the agent's connection pool. Callers must not change the state of pooled sessions; a
-// caller that needs to do so uses Session instead.
+// DB returns the agent's connection pool. Callers must not change the state of pooled sessions. To
+// change session state, open a dedicated session with Session.
 func (c *Client) DB() *sql.DB { return c.db }
 
 // Logger returns the logger of the server's components.
@@ -154,8 +155,9 @@ func (c *Client) ReadOnly(ctx context.Context) (bool, error) {
 }
 
 // Flush makes all transactions that were committed before the call durable, including their GTIDs.
-// It returns the GTID set executed before the flush; the storage engine has at least that set after
-// a power failure. It waits for the disk, but not for semi-sync acknowledgements.
+// It returns the executed GTID set as read before the flush. After a power failure, the storage
+// engine still has all transactions in that set. Flush waits for the disk, but not for semi-sync
+// acknowledgements.
 func (s *Admin) Flush(ctx context.Context) (executed string, err error) {
 	if executed, err = s.GTIDExecuted(ctx); err != nil {
 		return "", err
@@ -166,8 +168,8 @@ func (s *Admin) Flush(ctx context.Context) (executed string, err error) {
 	return executed, nil
 }
 
-// flush makes committed changes durable. After a power failure, the replicated log restores
-// unflushed transactions, but not changes that bypassed the binary log.
+// flush makes committed changes durable. This matters for changes that bypassed the binary log,
+// because the replicated log cannot restore them after a power failure.
 func (c *Client) flush(ctx context.Context) error {
 	return c.Exec(ctx, "flush the engine's log", "FLUSH LOCAL ENGINE LOGS")
 }

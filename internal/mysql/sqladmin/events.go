@@ -53,14 +53,14 @@ func (e Event) replicated() bool {
 // Events manages the scheduled events of a server.
 type Events struct{ *Client }
 
-// Enable lets scheduled events run on this server, which must be the writable master with the
-// relay's tail attached. For each replicated event, it logs one ALTER EVENT and waits for the
-// acknowledgement. The disabled function selects the events that must stay disabled. Enable can be
-// called repeatedly.
+// Enable lets scheduled events run on this server. The server must be the writable master, with its
+// semi-sync replica (the relay's tail) attached. For each replicated event, Enable logs one ALTER
+// EVENT and waits for the acknowledgement. The function passed as disabled selects the events that
+// must stay disabled. Enable can be called repeatedly.
 //
-// An event whose time has passed is unchanged. An event that cannot be altered is named in the
-// error, and does not keep other events from running. If the configuration disables the scheduler,
-// the scheduler stays off.
+// An event whose scheduled time has passed is left unchanged. If an event cannot be altered, the
+// error names it, and the other events still run. If the configuration disables the scheduler, the
+// scheduler stays off.
 func (e *Events) Enable(ctx context.Context, disabled func(schema, name string) bool) error {
 	return e.restoreStatus(ctx, disabled, e.cfg.EventScheduler)
 }
@@ -88,8 +88,8 @@ func (e *Events) restoreStatus(ctx context.Context, disabled func(schema, name s
 	if err != nil {
 		return err
 	}
-	// An event may be disabled on this server but not in the replicated log, as after an upgrade.
-	// Disable it again, so that the log records its status.
+	// Also select the events that are disabled on this server, but not according to the replicated
+	// log, as can happen after an upgrade. Disabling them again records their status in the log.
 	events = slices.DeleteFunc(events, func(e Event) bool { return !e.replicated() && (e.Status != "DISABLED" || disabled(e.Schema, e.Name)) })
 	err = AlterEvents(ctx, conn, events, func(e Event) bool { return e.replicated() && !disabled(e.Schema, e.Name) })
 	if !start {
@@ -125,7 +125,7 @@ func EnableEvents(ctx context.Context, db *sql.DB, selected func(schema, name st
 	return AlterEvents(ctx, conn, all, func(Event) bool { return true })
 }
 
-// ListEvents returns the events of a cluster's server.
+// ListEvents returns the scheduled events of a mysqld that belongs to a cluster.
 func ListEvents(ctx context.Context, conn *sql.Conn) ([]Event, error) {
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()

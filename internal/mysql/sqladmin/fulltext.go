@@ -25,8 +25,9 @@ const (
 	// fullTextName is the file in the data directory that holds the fullTextRecord. A clone does
 	// not include this file.
 	fullTextName = "phxsql_fulltext.json"
-	// minRebuildSize is the least that a table counts toward Config.FullTextRebuildLimit. Even the
-	// rebuild of a small table creates a dozen files.
+	// minRebuildSize is the minimum size, in bytes, that each table counts toward
+	// Config.FullTextRebuildLimit. Small tables are not free to rebuild: each rebuild creates a
+	// dozen files.
 	minRebuildSize = 1 << 20
 )
 
@@ -119,7 +120,7 @@ func (f *FullTextIndexes) RecoverAtStart(ctx context.Context) error {
 	f.unrepaired = unrepaired
 	f.mu.Unlock()
 	f.record = record
-	if f.store() != nil { // the disk may be full; without a record, all tables are rebuilt
+	if f.store() != nil { // if the record cannot be written (the disk may be full), remove it, so that the next start rebuilds all FULLTEXT tables
 		if err := datadir.Remove(f.recordPath()); err != nil {
 			return err
 		}
@@ -150,8 +151,8 @@ func (f *FullTextIndexes) store() error {
 	return datadir.Save(f.recordPath(), f.record)
 }
 
-// list returns the tables with FULLTEXT indexes, smallest first. Their file times are up to date,
-// because crash recovery has already written its changes to the files.
+// list returns the tables with FULLTEXT indexes, smallest first. The modification times of their
+// files are up to date, because crash recovery has already written its changes to the files.
 func (f *FullTextIndexes) list(ctx context.Context) (tables []fullTextTable, err error) {
 	tables, err = table.Collect(ctx, f.db, "SELECT DISTINCT table_schema, table_name FROM information_schema.statistics WHERE index_type = 'FULLTEXT'", nil,
 		func(t *fullTextTable) []any {

@@ -65,7 +65,7 @@ func TestFullTextFindsAllRowsAfterACrash(t *testing.T) {
 	restart(s.Shutdown(sqltest.Context(t)))
 
 	first := session("BEGIN", "INSERT INTO overtaken (a) VALUES ('word about')")
-	var words strings.Builder // enough to fill the cache
+	var words strings.Builder // enough distinct words to fill the FULLTEXT index cache
 	for i := range 9000 {
 		fmt.Fprintf(&words, " w%d", i)
 	}

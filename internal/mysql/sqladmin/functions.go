@@ -9,14 +9,14 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// movedFunctions lists the server components that provide formerly built-in functions: since MySQL
-// 9.6, MD5(), SHA1() and SHA(). Older applications need these functions. The agent installs the
-// components, because INSTALL COMPONENT is not replicated and clients may not run it.
+// movedFunctions lists the MySQL components that provide formerly built-in functions. Since MySQL
+// 9.6, MD5(), SHA1() and SHA() are in a component, and older applications need them. The agent
+// installs the components, because INSTALL COMPONENT is not replicated and clients may not run it.
 var movedFunctions = []string{"component_classic_hashing"}
 
-// installFunctions installs the movedFunctions components that the engine ships and that are not
-// installed yet. It affects only this server, which must be read-only and not replicating. Failures
-// are only logged.
+// installFunctions installs each component in movedFunctions, if this MySQL version includes it and
+// it is not installed yet. It affects only this server, which must be read-only and not
+// replicating. Failures are only logged.
 func (s *Admin) installFunctions(ctx context.Context) {
 	var dir string
 	if err := s.QueryRow(ctx, "read the plugin directory", "SELECT @@GLOBAL.plugin_dir", &dir); err != nil {

@@ -6,7 +6,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 )
 
-// Since MySQL 9.6, MD5() and SHA1() are not built in, and clients may not install their component.
+// Since MySQL 9.6, MD5() and SHA1() are in a component that clients may not install. The agent must
+// install it.
 func TestFormerlyBuiltInFunctionsAreInstalled(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})

@@ -15,15 +15,15 @@ import (
 const (
 	// blockedPoll is the interval at which an inspection checks whether it is waiting for a lock.
 	blockedPoll = 20 * time.Millisecond
-	// inspectionTimeout is how long an inspection may delay commits if it is slow but not waiting
-	// for a lock.
+	// inspectionTimeout limits an inspection that is slow but not waiting for a lock. Commits may
+	// be delayed for this long.
 	inspectionTimeout = 2 * time.Second
 )
 
 // ErrBlocked means that an inspection was abandoned, because waiting for a lock could cause a
-// deadlock. For example, an account statement locks the privilege cache until its commit is
-// acknowledged, and the acknowledgement may depend on the inspection. Most queries and all logins
-// need that lock.
+// deadlock. For example, most queries and all logins need the lock on the privilege cache. An
+// account statement holds that lock until its commit is acknowledged, and the acknowledgement may
+// depend on the inspection.
 var ErrBlocked = errors.New("the server cannot be inspected now")
 
 // Inspector examines the sessions and tables of a master. It has its own connections, and needs the
@@ -50,7 +50,7 @@ func (i *Inspector) Close() error { return i.db.Close() }
 // Enabled reports whether the server has the Performance Schema.
 func (i *Inspector) Enabled() bool { return i.cfg.PerformanceSchema }
 
-// Connect opens the two connections that Inspect needs in advance, because a lock may block logins
+// Connect opens in advance the two connections that Inspect needs, because a lock may block logins
 // later.
 func (i *Inspector) Connect(ctx context.Context) error {
 	conn, err := i.db.Conn(ctx)
@@ -92,8 +92,8 @@ func Inspect[T any](ctx context.Context, i *Inspector, f func(context.Context) (
 	}
 }
 
-// waits reports whether a session of the agent is waiting for the privilege cache or for FLUSH
-// TABLES. It uses SHOW PROCESSLIST, which neither of them blocks.
+// waits reports whether a session of the agent is waiting for the privilege cache lock or for FLUSH
+// TABLES. It uses SHOW PROCESSLIST, which works in both situations.
 func (i *Inspector) waits(ctx context.Context) (waits bool) {
 	ctx, cancel := context.WithTimeout(ctx, inspectionTimeout)
 	defer cancel()
@@ -119,7 +119,8 @@ func (i *Inspector) SessionVariables(ctx context.Context, connection uint32, nam
 	return values, err
 }
 
-// GlobalVariables returns the values that a new session gets.
+// GlobalVariables returns the global values of the named variables, which are the values that a new
+// session gets.
 func (i *Inspector) GlobalVariables(ctx context.Context, names ...string) (map[string]string, error) {
 	return readVariables(ctx, i.db, "SHOW GLOBAL VARIABLES WHERE Variable_name", names)
 }
@@ -131,7 +132,8 @@ func (i *Inspector) Activity(ctx context.Context, connection uint32) (schema, st
 	return schema, statement, err
 }
 
-// Written lists the tables that the open transaction of a connection has changed or locked for a change.
+// Written lists the tables that a connection has changed, or has locked for writing, in its open
+// transaction.
 func (i *Inspector) Written(ctx context.Context, connection uint32) (tables []table.Name, err error) {
 	list, err := i.objectTexts(ctx, fmt.Sprintf(`SELECT OBJECT_SCHEMA, OBJECT_NAME, '' FROM performance_schema.metadata_locks
 		WHERE OBJECT_TYPE = 'TABLE' AND LOCK_TYPE LIKE 'SHARED_WRITE%%' AND OWNER_THREAD_ID = PS_THREAD_ID(%d)`, connection))
@@ -180,8 +182,9 @@ func (i *Inspector) objectTexts(ctx context.Context, query string) (list []Objec
 }
 
 // StoredExpressions lists the expressions of stored generated columns, functional indexes and check
-// constraints, and of the virtual columns that they may depend on. If virtual is true, it includes
-// all virtual columns. Quotes in the expressions are escaped with a backslash.
+// constraints. It also lists the expressions of the virtual columns on which these may depend or,
+// if the parameter virtual is true, of all virtual columns. Quotes in the expressions are escaped
+// with a backslash.
 func (i *Inspector) StoredExpressions(ctx context.Context, virtual bool) ([]ObjectText, error) {
 	return i.objectTexts(ctx, `SELECT table_schema, table_name, generation_expression FROM information_schema.columns
 		WHERE generation_expression <> '' AND (`+strconv.FormatBool(virtual)+` OR extra LIKE '%STORED%' OR (table_schema, table_name) IN
@@ -193,8 +196,8 @@ func (i *Inspector) StoredExpressions(ctx context.Context, virtual bool) ([]Obje
 		UNION ALL SELECT table_schema, table_name, expression FROM information_schema.statistics WHERE expression IS NOT NULL`)
 }
 
-// Uses lists the SQL text through which views, routines, triggers and foreign keys can refer to
-// other objects.
+// Uses lists the SQL text that may refer to other objects: the definitions of views, routines and
+// triggers, and the names of the tables that foreign keys connect.
 func (i *Inspector) Uses(ctx context.Context) ([]ObjectText, error) {
 	const quoted = "CONCAT('`', REPLACE(%s, '`', '``'), '`.`', REPLACE(%s, '`', '``'), '`')"
 	return i.objectTexts(ctx, `SELECT table_schema, table_name, view_definition FROM information_schema.views WHERE table_schema <> 'sys'

@@ -29,7 +29,7 @@ const acceptDefinitions = "SET SESSION sql_mode = 'ALLOW_INVALID_DATES', innodb_
 // write calls f with a connection that bypasses the binary log and super_read_only. The caller must
 // ensure that there are no other writers meanwhile.
 func (w *localWriter) write(ctx context.Context, f func(*sql.Conn) error) (err error) {
-	if w.life.altering() { // super_read_only could not be set again until the ALTER TABLE ends
+	if w.life.altering() { // refuse during an ALTER TABLE, which would keep super_read_only from being set again
 		return ErrBusy
 	}
 	conn, err := w.db.Conn(ctx)
@@ -63,7 +63,7 @@ func (w *localWriter) restoreReadOnly(ctx context.Context, conn *sql.Conn) error
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	err := ExecOn(ctx, conn, "set super_read_only", "SET GLOBAL super_read_only = ON")
-	if err != nil && ctx.Err() == nil { // the connection is closed, as happens when the caller's ctx ends
+	if err != nil && ctx.Err() == nil { // retry on another connection, because the caller's cancellation may have closed this one
 		err = w.Exec(ctx, "set super_read_only", "SET GLOBAL super_read_only = ON")
 	}
 	if err == nil {

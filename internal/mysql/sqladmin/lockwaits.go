@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// The kinds of locks in a LockWait.
+// These are the kinds of lock for which a session can wait; see LockWait.
 const (
 	RowLock      = "row"
 	MetadataLock = "metadata"
@@ -18,9 +18,9 @@ const (
 )
 
 const (
-	// MaxRowWaits is the largest number of waiting transactions for which blockers are looked up.
-	// The lookup is quadratic: the server lists every pair of transactions that wait for the same
-	// row.
+	// MaxRowWaits limits the lookup of blocking sessions, which is skipped if more transactions
+	// than this are waiting. The cost of the lookup is quadratic: the server lists every pair of
+	// transactions that wait for the same row.
 	MaxRowWaits = 300
 	// maxBlockers limits the length of LockWait.Blockers. maxMetadataLocks limits the number of
 	// metadata locks that are read.
@@ -33,9 +33,9 @@ type LockWait struct {
 	Lock string
 	// Object names the table, routine or schema, if the session waits for a metadata lock.
 	Object string
-	// Blockers are the connection IDs of the sessions that hold a conflicting lock. If there are
-	// none, they are the sessions ahead in the lock queue. ID 0 stands for a prepared XA
-	// transaction without a session.
+	// Blockers are the connection IDs of the sessions that hold a conflicting lock. If no session
+	// holds one, Blockers lists the sessions that are ahead in the lock queue. ID 0 stands for a
+	// prepared XA transaction without a session.
 	Blockers []uint32
 }
 
@@ -117,8 +117,9 @@ func (s *Sessions) rowWaitsByThread(ctx context.Context, processes map[uint32]Pr
 	return s.rowBlockers(ctx, "COALESCE(requesting_thread_id, 0), COALESCE(blocking_thread_id, 0)", sessionOf, waits)
 }
 
-// rowBlockers adds the row lock waits in data_lock_waits to the map waits. The two given columns
-// identify the waiter and the blocker, and sessionOf maps their values to connection IDs.
+// rowBlockers reads the row lock waits from performance_schema.data_lock_waits, and adds them to
+// the given map. The two given columns identify the waiter and the blocker, and sessionOf maps
+// their values to connection IDs.
 func (s *Sessions) rowBlockers(ctx context.Context, columns string, sessionOf map[uint64]uint32, waits map[uint32]LockWait) error {
 	ahead := map[uint32][]uint32{}
 	err := s.inspect(ctx, "list row lock waits", "SELECT "+columns+" FROM performance_schema.data_lock_waits", nil, func(row *sql.Rows) error {

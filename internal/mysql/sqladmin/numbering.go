@@ -18,8 +18,8 @@ const (
 	ScratchPrefix = "phxsql_scratch_"
 )
 
-// Layout describes the parts of a table definition that determine which values a newly added
-// AUTO_INCREMENT column gives to the existing rows.
+// Layout describes parts of a table definition. When ALTER TABLE adds an AUTO_INCREMENT column,
+// these parts determine which values the existing rows get.
 type Layout struct {
 	Exists        bool
 	Keyed         bool   // the rows are ordered by a primary key, or a unique key in its place
@@ -45,7 +45,7 @@ func (i *Inspector) Layout(ctx context.Context, name table.Name) (l Layout, err 
 			}
 			value := sqltext.Name(column)
 			l.definitions = append(l.definitions, value+" "+definition+map[bool]string{true: " NULL", false: " NOT NULL"}[nullable])
-			if dataType == "enum" || dataType == "set" { // copy by number: the catalog cannot show all characters of the names
+			if dataType == "enum" || dataType == "set" { // copy ENUM and SET values by number, because information_schema cannot show all characters of their names
 				value = "CAST(" + value + " AS UNSIGNED)"
 			}
 			l.values = append(l.values, value)
@@ -74,8 +74,8 @@ type TableLocks struct {
 	Excludes bool // the connection's DDL blocks new writers
 	Locked   bool // the connection has run LOCK TABLES ... WRITE on the table
 	Written  bool // another connection has a lock that permits writes
-	Waits    bool // the connection waits for a lock that a TableHold blocks
-	Awaited  bool // another connection waits for a lock that a TableHold blocks
+	Waits    bool // the connection is waiting for a type of lock that conflicts with a TableHold
+	Awaited  bool // another connection is waiting for a type of lock that conflicts with a TableHold
 }
 
 // TableLocks reads the locks on a table.
@@ -109,9 +109,9 @@ type TableHold struct {
 	*holder
 }
 
-// Hold opens a TableHold on a table. It returns as soon as the lock is requested, even if it is not
-// granted yet. It fails if the table does not exist, unless the name is locked by a statement that
-// may create the table.
+// Hold opens a TableHold on a table. It returns as soon as the lock is requested, even if the lock
+// is not granted yet. It fails if the table does not exist. The exception is a table name that
+// another statement has locked, because that statement may be creating the table.
 func (i *Inspector) Hold(ctx context.Context, name table.Name) (*TableHold, error) {
 	h := &TableHold{tableLocker: tableLocker{i.Client, name.Schema, name.Name}}
 	var err error
@@ -124,7 +124,8 @@ func (i *Inspector) Hold(ctx context.Context, name table.Name) (*TableHold, erro
 // Granted reports whether the session has its lock.
 func (h *TableHold) Granted() bool { return h.ended() && h.err == nil }
 
-// Failed reports whether the request has failed, for example because the table was dropped meanwhile.
+// Failed reports whether the lock request has failed, for example because the table was dropped
+// meanwhile.
 func (h *TableHold) Failed() bool { return h.ended() && h.err != nil }
 
 func (h *TableHold) ended() bool {
@@ -136,7 +137,7 @@ func (h *TableHold) ended() bool {
 	}
 }
 
-// Close releases the lock, and ends whatever the session still executes.
+// Close releases the lock, and aborts any statement that the session is still executing.
 func (h *TableHold) Close() {
 	_ = (&Sessions{h.client}).end(context.Background(), []uint64{h.connection}) // if KILL fails, closing the socket ends the session
 	h.close()
@@ -150,8 +151,8 @@ func (h *TableHold) HasRows(ctx context.Context, n int) (has bool, err error) {
 	return has, err
 }
 
-// Scratch is a scratch table: it has the columns of a held table (see TableHold), but as plain
-// columns without indexes.
+// Scratch is a helper table with the same columns as a table that a TableHold has locked. Its
+// columns are plain columns, and it has no indexes.
 type Scratch struct {
 	hold   *TableHold
 	layout Layout
@@ -197,9 +198,10 @@ func (s *Scratch) LogCounter(ctx context.Context) error {
 	return nil
 }
 
-// LogRows writes the held table's rows to the binary log, by inserting them twice into the scratch
-// table, as rowevent.Reinsertion expects. The commit of that transaction ends the hold. The rows
-// stay locked until then, because writers could otherwise change them if the DDL fails.
+// LogRows writes the held table's rows to the binary log. It inserts them twice into the scratch
+// table, as rowevent.Reinsertion expects. Committing these inserts ends the TableHold. The rows
+// stay locked until that commit, because other sessions could otherwise change them if the DDL
+// fails.
 func (s *Scratch) LogRows(ctx context.Context) error {
 	insert := "INSERT INTO " + s.name + " SELECT " + strings.Join(s.layout.values, ", ") + " FROM " + s.hold.name().Quoted() + " USE INDEX () FOR SHARE"
 	err := table.Exec(ctx, s.hold.conn,
@@ -219,8 +221,8 @@ func (s *Scratch) Drop() {
 	}()
 }
 
-// DropScratchTables drops the scratch tables that a crash has left behind. It spares the tables
-// whose names have the prefix keep.
+// DropScratchTables drops the scratch tables that a crash has left behind. It skips the tables
+// whose names begin with the given prefix.
 func (i *Inspector) DropScratchTables(ctx context.Context, keep string) error {
 	statements := []string{"SET sql_log_bin = OFF, lock_wait_timeout = 1"}
 	err := eachRow(ctx, i.db, "SELECT table_name FROM information_schema.tables WHERE table_schema = ? AND table_name LIKE ? AND table_name NOT LIKE ?",

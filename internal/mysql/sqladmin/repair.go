@@ -20,9 +20,9 @@ const pendingName = "phxsql_repair.json"
 
 func (c Config) pending() string { return filepath.Join(c.DataDir, pendingName) }
 
-// Promise durably records the statements that must run to complete a repair. An empty list clears
-// the record. If the repair ends while statements are recorded, the server executes them afterward,
-// or at its next start before it is used.
+// Promise is a function that durably records the statements that must still run to complete a
+// repair. An empty list clears the record. If statements are still recorded when the repair ends,
+// they are executed immediately afterward, or at the server's next start before the server is used.
 type Promise func(statements []string) error
 
 // Repairs changes data on this server only, bypassing the binary log.

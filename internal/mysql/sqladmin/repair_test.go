@@ -10,15 +10,16 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 )
 
-// A repair bypasses the binary log and super_read_only of a replica. Its pending statements are
-// executed if it fails, or after the next start if the server was killed during the repair.
+// A repair on a replica bypasses the binary log and super_read_only. If the repair fails, its
+// pending statements are still executed. If the server is killed during the repair, they are
+// executed after the next start.
 func TestRepairExecutesPendingStatements(t *testing.T) {
 	t.Parallel()
 	source, replica := pair(t)
 	sqltest.Exec(t, source, "CREATE DATABASE d")
 	sqltest.Exec(t, source, "CREATE TABLE d.t (id INT PRIMARY KEY)")
 	caughtUp(t, source, replica)
-	sqltest.Exec(t, replica, "SET GLOBAL innodb_flush_log_at_trx_commit = 0") // makes a kill lose as much as a power failure
+	sqltest.Exec(t, replica, "SET GLOBAL innodb_flush_log_at_trx_commit = 0") // with this setting, killing the server loses unflushed commits, as a power failure would
 	before, err := replica.Flush(sqltest.Context(t))
 	if err != nil {
 		t.Fatal(err)

@@ -17,8 +17,8 @@ const (
 	heartbeatSeconds = 2
 	// retryCount is the number of reconnection attempts, one per second. It outlasts any outage.
 	retryCount = 1_000_000_000
-	// waitStep limits the duration of each SQL statement with which WaitForExecuted waits. If the
-	// caller cancels, its session on the server therefore ends within this time.
+	// waitStep limits each SQL statement that WaitForExecuted uses to wait. If the caller cancels,
+	// the waiting session on the server therefore ends within this time.
 	waitStep = 2 * time.Second
 )
 
@@ -59,9 +59,9 @@ func (r *Replica) Start(ctx context.Context, src Source) error {
 	})
 }
 
-// restart discards the relay logs and restarts replication, but only if the function wanted returns
-// true for the current status. The optional function before is called just before replication
-// stops. Callers of Status do not see the interruption.
+// restart discards the relay logs and restarts replication. It does nothing unless the first
+// callback returns true for the current status. The second callback is optional, and is called just
+// before replication stops. Callers of Status do not see the interruption.
 func (r *Replica) restart(ctx context.Context, wanted func(ReplicaStatus) bool, before func(ReplicaStatus)) error {
 	v := r.variables
 	v.mu.Lock()
@@ -103,9 +103,9 @@ func (c *Client) startThreads(ctx context.Context, channel string, src Source) e
 }
 
 // Login changes the user name and password that the replica uses for its source. The receiver is
-// stopped briefly and reconnects, while the applier keeps running. Nothing is restarted if the
-// server is not a replica or its receiver is not running. Canceling ctx does not leave the receiver
-// stopped.
+// stopped briefly and reconnects, while the applier keeps running. If the server is not a replica,
+// or its receiver is not running, nothing is restarted. The receiver is started again even if ctx
+// is canceled.
 func (r *Replica) Login(ctx context.Context, src Source) error {
 	r.variables.mu.Lock()
 	defer r.variables.mu.Unlock()
@@ -249,9 +249,9 @@ func (r *Replica) status(ctx context.Context) (ReplicaStatus, error) {
 	return st, nil
 }
 
-// workerError returns the message of the worker whose error stopped a channel, or else the
-// coordinator's message. Only the worker's message names the failed statement. The server fills the
-// table of workers even if the Performance Schema is disabled.
+// workerError returns the error message of the worker that stopped a replication channel. If it
+// finds no such message, it returns the coordinator's message, which does not name the failed
+// statement. The server fills the table of workers even if the Performance Schema is disabled.
 func (c *Client) workerError(ctx context.Context, channel, coordinator string) (message string) {
 	err := c.db.QueryRowContext(ctx, `SELECT LAST_ERROR_MESSAGE FROM performance_schema.replication_applier_status_by_worker
 		WHERE CHANNEL_NAME = ? AND LAST_ERROR_NUMBER <> 0 ORDER BY LAST_ERROR_TIMESTAMP LIMIT 1`, channel).Scan(&message)

@@ -99,7 +99,8 @@ func checkNoStoredCredentials(t *testing.T, s *Server, secrets ...string) {
 	}
 }
 
-// Earlier releases stored the replication credentials in a table. A start removes them.
+// Earlier releases stored the replication credentials in a table. Starting the server must remove
+// these credentials.
 func TestStartRemovesStoredReplicationCredentials(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})

@@ -22,9 +22,9 @@ func (r Routine) same(o Routine) bool {
 	return r.Type == o.Type && r.Schema == o.Schema && strings.EqualFold(r.Name, o.Name)
 }
 
-// OrphanedGrants lists the nonexistent routines on which accounts still have grants. DROP DATABASE
-// legitimately leaves such grants on all members. The list is empty if automatic_sp_privileges is
-// off.
+// OrphanedGrants lists the routines that no longer exist, but on which accounts still have grants.
+// These grants are not always a fault: DROP DATABASE leaves them on all members. The list is empty
+// if automatic_sp_privileges is off.
 func (r *Repairs) OrphanedGrants(ctx context.Context) ([]Routine, error) {
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()
@@ -54,8 +54,8 @@ func (r *Repairs) hasLibraries(ctx context.Context) (bool, error) {
 	return n > 0, err
 }
 
-// CompleteDrops finishes a DROP PROCEDURE, DROP FUNCTION or DROP LIBRARY that a server exit
-// interrupted. For each given routine that no longer exists, it removes the remaining grants.
+// CompleteDrops finishes a DROP PROCEDURE, DROP FUNCTION or DROP LIBRARY that was interrupted when
+// the server exited. For each given routine that no longer exists, it removes the remaining grants.
 // Nothing is written to the binary log. The server must be running, without replication or clients.
 func (r *Repairs) CompleteDrops(ctx context.Context, dropped []Routine) error {
 	r.life.Work.Lock()

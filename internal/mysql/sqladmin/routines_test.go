@@ -7,7 +7,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 )
 
-// Only the grants left by an interrupted DROP are removed, and the server stays read-only.
+// CompleteDrops removes only the grants that an interrupted DROP left behind, and the server stays
+// read-only.
 func TestCompleteDropsRemovesOrphanedGrants(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})

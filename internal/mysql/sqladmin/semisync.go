@@ -12,8 +12,8 @@ import (
 // commit would wait for an acknowledgement that never arrives, and block replication. Semi-sync is
 // therefore disabled while the server is read-only, and enabled before it accepts writes.
 
-// semiSyncOff disables semi-sync only if the server is read-only when the statement executes, so it
-// is safe even if delayed.
+// semiSyncOff is a statement that disables semi-sync only if the server is read-only at the moment
+// of execution. It is therefore harmless if it is delayed until the server is writable again.
 const semiSyncOff = "SET GLOBAL rpl_semi_sync_source_enabled = IF(@@GLOBAL.super_read_only AND @@GLOBAL.read_only, 0, 1)"
 
 // ReleaseCommits stops commits from waiting for acknowledgements. The server must be read-only, and

@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 )
 
-// Server is a mysqld.Server as the tests of this package see it.
+// Server wraps a mysqld.Server for the tests of this package.
 type Server struct {
 	*Admin
 	sqltest.Process
@@ -61,7 +61,8 @@ func caughtUp(t *testing.T, source, replica *Server) {
 	}
 }
 
-// withClient starts a writable server with the table d.t and a client of it.
+// withClient starts a writable server with the table d.t, and also returns a client's connection
+// pool.
 func withClient(t *testing.T) (*Server, *sql.DB) {
 	t.Helper()
 	s := startServer(t, sqltest.Config{})

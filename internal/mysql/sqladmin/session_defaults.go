@@ -11,16 +11,17 @@ import (
 )
 
 // sessionDefaults holds the original values of the global variables that ApplierVariables changes
-// temporarily. They are used to correct agent sessions that begin during the change. Such a session
-// would otherwise keep the applier's values, and pass them on to each table that it opens.
+// temporarily. If an agent session begins during the change, its variables are reset to these
+// values. The session would otherwise keep the applier's values, and pass them on to each table
+// that it opens.
 type sessionDefaults struct {
 	mu     sync.Mutex
 	values map[string]string // original values of the most recently changed variables
 	until  time.Time         // when the variables were restored; zero until then
 }
 
-// displace records the original values before the global variables are changed. The caller must
-// call the returned function once it has restored them.
+// displace records the original values of global variables that are about to be changed. The caller
+// must call the returned function after it has restored the variables.
 func (d *sessionDefaults) displace(values map[string]string) (restored func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -32,8 +33,9 @@ func (d *sessionDefaults) displace(values map[string]string) (restored func()) {
 	}
 }
 
-// since returns the variables to correct in a session whose login began at the given time, with
-// their original values. It returns nil if the global variables had already been restored by then.
+// since returns the variables that a session must reset, with their original values. The argument
+// is the time at which the session's login began. The result is nil if the global variables had
+// already been restored at that time.
 func (d *sessionDefaults) since(began time.Time) map[string]string {
 	d.mu.Lock()
 	defer d.mu.Unlock()

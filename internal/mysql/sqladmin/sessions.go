@@ -39,8 +39,9 @@ func (s *Sessions) InTransaction(ctx context.Context) (map[uint64]bool, error) {
 }
 
 // These SQL conditions classify sessions by properties that a client cannot imitate. The user name
-// alone is not enough, because a client can use any name except that of an existing localhost
-// account. However, a client's host is never empty, and its command is never Daemon.
+// alone is not enough, because a client can use almost any name; only the names of existing
+// localhost accounts are excluded. However, a client's host is never empty, and its command is
+// never Daemon.
 const (
 	isApplierSession     = "(user = 'system user' AND COALESCE(host, '') = '')"
 	isReceiverSession    = "(user = 'system user' AND host = 'connecting host')"
@@ -49,8 +50,9 @@ const (
 	isClientSession      = "NOT (" + isReplicationSession + " OR " + isAgentSession + " OR command = 'Daemon')"
 )
 
-// KillClients kills all sessions except those of the agent and of the server itself, and returns
-// their number. A session that is waiting in a commit keeps waiting, without its client.
+// KillClients kills all client sessions, and returns their number. It spares the agent's sessions
+// and the server's own threads. A killed session that is waiting in a commit loses its client, but
+// keeps waiting.
 func (s *Sessions) KillClients(ctx context.Context) (int, error) {
 	ids, err := s.ids(ctx, "SELECT id FROM information_schema.processlist WHERE "+isClientSession)
 	if err != nil {
@@ -64,10 +66,10 @@ func (s *Sessions) KillClients(ctx context.Context) (int, error) {
 const waitsForLock = "state LIKE 'Waiting for %lock'"
 
 // EndLockWaiters kills the client sessions that have waited at least the given time for a table,
-// metadata or global lock. It acts only if replication is also waiting for such a lock, and returns
-// the number of killed sessions. A waiting session keeps the locks that it already has, and the
-// server does not notice if its client disconnects. Sessions that hold locks without waiting are
-// not killed.
+// metadata or global lock, and returns their number. It acts only if replication is also waiting
+// for a lock of these kinds. A waiting session can block replication because it keeps the locks
+// that it already has, and the server does not notice if its client disconnects. Sessions that hold
+// locks without waiting are not killed.
 func (s *Sessions) EndLockWaiters(ctx context.Context, longer time.Duration) (int, error) {
 	return s.endLockWaiters(ctx, longer, isReplicationSession)
 }

@@ -22,13 +22,15 @@ type Inventory struct {
 	Prepared map[string]string `json:"prepared,omitempty"`
 }
 
-// ErrNotInstrumented is returned if the Performance Schema does not show all state of a session.
+// ErrNotInstrumented is returned if the Performance Schema shows only part of a session's state, or
+// nothing.
 var ErrNotInstrumented = errors.New("the Performance Schema is disabled or incomplete")
 
-// inventoryQuery returns one row for each item of session state: its kind, owner, name and text.
-// The owner is a thread ID, except for temporary tables, which clients can create only in InnoDB.
-// The query also finds its own table locks, which proves that metadata locks are instrumented. It
-// avoids joins, because each index lookup in these tables is a full scan.
+// inventoryQuery returns one row for each item of session state. The columns are the item's kind,
+// owner, name and text. The owner is a thread ID, except for temporary tables, which clients can
+// create only in InnoDB. The result also includes the query's own table locks, which proves that
+// metadata locks are instrumented. The query avoids joins, because each index lookup in these
+// Performance Schema tables is a full scan.
 const inventoryQuery = `
 	SELECT _binary'session', thread_id, CAST(processlist_id AS BINARY), _binary'' FROM performance_schema.threads
 		WHERE instrumented = 'YES' AND type = 'FOREGROUND' AND processlist_id IS NOT NULL

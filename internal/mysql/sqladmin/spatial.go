@@ -96,8 +96,8 @@ func (s *SpatialIndexes) showAtStop(ctx context.Context) error {
 	})
 }
 
-// showAtStart makes the indexes visible that were hidden when the server stopped or its data was
-// copied. The caller holds Supervisor.Work.
+// showAtStart makes all hidden indexes visible when the server starts. Indexes may have been hidden
+// when the server stopped or its data was copied. The caller holds Supervisor.Work.
 func (s *SpatialIndexes) showAtStart(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -112,9 +112,9 @@ func (s *SpatialIndexes) showAtStart(ctx context.Context) error {
 	return s.show(ctx)
 }
 
-// retryChange calls the function change while holding Supervisor.Work and s.mu. It retries if the
-// server is busy or a lock wait times out. After each timeout it calls the optional function
-// blocked, and gives up if that function returns an error.
+// retryChange calls the first callback, which changes indexes, while holding Supervisor.Work and
+// s.mu. It retries if the server is busy or a lock wait times out. After each timeout it calls the
+// optional second callback, and gives up if that callback returns an error.
 func (s *SpatialIndexes) retryChange(ctx context.Context, change func() error, blocked func(context.Context) error) error {
 	for warned := false; ; {
 		err := ErrBusy
@@ -196,9 +196,9 @@ func (s *SpatialIndexes) hide(ctx context.Context, name table.Name, indexes []st
 	if !slices.Contains(s.tables, name) {
 		s.tables = append(s.tables, name)
 	}
-	s.hidden.Store(true) // set before ctx is used, so a caller that cancels ctx either sees the flag or prevents the change
+	s.hidden.Store(true) // set the flag first, so that a caller that cancels ctx either sees the flag or prevents the index change
 	if st, err := s.server.Replica.Status(ctx); err != nil || !st.IO && !st.SQL {
-		return err // without replication, the server may become the master at any time
+		return err // hide nothing if replication has stopped, because the server may become the master at any time
 	}
 	record, err := s.record(ctx, name)
 	if err != nil {
@@ -227,8 +227,9 @@ func (s *SpatialIndexes) show(ctx context.Context) error {
 	return nil
 }
 
-// restore undoes hide. It does not trust the record, which may be outdated or edited if the table
-// was loaded from a dump of a follower.
+// restore makes a table's hidden indexes visible again. It checks the record against the table's
+// actual indexes: if the table was loaded from a dump of a follower, the record may be outdated or
+// edited.
 func (s *SpatialIndexes) restore(ctx context.Context, name table.Name, record hiddenRecord) error {
 	parts, err := table.Records[map[string]string](ctx, s.server.db, "SHOW INDEX FROM "+name.Quoted())
 	if err != nil {

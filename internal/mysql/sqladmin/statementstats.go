@@ -48,7 +48,7 @@ func (s *Sessions) Digests(ctx context.Context, recent time.Duration) (all []Dig
 		all = append(all, d)
 		return err
 	})
-	if err == nil && len(all) == 0 { // with digests enabled, the agent's own statements would be listed
+	if err == nil && len(all) == 0 { // an empty result means that digests are disabled; otherwise the agent's own statements would appear
 		err = ErrNoDigests
 	}
 	return all, err

@@ -10,7 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// tableLocker opens sessions that block the exclusive metadata lock on a table, which all DDL needs to commit.
+// tableLocker opens sessions that hold a shared metadata lock on a table. They keep DDL on that
+// table from committing, because the commit needs the exclusive lock.
 type tableLocker struct {
 	client        *Client // has its own pool, so that nothing else delays or closes these sessions
 	schema, table string
@@ -31,9 +32,9 @@ func (h *holder) close() {
 	reconnect.Discard(h.conn)
 }
 
-// lock requests a shared lock in a new session, and returns when the Performance Schema shows the
-// request with the given status, or with any status if that is empty. The session has no read view,
-// so it does not delay purge.
+// lock requests a shared metadata lock in a new session. It returns when the Performance Schema
+// shows the request with the given status. An empty status matches any status. The session has no
+// read view, so it does not delay InnoDB's purge.
 func (h *tableLocker) lock(ctx context.Context, status string) (*holder, error) {
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()

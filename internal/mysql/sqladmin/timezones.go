@@ -27,8 +27,9 @@ func (z *TimeZones) Known(ctx context.Context) (bool, error) {
 	return n > 0, err
 }
 
-// Fill replaces the contents of the time zone tables. The server must be the writable master with
-// its tail attached, because the rows are written to the binary log, as one transaction.
+// Fill replaces the contents of the time zone tables. The rows are written to the binary log as one
+// transaction, so the server must be the writable master, with its semi-sync replica (the relay's
+// tail) attached.
 func (z *TimeZones) Fill(ctx context.Context, db zoneinfo.Database) error {
 	if readOnly, err := z.AnyReadOnly(ctx); err != nil || readOnly {
 		return fmt.Errorf("load the time zone tables: %w", cmp.Or(err, ErrReadOnly))
@@ -79,7 +80,7 @@ func fillZones(ctx context.Context, tx *sql.Tx, db zoneinfo.Database) error {
 	return nil
 }
 
-// rows are the rows to insert into one table.
+// rows holds the rows to insert into one time zone table.
 type rows struct {
 	into, form string
 	values     [][]any

@@ -7,8 +7,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
 )
 
-// With empty time zone tables, CONVERT_TZ silently returns NULL for named zones, and clients may
-// not load the tables.
+// The agent must load the time zone tables, because clients may not load them. With empty tables,
+// CONVERT_TZ silently returns NULL for named zones.
 func TestTimeZonesAreFilled(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})

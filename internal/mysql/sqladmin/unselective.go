@@ -15,19 +15,19 @@ const (
 	// selectivitySample is the number of rows that are sampled to compare the selectivity of
 	// indexes.
 	selectivitySample = 2000
-	// moreSelective is the factor by which an index must exceed the table's first index in distinct
-	// values to be preferred.
+	// moreSelective is the threshold for preferring another index to a table's first index. The
+	// other index must have this many times more distinct values.
 	moreSelective = 10
 )
 
-// HideUnselective helps a server that is being promoted to apply its backlog faster. To find a row
-// in a table without a key, the applier scans a range of the first index, however large that range
-// is. HideUnselective examines the tables that the applier is changing, and hides their first
-// indexes if a later index is much more selective. Stopping replication makes the indexes visible
-// again.
+// HideUnselective speeds up the applier of a server that must apply its backlog before promotion.
+// To find a row in a table without a key, the applier scans a range of the first index, however
+// large that range is. HideUnselective examines the tables that the applier is changing, and hides
+// their first indexes if a later index is much more selective. Stopping replication makes the
+// indexes visible again.
 //
-// Indexes are hidden only if the function settled returns true, which must mean that nothing in the
-// backlog depends on table definitions.
+// Indexes are hidden only if the given callback returns true. The callback must return true only if
+// nothing in the backlog depends on table definitions.
 func (s *SpatialIndexes) HideUnselective(ctx context.Context, settled func() bool) error {
 	tables, err := collectRows(ctx, s.server.db, `SELECT DISTINCT l.OBJECT_SCHEMA, l.OBJECT_NAME FROM performance_schema.metadata_locks l
 		JOIN performance_schema.threads t ON t.THREAD_ID = l.OWNER_THREAD_ID JOIN `+coordinators+` c ON c.THREAD_ID = t.PARENT_THREAD_ID

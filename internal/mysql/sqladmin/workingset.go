@@ -16,8 +16,8 @@ import (
 // ranges of integer keys. Pages beyond the limit are listed by page number instead.
 const MaxRangeBytes = 16 << 20
 
-// smallBitmap is the size in bytes of a bitmap that covers the first 64 pages. Describe does not
-// open a tablespace file to find the key ranges of so few pages.
+// smallBitmap is the size in bytes of a bitmap that covers the first 64 pages of a tablespace. For
+// a bitmap this small, Describe does not open the tablespace file to find key ranges.
 const smallBitmap = 8
 
 // WorkingSet describes a server's cached data to other members. It uses key ranges, which identify
@@ -35,7 +35,7 @@ func (b BufferPool) Describe(ctx context.Context, pages PageSet) (WorkingSet, er
 		return WorkingSet{}, err
 	}
 	set, budget := WorkingSet{maps.Clone(pages), map[string][]innodb.IndexRanges{}}, MaxRangeBytes
-	for _, id := range slices.Sorted(maps.Keys(spaces)) { // sorted, so that the budget always covers the same tablespaces
+	for _, id := range slices.Sorted(maps.Keys(spaces)) { // iterate in ID order, so that the same tablespaces always fit within MaxRangeBytes
 		space := spaces[id]
 		if len(pages[space.name]) <= smallBitmap {
 			continue

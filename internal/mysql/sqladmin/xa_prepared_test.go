@@ -43,8 +43,9 @@ func prepared(t *testing.T, s *Server) []binlog.XAID {
 	return list
 }
 
-// Before promotion, a replica adopts the XA transactions that its applier prepared. They then
-// survive a kill, and their commit or rollback is written to the binary log.
+// Before promotion, a replica calls AdoptPrepared to record its prepared XA transactions in its own
+// binary log. The transactions then survive a kill, and their commit or rollback is written to the
+// binary log.
 func TestReplicaAdoptsPreparedTransactions(t *testing.T) {
 	t.Parallel()
 	source, replica := pair(t)
@@ -105,7 +106,8 @@ func TestReplicaAdoptsPreparedTransactions(t *testing.T) {
 	}
 }
 
-// MySQL's crash recovery confuses XA identifiers that have different format IDs.
+// This test covers a defect of MySQL: crash recovery confuses XA identifiers that have different
+// format IDs.
 func TestPreparedTransactionsWithManyFormatIDs(t *testing.T) {
 	t.Parallel()
 	source, replica := pair(t)
@@ -133,7 +135,8 @@ func TestPreparedTransactionsWithManyFormatIDs(t *testing.T) {
 		t.Fatalf("promoted with %v, %v; want %v", prepared(t, replica), err, want)
 	}
 
-	// A master loses some prepared transactions in a crash. Their GTIDs must then be removed too.
+	// A master loses some prepared transactions in a crash. The GTIDs of the lost transactions must
+	// be removed from gtid_executed.
 	prepare(t, source, "'not in the log'", 100)
 	if err := source.Kill(); err != nil {
 		t.Fatal(err)

@@ -16,20 +16,22 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// ErrPreparedLost means that the server was killed, because it lacks prepared XA transactions.
+// ErrPreparedLost means that the server had lost prepared XA transactions, and was killed so that
+// it receives them again after a restart.
 var ErrPreparedLost = errors.New("prepared XA transactions were rolled back; mysqld restarts to receive them again")
 
 // ReconcilePrepared makes the server's prepared XA transactions agree with the replicated log. It
-// is needed on a former master and on its clones. The map logged has the GTID of each XA PREPARE in
-// the log, by XA identifier. The server must be read-only, and its applier stopped.
+// is needed on a former master and on its clones. The given map contains the GTID of each XA
+// PREPARE in the log, by XA identifier. The server must be read-only, and its applier must be
+// stopped.
 //
 // A prepared transaction without changes is not in the log, so no XA COMMIT or XA ROLLBACK would
 // ever release its locks. ReconcilePrepared rolls it back.
 //
-// If the format IDs of prepared transactions differ, crash recovery can roll some of them back but
+// If prepared transactions have different format IDs, crash recovery can roll some of them back but
 // keep their GTIDs; see binlog.PreparedFile. ReconcilePrepared removes these GTIDs, so that the
 // server receives the transactions again, like any restarted replica. The removal takes effect only
-// at the next start, so the server is killed.
+// at the next start, so ReconcilePrepared kills the server.
 func (s *Admin) ReconcilePrepared(ctx context.Context, logged map[string]gtid.GTID) error {
 	prepared, err := s.Prepared(ctx)
 	if err != nil {
@@ -61,7 +63,8 @@ func (s *Admin) ReconcilePrepared(ctx context.Context, logged map[string]gtid.GT
 	return nil
 }
 
-// removeGTIDs returns statements that remove GTIDs from mysql.gtid_executed, whose intervals can overlap.
+// removeGTIDs returns statements that remove GTIDs from mysql.gtid_executed. The statements allow
+// for overlapping intervals in that table.
 func removeGTIDs(gtids map[string]gtid.GTID) []string {
 	// Rotating the binary log makes InnoDB move the GTIDs from its undo logs to
 	// mysql.gtid_executed.
@@ -92,7 +95,8 @@ func (s *Admin) WaitsForPrepared(ctx context.Context) (bool, error) {
 	}
 	c, err := s.Sessions.Contention(ctx, processes)
 	for id, w := range c.Waits {
-		// Without the Performance Schema, the blockers are not known.
+		// Without the Performance Schema, the blockers are unknown, so any row lock wait of the
+		// applier counts.
 		if processes[id].User == "system user" && w.Lock == RowLock && (slices.Contains(w.Blockers, 0) || !s.cfg.PerformanceSchema) {
 			return true, nil
 		}
@@ -101,7 +105,7 @@ func (s *Admin) WaitsForPrepared(ctx context.Context) (bool, error) {
 }
 
 // EvictPrepared rolls back the prepared XA transactions on this replica only, to release their
-// locks. The server must later restart to receive these transactions again. The restart is due when
+// locks. The server must later restart to receive these transactions again. It must restart when
 // the applier stops at the first XA COMMIT or XA ROLLBACK, or before a promotion.
 func (s *Admin) EvictPrepared(ctx context.Context) error {
 	if !s.life.Work.TryLock() {
@@ -112,7 +116,7 @@ func (s *Admin) EvictPrepared(ctx context.Context) error {
 	if err != nil || len(prepared) == 0 {
 		return err
 	}
-	if st, err := s.Replica.Status(ctx); err != nil || !st.SQL { // without an applier, the server may become the master at any time
+	if st, err := s.Replica.Status(ctx); err != nil || !st.SQL { // roll nothing back if the applier has stopped, because the server may become the master at any time
 		return err
 	}
 	return s.local.write(ctx, func(conn *sql.Conn) error {

@@ -22,7 +22,8 @@ func (i *Inspector) LacksKey(ctx context.Context, name table.Name) (lacks bool, 
 	return lacks, err
 }
 
-// SearchesSpatial reports whether a replica would search a SPATIAL index of a table without a key.
+// SearchesSpatial reports whether a table has no key, and a replica's applier would search a
+// SPATIAL index to find the table's rows.
 func (i *Inspector) SearchesSpatial(ctx context.Context, name table.Name) (bool, error) {
 	indexes, err := searchedSpatial(ctx, i.db, name)
 	return len(indexes) > 0, err
@@ -36,9 +37,10 @@ func (i *Inspector) LocksRows(ctx context.Context, connection uint32, name table
 	return locks, err
 }
 
-// MayHavePrepared reports whether a prepared XA transaction may have written a table. The server
-// does not show the owners of the locks, so the result is true if any transaction is prepared and
-// the table has more write locks than the known number.
+// MayHavePrepared reports whether a prepared XA transaction may have written to a table. The server
+// does not show who owns the table's write locks, so the caller passes the number of write locks
+// that it can account for. The result is true if the table has more write locks than that, and any
+// transaction is prepared.
 func (i *Inspector) MayHavePrepared(ctx context.Context, name table.Name, known int) (bool, error) {
 	prepared, err := table.Records[map[string]string](ctx, i.db, "XA RECOVER")
 	if err != nil || len(prepared) == 0 {
