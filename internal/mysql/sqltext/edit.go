@@ -18,7 +18,8 @@ type edit struct {
 	with     string
 }
 
-// ReplaceRange replaces a range of bytes. It supersedes all changes that begin inside the range.
+// ReplaceRange replaces a range of bytes. Any other edit that begins inside this range is
+// discarded.
 func (e *Editor) ReplaceRange(from, to int, with string) {
 	e.edits = append(e.edits, edit{from, to, with})
 }

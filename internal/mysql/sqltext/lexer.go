@@ -5,11 +5,12 @@ import (
 	"strings"
 )
 
-// Lexer returns the tokens of a text one by one, without allocating. It skips comments and optimizer
-// hints, and enters the executable comments that the server would execute. A copy of a Lexer
-// continues independently, which allows lookahead.
+// Lexer returns the tokens of a text one by one, without allocating. It skips comments and
+// optimizer hints, but tokenizes the contents of the executable comments that the server would
+// execute. A copy of a Lexer continues independently, which allows lookahead.
 type Lexer struct {
-	// Mode may be changed between tokens, as the server does between statements.
+	// Mode may be changed between tokens. This mirrors the server, whose settings can change
+	// between the statements of one text.
 	Mode Mode
 
 	text         string
@@ -130,7 +131,7 @@ func (l *Lexer) skipPast(end string) (found bool) {
 }
 
 // comment skips a /* */ comment. For an executable comment that the server would execute, it skips
-// only the opening.
+// only the opening marker, so that the contents are tokenized.
 func (l *Lexer) comment() {
 	if l.at += 2; l.peek(0) != '!' {
 		l.unterminated = !l.skipPast("*/")

@@ -91,8 +91,8 @@ func FuzzLexer(f *testing.F) {
 			}
 			end = token.To()
 		}
-		// Append a letter to the name, in case the text ends with the first byte of a multibyte
-		// character. No valid identifier ends that way.
+		// Append a letter to the name, because the text may end with the first byte of a multibyte
+		// character, and a valid identifier never ends in an incomplete character.
 		for quoted, want := range map[string]string{mode.Text(text): text, mode.Name(text + "a"): text + "a"} {
 			if s := Tokenize(quoted+";", mode); len(s) != 2 || s[0].Value() != want {
 				t.Fatalf("%q is read as %q", quoted, describe(s))

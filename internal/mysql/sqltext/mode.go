@@ -12,8 +12,9 @@ type Mode struct {
 	NoBackslashEscapes bool
 	ANSIQuotes         bool
 	Encoding           Encoding
-	// Version is the server version, written as in executable comments: 90704 for 9.7.4. If it is
-	// zero, all comments with a five-digit version are executed.
+	// Version is the server version, in the format of executable comments: 90704 for 9.7.4. If
+	// Version is zero, the lexer treats every executable comment with a five-digit version as
+	// executed.
 	Version int
 }
 

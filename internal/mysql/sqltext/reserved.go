@@ -1,7 +1,7 @@
 package sqltext
 
-// reservedSince maps each word that was reserved after MySQL 5.7 to the version that gave the word
-// its new meaning.
+// reservedSince lists the words that became reserved after MySQL 5.7. It maps each word to the
+// version that gave the word its new meaning as a keyword.
 var reservedSince = map[string]int{
 	"cube": 80001, "cume_dist": 80002, "dense_rank": 80002, "empty": 80004, "except": 80000, "first_value": 80002,
 	"function": 80001, "grouping": 80001, "groups": 80002, "json_table": 80004, "lag": 80002, "last_value": 80002,
@@ -24,8 +24,8 @@ func QuoteReserved(text string, mode Mode, version int) string {
 	return e.String()
 }
 
-// isOldKeyword reports whether token i is used as a keyword that MySQL 5.7 already had without
-// reserving it, such as ROW in FOR EACH ROW. Such a token must not be quoted.
+// isOldKeyword reports whether token i is used as a keyword that already existed in MySQL 5.7, but
+// was not reserved then. An example is ROW in FOR EACH ROW. These keywords must not be quoted.
 func isOldKeyword(s Tokens, i int) bool {
 	switch s[i].Lower() {
 	case "row":

@@ -37,8 +37,8 @@ func generate(rng *rand.Rand) string {
 }
 
 // predict uses the lexer to compute the value that the server should return for a generated query.
-// It makes a prediction only if the query's argument consists of string literals, which the server
-// concatenates, and has no operators.
+// It makes a prediction only if the query's argument consists solely of adjacent string literals,
+// which the server concatenates.
 func predict(text string, mode sqltext.Mode) (value string, valid, predicted bool) {
 	l := sqltext.NewLexer(text, mode)
 	s := l.Take(len(text))

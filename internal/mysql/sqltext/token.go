@@ -134,7 +134,8 @@ func (s Tokens) Match(i int, sequence ...string) bool {
 	return s.At(i).Kind == Symbol || !s.Is(i-1, ".", "@", "@@")
 }
 
-// Skip returns the index after a sequence of keywords or symbols that begins at i, or else i.
+// Skip returns the index after the given sequence of keywords or symbols, if that sequence begins
+// at token i. Otherwise it returns i.
 func (s Tokens) Skip(i int, sequence ...string) int {
 	if s.Match(i, sequence...) {
 		return i + len(sequence)
@@ -200,8 +201,8 @@ func (s Tokens) QualifiedName(i int) (schema, name string, next int) {
 	return "", s[i].Value(), i + 1
 }
 
-// Object returns the index of the keyword that names the kind of object in a CREATE, ALTER or DROP
-// statement, such as TABLE or TRIGGER, or -1 for other statements.
+// Object returns the index of the keyword, such as TABLE or TRIGGER, that names the kind of object
+// in a CREATE, ALTER or DROP statement. It returns -1 for other statements.
 func (s Tokens) Object() int {
 	if !s.Is(0, "create", "alter", "drop") {
 		return -1
