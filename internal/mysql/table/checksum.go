@@ -16,9 +16,9 @@ import (
 type Checksum int
 
 const (
-	// ChecksumCRC32 is used with members that support no other version. It does not detect
-	// differences in the low digits of floating-point numbers or in the types inside JSON
-	// documents, or text that has moved from one column to the next.
+	// ChecksumCRC32 is used with members that support no other version. It misses three kinds of
+	// difference: in the low digits of floating-point numbers, in the types inside JSON documents,
+	// and text that has moved from one column to the next.
 	ChecksumCRC32 Checksum = iota
 	// ChecksumSHA256 is the first 64 bits of a SHA-256 over all values and their boundaries.
 	ChecksumSHA256
@@ -43,8 +43,8 @@ func (d Definition) RowChecksum(version Checksum) string {
 	if version == ChecksumCRC32 {
 		return d.rowCRC32()
 	}
-	// CONCAT_WS omits NULL values. This is unambiguous in ChecksumSHA256Raw, because the first
-	// string of a non-NULL column is never empty.
+	// CONCAT_WS omits NULL values. In ChecksumSHA256Raw, a NULL still cannot be confused with
+	// another value, because every non-NULL column contributes a nonempty first string.
 	concat, field, parts := "CONCAT_WS", "%s, ','", []string{"_binary''"}
 	if version == ChecksumSHA256 {
 		concat, field, parts = "CONCAT", "COALESCE(%s, 'N'), ','", []string{"''"}

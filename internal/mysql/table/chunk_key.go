@@ -9,9 +9,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// These are the data types that a chunk boundary can have. Their values compare the same way in a
-// statement as in an index, and the server can turn such a comparison into an index range scan. It
-// cannot do that for ENUM and SET.
+// These are the column types that can be used in a chunk boundary. Their values compare the same
+// way in a statement as in an index, so the server can use an index range scan for the comparison.
+// ENUM and SET are excluded, because they do not allow a range scan.
 var (
 	keyIntegers = map[string]bool{"tinyint": true, "smallint": true, "mediumint": true, "int": true, "bigint": true, "year": true, "bit": true}
 	keyTexts    = map[string]bool{
@@ -48,8 +48,8 @@ type chunkKey struct {
 	partial bool // the index has further columns, so any number of rows can have the same key value
 }
 
-// chunkKeyOf returns the leading columns of a unique index. It stops before the first column that
-// cannot be used in a chunk boundary.
+// chunkKeyOf builds a chunkKey from the leading columns of a unique index. It stops before the
+// first column that cannot be used in a chunk boundary.
 func (d Definition) chunkKeyOf(key Key) chunkKey {
 	k, stored := chunkKey{index: key.Name}, d.Stored()
 	for _, p := range key.Parts {
@@ -82,9 +82,9 @@ func chooseKey(keys []chunkKey, extended bool) (key chunkKey) {
 	return key
 }
 
-// throughPrefix drops the key columns after the first column that has a prefix index. The server
-// cannot start a range scan from those later columns, so each chunk would read all earlier rows
-// with the same prefix.
+// throughPrefix truncates the key after the first column of which only a prefix is indexed. The
+// server cannot start a range scan from the later columns, so each chunk would read all earlier
+// rows with the same prefix.
 func (k chunkKey) throughPrefix() chunkKey {
 	if i := slices.IndexFunc(k.parts, func(p keyColumn) bool { return p.prefix > 0 }); i >= 0 && i+1 < len(k.parts) {
 		k.parts, k.partial = k.parts[:i+1], true

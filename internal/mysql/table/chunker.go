@@ -18,8 +18,8 @@ const (
 	// AnyKey allows any unique index or, if no unique index is suitable, the leading columns of the
 	// primary key.
 	AnyKey KeyChoice = iota
-	// AscendingPrimaryKey allows only the primary key, in ascending order. Members of earlier
-	// releases can read only such ranges.
+	// AscendingPrimaryKey allows only the primary key, in ascending order. Members that run earlier
+	// releases can read only ranges of this kind.
 	AscendingPrimaryKey
 	// WholeKey allows only a complete unique index, so that no two rows have the same key.
 	WholeKey
@@ -57,9 +57,10 @@ func NewChunker(ctx context.Context, s Session, name Name, choice KeyChoice) (*C
 	return &Chunker{d, key}, nil
 }
 
-// NextChunk reads the table's current definition, and returns it with the next range as in
-// Chunker.Next. It is for callers that keep a digest of each row of a chunk in memory. It therefore
-// uses WholeKey, and returns ErrNoChunkKey for a large table without a suitable unique index.
+// NextChunk reads the table's current definition, and returns it together with the next range (see
+// Chunker.Next). It is meant for callers that keep a digest of each row in memory, and therefore
+// need chunks of limited size. It uses WholeKey, and returns ErrNoChunkKey for a large table
+// without a suitable unique index.
 func NextChunk(ctx context.Context, s Session, name Name, rest Range, size int) (Definition, Range, error) {
 	c, err := NewChunker(ctx, s, name, WholeKey)
 	if err != nil {
@@ -75,9 +76,9 @@ func NextChunk(ctx context.Context, s Session, name Name, rest Range, size int) 
 // Exact reports whether all ranges but the last have about the requested number of rows.
 func (c *Chunker) Exact() bool { return c.key.exact() }
 
-// Next returns the next range and an estimate of its row count. The range begins at the lower bound
-// of the parameter rest, and holds about the number of rows given by size. If that lower bound was
-// made for a different key, Next starts again with the table's first range. The last range has no
+// Next returns the next range and an estimate of its row count. The new range begins at the lower
+// bound of the given range, and holds about the requested number of rows. If that lower bound
+// belongs to a different key, Next starts again with the table's first range. The last range has no
 // upper bound.
 func (c *Chunker) Next(ctx context.Context, s Session, rest Range, size int) (r Range, rows int, err error) {
 	if r.Key = c.key.names(); len(r.Key) > 0 {
@@ -100,8 +101,8 @@ func (c *Chunker) Next(ctx context.Context, s Session, rest Range, size int) (r 
 	return r, count[0], nil
 }
 
-// bound finds the upper bound for range r: the key of the row that is size rows past the lower
-// bound. It returns nil if fewer rows remain.
+// bound finds the upper bound for range r, such that the range holds about the given number of
+// rows. It returns the key of the range's last row, or nil if fewer rows remain in the table.
 func (c *Chunker) bound(ctx context.Context, s Session, r Range, size int) (key []KeyValue, err error) {
 	columns, condition, order := c.key.query()
 	where, args := r.bounds()

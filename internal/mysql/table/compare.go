@@ -8,7 +8,8 @@ import (
 	"sync"
 )
 
-// ErrOriginal marks an error of Matches that occurred on the server with the original rows.
+// ErrOriginal is wrapped in an error from Matches if reading the original table failed, rather than
+// reading the copy.
 var ErrOriginal = errors.New("read the original rows")
 
 // Matches reports whether the selected rows are the same in the original table and in a copy. It

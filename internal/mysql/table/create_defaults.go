@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// MayBeInexact reports whether the given output of SHOW CREATE TABLE may be inexact, so that
-// CreateStatement could return a different statement.
+// MayBeInexact reports whether the given output of SHOW CREATE TABLE may misrepresent the table. In
+// that case, CreateStatement could return a different statement.
 func MayBeInexact(create string) bool {
 	return mayBeConverted(create) || strings.Contains(create, "` float")
 }
@@ -23,8 +23,8 @@ func mayBeConverted(text string) bool {
 }
 
 // withExactDefault corrects a column's literal default in the output of SHOW CREATE TABLE. That
-// output has only six digits of a FLOAT. Before MySQL 8.0.29, it also replaces characters outside
-// utf8mb3, or prints raw bytes.
+// output shows only six digits of a FLOAT. Before MySQL 8.0.29, the server also replaces characters
+// outside utf8mb3, or prints them as raw bytes.
 func (d Definition) withExactDefault(ctx context.Context, s Session, create string, c Column) (string, error) {
 	clause := c.Clause(create)
 	tokens := sqltext.Tokenize(clause, sqltext.Mode{})

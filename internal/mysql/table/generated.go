@@ -24,7 +24,7 @@ type Planner struct {
 	table  Definition
 	known  []environment
 	create string // the statement that creates the temporary scratch table
-	opened int    // which candidate value of div_precision_increment the scratch table was created with; -1 if it does not exist
+	opened int    // index of the div_precision_increment value with which the scratch table was created; -1 if the table does not exist
 }
 
 // NewPlanner returns a planner for the rows of a table.
@@ -42,8 +42,8 @@ func (g Group) Write(ctx context.Context, s Session, d Definition, verb Verb) er
 }
 
 // Commit inserts the group's rows in one transaction. The session variables stay set until the
-// transaction ends, because they are read from the session at commit time and stored in the
-// replicated log.
+// transaction ends, because the agent reads them at commit time and stores them in the replicated
+// log.
 func (g Group) Commit(ctx context.Context, s Session, d Definition) error {
 	return g.with(ctx, s, func() error {
 		if err := Exec(ctx, s, "START TRANSACTION"); err != nil {
@@ -68,8 +68,9 @@ func (g Group) with(ctx context.Context, s Session, f func() error) error {
 
 // Reopen prepares a table for Write, and must be called outside a transaction. The server reads
 // div_precision_increment only when it opens a table. If a generated column uses division, Reopen
-// therefore closes the table with the statement closeTable, such as FLUSH TABLES, and opens it
-// again with the group's variables. The zero Group restores the server's default.
+// therefore closes the table and opens it again with the group's variables. The parameter
+// closeTable is the SQL statement that closes the table, such as FLUSH TABLES. Calling Reopen on
+// the zero Group restores the server's default.
 func (g Group) Reopen(ctx context.Context, s Session, d Definition, closeTable string) error {
 	if !d.Divides() {
 		return nil
@@ -110,9 +111,9 @@ func (p *Planner) Plan(ctx context.Context, s Session, rows []Row) (groups []Gro
 	return groups, nil
 }
 
-// prepare builds the statement that creates the temporary scratch table. That table has the columns
-// of the original, but not its indexes and partitions, because a temporary table does not support
-// all of them.
+// prepare builds the statement that creates the temporary scratch table. The scratch table has the
+// original table's columns. It omits the indexes and partitions, because temporary tables do not
+// support every kind.
 func (p *Planner) prepare(ctx context.Context, s Session) error {
 	if p.opened = -1; p.create != "" {
 		return nil
@@ -140,8 +141,8 @@ func (p *Planner) prepare(ctx context.Context, s Session) error {
 	return nil
 }
 
-// match splits rows into a group whose generated values are reproduced by the session variables e,
-// and the remaining rows.
+// match tests the rows with the given session variables. It returns a Group of the rows whose
+// generated values these variables reproduce, and a list of the remaining rows.
 func (p *Planner) match(ctx context.Context, s Session, e environment, rows []Row) (g Group, rest []Row, err error) {
 	wrong, err := p.try(ctx, s, e, rows)
 	if err != nil {
@@ -193,7 +194,8 @@ func (p *Planner) search(ctx context.Context, s Session, row Row) error {
 	return nil
 }
 
-// try writes rows to the scratch table, and returns the mismatched columns of each row.
+// try writes rows to the scratch table with the given session variables. For each row, it returns
+// the generated columns whose computed values differ from the row's values.
 func (p *Planner) try(ctx context.Context, s Session, e environment, rows []Row) (wrong [][]string, err error) {
 	scratch := p.table.As(p.table.scratch())
 	reset := []string{"DELETE FROM " + scratch.Name.Quoted() + " WHERE phxsql_row > 0"}

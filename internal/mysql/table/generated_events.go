@@ -11,9 +11,9 @@ import (
 // Replicas and most clients evaluate expressions with these values.
 const serverDefaults = resetEnvironment + ", time_zone = DEFAULT"
 
-// Variables holds the session variables for applying row events. They matter because the server
-// recomputes generated columns even if an event contains their values. The zero value selects the
-// server's defaults.
+// Variables holds the session variables for applying row events. These variables matter because the
+// server recomputes generated columns, even if an event already contains the column values. The
+// zero value selects the server's defaults.
 type Variables struct {
 	environment environment
 	custom      bool
@@ -56,16 +56,16 @@ func (p *Planner) PlanEvents(ctx context.Context, s Session, rows []Row) ([]Vari
 	return list, err
 }
 
-// Replicates reports whether a replica would compute the same stored generated values as the rows
-// contain.
+// Replicates reports whether a replica would compute the same values for the stored generated
+// columns as the given rows contain.
 func (p *Planner) Replicates(ctx context.Context, s Session, rows []Row) (bool, error) {
 	_, others, err := p.tryDefaults(ctx, s, rows)
 	return len(others) == 0, err
 }
 
-// tryDefaults returns the rows whose generated values differ under the server's default variables.
-// The map positions gives each returned row's index in the input, keyed by the address of the row's
-// first value.
+// tryDefaults returns the rows whose generated values the server's default variables do not
+// reproduce. It also returns a map that gives each of these rows' index in the input. The map is
+// keyed by the address of the row's first value.
 func (p *Planner) tryDefaults(ctx context.Context, s Session, rows []Row) (positions map[*[]byte]int, rest []Row, err error) {
 	if err := p.prepare(ctx, s); err != nil {
 		return nil, nil, err

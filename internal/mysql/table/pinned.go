@@ -7,16 +7,15 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// PinnedVariable is a session variable that must keep its global value for tables whose stored
-// expressions depend on it. The replicated log cannot carry such a variable with the rows. The
-// server takes the value from whichever session opens the table, even for a read, and later
-// sessions and the applier reuse that open table. Only sessions with the global value may therefore
-// use such a table.
+// PinnedVariable is a session variable that must keep its global value in any session that uses a
+// table whose stored expressions depend on the variable. The replicated log cannot carry a pinned
+// variable along with the rows. The server takes the value from whichever session opens the table,
+// even for a read, and later sessions and the applier reuse that open table.
 type PinnedVariable struct {
 	Name string
 
 	operations []string // the operators and functions that depend on the variable
-	formatters []string // the functions that depend on the variable only if their format includes a month or day name
+	formatters []string // date formatting functions, which depend on the variable only if the format includes a month or day name
 }
 
 // PinnedVariables lists all pinned variables. It must not be changed.

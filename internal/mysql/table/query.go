@@ -26,9 +26,9 @@ func Each(ctx context.Context, s Queryer, query string, args []any, f func(*sql.
 	return rows.Err()
 }
 
-// Collect returns one T for each row of a query. The callback named fields returns the destinations
-// for the columns, as for sql.Rows.Scan. Collect runs the query through Inspect, so Collect and the
-// functions built on it can read the process list.
+// Collect returns one T for each row of a query. The callback returns the destinations for the
+// columns, as for sql.Rows.Scan. Collect runs the query through Inspect, so the query may read the
+// process list. The same holds for the functions that call Collect.
 func Collect[T any](ctx context.Context, q Queryer, query string, args []any, fields func(*T) []any) ([]T, error) {
 	return collect(ctx, q, query, args, func(rows *sql.Rows) (item T, err error) {
 		err = rows.Scan(fields(&item)...)

@@ -81,7 +81,7 @@ func (v KeyValue) Arg() any {
 		if n, err := strconv.ParseInt(*v.Int, 10, 64); err == nil {
 			return n
 		}
-		n, _ := strconv.ParseUint(*v.Int, 10, 64) // the error is ignored: an invalid number gives the same bound on all members
+		n, _ := strconv.ParseUint(*v.Int, 10, 64) // ignore a parse error: all members turn an invalid number into the same bound
 		return n
 	case v.Text != nil:
 		return *v.Text
@@ -116,8 +116,8 @@ func (r Range) bounds() (where string, args []any) {
 // columns.
 func (r Range) boundsOf(columns []string) (where string, args []any) {
 	where = "TRUE"
-	// limit adds the condition for one bound. It compares ascending columns with the operator in
-	// up, and descending columns with the operator in down.
+	// limit adds the condition for one bound. The parameter up is the comparison operator for
+	// ascending columns, and down is the operator for descending columns.
 	limit := func(key []KeyValue, up, down string, inclusive bool) {
 		var alternatives []string
 		for n, v := range key {

@@ -15,7 +15,7 @@ func TestRangeConditionComparesCompositeKeyByColumn(t *testing.T) {
 	}
 }
 
-// A bound for one key is not valid for another key.
+// A range bound that was computed for one index must not be used with another index.
 func TestBoundIsValidOnlyForItsOwnKey(t *testing.T) {
 	n, s := "7", "x"
 	at := Range{Key: []string{"a", "b"}, After: []KeyValue{{Int: &n}, {Text: &s}}}

@@ -12,8 +12,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// Row holds one value for each column of Definition.Stored. A nil value is NULL, and any further
-// values are ignored. Members exchange rows during a repair, so their form must stay compatible.
+// Row holds one value for each column of Definition.Stored. A nil value is NULL. Values beyond
+// those columns are ignored. Members exchange rows during a repair, so the encoding must stay
+// compatible between releases.
 type Row [][]byte
 
 // Clone returns a copy that shares no memory with the row.
@@ -57,8 +58,9 @@ func (d Definition) Select(list string, f Filter) string {
 }
 
 // rangeHint returns an optimizer hint that forces an index range scan whenever the condition allows
-// it. Without the hint, the server scans a covering index from its beginning, despite FORCE INDEX,
-// if the statistics say that the table is nearly empty. MySQL 5.7 ignores the hint.
+// a range scan. The hint is needed if the statistics say that the table is nearly empty: the server
+// would then scan a covering index from its beginning, despite FORCE INDEX. MySQL 5.7 ignores the
+// hint.
 func (n Name) rangeHint() string {
 	if strings.Contains(n.Name, "*/") { // this name would end the hint's comment early
 		return ""

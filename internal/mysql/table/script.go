@@ -10,8 +10,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// AppendInsert appends a line with a human-readable INSERT statement for a row, valid in a utf8mb4
-// session that has executed Settings. The values of stored generated columns follow in a comment.
+// AppendInsert appends a human-readable INSERT statement for a row, as one line. The statement is
+// valid in a utf8mb4 session that has executed Settings. The values of stored generated columns
+// follow in a comment.
 func (d Definition) AppendInsert(b []byte, row Row) []byte {
 	var values, generated []string
 	for i, c := range d.Stored() {

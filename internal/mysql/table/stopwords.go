@@ -33,7 +33,8 @@ func (s Stopwords) String() string {
 	return fmt.Sprintf("table %q", s.Table)
 }
 
-// Tablespace returns the ID and the file of a table's own tablespace, or empty strings if it has none.
+// Tablespace returns the ID and the file path of a table's file-per-table tablespace. It returns
+// empty strings if the table has no tablespace of its own.
 func Tablespace(ctx context.Context, s Session, t Name) (id, path string, err error) {
 	err = Each(ctx, s, "SELECT space, path FROM information_schema.innodb_tablespaces_brief WHERE name = ? AND CAST(name AS BINARY) = CAST(? AS BINARY)",
 		[]any{t.Schema + "/" + t.Name, t.Schema + "/" + t.Name}, func(rows *sql.Rows) error { return rows.Scan(&id, &path) })
@@ -66,7 +67,7 @@ func ReadStopwords(ctx context.Context, s Session, t Name) (config Stopwords, er
 	}
 	err = Each(ctx, s, "SELECT MAX(IF(`key` = 'use_stopword', value, NULL)), MAX(IF(`key` = 'stopword_table_name', value, NULL)), "+
 		"@@GLOBAL.innodb_ft_aux_table FROM information_schema.innodb_ft_config", nil, func(rows *sql.Rows) error { return rows.Scan(&enabled, &list, &current) })
-	if _, failed := s.ExecContext(ctx, "SET GLOBAL innodb_ft_aux_table = ?", previous); failed != nil { // the table that the variable named before may have been dropped
+	if _, failed := s.ExecContext(ctx, "SET GLOBAL innodb_ft_aux_table = ?", previous); failed != nil { // restoring the variable fails if the table that it previously named has been dropped
 		err = errors.Join(err, Exec(ctx, s, "SET GLOBAL innodb_ft_aux_table = DEFAULT"))
 	}
 	switch {

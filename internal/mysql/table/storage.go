@@ -64,8 +64,9 @@ func (d Definition) Members(ctx context.Context, s Session, c Column) ([]string,
 }
 
 // Literal returns a canonical SQL expression for a value from a Row. Identical values give the same
-// expression, however the server printed them. The expression compares equal to the column in a
-// WHERE clause. A value without such an expression is returned as a binary string.
+// expression, regardless of how the server printed them. In a WHERE clause, the expression compares
+// equal to the stored value. If no suitable expression exists, Literal returns the value as a
+// binary string.
 func (c Column) Literal(v []byte) string {
 	for c.class() == classNumber && len(v) > 1 && v[0] == '0' && v[1] != '.' { // strip ZEROFILL padding
 		v = v[1:]
@@ -77,7 +78,7 @@ func (c Column) Literal(v []byte) string {
 	}
 	b := statement{canonical: true}
 	if set, _, ok := strings.Cut(c.Collation, "_"); ok && v != nil && c.class() != classEnum {
-		b.add("_", set, " ") // add a character set introducer: a binary string would be converted, which fails for unassigned characters
+		b.add("_", set, " ") // add a character set introducer; otherwise the server would convert the binary string, and fail on unassigned characters
 	}
 	if b.value(c, v) != nil {
 		return fmt.Sprintf("x'%x'", v)

@@ -6,7 +6,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// zoneFunctions are the functions that read the time zone.
+// zoneFunctions are the SQL functions whose results depend on the time zone.
 var zoneFunctions = []string{"from_unixtime", "unix_timestamp", "convert_tz"}
 
 // ZoneDependence finds time zone dependencies in the output of SHOW CREATE TABLE. It returns the

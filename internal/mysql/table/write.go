@@ -12,8 +12,9 @@ import (
 )
 
 const (
-	// maxLiteral is the size above which a value is sent as a parameter. A hexadecimal literal
-	// doubles the size, and could exceed max_allowed_packet although the value does not.
+	// maxLiteral is the size in bytes above which a value is sent as a statement parameter. A
+	// hexadecimal literal is twice as large as its value, and could therefore exceed
+	// max_allowed_packet.
 	maxLiteral = 32 << 10
 	// statementBytes is the size at which Write starts another statement.
 	statementBytes = 1 << 20
@@ -59,7 +60,8 @@ func (d Definition) assignable() []string {
 	return names
 }
 
-// statement builds SQL text and its parameters. Values are validated or encoded, never trusted.
+// statement builds SQL text and its parameters. It validates or encodes every value, because values
+// are untrusted input.
 type statement struct {
 	text     []byte
 	args     []any
@@ -176,8 +178,8 @@ func (b *statement) utf8(v []byte) {
 	b.add(" USING utf8mb4)")
 }
 
-// opaque adds a spatial value or a vector. An empty value is written as DEFAULT: it is the implicit
-// default of a NOT NULL column, and cannot be assigned in any other way.
+// opaque adds a spatial value or a vector. An empty value is written as DEFAULT, because a NOT NULL
+// column can get an empty value only as its implicit default.
 func (b *statement) opaque(v []byte) {
 	if len(v) == 0 {
 		b.add("DEFAULT")

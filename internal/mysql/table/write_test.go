@@ -7,7 +7,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// Any value from another server is either rejected or encoded as one self-contained expression.
+// FuzzValue checks that an arbitrary value from another server cannot inject SQL: the value is
+// either rejected, or encoded as one self-contained expression.
 func FuzzValue(f *testing.F) {
 	for _, seed := range []string{"", "1) -- ", "'", "--1", "NaN", "[1.50, {\"a\": \"2026-01-02\"}]\x000320", "[\"'\"]\x0003", "[1]\x000",
 		"\"base64:type16:AAU=\"\x008", strings.Repeat("[", 200)} {
