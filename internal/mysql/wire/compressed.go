@@ -47,13 +47,15 @@ const (
 	chunkSize = 16 << 10
 	// minCompressSize is the smallest chunk worth compressing. The server uses the same limit.
 	minCompressSize = 50
-	// readBufferSize is enough for most commands.
+	// readBufferSize is the size in bytes of the buffer for incoming data. It is large enough for
+	// most commands.
 	readBufferSize = 512
 )
 
 var errCompressed = errors.New("compressed data cannot be read")
 
-// NewCompressed wraps c. Capabilities are those that client and server have negotiated.
+// NewCompressed wraps a client connection. The capability flags that the client and the server have
+// negotiated select zlib or zstd.
 func NewCompressed(c net.Conn, capabilities uint32) *Compressed {
 	return &Compressed{Conn: c, zstd: capabilities&CapCompress == 0}
 }
@@ -144,9 +146,9 @@ func (c *Compressed) end() {
 	}
 }
 
-// chunkReader reads the uncompressed data of one chunk, exactly as many bytes as its header
-// specifies. It returns io.EOF together with the last bytes, so that the decompressor goes back to
-// its pool before the session becomes idle.
+// chunkReader reads the uncompressed data of one chunk, exactly as many bytes as the chunk's header
+// specifies. It returns io.EOF together with the last bytes, rather than in a later call. The
+// decompressor can therefore be returned to its pool before the session becomes idle.
 type chunkReader struct {
 	unpacked io.Reader
 	left     int64

@@ -62,7 +62,8 @@ func TestCompressionRoundTrip(t *testing.T) {
 	}
 }
 
-// A Read is already blocked when the login ends. The data that it receives next is compressed.
+// A Read that is already blocked when the login ends must decompress the next data that it
+// receives.
 func TestCompressionStartsDuringBlockedRead(t *testing.T) {
 	client, server := net.Pipe()
 	c := NewCompressed(server, CapCompress)

@@ -27,8 +27,8 @@ func HasCode(err error, codes ...uint16) bool {
 }
 
 // IsServerError reports whether err is a server's response to a database/sql call, rather than a
-// connection failure. It does not match this package's *Error type, with which a replication stream
-// can end.
+// connection failure. It returns false for this package's *Error type, which a replication stream
+// can return.
 func IsServerError(err error) bool {
 	_, ok := errors.AsType[*mysql.MySQLError](err)
 	return ok

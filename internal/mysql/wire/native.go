@@ -11,9 +11,10 @@ import (
 const NativePassword = "mysql_native_password"
 
 // BridgedPassword supports clients that log in with mysql_native_password to a server that lacks
-// that plugin. For the client's password p, it returns the plugin's hash SHA1(SHA1(p)), and a
-// server-side password that is derived from SHA1(p). Recovering the derived password requires both
-// the hash and the client's scramble.
+// that plugin. Given the client's password p, it returns two values: the plugin's hash
+// SHA1(SHA1(p)), and a password for the server's account, which is derived from SHA1(p). At login,
+// RecoverBridgedPassword needs both the hash and the client's scramble to compute the derived
+// password.
 func BridgedPassword(p string) (hash []byte, derived string) {
 	once := sha1.Sum([]byte(p)) //nolint:gosec // see the import
 	twice := sha1.Sum(once[:])  //nolint:gosec // see the import
@@ -28,6 +29,6 @@ func RecoverBridgedPassword(hash, nonce, scramble []byte) string {
 	return derivedPassword(once[:])
 }
 
-// derivedPassword encodes SHA1(p) as a password. The prefix supplies all character classes that
-// validate_password can require.
+// derivedPassword encodes SHA1(p) as a password, where p is the client's password. The fixed prefix
+// contains every character class that MySQL's validate_password component can require.
 func derivedPassword(once []byte) string { return "Nb1-" + hex.EncodeToString(once) }

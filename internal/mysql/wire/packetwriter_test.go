@@ -16,7 +16,7 @@ func TestPacketWriter(t *testing.T) {
 		if err := p.Begin(n); err != nil {
 			t.Fatal(err)
 		}
-		for rest := payload; len(rest) > 0; { // in chunks that do not align with packet boundaries
+		for rest := payload; len(rest) > 0; { // write in chunks that do not align with packet boundaries
 			k := min(len(rest), 1000003)
 			if err := p.Write(rest[:k]); err != nil {
 				t.Fatal(err)
