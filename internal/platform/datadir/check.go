@@ -8,8 +8,8 @@ import (
 )
 
 // CheckClaim returns an error if the node could not start with the given data directory. It changes
-// nothing. With automatic membership it applies the rules of Settle, and otherwise the rules of
-// Claim.
+// nothing. If the node uses automatic membership, CheckClaim makes the same checks as Settle.
+// Otherwise it makes the same checks as Claim.
 func CheckClaim(dir string, node paxos.NodeID, automatic bool) error {
 	if !automatic {
 		if err := checkRestored(dir); err != nil {

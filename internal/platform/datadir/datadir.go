@@ -18,8 +18,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// nodeFile records which node owns a data directory, so that a copied configuration cannot run two
-// nodes on it.
+// nodeFile records which node owns a data directory. This keeps two different nodes from using one
+// directory after a configuration file is copied.
 type nodeFile struct {
 	Format int          `json:"format"` // version of the file format; always 1
 	Node   paxos.NodeID `json:"node"`
@@ -111,8 +111,8 @@ func MakeDir(dir string) error {
 }
 
 // CheckDisk writes and syncs a small file on the log's disk, and returns how long the sync took. It
-// fails if the disk cannot sync, or if the sync takes longer than limit, which is half a lease. On
-// such a disk, a leader would lose its lease at every commit.
+// fails if the disk cannot sync, or if the sync exceeds the given limit. The limit is half the
+// lease duration, because a leader on a slower disk would lose its lease at every commit.
 func CheckDisk(dir string, limit time.Duration) (took time.Duration, err error) {
 	path := filepath.Join(dir, "sync.probe")
 	defer os.Remove(path) //nolint:errcheck // a leftover probe is harmless

@@ -38,7 +38,7 @@ func TestDataDirBelongsToOneNode(t *testing.T) {
 
 func TestClaimRejectsForeignDirectory(t *testing.T) {
 	dir := t.TempDir()
-	for _, harmless := range []string{"lost+found", ".cache"} { // a node must accept a dedicated disk or a home directory with these entries
+	for _, harmless := range []string{"lost+found", ".cache"} { // these entries exist on a dedicated disk or in a home directory, so Claim must tolerate them
 		own := t.TempDir()
 		if err := os.Mkdir(filepath.Join(own, harmless), 0o700); err != nil {
 			t.Fatal(err)

@@ -12,8 +12,8 @@ import (
 const reserve = 256 << 20
 
 // CheckFreeSpace returns an error unless the directory's volume has space for the given amount of
-// server data, plus a margin for the server's own writes. The parameter next is attached to the
-// error as its hint.
+// server data, plus a margin for the server's own writes. The last parameter is a hint for the
+// user, which is attached to the error.
 func CheckFreeSpace(dir string, bytes int64, next string) error {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {

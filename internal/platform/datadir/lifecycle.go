@@ -10,12 +10,13 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// These entries in the data directory are used by a node that chooses its own ID. They are hidden,
-// so Claim accepts a directory that contains nothing else.
+// These are the names of the files and directories that a node keeps in its data directory if it
+// chooses its own ID. The names are hidden, so Claim still treats a directory with only these
+// entries as empty.
 const (
 	creatingName = ".creating" // marks that the node has decided to create a cluster
-	discardName  = ".discard"  // marks that the directory's content must be moved to formerName
-	formerName   = ".former"   // holds the directory's content from the node's previous ID
+	discardName  = ".discard"  // marks that the next Settle must move the directory's content aside
+	formerName   = ".former"   // subdirectory with the content that the node had under its previous ID
 )
 
 // Settle returns the node ID to use with a data directory, or 0 if the node must choose a new ID.
