@@ -42,7 +42,8 @@ func ClipRunes(s string, limit int) string {
 	return s
 }
 
-// Size formats a number of bytes in binary units, with one decimal below 10.
+// Size formats a number of bytes in binary units, such as KiB or MiB. Values below 10 are shown
+// with one decimal place.
 func Size(n int64) string {
 	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
 	f, k := float64(n), 0
