@@ -3,7 +3,8 @@
 //
 // Add attaches a hint, and Of returns it. An error type with fields of its own can implement
 // ErrorHint instead. Some messages reach the user only as text, such as a MySQL error or a problem
-// in the cluster status. They end with "(hint: ...)", and Cut separates the hint from the reason.
+// in the cluster status. These messages end with "(hint: ...)", and Cut separates the hint from the
+// reason.
 package hint
 
 import (
@@ -20,7 +21,7 @@ type hinted struct {
 // Unwrap returns the error without the hint.
 func (h hinted) Unwrap() error { return h.error }
 
-// ErrorHint returns what to do next.
+// ErrorHint returns the hint, which tells the user what to do next.
 func (h hinted) ErrorHint() string { return h.hint }
 
 // Add returns err with a hint.
