@@ -10,7 +10,8 @@ import (
 )
 
 // Access is an admin API token. Like a join token, it contains the public key of the cluster's CA,
-// so that clients send it only to that cluster. It cannot be used to join a node.
+// so that a client can verify the cluster before it sends the token. An Access token cannot be used
+// to join a node.
 type Access struct {
 	Secret    string // letters and digits
 	Authority ed25519.PublicKey

@@ -38,8 +38,9 @@ const (
 	backdate = 24 * time.Hour
 )
 
-// The CA certificate never leaves a node, so it need not expire. The end date is the value that RFC
-// 5280, 4.1.2.5 defines for certificates without expiry.
+// These are the validity dates of the CA certificate. The certificate never leaves a node, so it
+// need not expire. The end date is the value that RFC 5280, 4.1.2.5 defines for certificates
+// without expiry.
 var (
 	authorityFrom  = time.Date(1990, 1, 1, 0, 0, 0, 0, time.UTC)
 	authorityUntil = time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
@@ -54,8 +55,9 @@ type CertOptions struct {
 	Lifetime time.Duration
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
-	// Key returns the node's own key, which keeps its certificates valid even if the cluster secret
-	// is compromised. While it returns nil, certificates use ephemeral in-memory keys.
+	// Key returns the node's own key. Certificates with this key still identify the node even if
+	// the cluster secret is compromised. As long as Key returns nil, certificates use ephemeral
+	// in-memory keys.
 	Key func() *Key
 }
 
@@ -171,8 +173,8 @@ func (c *Credentials) certificate() (*tls.Certificate, error) {
 }
 
 // CertificateFor returns a client certificate that the requesting server accepts, if possible. It
-// is for clients that act for a node during a secret rotation, when the server may have reached a
-// different step of the rotation.
+// is meant for programs that connect on behalf of a node during a secret rotation. The server may
+// then be at a different step of the rotation, and trust a different CA.
 func (c *Credentials) CertificateFor(info *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 	cert, err := c.certificate()
 	if err != nil || info.SupportsCertificate(cert) == nil {
@@ -187,16 +189,16 @@ func (c *Credentials) CertificateFor(info *tls.CertificateRequestInfo) (*tls.Cer
 	return c.issue(c.opts.Now(), c.key, by.second)
 }
 
-// fresh reports whether a certificate can be used without renewal. A certificate also needs renewal
-// if it is not yet valid, because peers reject it. That happens after the clock is set back by more
-// than backdate.
+// fresh reports whether a certificate can be used without renewal. A certificate needs renewal in
+// the last third of its lifetime. It also needs renewal if it is not yet valid, because peers would
+// reject it. That happens if the clock is set back by more than the constant backdate.
 func fresh(leaf *x509.Certificate, now time.Time) bool {
 	life := leaf.NotAfter.Sub(leaf.NotBefore) - backdate
 	return !now.Before(leaf.NotBefore) && now.Before(leaf.NotAfter.Add(-life/3))
 }
 
-// issue creates a certificate for the node key in the parameter own, or for an ephemeral key if
-// that is nil.
+// issue creates a certificate for the given node key. If the node key is nil, it generates an
+// ephemeral key.
 func (c *Credentials) issue(now time.Time, own *Key, by *authority) (*tls.Certificate, error) {
 	_, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -279,8 +281,9 @@ func (c *Credentials) ClientConfig(peer paxos.NodeID) *tls.Config {
 	return cfg
 }
 
-// ServerConfig returns a configuration that accepts any node of the cluster; Peer identifies the
-// node. It trusts the secrets that are accepted at the time of the call.
+// ServerConfig returns a TLS server configuration that accepts any node of the cluster. Use Peer to
+// identify the connecting node. The configuration trusts the cluster secrets that are current at
+// the time of this call.
 func (c *Credentials) ServerConfig() *tls.Config {
 	cfg := c.config()
 	cfg.ClientAuth = tls.RequireAndVerifyClientCert

@@ -143,7 +143,8 @@ func TestHandshakeRejectsWrongSecretOrWrongNode(t *testing.T) {
 	if !errors.As(cerr, &host) || serr == nil {
 		t.Errorf("server is another node: client %v, server %v", cerr, serr)
 	}
-	// The server must refuse such a client even if the client skips verification of the server.
+	// The server must refuse a client with the wrong secret, even if that client does not verify
+	// the server.
 	blind := evil.ClientConfig(2)
 	blind.InsecureSkipVerify = true
 	if _, _, cerr, serr = handshake(blind, two.ServerConfig()); serr == nil || cerr == nil {

@@ -72,8 +72,9 @@ func MakeKey(dir string) (*Key, error) {
 	return LoadKey(dir)
 }
 
-// KeyIn returns a CertOptions.Key function that loads the key from a data directory, and returns
-// nil while the key is unreadable. It is for clients that act for the node.
+// KeyIn returns a function for CertOptions.Key that loads the node's key from a data directory.
+// That function returns nil while the key is unreadable. KeyIn is meant for programs that connect
+// on behalf of the node.
 func KeyIn(dir string) func() *Key {
 	return func() *Key {
 		k, err := LoadKey(dir)

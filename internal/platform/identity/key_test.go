@@ -34,7 +34,7 @@ func TestKeyIsCreatedOnce(t *testing.T) {
 	if fi, err := os.Stat(filepath.Join(one, KeyFile)); err != nil || fi.Mode().Perm() != 0o600 {
 		t.Errorf("%v, %v", fi, err)
 	}
-	if err := os.Chmod(filepath.Join(one, KeyFile), 0o644); err != nil { // as after copying the directory
+	if err := os.Chmod(filepath.Join(one, KeyFile), 0o644); err != nil { // loosen the permissions, as copying the directory might
 		t.Fatal(err)
 	}
 	if makeKey(t, one).Public() != a.Public() {
@@ -78,8 +78,8 @@ func TestTwoNodesDeriveSameSharedKey(t *testing.T) {
 	}
 }
 
-// As soon as a node has its own key, its certificates use that key. They also identify the secret
-// that signed them.
+// As soon as a node has its own key, its certificates use that key. The certificates also show
+// which cluster secret signed them.
 func TestCertificatesUseNodeKey(t *testing.T) {
 	dir := t.TempDir()
 	secret := testSecret(t, 'a')

@@ -45,8 +45,8 @@ func TestCertificatesAreRenewedInTime(t *testing.T) {
 	})
 }
 
-// A certificate is renewed on first use after a long downtime or suspend, and also if it was issued
-// while the clock was in the future.
+// A certificate is renewed on first use after a long downtime or suspend. It is also renewed if it
+// was issued while the node's clock was far ahead.
 func TestCertificatesAreRenewedAfterALongPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		skew := 365 * 24 * time.Hour

@@ -32,8 +32,8 @@ func (s *Secret) Open(label string, sealed []byte) ([]byte, error) {
 	return plain, err
 }
 
-// Outdated reports whether data was sealed with a secret other than the primary secret. Such data
-// is unreadable once the second secret of a rotation is removed.
+// Outdated reports whether data was sealed with a secret other than the primary secret. That data
+// becomes unreadable when a rotation ends and removes the second secret.
 func (s *Secret) Outdated(label string, sealed []byte) bool {
 	_, err := s.open(label, sealed)
 	return err != nil

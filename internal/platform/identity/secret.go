@@ -55,8 +55,8 @@ func secretOf(prk []byte, second *Secret) *Secret {
 	return s
 }
 
-// Replace sets the secrets. The parameter first becomes the primary secret. The parameter second,
-// which may be nil, becomes the secret that is also accepted from peers.
+// Replace sets the secrets. The first argument becomes the primary secret. The second argument,
+// which may be nil, becomes an additional secret with which peers may authenticate.
 func (s *Secret) Replace(first, second *Secret) {
 	if second != nil {
 		second = secretOf(second.state.Load().prk, nil)

@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// Token is a single-use join token. It contains the public key of the cluster's CA, so that clients
-// send it only to that cluster.
+// Token is a single-use join token. It contains the public key of the cluster's CA, so that a
+// client can verify the cluster before it sends the token.
 type Token struct {
 	Maker     uint64            `json:"n"` // ID of the node that created the token
 	Secret    string            `json:"s"`
@@ -64,7 +64,8 @@ func (s *Secret) AuthorityKey() ed25519.PublicKey {
 	return ed25519.NewKeyFromSeed(s.expand(labelCA)).Public().(ed25519.PublicKey)
 }
 
-// HasAuthority reports whether a token's CA key belongs to this secret or the second one.
+// HasAuthority reports whether a token's CA key is derived from the primary secret or, during a
+// rotation, from the second secret.
 func (s *Secret) HasAuthority(authority ed25519.PublicKey) bool {
 	second := s.Second()
 	return s.AuthorityKey().Equal(authority) || second != nil && second.AuthorityKey().Equal(authority)
@@ -75,8 +76,8 @@ func (s *Secret) HasAuthority(authority ed25519.PublicKey) bool {
 func (t Token) ClientConfig() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
-		// Only the CA's key is known, not its certificate, so VerifyConnection does the
-		// verification.
+		// Skip the standard verification, which needs the CA's certificate. The token has only the
+		// CA's key, so VerifyConnection verifies the server instead.
 		InsecureSkipVerify: true,
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			if len(cs.PeerCertificates) == 0 {
