@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// lifetime is the lifetime of issued certificates. They are renewed after two thirds of it.
-	// Some clients reject longer lifetimes.
+	// lifetime is the validity period of issued certificates. Some clients reject longer periods. A
+	// certificate is renewed after two thirds of its lifetime.
 	lifetime = 397 * 24 * time.Hour
 	// backdate is how long before its issue time a certificate becomes valid. A client's clock may
 	// be behind by this much.
@@ -65,8 +65,8 @@ func newAuthority(name string, seed []byte) (*authority, error) {
 	return a, nil
 }
 
-// keyFrom derives a key from a seed. About one value in 2^32 is not a valid key; the seed is then
-// hashed again.
+// keyFrom derives a private key from a seed. About one seed in 2^32 does not give a valid key;
+// keyFrom then hashes the seed and tries again.
 func keyFrom(seed []byte) (*ecdsa.PrivateKey, error) {
 	for range 8 {
 		sum := sha256.Sum256(seed)
@@ -91,8 +91,8 @@ func (a *authority) pem() []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.cert.Raw})
 }
 
-// issue creates a certificate with a new key. The template gives its subject and usage. It is
-// signed by parent, or by the CA if parent is nil.
+// issue creates a certificate with a new key. The template gives the subject and usage. The
+// certificate is signed by the given parent certificate, or by the CA itself if the parent is nil.
 func (a *authority) issue(tmpl *x509.Certificate, parent *tls.Certificate, now time.Time) (*tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

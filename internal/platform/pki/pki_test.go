@@ -93,8 +93,8 @@ func TestAllNodesDeriveSameCA(t *testing.T) {
 	}
 }
 
-// The subject and issuer are preserved exactly across one and two forwarding hops, and only a
-// member can act for a client.
+// The subject and issuer of a client's certificate are preserved exactly across one or two
+// forwarding hops. Only a member can present a certificate on behalf of a client.
 func TestForwardingPreservesClientCertificate(t *testing.T) {
 	users := newPorts(t, func(o *Options) { o.Derive = func(l string) []byte { return derive("user " + l) } })
 	p := newPorts(t, func(o *Options) {
@@ -147,8 +147,8 @@ func TestForwardingPreservesClientCertificate(t *testing.T) {
 	}
 }
 
-// A replaced certificate is used for new connections. A certificate whose key does not match, as
-// during the replacement, is ignored.
+// After the certificate files are replaced, new connections use the new certificate. A certificate
+// that does not match its key, as happens halfway through the replacement, is ignored.
 func TestCertificateFilesAreReloaded(t *testing.T) {
 	dir := t.TempDir()
 	now := time.Now()

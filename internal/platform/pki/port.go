@@ -60,9 +60,9 @@ type Options struct {
 	// Cert, Key and ClientCA are optional user-supplied PEM files. They are reloaded when they
 	// change.
 	Cert, Key, ClientCA string
-	// Made is the directory in which mysqld generated its own certificates under an earlier release
-	// (server-cert.pem, server-key.pem, ca.pem). Those certificates are used as long as the files
-	// exist.
+	// Made is the directory that holds the certificates that mysqld generated itself under an
+	// earlier PhxSQL release (server-cert.pem, server-key.pem, ca.pem). Those certificates are used
+	// as long as the files exist.
 	Made string
 	// Lowest and Highest are the allowed TLS versions. Zero means 1.2 for Lowest, and no limit for
 	// Highest.
@@ -180,7 +180,8 @@ func IsAuthority(text []byte) bool {
 
 // ServerFiles writes the files that the local mysqld needs to accept TLS from this node: ca.pem,
 // cert.pem and key.pem. The certificate is valid for as long as its CA, because mysqld does not
-// reload it while running, and only this node trusts it.
+// reload certificates while running. The long lifetime is safe, because only this node trusts the
+// certificate.
 func (p *Ports) ServerFiles(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("write the server's certificate: %w", err)
@@ -207,9 +208,10 @@ func (p *Ports) ServerFiles(dir string) error {
 	return nil
 }
 
-// Config returns the server TLS configuration of a client port: for direct clients or, if forwarded
-// is set, for an authenticated member that forwards a client. The configuration never changes, so
-// that clients can resume TLS sessions. Their certificates are verified again on resumption.
+// Config returns the server TLS configuration of a client port. If forwarded is true, the
+// configuration is for an authenticated member that forwards a client; otherwise it is for direct
+// clients. The configuration never changes, so that clients can resume TLS sessions. A client's
+// certificate is verified again on resumption.
 func (p *Ports) Config(forwarded bool) *tls.Config {
 	if forwarded {
 		return p.toMembers
@@ -334,7 +336,8 @@ func (p *Ports) ToMember(client *x509.Certificate) (*tls.Config, error) {
 	return cfg, nil
 }
 
-// issueProxyCert issues a certificate with the same subject and issuer as the client's.
+// issueProxyCert issues a certificate with the same subject and issuer as the client's certificate.
+// A member presents it on behalf of that client.
 func (a *authority) issueProxyCert(client *x509.Certificate, now time.Time) (*tls.Certificate, error) {
 	issuer, err := a.issue(&x509.Certificate{RawSubject: client.RawIssuer, IsCA: true, KeyUsage: x509.KeyUsageCertSign}, nil, now)
 	if err != nil {
