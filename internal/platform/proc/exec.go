@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// parentDeathSignal is the signal that this process receives when its parent dies, or zero. It is
-// read during package initialization, which runs on the main thread, because only that thread has
-// the setting.
+// parentDeathSignal is the signal that this process receives when its parent dies, or zero. Only
+// the main thread has this setting, so it is read during package initialization, which runs on the
+// main thread.
 var parentDeathSignal = currentParentDeathSignal()
 
 func currentParentDeathSignal() (signal int32) {

@@ -20,8 +20,8 @@ func CPUs() int { return cpus }
 func MemoryLimit() int64 { return memoryLimit(os.DirFS("/sys/fs/cgroup")) }
 
 // Memory returns how many bytes of memory this process and its children can use, or 0 if that is
-// unknown. It reads /proc/meminfo, which system containers virtualize, rather than sysinfo(2),
-// which reports the host's memory.
+// unknown. It reads /proc/meminfo rather than calling sysinfo(2). In a system container,
+// /proc/meminfo shows the container's memory, but sysinfo reports the host's memory.
 func Memory() int64 { return memory(os.DirFS("/proc"), MemoryLimit()) }
 
 func memory(proc fs.FS, limit int64) int64 {

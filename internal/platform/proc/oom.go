@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// OOMKills returns how many processes of this process's cgroup the kernel has killed for lack of
-// memory, or 0 if that is unknown.
+// OOMKills returns how many processes in the current cgroup the kernel's OOM killer has killed, or
+// 0 if that is unknown.
 func OOMKills() uint64 {
 	membership, _ := os.ReadFile("/proc/self/cgroup") // if this fails, only the root cgroup is read
 	return oomKills(os.DirFS("/sys/fs/cgroup"), string(membership))

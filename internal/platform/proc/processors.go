@@ -1,9 +1,9 @@
 // Package proc reads process statistics from /proc and limits the CPU overhead of the Go runtime.
 //
-// Adapt adjusts GOMAXPROCS to the load. While a processor is idle, the runtime wakes a thread for
-// each goroutine that becomes runnable. The steps of a commit are sequential, so these wakeups gain
-// nothing, and cost a lightly loaded agent an eighth of its CPU time. Changing GOMAXPROCS briefly
-// stops all goroutines, so changes are infrequent.
+// Adapt adjusts GOMAXPROCS to the load. As long as the Go runtime has an idle processor, it wakes a
+// thread for each goroutine that becomes runnable. The steps of a commit are sequential, so these
+// wakeups gain nothing, but they take an eighth of the CPU time of a lightly loaded agent. Changing
+// GOMAXPROCS briefly stops all goroutines, so Adapt changes it infrequently.
 package proc
 
 import (
@@ -22,8 +22,8 @@ const (
 	// busyLoad is the CPU usage, as a fraction of one CPU, at which GOMAXPROCS is immediately
 	// raised to all CPUs.
 	busyLoad = 0.5
-	// idleLoad is the CPU usage below which GOMAXPROCS is lowered to 1, after idleSamples
-	// consecutive samples.
+	// idleLoad is the CPU usage, as a fraction of one CPU, below which the process counts as idle.
+	// GOMAXPROCS is lowered to 1 after idleSamples consecutive idle samples.
 	idleLoad    = 0.25
 	idleSamples = 25
 )

@@ -20,8 +20,9 @@ const (
 //
 // While a goroutine runs, the runtime's sysmon thread checks every 20 µs whether a system call is
 // holding a processor. These checks take a sixth of the CPU time of an agent with few commits, and
-// a larger timer slack saves most of that. The agent does not rely on them: its only long system
-// calls are log syncs, which release their processor explicitly (see package vfs).
+// a larger timer slack saves most of that time. The agent does not need frequent checks, because
+// its only long system calls are log syncs, which release their processor explicitly (see package
+// vfs).
 //
 // The slack must be set before the program starts, because sysmon starts before any program code
 // runs, and a thread can change only its own slack.
@@ -44,7 +45,7 @@ func Relax(program string) error {
 // Tighten restores the default timer slack for the calling thread and the processes that it starts.
 // The caller must have locked the OS thread.
 func Tighten() {
-	_ = setSlack(kernelSlack) // if the kernel rejects this, it also rejected Relax
+	_ = setSlack(kernelSlack) // an error is harmless: the kernel then also refused to raise the slack in Relax
 }
 
 func setSlack(d time.Duration) error {

@@ -23,7 +23,8 @@ func StatOf(pid int) (Stat, error) {
 	return parseStat(b)
 }
 
-// Linux reports CPU time in hundredths of a second, regardless of its timer frequency.
+// tick is the unit of CPU time in /proc. Linux uses hundredths of a second, regardless of its timer
+// frequency.
 const tick = 10 * time.Millisecond
 
 // parseStat reads the parent PID and the user and system times, which are fields 4, 14 and 15.
