@@ -23,8 +23,8 @@ func Sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// Until calls the function done immediately, and then after each interval, until that function
-// returns true. Until returns ctx.Err() if ctx ends first.
+// Until polls a condition until it returns true: first immediately, and then after each interval.
+// Until returns ctx.Err() if ctx ends first.
 func Until(ctx context.Context, interval time.Duration, done func() bool) error {
 	for !done() {
 		if err := Sleep(ctx, interval); err != nil {
@@ -34,8 +34,8 @@ func Until(ctx context.Context, interval time.Duration, done func() bool) error 
 	return nil
 }
 
-// Within is like Until, but also stops when the function done returns an error, or when the time
-// limit has passed. It reports whether done returned true. Reaching the limit is not an error, and
+// Within is like Until, but also stops when the condition returns an error, or when the time limit
+// has passed. It reports whether the condition became true. Reaching the limit is not an error, and
 // does not interrupt a running call.
 func Within(ctx context.Context, limit, interval time.Duration, done func() (bool, error)) (bool, error) {
 	for end := time.Now().Add(limit); ; {

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// Every yields once per period until ctx ends. Ticks come at period boundaries, which are multiples
-// of the period, so all timers of an idle process wake it at the same time. Ticks that are missed
-// because of slow work are dropped.
+// Every returns an iterator that yields once per period until ctx ends. Ticks come at period
+// boundaries, that is, at multiples of the period. All timers of an idle process therefore wake the
+// process at the same time. Ticks that are missed because of slow work are dropped.
 func Every(ctx context.Context, period time.Duration) iter.Seq[time.Time] {
 	return func(yield func(time.Time) bool) {
 		t := NewTicker(period)
@@ -44,8 +44,8 @@ func NewTicker(period time.Duration) Ticker { return Ticker{time.NewTimer(UntilT
 // Again schedules a tick at the next period boundary.
 func (t Ticker) Again() { t.Reset(UntilTick(t.period)) }
 
-// early sets a tolerance: a tick may come up to 1/16 of a period before its boundary, because the
-// monotonic clock and the wall clock drift apart.
+// early is the divisor for the tolerance of a tick, which may come up to 1/16 of a period before
+// its boundary. The tolerance is needed because the monotonic clock and the wall clock drift apart.
 const early = 16
 
 // UntilTick returns the time until the next period boundary. Boundaries are at multiples of the period,
