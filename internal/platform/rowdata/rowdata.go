@@ -3,7 +3,8 @@
 // "look".
 package rowdata
 
-// Value is a key, a column value or a statement with its literals. Redaction removes it.
+// Value is text that contains table data: a key, a column value, or a statement with its literals.
+// Redaction removes the text.
 type Value string
 
 // Message is diagnostic text that can quote table data, as the errors of mysqld do. Redaction
