@@ -5,7 +5,8 @@ package socket
 import "syscall"
 
 // Builds with the race detector use the regular calls of package syscall, as package net does. The
-// detector treats socket I/O as synchronization only if both ends use the same package's calls.
+// detector recognizes that a socket write happens before the matching read only if both use the
+// calls of the same package.
 
 func read(fd uintptr, b []byte) (int, error) { return syscall.Read(int(fd), b) }
 

@@ -15,7 +15,7 @@ func TestDialFirst(t *testing.T) {
 		}
 		defer ln.Close()
 		if addrs = append(addrs, ln.Addr().String()); len(addrs) == 1 {
-			_ = ln.Close() // the first address is unreachable
+			_ = ln.Close() // close the listener to make the first address unreachable
 		}
 	}
 	c, err := DialFirst(t.Context(), &net.Dialer{}, addrs...)

@@ -15,16 +15,17 @@ import (
 
 // Loop is an event loop that reads many connections in one goroutine. See Watched.Lend.
 //
-// With one goroutine per connection, many stacks have been evicted from the CPU cache by the time
-// they run, and each goroutine makes one failed read before it waits. The loop has its own epoll
-// descriptor, which Go's poller watches like a connection. Unlike Go's poller, it reports whether a
-// peer has closed its stream, so no extra read is needed after each message.
+// A goroutine per connection would be slower for two reasons. Its stack has often been evicted from
+// the CPU cache by the time it runs, and it makes one unsuccessful read before each wait. The loop
+// has its own epoll descriptor, which Go's poller watches like a connection. Unlike Go's poller,
+// the loop reports whether a peer has closed its stream, so no extra read is needed after each
+// message.
 //
 // If a read callback has to block, another goroutine takes over as the loop's worker; see
 // Watched.Leave.
 type Loop struct {
 	mu       sync.Mutex
-	ep       int        // -1 when the loop is closed
+	ep       int        // the epoll file descriptor; -1 when the loop is closed
 	conns    []*Watched // indexed by file descriptor
 	events   [loopBatch]unix.EpollEvent
 	next     int // index of the next unhandled event
@@ -33,7 +34,7 @@ type Loop struct {
 	raw      syscall.RawConn
 	worker   uint64 // generation of the current worker goroutine
 	handled  uint64 // number of events handled
-	seen     uint64 // value of handled at the watchdog's last check
+	seen     uint64 // value of the handled field at the watchdog's last check
 	watchdog *time.Timer
 	armed    bool
 }
@@ -84,9 +85,10 @@ func (l *Loop) Close() error {
 	return l.file.Close()
 }
 
-// startWorker starts a new worker goroutine, which replaces the current worker. It makes no system
-// call, so its cost is constant. Registering a new epoll descriptor would instead take time in
-// proportion to the number of connections. The caller holds mu.
+// startWorker starts a new worker goroutine, which replaces the current worker. The new worker
+// reuses the epoll descriptor, so startWorker makes no system call and has a constant cost.
+// Registering a new descriptor would take time in proportion to the number of connections. The
+// caller holds mu.
 func (l *Loop) startWorker() {
 	l.worker++
 	go l.work(l.worker)
@@ -145,7 +147,7 @@ func (l *Loop) pollEvents() int {
 			return int(n)
 		}
 		if errno != unix.EINTR {
-			panic(fmt.Sprintf("socket: wait for events: %v", errno)) // the arguments are valid
+			panic(fmt.Sprintf("socket: wait for events: %v", errno)) // cannot happen, because the arguments are valid
 		}
 	}
 }
@@ -181,7 +183,7 @@ func (l *Loop) leave(worker uint64) {
 // now on. If the socket cannot be watched, Watch falls back to Wrap.
 func (l *Loop) Watch(c net.Conn) net.Conn {
 	if s, ok := c.(Stream); ok {
-		if w, err := l.watch(s); err == nil { // fails if too many files are open
+		if w, err := l.watch(s); err == nil { // l.watch fails if the process has too many open files
 			return w
 		}
 	}

@@ -1,11 +1,12 @@
 // Package socket reads and writes stream sockets without involving Go's scheduler.
 //
-// The scheduler assumes that any system call may block. In an idle process, the first call wakes a
-// runtime thread (sysmon), which then polls for blocked calls every few microseconds until the
-// process is idle again. For a small message, that doubles the cost. Calls on Go's sockets never
-// block: they are non-blocking, and the runtime's poller reports readiness.
+// The scheduler assumes that any system call may block. In an idle process, the first system call
+// wakes a runtime thread (sysmon), which then polls for blocked calls every few microseconds until
+// the process is idle again. This polling doubles the cost of a small message. It is unnecessary
+// for Go's sockets, because they are in non-blocking mode, and the runtime's poller reports when
+// they are ready.
 //
-// For the same reason, a Loop serves many connections in one goroutine.
+// To reduce scheduling overhead further, a Loop serves many connections in one goroutine.
 package socket
 
 import (
@@ -96,7 +97,8 @@ type transfer struct {
 	n   int
 	err error
 	try func(fd uintptr) bool // attempts the read or write; false means "wait until ready"
-	// poll calls the function try, and calls it again whenever the socket becomes ready.
+	// poll calls the given function, and calls it again whenever the socket becomes ready, until
+	// the function returns true.
 	poll func(try func(fd uintptr) bool) error
 }
 

@@ -98,7 +98,7 @@ func checkConnErrors(t *testing.T, a, b net.Conn) {
 	if err := b.Close(); err != nil {
 		t.Fatal(err)
 	}
-	for range 1000 { // until the peer's reset arrives
+	for range 1000 { // keep writing until the peer's reset arrives
 		if _, err = a.Write([]byte{1}); err != nil {
 			break
 		}

@@ -14,12 +14,12 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/notify"
 )
 
-// Watched is a socket that a Loop watches. Callers use it through a Conn, whose SyscallConn method
-// returns the Watched.
+// Watched is a socket that is registered with a Loop. Callers use it through a Conn, whose
+// SyscallConn method returns the Watched.
 type Watched struct {
 	loop          *Loop
 	fd            int32
-	refs          atomic.Int32 // counts the references to fd: the owner and each call in progress; releasing the last closes fd
+	refs          atomic.Int32 // number of references to fd, one for the owner and one per call in progress; fd is closed when it reaches 0
 	local, remote net.Addr
 	closed        atomic.Bool
 	paired        atomic.Pointer[Watched]
@@ -30,7 +30,7 @@ type Watched struct {
 	busy     bool                // onRead is running
 	again    bool                // an event arrived while onRead was running
 	wakeLend notify.Wakeup       // wakes the goroutine in Lend
-	worker   atomic.Uint64       // generation of the worker that runs onRead; 0 if another goroutine does
+	worker   atomic.Uint64       // generation of the loop worker that is running onRead; 0 if onRead runs on another goroutine
 }
 
 // direction holds the state of the read side or the write side.
@@ -86,8 +86,9 @@ func (l *Loop) add(w *Watched) error {
 	return nil
 }
 
-// Pair declares that data read from either connection is written to the other connection. If such a
-// write blocks, another goroutine takes over the event loop.
+// Pair declares that data read from either connection is written to the other connection. If one of
+// these writes blocks, another goroutine then takes over the event loop, so that the loop does not
+// stall.
 func Pair(a, b net.Conn) {
 	x, y := watched(a), watched(b)
 	if x != nil && y != nil {
@@ -271,8 +272,9 @@ func (w *Watched) poll(d *direction, try func(fd uintptr) bool) error {
 	}
 }
 
-// awaitWritable hands the event loop to another goroutine, and subscribes to EPOLLOUT. That event
-// is normally disabled, because it would wake the loop each time a server reads a command.
+// awaitWritable hands the event loop to another goroutine, and subscribes to EPOLLOUT. EPOLLOUT is
+// normally disabled, because it would wake the loop each time the peer, such as mysqld, reads from
+// the socket.
 func (w *Watched) awaitWritable() {
 	w.Leave()
 	if m := w.paired.Load(); m != nil {
@@ -281,13 +283,13 @@ func (w *Watched) awaitWritable() {
 	w.loop.setEvents(w, readEvents|unix.EPOLLOUT)
 }
 
-// setEvents sets the events that epoll reports for w. Conditions that already hold are reported
-// too.
+// setEvents sets the events that epoll reports for w. If the socket is already ready for one of
+// these events, epoll reports that event too.
 func (l *Loop) setEvents(w *Watched, events uint32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.conns[w.fd] == w {
-		_ = unix.EpollCtl(l.ep, unix.EPOLL_CTL_MOD, int(w.fd), &unix.EpollEvent{Events: events, Fd: w.fd}) // fd is registered, and the arguments are valid
+		_ = unix.EpollCtl(l.ep, unix.EPOLL_CTL_MOD, int(w.fd), &unix.EpollEvent{Events: events, Fd: w.fd}) // cannot fail, because fd is registered and the arguments are valid
 	}
 }
 

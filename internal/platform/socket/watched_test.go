@@ -31,8 +31,8 @@ func watchedPair(t *testing.T, network, addr string) (a, b net.Conn) {
 	return a, b
 }
 
-// lend calls Lend on c until the callback take returns false. It sends the received data to the
-// channel got, with "" for EOF, and the result of Lend to the channel over.
+// lend calls Lend on c, and keeps reading until the callback returns false. The first returned
+// channel receives the data, with "" for EOF. The second receives the result of Lend.
 func lend(c net.Conn, take func(b []byte) bool) (got chan string, over chan error) {
 	got, over = make(chan string, 1000), make(chan error, 1)
 	w := watched(c)
@@ -77,7 +77,8 @@ func send(t *testing.T, c net.Conn, text string) {
 
 func always([]byte) bool { return true }
 
-// EOF may arrive together with the last bytes, before or after the loop polls.
+// Lend must report an EOF that arrives together with the last bytes, whether it arrives before or
+// after the loop polls.
 func TestLendReportsEOF(t *testing.T) {
 	for network, addr := range map[string]string{"tcp": "127.0.0.1:0", "unix": filepath.Join(t.TempDir(), "s")} {
 		for range 300 {
@@ -121,8 +122,8 @@ func TestLendReturnsOnCallbackDeadlineOrClose(t *testing.T) {
 	expect(t, over, net.ErrClosed)
 }
 
-// Other connections are still served while one callback blocks, whether it blocks after calling
-// Leave, inside a write, or without calling Leave.
+// The loop keeps serving other connections while one callback blocks. The test covers three cases:
+// the callback blocks after calling Leave, blocks inside a write, or blocks without calling Leave.
 func TestBlockedCallbackDoesNotStallLoop(t *testing.T) {
 	l, err := NewLoop()
 	if err != nil {
