@@ -23,11 +23,11 @@ type Socket string
 // Otherwise mysqld would inherit the variable and send its own notifications.
 func Find() Socket {
 	s := Socket(os.Getenv(notifySocket))
-	_ = os.Unsetenv(notifySocket) // it fails for malformed names only
+	_ = os.Unsetenv(notifySocket) // ignore the error, which occurs only for a malformed variable name
 	return s
 }
 
-// Notify sends a state, such as "READY=1". It logs a failure.
+// Notify sends a state, such as "READY=1", to systemd. If sending fails, Notify logs the error.
 func (s Socket) Notify(log *slog.Logger, state string) {
 	if s == "" {
 		return
@@ -35,7 +35,7 @@ func (s Socket) Notify(log *slog.Logger, state string) {
 	c, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: string(s), Net: "unixgram"})
 	if err == nil {
 		_, err = c.Write([]byte(state))
-		_ = c.Close() // nothing is lost: a datagram is sent whole or not at all
+		_ = c.Close() // the error can be ignored, because the datagram has already been sent whole or not at all
 	}
 	if err != nil {
 		log.Warn("systemd notification failed", telemetry.KeyError, err)
@@ -50,9 +50,9 @@ const (
 	startExtension = 90 * time.Second
 )
 
-// ExtendStart extends systemd's start timeout while the node reads its log, until ctx ends. A start
-// that hangs still times out. The function read returns the number of bytes that the process has
-// read so far.
+// ExtendStart keeps extending systemd's start timeout while the node is reading its log, until ctx
+// ends. If the node stops making progress, its start still times out. The first callback returns
+// the number of bytes that the process has read so far.
 func ExtendStart(ctx context.Context, read func() uint64, notify func(state string)) {
 	for before := read(); retry.Sleep(ctx, startPoll) == nil; {
 		if now := read(); now >= before+startProgress {
@@ -62,7 +62,8 @@ func ExtendStart(ctx context.Context, read func() uint64, notify func(state stri
 	}
 }
 
-// Environ returns the environment for re-executing this program, including the socket.
+// Environ returns the environment for re-executing this program. It includes the variable that
+// names systemd's notification socket.
 func (s Socket) Environ() []string {
 	if s == "" {
 		return os.Environ()
