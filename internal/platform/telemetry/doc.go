@@ -1,11 +1,12 @@
 // Package telemetry sets up a node's log, the ring buffer of its latest events, and its metrics.
 //
-// Unlike the node's status (see package api), logs and metrics never affect a decision.
+// Unlike the node's status (see package api), logs and metrics never affect the cluster's
+// decisions.
 //
 // Invariants:
 //
 //   - A record has a constant message. Variable data uses the snake_case keys that Keys lists.
-//   - Error means that a person must act, Warn that the node is degraded, and Info that a state has
-//     changed, once. Debug may be noisy.
+//   - Level Error means that a person must act, and Warn that the node is degraded. Info reports each
+//     change of state once. Debug may be noisy.
 //   - The ring buffer never exceeds its limit and never blocks a writer.
 package telemetry

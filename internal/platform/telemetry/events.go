@@ -16,7 +16,7 @@ const (
 
 // Event is something that happened on a node: a log record of level Info or above.
 type Event struct {
-	// Seq numbers the events of one process from 1.
+	// Seq is the event's sequence number within the process, starting at 1.
 	Seq     uint64      `json:"seq"`
 	Time    time.Time   `json:"time"`
 	Level   string      `json:"level"` // info, warn, error

@@ -70,7 +70,7 @@ func (f *File) rotate() error {
 	}
 	old := f.f
 	if err := f.open(); err != nil {
-		return err // the old file stays in use
+		return err // the new file could not be opened, so keep writing to the old file
 	}
 	return old.Close()
 }

@@ -1,7 +1,7 @@
 package telemetry
 
-// The keys of log records. Every key in use is here, so that a search for one
-// finds all of its records.
+// These are the attribute keys of log records. Every key in use is listed here, so that searching
+// for a key finds all records that use it.
 const (
 	KeyAddr       = "addr"        // a network address, host:port
 	KeyAttempt    = "attempt"     // attempt number, from 1

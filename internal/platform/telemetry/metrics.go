@@ -9,9 +9,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
-// NewRegistry returns a registry with the metrics of the Go runtime, of the
-// process, and phxsql_build_info. Constructors of other packages take it as a
-// prometheus.Registerer; names start with "phxsql_" and have base units.
+// NewRegistry returns a registry with the Go runtime metrics, the process metrics and
+// phxsql_build_info. The constructors of other packages receive the registry as a
+// prometheus.Registerer. Metric names start with "phxsql_", and values are in base units such as
+// seconds and bytes.
 func NewRegistry(version string) *prometheus.Registry {
 	r := prometheus.NewRegistry()
 	build := prometheus.NewGauge(prometheus.GaugeOpts{
@@ -26,8 +27,8 @@ func NewRegistry(version string) *prometheus.Registry {
 	return r
 }
 
-// MetricsHandler serves the metrics in the Prometheus text format. A failing collector does not
-// affect the metrics of others.
+// MetricsHandler serves the metrics in the Prometheus text format. If one collector fails, the
+// metrics of the other collectors are still served.
 func MetricsHandler(g prometheus.Gatherer) http.Handler {
 	return promhttp.HandlerFor(g, promhttp.HandlerOpts{
 		ErrorHandling:       promhttp.ContinueOnError,

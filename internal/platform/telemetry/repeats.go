@@ -8,8 +8,9 @@ import (
 	"time"
 )
 
-// Rate limits for repeated log records. Records count as equal if they differ only in numbers, such
-// as ports and log positions. Records with different node IDs are not equal.
+// These constants limit the rate of repeated log records. Two records count as equal if they differ
+// only in numbers, such as ports and log positions. Node IDs are an exception: records with
+// different node IDs are not equal.
 const (
 	repeatWindow = 10 * time.Minute
 	repeatInfo   = 100  // maximum number of equal Info records per window
@@ -17,9 +18,9 @@ const (
 	repeatKeys   = 1000 // distinct records tracked; beyond that, all counts are reset
 )
 
-// repeats is a log handler that rate-limits repeated records. The last record written in a time
-// window states when the suppression ends. The next record that is written states how many records
-// were suppressed.
+// repeats is a log handler that rate-limits repeated records. The last record that it writes before
+// suppressing a series says when the suppression will end. The first record that it writes
+// afterward says how many records were suppressed.
 type repeats struct {
 	out   slog.Handler
 	seen  *seenRecords
