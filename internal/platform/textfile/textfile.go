@@ -51,8 +51,8 @@ func Decode(data []byte) string {
 
 var lineEnds = strings.NewReplacer("\r\r\n", "\n", "\r\n", "\n", "\r", "\n")
 
-// Trim removes the white space and the invisible characters around a value, including the end-of-file
-// mark of DOS.
+// Trim removes leading and trailing white space and invisible characters from a value. These
+// include the DOS end-of-file character (0x1a).
 func Trim(text string) string {
 	return strings.TrimFunc(text, func(r rune) bool { return unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) || r == 0x1a })
 }
