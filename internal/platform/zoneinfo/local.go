@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// Local returns the name of the machine's time zone, such as Europe/Zurich, as mysqld would
-// determine it: from TZ, then /etc/localtime. The default is UTC. ok is false if the zone has no
-// known name.
+// Local returns the name of the machine's time zone, such as Europe/Zurich. Like mysqld, it checks
+// the TZ variable first and then /etc/localtime. The default is UTC. The second result is false if
+// the zone has no known name.
 func Local() (name string, ok bool) {
 	name, ok = local(os.Getenv("TZ"), "/etc", systemDir)
 	if base := strings.TrimPrefix(name, "Etc/"); slices.Contains(universal, base) {
@@ -59,7 +59,7 @@ func OnMachine(name string) bool {
 		return true
 	}
 	_, err := os.Stat(filepath.Join(systemDir, name))
-	return err == nil || !Known(name) // a POSIX TZ rule needs no file
+	return err == nil || !Known(name) // an unknown name may be a POSIX TZ rule, which needs no zone file
 }
 
 // InTables reports whether MySQL's time zone tables will contain this name. Names in those tables
@@ -74,7 +74,8 @@ func InTables(name string) bool {
 	})
 }
 
-// Known reports whether name is a zone in the machine's database or the built-in one.
+// Known reports whether the name is in the machine's time zone database or in the built-in
+// database.
 func Known(name string) bool {
 	if name == "" || name == "Local" {
 		return false

@@ -19,8 +19,8 @@ import (
 
 // Database is all time zones of one release of the IANA database.
 type Database struct {
-	// Version is the release, such as 2025b, or empty if it is unknown. Later releases compare
-	// greater.
+	// Version is the IANA release, such as 2025b, or empty if it is unknown. Later releases sort
+	// after earlier releases as strings.
 	Version string
 	Zones   []Zone
 }
@@ -52,8 +52,8 @@ type Transition struct {
 const (
 	// systemDir is where Linux systems store the zone files.
 	systemDir = "/usr/share/zoneinfo"
-	// horizon is the year at which open-ended rules are cut off. MySQL uses the last transition's
-	// type for all later times.
+	// horizon is the year up to which transitions are generated for daylight saving rules that have
+	// no end date. For all later times, MySQL uses the offset of the last transition.
 	horizon = 2100
 	// maxTransitions keeps zones within MySQL's limit, which is 280 transitions for a zone with
 	// repeated or skipped hours.
@@ -67,7 +67,8 @@ const (
 //go:embed names.txt
 var builtIn string
 
-// Load reads the machine's zones, or the built-in ones if the machine has none.
+// Load reads the machine's time zones. If the machine has no zone files, Load uses the built-in
+// zones.
 func Load() (Database, error) { return load(systemDir) }
 
 func load(dir string) (Database, error) {
@@ -98,8 +99,8 @@ func loadBuiltIn() (Database, error) {
 	return b.db, nil
 }
 
-// readDir reads the zone files below dir. It skips the leap-second variants (right) and the
-// duplicates (posix).
+// readDir reads the zone files below dir. It skips the subdirectories "right", which holds
+// leap-second variants, and "posix", which holds duplicates.
 func readDir(dir string) (Database, error) {
 	b := newBuilder()
 	b.db.Version = version(dir)
@@ -135,7 +136,7 @@ func readDir(dir string) (Database, error) {
 
 // readZone loads the zone file at path. It returns nil if the file is not a zone file.
 func readZone(name, path string) (*time.Location, error) {
-	fi, err := os.Stat(path) // names are often links
+	fi, err := os.Stat(path) // use Stat rather than Lstat, because many zone files are symbolic links
 	if err != nil || !fi.Mode().IsRegular() || fi.Size() > maxFile {
 		return nil, nil //nolint:nilerr // skip dangling links
 	}
@@ -153,8 +154,8 @@ func readZone(name, path string) (*time.Location, error) {
 	return loc, nil
 }
 
-// version reads the release from the first line of the database's text form, which
-// systems install beside the zones.
+// version reads the IANA release from the first line of tzdata.zi. That file is the text form of
+// the database, and is installed beside the zone files.
 func version(dir string) string {
 	text, err := os.ReadFile(filepath.Join(dir, "tzdata.zi"))
 	if err != nil {
@@ -168,7 +169,7 @@ func version(dir string) string {
 	return strings.TrimSpace(v)
 }
 
-// builder collects zones, and merges identical ones that have different names.
+// builder collects zones. It merges zones that are identical except for their names.
 type builder struct {
 	db  Database
 	own map[string]int // maps a zone's content to its index in db.Zones
@@ -209,8 +210,9 @@ func convert(loc *time.Location) Zone {
 		if end.IsZero() || end.Year() >= horizon || len(z.Transitions) == maxTransitions {
 			return z
 		}
-		// ZoneBounds also ends a period at the end of some years. On the last day of a leap year,
-		// it can return a period that has already ended, so advance by one day.
+		// Work around a quirk of time.Time.ZoneBounds, which also ends a period at the end of some
+		// years. On the last day of a leap year, it can return a period that has already ended.
+		// Advance by one day in that case.
 		if !end.After(t) {
 			end = t.Add(24 * time.Hour)
 		}
