@@ -37,8 +37,8 @@ func (s *dialRecorder) last() string {
 	return s.clients[len(s.clients)-1]
 }
 
-// The server sees the client's address for a direct connection, through another member, and through
-// a member whose hop header arrives late.
+// The server must see the client's own address in three cases: a direct connection, a connection
+// through another member, and a connection through a member whose hop header arrives late.
 func TestServerIsDialedWithClientAddress(t *testing.T) {
 	s := realMysqld(t)
 	seen := &dialRecorder{}

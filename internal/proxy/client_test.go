@@ -20,7 +20,7 @@ type testClient struct {
 	tb    testing.TB
 	conn  net.Conn
 	nonce []byte
-	// noFullAuth is set for a client that does not send its password without TLS.
+	// noFullAuth is set for a client that refuses full authentication without TLS.
 	noFullAuth bool
 	caps       uint32 // capability flags that the client sets in addition to testCaps
 }

@@ -14,9 +14,10 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
-// connect connects the session to the server that its port routes to, and returns the server's
-// first bytes. While there is no route or the server is unreachable, it waits for up to HoldLimit,
-// so that a failover looks like a slow connect. It returns false if the session has ended.
+// connect connects the session to the target of its port's route, and returns the server's first
+// bytes. If there is no route or the server is unreachable, connect waits for up to HoldLimit, so
+// that a failover looks like a slow connection attempt to the client. It returns false if the
+// session has ended.
 func (s *session) connect() ([]byte, bool) {
 	hold := s.port.proxy.limits.Load().hold
 	limit := time.Now().Add(hold)
@@ -87,8 +88,8 @@ func (s *session) refuse(err error, waited bool, hold time.Duration) {
 	}
 }
 
-// await waits until the changed channel is closed or d elapses. It returns false if the done
-// channel is closed first, which means that the session has ended.
+// await waits until the first channel is closed or d elapses. It returns false if the second
+// channel is closed earlier, which means that the session has ended.
 func await(changed, done <-chan struct{}, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

@@ -18,8 +18,8 @@ type ConnectionEvent struct {
 	TLS    bool
 	// User, Schema and Plugin come from the login packet; they are empty if none was received.
 	User, Schema, Plugin string
-	// Server is the address of the member whose mysqld runs the session, or empty if this node's
-	// mysqld runs it. Connection is the session's connection ID on that mysqld, or 0 if no ID is
+	// Server is the address of the member whose mysqld runs the session. It is empty for this
+	// node's own mysqld. Connection is the session's connection ID on that mysqld, or 0 if no ID is
 	// assigned yet.
 	Server     string
 	Connection uint32
@@ -68,8 +68,8 @@ func reportEvent(s *session, k ConnectionEventKind, f wire.Error) {
 	})
 }
 
-// reportEnd reports the end of a session. A session that never tried to log in, such as a health
-// check, is reported only if it was refused.
+// reportEnd reports the end of a session as a connection event. If the session never tried to log
+// in, as with a health check, reportEnd reports it only if the connection was refused.
 func reportEnd(s *session, why ending) {
 	v := &s.loginState
 	switch {

@@ -29,8 +29,9 @@ func (pt *port) dial(ctx context.Context, r Route, from netip.AddrPort) (net.Con
 	return pt.proxy.watch(c), nil
 }
 
-// dialServer connects to the local server, within the limit Options.ServerSessions. If the address
-// from is valid, the server sees that address as the client's address.
+// dialServer connects to the local server, unless the limit Options.ServerSessions has been
+// reached. If the given client address is valid, the server sees the connection as coming from that
+// address.
 func (p *Proxy) dialServer(ctx context.Context, d net.Dialer, from netip.AddrPort) (net.Conn, error) {
 	if n := p.served.Add(1); p.opt.ServerSessions > 0 && n > int64(p.opt.ServerSessions) {
 		p.served.Add(-1)
@@ -93,9 +94,9 @@ func (w resolvedRoute) greet(conn net.Conn, down *connReader, hop header.Hop, pr
 }
 
 // markedGreeting reads the server greeting from the member that a client is forwarded to. That
-// member sends a marker before the greeting. Packets before the marker are discarded, because the
-// member sent them while it still treated the connection as a direct client. An error packet has no
-// marker.
+// member sends a marker message before the greeting. Any packets before the marker are discarded,
+// because the member sent them before it recognized the connection as forwarded. If the member
+// sends an error packet instead of the greeting, no marker precedes it.
 func markedGreeting(down *connReader) ([]byte, error) {
 	var got []byte
 	marker := string(protocol.Marker.Append(nil))

@@ -18,9 +18,9 @@ var errDetached = errors.New("the connection to the server is lost")
 
 // dispatcher sends a session's commands to the server, one at a time.
 //
-// Only the goroutine that has acquired the dispatcher may send commands and use the state field.
-// Once a client's command is sent, the session's mu guards the state field. The observer of the
-// response is called with mu held.
+// Only the goroutine that has acquired the dispatcher may send commands and use the field
+// dispatcher.state. After a client's command has been sent, the session's mu guards that field
+// instead. The protocol.Observer of the command's response is called with mu held.
 type dispatcher struct {
 	s *session
 
@@ -29,7 +29,7 @@ type dispatcher struct {
 	waiting      bool   // the client has sent a command that has not yet been forwarded or answered
 	intercepting bool   // an Interceptor is responding
 	streaming    bool   // the Interceptor's response is an unbounded stream
-	peerOpaque   bool   // a forwarding member of an earlier release has stopped parsing the session
+	peerOpaque   bool   // the member that forwards the session runs an earlier release, and has stopped parsing the session
 	last         byte   // the code of the last command; 0 after the login
 	sentAt       uint64 // the newest chosen log position when the last command was sent
 
@@ -156,8 +156,8 @@ func (d *dispatcher) describe(payload []byte) error {
 	return err
 }
 
-// relay dispatches a command without tracking session state. It is used when another member
-// forwards the session and tracks the state there.
+// relay dispatches a command without tracking session state. It is used for a session that another
+// member forwards to this node, because that member tracks the state.
 func (d *dispatcher) relay(payload []byte) error {
 	if bytes.Equal(payload, []byte{protocol.ComInspect}) {
 		return d.respond(wire.AppendPacket(nil, 1, d.s.port.proxy.inspections.encoded(d.s)))
@@ -175,8 +175,8 @@ func (d *dispatcher) relay(payload []byte) error {
 	return d.forward(payload, observer)
 }
 
-// forward sends the current command to the server. The payload replaces the client's original
-// payload.
+// forward sends the current command to the server, with the given payload in place of the client's
+// original payload.
 func (d *dispatcher) forward(payload []byte, o protocol.Observer) error {
 	s, packet, code := d.s, d.packet, byte(0)
 	if len(payload) > 0 {
@@ -187,7 +187,7 @@ func (d *dispatcher) forward(payload []byte, o protocol.Observer) error {
 	s.mu.Lock()
 	if !d.connected() && (s.ending != nil || protocol.HasResponse(code) || len(payload) == wire.MaxPayload) {
 		s.mu.Unlock()
-		return errDetached // a command that has no response is already recorded in the session state
+		return errDetached // a command that expects no response is exempt, because the session state has already recorded it
 	}
 	switch code {
 	case wire.ComChangeUser:
@@ -222,7 +222,7 @@ func (d *dispatcher) dispatched() {
 func (d *dispatcher) respond(b []byte) error {
 	s := d.s
 	socket.Leave(s.socket)
-	s.writing.Lock() // locked before mu, so that the packet that ends the session cannot be sent before this response
+	s.writing.Lock() // lock s.writing before mu, so that the session's final error packet cannot overtake this response
 	defer s.writing.Unlock()
 	s.mu.Lock()
 	if s.ending != nil {
@@ -246,7 +246,8 @@ func (d *dispatcher) refuse(e *wire.Error, seq byte) error {
 	return d.respond(wire.AppendError(nil, seq, *e))
 }
 
-// showWarnings runs SHOW WARNINGS and adds rows to its result.
+// showWarnings runs SHOW WARNINGS on the server, and adds the given rows to the result for the
+// client.
 func (d *dispatcher) showWarnings(payload []byte, rows [][]byte) error {
 	r, err := d.roundTrip(payload, &d.command)
 	if err != nil {

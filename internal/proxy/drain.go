@@ -9,12 +9,12 @@ import (
 )
 
 // Busy returns the IDs of the local server's connections that must not be closed, because they are
-// in a transaction or are running a statement. A drain needs it for opaque sessions: sessions that
-// the proxy cannot parse because their TLS passes through to the server.
+// in a transaction or are running a statement. A drain needs this information for opaque sessions:
+// sessions that the proxy cannot parse because their TLS passes through to the server.
 //
-// A transaction that has started but has done nothing yet is not in INNODB_TRX, only in
-// performance_schema.events_transactions_current. The result may omit such a transaction, so a
-// drain also requires a longer idle time before it closes an opaque session.
+// Busy may omit a transaction that has started but has done nothing yet. That transaction appears
+// only in performance_schema.events_transactions_current, not in INNODB_TRX. A drain therefore also
+// requires a longer idle time before it closes an opaque session.
 //
 // INNODB_TRX is a cache that the server refreshes only if it has not been read for 100 ms, so more
 // frequent reads return the same stale result forever. Drain therefore calls Busy at most every 120
@@ -63,7 +63,7 @@ func (p *Proxy) DrainAll(ctx context.Context, busy Busy) (left int) {
 		before += pt.countLocal()
 		ask := busy
 		if pt.rw {
-			ask = nil // the local server cannot report on sessions that are forwarded to another member
+			ask = nil // do not call Busy: the local server knows nothing about sessions that are forwarded to another member
 		}
 		wait.Go(func() {
 			n, err := pt.sweepUntil(ctx, ask)
@@ -96,8 +96,8 @@ func (p *Proxy) Resume() {
 	p.log.Info("drain ended", "port", pt.name)
 }
 
-// startDrain starts drain d, and returns false if a drain is already in progress. New connections
-// then wait, including connections that are currently connecting to a server.
+// startDrain starts drain d, and returns false if a drain is already in progress. During the drain,
+// new client connections must wait, including those that are already being connected to a server.
 func (pt *port) startDrain(d *drain) bool {
 	if !pt.drain.CompareAndSwap(nil, d) {
 		return false

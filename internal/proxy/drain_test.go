@@ -48,9 +48,10 @@ func startLoad(db *sql.DB, workers int, pause time.Duration) *load {
 	return l
 }
 
-// end stops the load and checks its failures. The function mayRace reports whether that many
-// commands may have raced with the close of their connection. Each such failure must be a lost
-// connection, or an error that says that the command was not executed.
+// end stops the load and checks its failures. The callback mayRace receives the number of failures,
+// and reports whether races between a command and the close of its connection can explain that
+// number. A failure of this kind must be a lost connection, or an error that says that the command
+// was not executed.
 func (l *load) end(t *testing.T, mayRace func(failures int64) bool) {
 	t.Helper()
 	close(l.stop)
@@ -123,9 +124,9 @@ func busyByProcessList(db *sql.DB) Busy {
 
 // TestDrainUnderLoad repeatedly drains a master under load and counts client errors. Busy sessions
 // are closed immediately after a response, so their clients see no error. Sessions that pause are
-// closed while idle, and a command that races with the close fails. The race is more likely on a
-// machine without a free CPU, so the number of these failures, which the test logs, depends on the
-// machine.
+// closed while idle, and a command that races with the close fails. The test logs the number of
+// these failures. That number depends on the machine, because the race is more likely when no CPU
+// is free.
 func TestDrainUnderLoad(t *testing.T) {
 	master, s := masterNode(t, nil)
 	other := startNode(t, testOptions(s.socket))
@@ -180,9 +181,9 @@ func drainUnderLoad(t *testing.T, master *node, s *realServer, addr string, paus
 		master.Resume()
 	}
 	// A command that races with the close of its connection is not executed. The race can occur
-	// after a pause, or in a forwarded session, where the close passes through two proxies. A busy
-	// client that is connected directly to the master loses the race only if it is starved of CPU;
-	// the master then counts the command in PortStats.Late.
+	// after a client's pause, or in a forwarded session, where the close passes through two
+	// proxies. A busy client that is connected directly to the master is affected only if it is
+	// starved of CPU. The master then counts the command in PortStats.Late.
 	l.end(t, func(failures int64) bool {
 		late := int64(master.Stats().RW.Late - before.Late)
 		return pause > 0 || addr != master.rw || failures <= late
@@ -348,8 +349,8 @@ func TestDrainAllWaitsForCommandAfterLoginOrPrepare(t *testing.T) {
 	}
 }
 
-// A new route must end the drain before waiting sessions are woken. Otherwise a session that still
-// saw the drain would keep waiting.
+// A new route must end the drain before it wakes the waiting sessions. Otherwise a woken session
+// could still see the drain, and would keep waiting.
 func TestNewRouteEndsTheDrain(t *testing.T) {
 	pt := startNode(t, testOptions("none")).Proxy.rw
 	changed, ended := (<-chan struct{})(nil), false

@@ -19,7 +19,7 @@ type drainer struct {
 	quietSince time.Time
 	retryAt    time.Time // when to retry migrating the idle session
 	closing    error     // if set, the reason why the session cannot migrate and must be closed
-	notified   bool      // the forwarding member knows of the drain
+	notified   bool      // the member that forwards the session has been told of the drain
 	polling    bool      // the master is being drained, and the goroutine of watchUpstream is running
 
 	inspected atomic.Bool // the session has been inspected during the current drain
@@ -56,9 +56,9 @@ func (d *drainer) postpone(o *state.Obstacle) {
 	}
 }
 
-// counts reports whether a drain of this node must wait for the session. The drain waits for an
-// ending session until all output has been sent to its client, including a response that is rebuilt
-// from the log.
+// counts reports whether a drain of this node must wait for the session. A session that is already
+// ending still counts until all its output has been sent to the client. That output can include a
+// response that is rebuilt from the log.
 func (d *drainer) counts() bool {
 	s := d.s
 	if s.server == nil && s.migration.interrupted == nil || s.target.Kind != RouteLocal && !s.port.draining().all {
@@ -72,9 +72,9 @@ func (d *drainer) counts() bool {
 	}
 }
 
-// sweep migrates or closes the session if it has been idle for the grace period. For an idle opaque
-// session (TLS passthrough), sweep returns true instead: the caller must ask the server whether the
-// session is busy.
+// sweep migrates or closes the session if it has been idle for the grace period. If the idle
+// session is opaque (TLS passthrough), sweep does neither and returns true. The caller must then
+// ask the server whether the session is busy.
 func (d *drainer) sweep(grace time.Duration) (ask bool) {
 	s, dispatcher := d.s, &d.s.dispatcher
 	if d.activity != s.activity || d.quietSince.IsZero() {
@@ -82,7 +82,7 @@ func (d *drainer) sweep(grace time.Duration) (ask bool) {
 	}
 	switch quiet, phase := time.Since(d.quietSince), s.handshake.Phase; {
 	case s.ending != nil || s.migration.stage != attached:
-	case dispatcher.streaming || s.conversation.Streaming(): // the client can resume the stream on another server
+	case dispatcher.streaming || s.conversation.Streaming(): // do not wait for a stream to end, because its client can resume the stream on another server
 		s.stop(ending{kind: endDrained})
 	case phase == protocol.PhaseCommand && s.hop.Version >= header.Notices:
 		d.notify()
@@ -101,9 +101,9 @@ func (d *drainer) sweep(grace time.Duration) (ask bool) {
 	return false
 }
 
-// responded is called before the end of a response is written. If a drain must close the session,
-// the connection is closed together with that response. A connection pool then notices the close
-// before it sends another command.
+// responded is called before the last part of a response is written to the client. If a drain must
+// close the session, responded arranges for the connection to close together with that response.
+// The client's connection pool then notices the close before it sends another command.
 func (d *drainer) responded() {
 	s := d.s
 	if cap(s.dispatcher.packet) > maxIdleBuffer {
@@ -134,9 +134,9 @@ func (d *drainer) ending() ending {
 	return ending{kind: endDrained}
 }
 
-// returnsCommands reports whether the session's unexecuted commands must be sent back, after a
-// marker, to the member that forwarded them. This applies to a drained session if that member runs
-// an earlier release.
+// returnsCommands reports whether the session's unexecuted commands must be sent back to the member
+// that forwarded them. They are sent back, after a marker message, if the session was drained and
+// the forwarding member runs an earlier release.
 func (d *drainer) returnsCommands() bool {
 	s := d.s
 	return s.ending.kind == endDrained && (s.hop.Version == header.Markers || s.hop.Version == header.Positions) &&

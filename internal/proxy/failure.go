@@ -33,8 +33,8 @@ func failure(code uint16, state, text string) wire.Error {
 // errCommitted is the error for a committed statement whose response cannot be rebuilt.
 var errCommitted = failure(codeUnknown, stateGeneral, "the statement was carried out, but the master was lost before it responded: do not repeat it")
 
-// maxReason limits the length of the reason within an error message, so that the text after the
-// reason still fits into an ERR packet.
+// maxReason limits the length of the reason that is embedded in an error message, so that the rest
+// of the message still fits into an ERR packet.
 const maxReason = 300
 
 // outcomeUnknown is the error for a session that ends while a command may be running.

@@ -50,8 +50,8 @@ func (p *Proxy) SetReads(r Reads) { p.reads.Store(&r) }
 // through the user variable @phxsql_reads.
 type readPolicy struct {
 	value string // the value of the user variable; "" selects the node's default
-	// changed is set after a command that may have assigned the user variable. direct is set if
-	// that command was a SET statement that ran no stored program with side effects.
+	// changed is set after a command that may have assigned @phxsql_reads. direct is set if that
+	// command was a SET statement and did not run any stored program that has side effects.
 	changed, direct bool
 }
 
@@ -69,7 +69,7 @@ func (p *readPolicy) await(s *session, c *state.Command) error {
 		if !readsData(c) {
 			return nil
 		}
-		if assigns { // the command may itself request fresh reads, so it waits for fresh data, too
+		if assigns { // this command assigns @phxsql_reads and may thereby request fresh reads, so it must wait for fresh data too
 			reads, err = Reads{Wait: true}, nil
 		}
 	}
@@ -86,12 +86,13 @@ func (p *readPolicy) await(s *session, c *state.Command) error {
 	return nil
 }
 
-// settleGTIDs ensures that a command on the read-only port sees a complete GTID set, without the
-// gaps that batched apply leaves. The set cannot change under a global read lock, so the gaps are
-// also filled before the command that follows the lock.
+// settleGTIDs ensures that a command on the read-only port sees the server's complete GTID set.
+// Batched apply leaves temporary gaps in that set, so settleGTIDs waits until they are filled. The
+// set cannot change under a global read lock. settleGTIDs therefore also runs this wait before a
+// command that takes that lock, and before the next command.
 //
-// A command that only waits for a GTID set cannot see the gaps. For such a command, batched apply
-// continues, and the GTIDs of each batch are added without delay.
+// A command that only waits for a GTID set cannot see the gaps. While such a command runs, batched
+// apply continues, but the GTIDs of each batch are added to the set without delay.
 func (d *dispatcher) settleGTIDs(c *state.Command) error {
 	s := d.s
 	opt := &s.port.proxy.opt

@@ -11,9 +11,9 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// Guard checks statements before the local server executes them. It handles the statements that
-// followers could not otherwise reproduce. It also sees the sessions that other members forward,
-// whichever release those members run.
+// Guard checks statements before the local server executes them. It handles statements that
+// followers could not reproduce without its intervention. The Guard also checks the sessions that
+// other members forward to this node, regardless of which release those members run.
 type Guard interface {
 	// Concerns reports whether Admit must be called for a statement. It is called for every query,
 	// and must be cheap.
@@ -39,7 +39,7 @@ type GuardedCommand struct {
 
 // GuardedSession is the Guard's per-session state.
 type GuardedSession struct {
-	Watched bool // the Guard sees every statement, regardless of Concerns
+	Watched bool // if set, the Guard checks every statement of the session, regardless of Guard.Concerns
 	Notes   []string
 	// Definitions holds statement texts that a later EXECUTE may run. The Guard must check them at
 	// that EXECUTE.
@@ -50,7 +50,7 @@ type GuardedSession struct {
 // limit, the oldest statement is forgotten, and the Guard no longer sees its executions.
 const maxGuardedStatements = 1024
 
-// guardState is the session state that is kept for the Guard. The same locking rules apply as for
+// guardState is the session state that is kept for the Guard. It follows the same locking rules as
 // dispatcher.state.
 type guardState struct {
 	GuardedSession
@@ -73,7 +73,7 @@ func (d *dispatcher) admitGuarded(payload []byte, c *state.Command) (protocol.Ob
 	if text == "" {
 		return observer, nil
 	}
-	if s.target.Kind != RouteLocal { // only update the Guard's session state, in case the session later migrates to this node
+	if s.target.Kind != RouteLocal { // another member executes the command; only update the Guard's session state, in case the session later migrates to this node
 		_, err := guard.Admit(context.Background(), &GuardedCommand{Text: text, Session: &d.guard.GuardedSession})
 		return observer, err
 	}
@@ -140,8 +140,8 @@ func (d *dispatcher) countRows(sql string) (int, error) {
 	return len(r.Rows), nil
 }
 
-// guardObserver notifies the Guard when a response is complete. If the state field is set, it also
-// records the newly prepared statement there.
+// guardObserver notifies the Guard when a response is complete. If its state field is not nil, it
+// also records each newly prepared statement in that guardState.
 type guardObserver struct {
 	next     protocol.Observer // can be nil
 	state    *guardState

@@ -87,8 +87,8 @@ func detachFile(t *testing.T, c net.Conn) *os.File {
 	return file
 }
 
-// logInTo is like logIn, with a given connection ID and optional TLS to the proxy. It registers no
-// cleanup.
+// logInTo is like logIn, but assigns the given connection ID, and can use TLS between the client
+// and the proxy. It does not register a test cleanup for the connections.
 func (f *fakeServer) logInTo(t *testing.T, addr string, number uint32, secure bool) (client, server net.Conn) {
 	t.Helper()
 	client, err := net.Dial("tcp", addr)

@@ -126,8 +126,8 @@ func (in *inbound) parseHeader(b []byte) (o origin, n int, err error) {
 }
 
 // identify records the client information from a header. If the header shows that another member
-// forwarded the session, any connection to a third member is aborted, because a session is
-// forwarded only once.
+// has already forwarded the session, identify aborts any connection to a third member, because a
+// session may be forwarded only once.
 func (in *inbound) identify(o origin) {
 	s := in.s
 	s.mu.Lock()
@@ -220,7 +220,7 @@ func (in *inbound) loginDone() { in.loginOnce.Do(func() { close(in.loginSent) })
 func (in *inbound) login(packet, rest []byte) ([]byte, bool) {
 	s, h := in.s, &in.s.handshake
 	s.mu.Lock()
-	h.PassCompression = s.hopped() // a forwarding member of an earlier release would relay control messages to its client inside the compressed stream
+	h.PassCompression = s.hopped() // do not terminate compression for a forwarded session: a forwarding member of an earlier release would pass compressed control messages on to its client
 	h.Track = s.port.rw && s.port.proxy.opt.Inspector != nil && s.hop.Version < header.Notices
 	step, err := h.FromClient(packet)
 	if _, compressed := s.client.(*wire.Compressed); h.Compression != 0 && !compressed {
@@ -289,9 +289,10 @@ func (in *inbound) skipLongCommand() (skipped byte) {
 	}
 }
 
-// linger reads what the client still sends after the session has ended. Closing a socket with
-// unread bytes would reset the connection, which can destroy the last response. If the parameter
-// returns is true, the bytes are sent back to the forwarding member instead of being discarded.
+// linger reads and discards what the client still sends after the session has ended. Closing a
+// socket with unread bytes would reset the connection, and the client could lose the last response.
+// If the argument is true, linger sends the bytes back to the forwarding member instead of
+// discarding them.
 func (in *inbound) linger(returns bool) {
 	s := in.s
 	s.mu.Lock()

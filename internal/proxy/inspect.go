@@ -27,9 +27,10 @@ type inspections struct {
 	queries   sharedQueries[struct{}, map[uint32]*state.Inventory]
 }
 
-// pauseAfterInspection returns the delay before the next inspection. The delay limits slow
-// inspections, for example of thousands of sessions, to about half of the server's time. A fast
-// inspection gets no delay, which would only prolong the switchover.
+// pauseAfterInspection returns the delay before the next inspection, given the duration of the last
+// inspection. The delay limits slow inspections, for example of thousands of sessions, to about
+// half of the server's time. After a fast inspection there is no delay, because waiting would only
+// prolong the switchover.
 func pauseAfterInspection(took time.Duration) time.Duration {
 	const fast = 10 * time.Millisecond
 	return min(took-fast, inspectPause)

@@ -91,7 +91,7 @@ func (x *Exchange) run() error {
 		s.port.proxy.log.Debug("command handled by the proxy ended the session", "port", s.port.name, "err", err)
 		s.stop(ending{kind: endClosed})
 	}
-	d.intercepting = s.ending != nil // if the session has ended, the flag stays set so that no error packet follows the response
+	d.intercepting = s.ending != nil // if the session has ended, keep the flag set, so that no error packet is sent after the interceptor's response
 	s.mu.Unlock()
 	return d.respond(nil)
 }
@@ -168,9 +168,9 @@ func (x *Exchange) Amend(sql string, edit func(string) string, warning string) e
 	}
 	if changed {
 		r.Payloads[end] = protocol.WithWarnings(r.Payloads[end], 1)
-		// The warning is raised in the server with SIGNAL, because another member may track the
-		// session's state. SHOW WARNINGS then gives ROW_COUNT() the value that it normally has
-		// after a query.
+		// Raise the warning in the server with SIGNAL rather than in this proxy, because another
+		// member may be tracking the session's state. The following SHOW WARNINGS resets
+		// ROW_COUNT() to the value that it normally has after a query.
 		for _, q := range []string{"SIGNAL SQLSTATE '01000' SET MESSAGE_TEXT = " + sqltext.Text(warning), "SHOW WARNINGS LIMIT 0"} {
 			if _, err := x.execute(q); err != nil {
 				return err

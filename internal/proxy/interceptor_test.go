@@ -41,7 +41,8 @@ func (h helpInterceptor) Answer(ctx context.Context, x *Exchange) error {
 func TestInterceptorRespondsInPlaceOfServer(t *testing.T) {
 	n, f := fakeMaster(t, func(o *Options) { o.Interceptor = helpInterceptor{} })
 	client, server := f.logIn(t, n.rw)
-	// The commands are pipelined. The server responds to the first and the last.
+	// Pipeline four commands. The interceptor responds to the two HELP commands, and the server to
+	// the two SELECT statements.
 	write(t, client, concat(command(wire.ComQuery, "SELECT 1"), command(wire.ComQuery, "HELP ME"), command(wire.ComQuery, "HELP"),
 		command(wire.ComQuery, "SELECT 2")))
 	expect := func(want string) {

@@ -16,7 +16,8 @@ type Outcomes interface {
 	// Chosen returns the newest log position that this node knows to be chosen. It is called for
 	// each command and each response, and must be cheap.
 	Chosen() uint64
-	// Find waits for the end of the command's epoch, and returns what the command has committed.
+	// Find waits until the epoch of the master that received the command has ended, and returns
+	// what the command has committed.
 	Find(ctx context.Context, l outcome.Lost) (outcome.Done, error)
 }
 
@@ -25,7 +26,7 @@ type interruption struct {
 	lost outcome.Lost
 	seq  byte // sequence number of the response packet
 	// resolved is set once it is certain that the command has committed nothing. returned is set if
-	// the old master's proxy sent the command back without passing it to a server.
+	// the old master's proxy sent the command back to this node without passing it to a server.
 	resolved, returned bool
 }
 
@@ -68,8 +69,8 @@ func (m *migration) resolve() error {
 	return nil
 }
 
-// retry dispatches the command again on the new server. If its transaction was lost, the command is
-// rejected.
+// retry dispatches the interrupted command again on the new server. If the command's transaction
+// was lost with the old server, the command is rejected instead.
 func (i *interruption) retry(d *dispatcher) error {
 	if !i.returned && (len(d.packet) >= wire.HeaderSize+wire.MaxPayload || d.command.Analysis.Has(statement.Call, statement.Kill) || renamesTables(d)) {
 		return d.refuse(&state.RolledBack, i.seq)
@@ -84,8 +85,9 @@ func renamesTables(d *dispatcher) bool {
 	return ddl.ParseText(d.command.Text, d.command.Mode).Is(ddl.Rename, ddl.Table)
 }
 
-// abandon ends a session that has lost its server and cannot migrate. If an interrupted write has
-// committed nothing, the client first receives state.RolledBack, an error that applications retry.
+// abandon ends a session that has lost its server and cannot migrate. If a write was interrupted
+// and has committed nothing, the client first receives the error state.RolledBack, which tells
+// applications to retry the transaction.
 func (m *migration) abandon(err error) {
 	s, d := m.s, &m.s.dispatcher
 	if i := m.interrupted; i != nil && i.resolved && d.state.CanRollBack() &&

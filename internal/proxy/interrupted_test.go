@@ -39,8 +39,8 @@ type failoverFixture struct {
 	outcomes      fakeOutcomes
 	master, other *node
 	conn          *sql.Conn // a client that is connected to the other member
-	// since is a connection ID above all IDs of earlier tests. It excludes their statements, which
-	// may still be running.
+	// since is a connection ID that is higher than all IDs of earlier tests. It is used to ignore
+	// the statements of those tests, which may still be running.
 	since int64
 }
 
@@ -158,8 +158,9 @@ func TestOutcomeOfInterruptedCommandComesFromLog(t *testing.T) {
 		{"START TRANSACTION", "SELECT SLEEP(5)", 0, "1213"},
 		{"", "DO SLEEP(5)", 2, "1053"},
 		{"", "INSERT INTO k (v) SELECT SLEEP(5)", 1, "1105"},
-		// A replica begins its connection with these statements, and its session cannot migrate.
-		// Any error other than a lost connection would stop the replica.
+		// A MySQL replica begins its connection with these statements, and its session cannot
+		// migrate. The proxy must report a lost connection, because any other error would stop
+		// replication.
 		{"SET @source_binlog_checksum = @@global.binlog_checksum", "SET @replica_uuid = SLEEP(5)", 0, "1053"},
 	} {
 		l := startFailoverFixture(t)
@@ -187,8 +188,8 @@ func TestOutcomeOfInterruptedCommandComesFromLog(t *testing.T) {
 	}
 }
 
-// The master is lost while another node is draining its clients. Those clients must get the outcome
-// of their commands, not a lost connection.
+// The master is lost while another node is draining its own sessions. The clients of that node must
+// get the outcome of their commands, not a lost connection.
 func TestOutcomeIsReportedDuringDrainAll(t *testing.T) {
 	for _, c := range []struct {
 		found int64
@@ -218,9 +219,9 @@ func TestOutcomeIsReportedDuringDrainAll(t *testing.T) {
 	}
 }
 
-// A client whose response was lost must not get a "connection refused" error, which would imply
-// that nothing was executed. The next master may find the client's transaction in the log and keep
-// it.
+// If a response is lost and no new master appears, the client must not get a "connection refused"
+// error. That error would imply that nothing was executed, but the next master may find the
+// client's transaction in the log and keep it.
 func TestOutcomeIsUnknownWithoutNewMaster(t *testing.T) {
 	l := startFailoverFixture(t)
 	l.other.SetLimits(10, time.Second)
@@ -256,7 +257,8 @@ func (l *failoverFixture) awaitRunning(t *testing.T, query string) {
 	})
 }
 
-// A session sets its freshness requirement, and gets an error instead of stale data.
+// A session can set its own freshness requirement. If the requirement cannot be met, the session
+// gets an error instead of stale data.
 func TestReadsWaitForFreshData(t *testing.T) {
 	var lags []time.Duration
 	fail := false

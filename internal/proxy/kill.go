@@ -13,11 +13,11 @@ import (
 )
 
 // Drivers cancel a statement by sending KILL with the connection ID that their session received at
-// login. After a migration, the session has a different ID on its new server, which may have
-// assigned the original ID to another session. The invariants are:
+// login. After a migration, the session has a different ID on its new server, and that server may
+// have assigned the original ID to another session. The proxy maintains two invariants:
 //
-//   - No session gets an ID that another connected client of the same node received at login.
-//   - KILL ends the session that its client intends, or none: if the ID is ambiguous, KILL is rejected.
+//   - A session never gets an ID that another connected client of the same node received at login.
+//   - KILL never ends an unintended session. If the ID is ambiguous, KILL is rejected.
 
 // loginIDs maps the connection IDs that a port's clients received at login to their sessions.
 type loginIDs struct {
@@ -28,15 +28,15 @@ type loginIDs struct {
 // loginID is a session's entry in loginIDs, and is guarded by loginIDs.mu.
 type loginID struct {
 	id      uint32
-	refused uint32 // the last connection ID that was rejected because another client uses it
+	refused uint32 // the last connection ID that loginIDs.register rejected for this session, because another client uses that ID
 }
 
 // errIDInUse means that the server assigned a connection ID that another client received at login.
 var errIDInUse = errors.New("the connection ID belongs to another session")
 
-// register records the connection ID from a server's greeting. It returns errIDInUse if another
-// client received that ID at login, unless the server offers the same ID twice in a row. The new ID
-// of a migrating session is checked but not recorded, because its client never sees that ID.
+// register records the connection ID from a server's greeting. If another client received the same
+// ID at login, register returns errIDInUse, unless the server offers that ID twice in a row. For a
+// migrating session, the new ID is checked but not recorded, because the client never sees it.
 func (l *loginIDs) register(s *session, greeting []byte, migrating bool) error {
 	if len(greeting) < wire.HeaderSize || len(greeting) < wire.HeaderSize+wire.PayloadLen(greeting) {
 		return nil
@@ -99,7 +99,7 @@ func (p *Proxy) Known(id uint32) []Client {
 // Killer intercepts KILL, and translates the connection ID so that the server ends the session that
 // the client intends.
 type Killer struct {
-	// Others returns the results of Known on the other members.
+	// Others calls Proxy.Known on the other members, and returns their results.
 	Others func(ctx context.Context, number uint32) []Client
 }
 
@@ -176,16 +176,17 @@ func (k *Killer) Answer(ctx context.Context, x *Exchange) error {
 	return err
 }
 
-// resolveKillTarget translates the id in a KILL statement to the current connection ID of the
-// intended session. It returns false if the target is ambiguous. The parameter known lists the
-// sessions that received id at login, and local lists all sessions of this server.
+// resolveKillTarget translates the connection ID in a KILL statement to the current connection ID
+// of the intended session. It returns false if the target is ambiguous. The parameter known lists
+// the sessions that received the ID at login. The parameter local lists all sessions of this
+// server.
 //
-// Only a client itself knows the ID from its login; other callers take IDs from the server's
-// process list. A KILL from the same user and host as a client in known therefore refers to that
-// client's session.
+// Only the client itself knows the ID that it received at login; other callers take IDs from the
+// server's process list. If the caller has the same user and host as a client in the known list,
+// the KILL therefore refers to that client's session.
 //
-// If caller.Connection is set, the caller is excluded as a target. Drivers cancel from a new
-// session, and that session may have been assigned the original ID of the target.
+// If caller.Connection is set, the caller's own session is never the target. This matters because
+// drivers send KILL from a new session, which may have been assigned the target's original ID.
 func resolveKillTarget(caller Client, id uint32, known, local []Client) (current uint32, ok bool) {
 	same := func(c Client) bool { return c.User == caller.User && c.Addr.Addr() == caller.Addr.Addr() }
 	taken, takenBySame := false, false

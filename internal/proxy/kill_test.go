@@ -85,8 +85,8 @@ func (s *realServer) running(t *testing.T, text string) (id uint32) {
 	return id
 }
 
-// No session gets a connection ID that another connected client received at login, either at its
-// own login or when it migrates.
+// A session never gets a connection ID that another connected client received at login. This holds
+// both when the session logs in and when it migrates.
 func TestLoginConnectionIDsAreNotReused(t *testing.T) {
 	n := startNodes(t)
 	first, err := openDB(t, n.all[0].rw, "sha2", nil).Conn(t.Context())

@@ -21,9 +21,9 @@ type stage uint8
 
 const (
 	attached  stage = iota // the client's commands go to the server
-	capturing              // the proxy reads the state from the old master
+	capturing              // the proxy reads the session state from the old master
 	detached               // the session waits for a master and logs in there
-	restoring              // the proxy sets the state in the new master
+	restoring              // the proxy recreates the session state on the new master
 )
 
 var transitions = [...][]stage{
@@ -48,7 +48,7 @@ type migration struct {
 	// be reconnected.
 	closedByServer bool
 	epoch          uint64 // a log position within the old master's epoch; 0 if unknown
-	version        uint64 // version of the route that led to the old server
+	version        uint64 // version of the route by which the session was connected to the old server
 }
 
 func (m *migration) enter(next stage) {
@@ -179,9 +179,9 @@ func (m *migration) serverClosed() {
 
 var errLoginLost = &state.Obstacle{Reason: state.Authentication, Detail: "the connection to the master was lost during the login"}
 
-// handleDrainMarker handles the marker that a master of an earlier release sends to end a drained
-// session. The marker means that any unanswered command was not executed. The caller holds mu, and
-// afterward writes the last response to the client.
+// handleDrainMarker handles the marker message with which a master of an earlier release ends a
+// drained session. The marker means that any unanswered command was not executed. The caller holds
+// mu, and must write the last response to the client afterward.
 func (m *migration) handleDrainMarker() {
 	s, c := m.s, &m.s.conversation
 	if !m.applies() || c.ClientBusy() && (!c.Unanswered() || len(s.dispatcher.packet) > wire.MaxPayload) || c.Streaming() {

@@ -224,8 +224,8 @@ func work(conn *sql.Conn, i int) error {
 	return tx.Commit()
 }
 
-// A session that cannot migrate delays a switchover, and its client is told what it has lost. While
-// the session relies on a lock, no other session can acquire that lock.
+// A session that cannot migrate delays a switchover, and its client is told which session state was
+// lost. As long as the session relies on a lock, no other session can acquire that lock.
 func TestUnmigratableSessionDelaysDrain(t *testing.T) {
 	n := startNodes(t)
 	for _, c := range []struct{ makes, held string }{
@@ -398,7 +398,7 @@ func TestMigrationWithoutPerformanceSchema(t *testing.T) {
 	s.exec(t, "CREATE FUNCTION t.hidden() RETURNS INT DETERMINISTIC RETURN GET_LOCK('hidden', 0)")
 	defer s.exec(t, "DROP FUNCTION t.hidden")
 	n := startNodes(t)
-	prepareAndLose := func(text string) string { // FOUND_ROWS() is too large to be restored
+	prepareAndLose := func(text string) string { // prepares a statement, and then makes FOUND_ROWS() too large to be restored after a migration
 		return "PREPARE p FROM '" + text + "'; SELECT n FROM JSON_TABLE(CONCAT('[0', REPEAT(',0', 20000), ']'), '$[*]' COLUMNS (n FOR ORDINALITY)) j LIMIT 20000, 1"
 	}
 	for _, c := range []struct{ before, after, want string }{

@@ -31,7 +31,7 @@ type Options struct {
 	// server. Such sessions are called opaque, because the proxy cannot parse them.
 	TLS Security
 	// NeedsTLS reports whether the local server requires TLS for accounts with this user name. If
-	// nil, TLS is always used.
+	// NeedsTLS is nil, the proxy assumes that every account requires TLS.
 	NeedsTLS func(ctx context.Context, user string) bool
 	// Inspector and Programs reveal the session state that the server does not report in responses.
 	// Without an Inspector, sessions are not tracked and do not migrate.
@@ -39,9 +39,9 @@ type Options struct {
 	Programs  state.Programs
 	// Trackers are the server's global settings for session tracking.
 	Trackers state.TrackerSettings
-	// Peer describes the member at a Route's address: the newest hop header version that it
-	// supports, and whether it passes TLS through to its server. If nil, the newest version and no
-	// passthrough are assumed.
+	// Peer describes the member at a Route's address. It returns the newest hop header version that
+	// the member supports, and whether the member passes TLS through to its server. If Peer is nil,
+	// the proxy assumes the newest version and no passthrough.
 	Peer func(addr string) (v header.Version, passesTLS bool)
 	// Outcomes determines the outcome of commands whose master was lost. If nil, their outcome is
 	// unknown.
@@ -52,24 +52,28 @@ type Options struct {
 	// Guard, if set, sees commands before they are sent to the local server.
 	Guard Guard
 	// Fresh waits until the local server has applied every write that was acknowledged before the
-	// call. With a nonzero lag, writes from the last lag before the call may still be missing. If
-	// Fresh is nil, reads never wait.
+	// call. A nonzero lag allows the server's data to be stale by up to that duration. If Fresh is
+	// nil, reads never wait.
 	Fresh func(ctx context.Context, lag time.Duration) error
-	// SettleGTIDs, if set, is called before a statement that reads the GTID set of a follower.
+	// SettleGTIDs, if set, waits until a follower's GTID set has no gaps from batched apply. It is
+	// called before a statement that reads that set.
 	SettleGTIDs func(ctx context.Context) error
-	// HurryGTIDs, if set, is called before a statement that waits for the GTID set of a follower.
-	// The function that it returns is called when the statement has ended.
+	// HurryGTIDs, if set, makes a follower add the GTIDs of each applied batch to its GTID set
+	// without delay. It is called before a statement that waits for that set. The returned function
+	// is called when the statement has ended.
 	HurryGTIDs func() (done func())
 	// DialServer connects to the local server so that the server sees the client's own address. It
 	// is used after SetClientAddresses enables it. Otherwise the server sees every client as
 	// 'user'@'localhost'.
 	DialServer func(ctx context.Context, client netip.AddrPort) (net.Conn, error)
-	// Member reports whether an address may belong to another member. If nil, any address may.
+	// Member reports whether an IP address may belong to another member. If Member is nil, every
+	// address is treated as a possible member.
 	Member func(netip.Addr) bool
 	// Trusted lists the networks whose connections begin with a PROXY protocol header (version 1 or
 	// 2) that carries the client's address.
 	Trusted []netip.Prefix
-	// NativeHash is passed on as protocol.Config.NativeHash; see there.
+	// NativeHash returns the mysql_native_password hash of an account whose logins the proxy
+	// converts; see protocol.Config.NativeHash.
 	NativeHash func(user string) []byte
 	// Passwords caches the passwords that clients have logged in with. If nil, none are cached.
 	Passwords *authcache.Cache
@@ -89,9 +93,9 @@ type Options struct {
 	// HoldLimit is how long a new connection to the read-write port waits for a master. After that
 	// time, the client gets an error packet.
 	HoldLimit time.Duration
-	// LoginLimit is how long a client may take from the server's greeting to the end of its login,
-	// as far as the proxy can observe it (TLS passthrough hides it). After that, the session is
-	// closed.
+	// LoginLimit is the time allowed between the server's greeting and the end of the client's
+	// login. A session that exceeds the limit is closed. The limit covers only the part of the
+	// login that the proxy can observe; TLS passthrough hides the rest.
 	LoginLimit time.Duration
 	// DialLimit is how long one attempt to connect to a member may take.
 	DialLimit time.Duration
@@ -101,9 +105,9 @@ type Options struct {
 	// MaxSessions limits each port's sessions, including waiting ones. Further connections get
 	// error 1040.
 	MaxSessions int
-	// ServerSessions limits the sessions of both ports with the local server, so that the rest of
-	// the server's connection limit stays free for other uses. Further connections get error 1040
-	// immediately. Zero means no limit.
+	// ServerSessions limits the total number of sessions that both ports open on the local server,
+	// so that the server keeps some connections free for other uses. Further connections get error
+	// 1040 immediately. Zero means no limit.
 	ServerSessions int
 	// Logger receives route changes, forced closes and drains at level Info, refusals at Warn, and
 	// events of individual sessions at Debug. If it is nil, nothing is logged.
@@ -119,12 +123,12 @@ const (
 	DefaultMaxSessions = 10_000
 )
 
-// Limits that are not options.
+// These limits are fixed, and cannot be changed through Options.
 const (
-	// hopHeaderTimeout is how long the proxy waits for a hop header, which identifies a connection
-	// from another member, before it forwards a connection. A member sends the header immediately.
-	// A client sends nothing before the greeting, so it is delayed by the whole timeout. If a
-	// header arrives after the timeout, the forwarding is aborted.
+	// hopHeaderTimeout is how long the proxy waits for a hop header before it forwards a new
+	// connection. The header identifies a connection from another member, and members send it
+	// immediately. An ordinary client sends nothing before the greeting, so it is delayed by the
+	// whole timeout. If a header arrives after the timeout, the forwarding is aborted.
 	hopHeaderTimeout = time.Millisecond
 	// minRetryDelay and maxRetryDelay bound the backoff between attempts to reach a server whose
 	// route is known.
@@ -141,8 +145,9 @@ const (
 	gateTimeout = 2 * time.Second
 	// errorWriteTimeout bounds the writing of an error packet to a client.
 	errorWriteTimeout = 200 * time.Millisecond
-	// oldMasterGrace is how long, after a change of master, the old master's proxy may take to
-	// deliver a pending response or to report that there will be none.
+	// oldMasterGrace is how long a session waits for the old master's proxy after a change of
+	// master. Within that time, the old master's proxy can deliver a pending response, or report
+	// that no response will come.
 	oldMasterGrace = time.Second
 	// lingerTimeout is how long the connection of an ended session stays open to consume what the
 	// client has already sent. Closing with unread bytes would reset the connection, which can

@@ -9,8 +9,8 @@ import (
 )
 
 // greet relays the greeting, and all later bytes, from the session's first server to the client.
-// The parameter b holds the bytes that have already been read. The result is true if the session
-// must connect to a server again.
+// The parameter b holds the bytes that have already been read from the server. greet returns true
+// if the session must connect to a server again.
 func (s *session) greet(b []byte) (again bool) {
 	s.mu.Lock()
 	down := s.serverReader // keep a copy: once the client has the greeting, it can start TLS, which replaces s.serverReader
@@ -53,8 +53,8 @@ func (s *session) greet(b []byte) (again bool) {
 }
 
 // markGreeting sends the greeting marker that a forwarding member expects, followed by b. If the
-// server connection was made with an address other than the client's, markGreeting sends nothing
-// and returns again as true: the session must reconnect to the server.
+// server was given the wrong client address when the session connected, markGreeting sends nothing.
+// Its first result is then true, which means that the session must reconnect to the server.
 func (s *session) markGreeting(b []byte) (again, ok bool) {
 	s.mu.Lock()
 	marks := s.hop.Version >= header.Markers
@@ -85,7 +85,7 @@ func (s *session) deliver(b []byte) bool {
 	if gated && !s.awaitRevocations() {
 		return false
 	}
-	chosen := s.port.chosen(gated) // read before the gate check, so that the log position belongs to this node's epoch
+	chosen := s.port.chosen(gated) // read the position before checking the gate, so that it is certain to belong to this node's epoch as master
 	if gated && !s.port.proxy.opt.Gate() && !s.awaitGate() {
 		return false
 	}
@@ -101,7 +101,7 @@ func (s *session) deliver(b []byte) bool {
 		out = s.lastPacket(out)
 	}
 	closes := ends && !s.drainer.returnsCommands()
-	ordered := len(out) == 0 || s.writing.TryLock() // locked while mu is held, so that no later response is written first
+	ordered := len(out) == 0 || s.writing.TryLock() // lock s.writing while mu is still held, so that a later response cannot overtake this response
 	s.mu.Unlock()
 	if len(step.ToServer) > 0 {
 		_, _ = server.Write(step.ToServer) // a failure is detected by the next read from the server
@@ -114,7 +114,7 @@ func (s *session) deliver(b []byte) bool {
 		s.writing.Lock()
 	}
 	defer s.writing.Unlock()
-	if closes { // the client then receives EOF together with the response
+	if closes { // the session closes after this response, and the client must receive EOF together with the response
 		cork(s.socket)
 	}
 	return s.send(client, out) == nil && stays && !ends

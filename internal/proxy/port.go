@@ -90,8 +90,8 @@ func (pt *port) routeFor(forwarded bool) resolvedRoute {
 // while this node holds the lease.
 func (pt *port) gated(r Route) bool { return pt.rw && r.Kind == RouteLocal }
 
-// chosen returns the newest log position that this node knows to be chosen. It returns 0 if needed
-// is false or Options.Outcomes is nil.
+// chosen returns the newest log position that this node knows to be chosen. It returns 0 if its
+// argument is false or Options.Outcomes is nil.
 func (pt *port) chosen(needed bool) uint64 {
 	if o := pt.proxy.opt.Outcomes; needed && o != nil {
 		return o.Chosen()
@@ -100,8 +100,9 @@ func (pt *port) chosen(needed bool) uint64 {
 }
 
 // maybeMember reports whether the proxy must wait for a hop header before it connects to the local
-// server. It must wait if the connection may come from another member and the server is to see real
-// client addresses, because the header carries that address.
+// server. Waiting is necessary if the connection may come from another member, and the server is
+// configured to see real client addresses. In that case, only the header tells the client's
+// address.
 func (pt *port) maybeMember(from net.Addr) bool {
 	p := pt.proxy
 	return pt.rw && p.preservesClientAddrs() && (p.opt.Member == nil || p.opt.Member(header.Unmapped(addrPort(from)).Addr()))

@@ -83,8 +83,9 @@ func (c *testClient) execute(id uint32, typed bool, text string) string {
 	return c.row()
 }
 
-// On each new master, the client's statement IDs refer to the same statements, new statements get
-// IDs that the client has never seen, and parameter types are preserved.
+// After each migration, the client's prepared statement IDs still refer to the same statements, and
+// parameter types are preserved. A newly prepared statement gets an ID that the client has never
+// seen.
 func TestPreparedStatementIDsSurviveMigration(t *testing.T) {
 	n := startNodes(t)
 	for _, caps := range []uint32{0, wire.CapQueryAttributes} {
@@ -136,8 +137,8 @@ func TestPreparedStatementIDsSurviveMigration(t *testing.T) {
 	}
 }
 
-// Pipelined executions that the old master has not run use the same statements on the new master,
-// even if many commands are queued.
+// A client pipelines many executions of prepared statements during a switchover. The executions
+// that the old master has not run must use the same statements on the new master.
 func TestPipelinedExecutionsSurviveMigration(t *testing.T) {
 	n := startNodes(t)
 	for range 2 { // once on the session's first server, and once after a migration

@@ -14,9 +14,9 @@ type drainProgress struct {
 
 func (p *drainProgress) advance() { p.last.Store(new(time.Now())) }
 
-// inspection marks the drain as making progress from the start of a session's first inspection
-// until done is called. Later inspections of the session are not progress, because they only poll
-// for the release of a resource.
+// inspection records that a session's first inspection has begun. The drain counts as making
+// progress until the returned function is called. Later inspections of the same session do not
+// count as progress, because they only poll for the release of a resource.
 func (p *drainProgress) inspection(s *session) (done func()) {
 	if s.drainer.inspected.Swap(true) {
 		return func() {}

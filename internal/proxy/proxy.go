@@ -115,9 +115,9 @@ func (p *Proxy) serve(pt *port, ln net.Listener) error {
 // SetRoute sets the route of the read-write port. Waiting connections use the new route
 // immediately.
 //
-// If r names a master (Local or Remote), open sessions with a different target migrate or end, and
-// a running Drain ends, but DrainAll continues. The route None leaves open sessions with the node
-// that serves them.
+// If r names a master (Local or Remote), open sessions that have a different target migrate or end.
+// A running Drain ends too, but DrainAll continues. If r is None, open sessions stay on their
+// current servers.
 func (p *Proxy) SetRoute(r Route) { p.rw.setRoute(r) }
 
 // SetLocal sets whether the local server may serve the read-only port. If not, new connections get
@@ -131,9 +131,9 @@ func (p *Proxy) SetLocal(ok bool, reason string) {
 	p.cut(p.ro, reason)
 }
 
-// Cut ends all open sessions of the read-write port and returns their number. A client gets an
-// error packet if it is waiting for a response, no part of that response has been sent, and its
-// session is not opaque (TLS passthrough). All other sessions are closed without an error packet.
+// Cut ends all open sessions of the read-write port and returns their number. A client that is
+// waiting for a response gets an error packet, unless part of the response has already been sent or
+// the session is opaque (TLS passthrough). All other sessions are closed without an error packet.
 // Connections that are waiting for a route keep waiting.
 //
 // No data that is read from the server after Cut is called ever reaches a client.

@@ -27,9 +27,9 @@ func selectOne(t *testing.T, addr, user string, change func(*mysql.Config)) {
 
 func withTLS(c *mysql.Config) { c.TLSConfig = "skip-verify" }
 
-// TestLoginsOfGoDriver logs in with every plugin, with and without TLS, with a
-// cold and a warm password cache, at the master, through a hop, and at the
-// read-only port.
+// TestLoginsOfGoDriver logs in with every authentication plugin, with and without TLS, and with an
+// empty and a filled password cache. It does so at the master, through a forwarding member, and at
+// the read-only port.
 func TestLoginsOfGoDriver(t *testing.T) {
 	master, s := masterNode(t, nil)
 	other := startNode(t, testOptions(s.socket))
@@ -101,8 +101,8 @@ func TestLoginsOfTheRealClient(t *testing.T) {
 	}
 }
 
-// TestRealClientShowsErrorSentInPlaceOfGreeting shows how the real client reads an error packet in
-// place of a greeting.
+// TestRealClientShowsErrorSentInPlaceOfGreeting checks that the mysql client displays an error
+// packet that the proxy sends instead of the server greeting.
 func TestRealClientShowsErrorSentInPlaceOfGreeting(t *testing.T) {
 	s := realMysqld(t)
 	n := startNode(t, testOptions(s.socket))
@@ -173,8 +173,8 @@ func TestKilledSessionReceivesServerError(t *testing.T) {
 	}
 }
 
-// The driver gets an error that reports the lost connection, and its pool continues with a new
-// connection.
+// After Cut, a driver that is waiting for a response gets an error that reports the lost
+// connection. Its pool then continues with a new connection.
 func TestCutSendsErrorToWaitingClient(t *testing.T) {
 	master, s := masterNode(t, nil)
 	db := openDB(t, master.rw, "sha2", nil)

@@ -62,7 +62,7 @@ func TestLoginContinuesOnNextMaster(t *testing.T) {
 				return
 			}
 			next := f.accept(t)
-			for !receivesLogin(next) { // a route change has interrupted this connection
+			for !receivesLogin(next) { // a route change may have aborted this connection before the login, so accept the next connection
 				next = f.accept(t)
 			}
 			write(t, next, append(fastOK(2), okPacket(3, 2)...))

@@ -19,8 +19,8 @@ import (
 // While a session is detached from its server, no goroutine acquires its dispatcher. The goroutine
 // of session.run can therefore use dispatcher.state without a lock.
 
-// review reports whether a detached session has a chance to continue on another server. If it has
-// none, review ends the session.
+// review reports whether a detached session may be able to continue on another server. If it
+// cannot, review ends the session.
 func (m *migration) review() bool {
 	s := m.s
 	s.mu.Lock()
@@ -51,9 +51,10 @@ func (m *migration) timeLeft() time.Duration {
 	return m.s.port.proxy.limits.Load().hold - time.Since(m.since)
 }
 
-// checkEpoch handles a connection that the server closed although the route is unchanged. The same
-// node can fail and become the master again. If the old epoch has ended, the server was lost and
-// did not close the session deliberately, so the session may reconnect.
+// checkEpoch decides whether a session may reconnect after its server has closed the connection
+// while the route stayed the same. The route stays the same if a node fails and then becomes the
+// master again. If the old epoch has ended, the close was caused by that failure rather than being
+// deliberate, so the session may reconnect.
 func (m *migration) checkEpoch(w resolvedRoute) {
 	s := m.s
 	s.mu.Lock()

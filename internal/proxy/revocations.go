@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// Revocations tracks committed REVOKE statements that take effect on the local server only after
-// the agent completes them. It finds these statements in the binary log, so it also detects them in
-// stored programs and in opaque sessions (TLS passthrough).
+// Revocations tracks committed REVOKE statements that the agent must complete before they take
+// effect on the local server. It finds these statements in the binary log. It therefore also
+// detects a REVOKE in a stored program or in an opaque session (TLS passthrough).
 type Revocations interface {
 	// Pending reports whether a connection has executed a REVOKE statement that the agent must
 	// still complete. It is called for each chunk of a response, and must be cheap.

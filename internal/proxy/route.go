@@ -10,7 +10,7 @@ const (
 	RouteNone    RouteKind = iota // no target at present
 	RouteLocal                    // to the local server
 	RouteRemote                   // to another member's read-write port
-	RouteOutside                  // to a server outside the cluster, without parsing
+	RouteOutside                  // to a server outside the cluster; the proxy does not parse the traffic
 )
 
 // Route is the target of the read-write port.

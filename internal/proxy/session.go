@@ -13,10 +13,11 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
-// session is one client connection with its server connection.
+// session is one client connection together with its server connection.
 //
-// The goroutine of run connects the session, relays the server's bytes, and closes both connections.
-// The goroutine of inbound.run reads the client. To end a session, call finish, which wakes both.
+// A session has two goroutines. The goroutine of session.run connects to the server, relays the
+// server's bytes, and closes both connections. The goroutine of inbound.run reads from the client.
+// To end a session, call finish, which wakes both goroutines.
 type session struct {
 	port         *port
 	socket       net.Conn    // the client's connection as it was accepted
@@ -27,7 +28,7 @@ type session struct {
 	opened  chan struct{} // closed when the first server is connected
 	lateHop chan struct{} // closed when a hop header arrives after the greeting
 	done    chan struct{} // closed when the ending field is set
-	gone    chan struct{} // closed when the client has been sent the last byte
+	gone    chan struct{} // closed when the last byte has been sent to the client
 
 	writing  sync.Mutex // orders the writes to the client
 	writeErr error
@@ -73,9 +74,9 @@ const (
 // ending describes why a session ends, and which error its client receives.
 type ending struct {
 	kind endKind
-	// failure, unless it is empty, is the error for a client that is waiting for a response. If the
-	// field always is true, an idle client also gets the error, and reads it as the response to its
-	// next command.
+	// failure is the error that is sent to a client that is waiting for a response; an empty value
+	// means no error. If the always field is true, an idle client gets the error too, and reads it
+	// as the response to its next command.
 	failure  wire.Error
 	always   bool
 	reported bool
@@ -152,8 +153,8 @@ func (s *session) stop(e ending) bool {
 	return true
 }
 
-// conclude ends the session like stop, but lets a write to the client complete. The caller holds
-// mu.
+// conclude ends the session as session.stop does, but does not interrupt a write to the client that
+// is in progress. The caller holds mu.
 func (s *session) conclude(e ending) {
 	s.ending = &e
 	close(s.done)
@@ -289,7 +290,7 @@ func (s *session) lastPacket(b []byte) []byte {
 	case s.drainer.returnsCommands():
 		return protocol.Marker.Append(b)
 	case s.ending.failure.Code == 0, s.dispatcher.intercepting, s.ending.kind == endCut &&
-		s.hop.Version >= header.Positions: // the forwarding member looks up the outcome in the log
+		s.hop.Version >= header.Positions: // send no error, because the forwarding member looks up the command's outcome in the log
 		return b
 	case s.handshake.Phase != protocol.PhaseCommand:
 		seq, ok = s.handshake.ErrorSeq()

@@ -29,8 +29,8 @@ func fakeMaster(t *testing.T, change func(*Options)) (*node, *fakeServer) {
 	return n, f
 }
 
-// This is the main guarantee of the read-write port: a response that was read from the server after
-// the gate closed does not reach the client.
+// This test checks the main guarantee of the read-write port: if a response is read from the server
+// after the gate has closed, it does not reach the client.
 func TestClosedGateWithholdsResponse(t *testing.T) {
 	var open atomic.Bool
 	open.Store(true)
@@ -172,8 +172,8 @@ func TestRouteChangeEndsSessionsOfTheOldMaster(t *testing.T) {
 	readEnd(t, client)
 }
 
-// Two nodes that each consider the other to be the master do not forward a connection back and
-// forth.
+// If two nodes each believe that the other is the master, they must not forward a connection back
+// and forth.
 func TestForwardedConnectionIsNotForwardedAgain(t *testing.T) {
 	f := newFakeServer(t)
 	opt := testOptions(f.socket)
@@ -223,8 +223,8 @@ func TestForgedHopHeaderIsRefused(t *testing.T) {
 	readEnd(t, client)
 }
 
-// When the master's proxy closes a session together with a response, a client of another member
-// also receives EOF together with the response.
+// The master's proxy closes a session together with a response. If another member forwards that
+// session, its client must still receive the EOF together with the response.
 func TestForwardedClientGetsEOFWithLastResponse(t *testing.T) {
 	f := newFakeServer(t)
 	master := startNode(t, testOptions(f.socket))
@@ -255,7 +255,7 @@ func TestConnectionsAboveMaxSessionsAreRefused(t *testing.T) {
 func TestSlowLoginTimesOut(t *testing.T) {
 	n, f := fakeMaster(t, func(o *Options) { o.LoginLimit = 20 * time.Millisecond })
 	client := dial(t, n.rw)
-	// On a busy machine the limit may have passed before the client has its greeting.
+	// Ignore a write error: on a busy machine, LoginLimit may expire before the greeting is sent.
 	_, _ = f.accept(t).Write(greetingPacket(1, capsNew, wire.CachingSHA2))
 	_ = client.SetReadDeadline(time.Now().Add(testLimit))
 	if _, err := io.Copy(io.Discard, client); errors.Is(err, os.ErrDeadlineExceeded) {

@@ -6,8 +6,8 @@ import (
 )
 
 // sharedQueries lets sessions that need the same query at the same time share one execution.
-// Queries run one at a time, and a result always comes from a query that began after the call. The
-// zero value is ready for use.
+// Queries run one at a time. A caller always gets the result of an execution that began after its
+// own call. The zero value is ready for use.
 type sharedQueries[K comparable, V any] struct {
 	// pause, if set, returns the delay before the next query, given the duration of the previous
 	// query.

@@ -36,7 +36,7 @@ type connReader struct {
 
 	end    bool
 	one    [1]byte
-	ahead  *[chunkSize]byte // data that the method ended has read in advance
+	ahead  *[chunkSize]byte // data that connReader.ended has read ahead while checking for EOF
 	nahead int
 	peek   func(fd uintptr)
 }
@@ -77,7 +77,7 @@ func (s *connReader) each(handle func(b []byte) bool) (stopped bool, err error) 
 			if len(b) == 0 {
 				return waits
 			}
-			more := all || len(b) == chunkSize || s.peek == nil // more data may be available; see Lend
+			more := all || len(b) == chunkSize || s.peek == nil // true if more data may be ready to read; see socket.Watched.Lend
 			if stopped = !handle(b); stopped {
 				return false
 			}
@@ -146,9 +146,9 @@ func (s *connReader) next() ([]byte, error) {
 // smallBufferSize is enough for most commands.
 const smallBufferSize = 512
 
-// readBlocking implements connReader.next for a connection that is not a socket, which needs a
-// buffer while the read blocks. It uses a small buffer as long as little data arrives. Data that
-// does not fit is returned by the next call.
+// readBlocking implements connReader.next for a connection that is not a socket. Such a connection
+// holds its buffer for as long as the read blocks, so readBlocking uses a small buffer while little
+// data arrives. Data that does not fit is returned by the next call.
 func (s *connReader) readBlocking() ([]byte, error) {
 	if s.small == nil {
 		s.small = make([]byte, smallBufferSize)
@@ -167,7 +167,8 @@ func (s *connReader) readBlocking() ([]byte, error) {
 	return nil, err
 }
 
-// read is called by the runtime's poller; false means "wait until readable".
+// read is the callback that the Go runtime's poller calls to read the socket. It returns false to
+// make the poller wait until the socket is readable.
 func (s *connReader) read(fd uintptr) bool {
 	s.acquire()
 	n, err := socket.Read(fd, s.buf[:])
@@ -236,9 +237,9 @@ func (s *connReader) endedLayered() bool {
 	return errors.Is(err, io.EOF)
 }
 
-// readAvailable reads without blocking. For a connection that supports only blocking reads, it
-// returns the data that is already buffered; the caller must ensure that no other deadline is set
-// meanwhile.
+// readAvailable reads without blocking. If the connection supports only blocking reads,
+// readAvailable uses an expired deadline to get the data that is already buffered. The caller must
+// then ensure that no other deadline is set meanwhile.
 func (s *connReader) readAvailable(b []byte) (n int, err error) {
 	if t, ok := s.conn.(tlsConn); ok && s.raw != nil {
 		cerr := s.raw.Control(func(fd uintptr) { n, err = t.tryRead(fd, b) })

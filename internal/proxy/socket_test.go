@@ -16,7 +16,8 @@ type buffered struct {
 func (b buffered) Read(p []byte) (int, error)    { return b.rest.Read(p) }
 func (buffered) SetReadDeadline(time.Time) error { return nil }
 
-// The proxy checks for EOF between reading bytes and writing them, so the check must not lose data.
+// The proxy checks for EOF after it has read bytes and before it writes them. That check must not
+// lose any buffered data.
 func TestEOFCheckPreservesBufferedData(t *testing.T) {
 	var text strings.Builder
 	for i := range 2*chunkSize + 100 {

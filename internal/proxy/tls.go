@@ -41,7 +41,7 @@ const needsTLSTimeout = 2 * time.Second
 // and starts TLS toward the server if the account or the network requires it. It returns the login
 // packet.
 //
-// The server connection is not read meanwhile; see session.greet.
+// No other goroutine reads from the server connection while startTLS runs; see session.greet.
 func (in *inbound) startTLS(early []byte) ([]byte, error) {
 	s := in.s
 	sec, forwarded := s.port.proxy.opt.TLS, s.forwarded()

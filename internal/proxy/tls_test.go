@@ -111,8 +111,8 @@ func TestOneCAVerifiesAllNodes(t *testing.T) {
 	}
 }
 
-// The server sees the subject and the issuer of the client's own certificate, through one proxy and
-// through two.
+// The server sees the subject and the issuer of the client's own certificate, whether the client
+// connects to the master directly or through another member.
 func TestServerSeesSubjectAndIssuerOfClientCertificate(t *testing.T) {
 	ca, cert, key := clientCertificate(t)
 	ports, err := pki.New(pki.Options{Derive: derive, Cluster: "test", ClientCA: ca})
@@ -210,8 +210,8 @@ func TestPlaintextLoginWithColdServerCache(t *testing.T) {
 	}
 }
 
-// On a forwarded session, the close of a TLS connection is detected together with its last
-// response, as it is without TLS.
+// The proxy of a forwarded session must detect the close of a TLS connection together with the last
+// response, just as it does for a plaintext connection.
 func TestTLSCloseIsDetectedWithLastResponse(t *testing.T) {
 	ports, err := pki.New(pki.Options{Derive: derive, Cluster: "test"})
 	if err != nil {
@@ -229,7 +229,7 @@ func TestTLSCloseIsDetectedWithLastResponse(t *testing.T) {
 		below := newTLSTransport(c, nil)
 		server := tls.Server(below, ports.Config(true))
 		if err = server.Handshake(); err == nil {
-			_, err = server.Read(make([]byte, 1)) // the client has seen the handshake's last bytes
+			_, err = server.Read(make([]byte, 1)) // wait for a byte from the client, which shows that the client has completed the handshake
 		}
 		if err == nil {
 			cork(c)
