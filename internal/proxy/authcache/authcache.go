@@ -21,12 +21,14 @@ import (
 
 // Cache lets clients log in to a server that has just become the master.
 //
-// caching_sha2_password requires one full authentication, with the password itself, for each
-// account after every start of the server. A client that neither uses TLS nor requests the server's
-// public key cannot complete it, and is locked out. The proxies therefore store each password from
-// its first full authentication, and send it to every server themselves.
+// After every start of the server, caching_sha2_password requires one full authentication for each
+// account, in which the client sends the password itself. A client that neither uses TLS nor
+// requests the server's public key cannot complete a full authentication, and is locked out. The
+// proxies therefore store each password from its first full authentication, and send it to every
+// server on the client's behalf.
 //
-// A stored password cannot be decrypted without the client. For a password p, a record holds
+// A stored password can be decrypted only while a client that knows it logs in. For a password p, a
+// record holds
 //
 //	verifier = SHA256(SHA256(p))       the same value that the server caches in memory
 //	sealed   = AES-GCM(SHA256(p), p)   with a key derived from SHA256(p)
@@ -40,7 +42,7 @@ import (
 type Cache struct {
 	mu      sync.Mutex
 	byUser  map[string][]Record // newest first
-	changed notify.Broadcast    // sent when a record is added
+	changed notify.Broadcast    // signaled when a record is added
 }
 
 // Record holds one encrypted password for a user name.

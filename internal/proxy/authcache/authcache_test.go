@@ -9,8 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// A record yields its password only for the correct response to a nonce, and does not contain its
-// own decryption key.
+// A record yields its password only if the client's scramble of the nonce is correct. The record
+// itself does not contain the decryption key.
 func TestFindRequiresValidScramble(t *testing.T) {
 	p, other := New(), New()
 	p.Learn("app", []byte("first"))
