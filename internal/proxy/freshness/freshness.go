@@ -40,8 +40,8 @@ type Server interface {
 	PID() int
 }
 
-// roundTimeout limits one round: a ReadIndex request and the wait for the server. Callers with a
-// later deadline join the next round.
+// roundTimeout limits one round: a ReadIndex request and the following wait for the server. If a
+// round times out, callers whose own deadline has not passed join the next round.
 const roundTimeout = 3 * time.Second
 
 // Reads delays reads until the local server is up to date. It is safe for concurrent use.
@@ -91,8 +91,8 @@ func (r *Reads) Wait(ctx context.Context, lag time.Duration) error {
 	}
 }
 
-// join returns the round that the caller must wait for, which begins after this call. It returns
-// nil if the server's data is already fresh enough.
+// join returns the round that the caller must wait for. That round always begins after the call of
+// join. The result is nil if the server's data is already fresh enough.
 func (r *Reads) join(lag time.Duration) *round {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -58,7 +58,8 @@ func (w *fakeNode) change(f func()) {
 	f()
 }
 
-// Concurrent reads share requests, but no read uses a request that was sent before it began.
+// Concurrent reads share ReadIndex requests, but a read never uses a request that was sent before
+// the read began.
 func TestConcurrentReadsShareReadIndex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &fakeNode{index: 5, pid: 1}
