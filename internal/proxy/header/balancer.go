@@ -11,8 +11,8 @@ import (
 
 // A load balancer in front of the nodes sends each client's address in a PROXY protocol header
 // (https://www.haproxy.org/download/2.9/doc/proxy-protocol.txt). The header is accepted only from a
-// trusted network. On that network it is mandatory, because a connection without a header would
-// appear to come from the balancer itself.
+// trusted network. Connections from that network must send the header, because they would otherwise
+// appear to come from the load balancer itself.
 
 const (
 	proxyV1    = "PROXY "

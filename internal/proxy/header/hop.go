@@ -44,8 +44,9 @@ const (
 	maxHop = 256
 )
 
-// Version is the version of a hop header. It selects the out-of-band messages that the sender
-// expects in return. Each version includes the messages of the earlier versions.
+// Version is the version of a hop header. It tells the receiving member which out-of-band messages
+// to send back to the forwarding member. Each version includes the messages of the earlier
+// versions.
 type Version uint8
 
 // The versions of the hop header.
@@ -53,7 +54,7 @@ const (
 	Plain     Version = iota + 1 // no messages
 	Markers                      // a marker before the greeting, and a marker that ends a drained session
 	Positions                    // the log position after each response
-	Notices                      // drain notices: the sender migrates the session itself
+	Notices                      // drain notices, which ask the forwarding member to migrate the session
 )
 
 // Hop is the header of a connection that one member forwards to another.
