@@ -39,8 +39,8 @@ const (
 const maxText = 1 << 20
 
 // Decide returns the verdict on an interrupted command. If the verdict is Rebuilt, it also returns
-// the response, without status flags. The log does not record warnings, so no response is rebuilt
-// for statements that turn errors into warnings.
+// the response, without status flags. No response is rebuilt for a statement that turns errors into
+// warnings, because the log does not record warnings.
 func Decide(s Statement, d Done) (Verdict, protocol.Result) {
 	kind, none := s.Analysis.Kind(), protocol.Result{}
 	if d.Transactions == 0 {
@@ -94,9 +94,9 @@ func contains(t sqltext.Tokens, words ...string) bool {
 	return slices.ContainsFunc(t, func(one sqltext.Token) bool { return one.Is(words...) })
 }
 
-// rowsResult rebuilds the response to an INSERT, UPDATE or DELETE on one table. All logged changes
-// must belong to that table. They then come from the statement itself, because a table's triggers
-// cannot modify that table.
+// rowsResult rebuilds the response to an INSERT, UPDATE or DELETE on one table. It requires that
+// all logged changes belong to that table. The changes then cannot come from a trigger, because a
+// trigger cannot modify its own table.
 func (s Statement) rowsResult(t sqltext.Tokens, d Done) (r protocol.Result, ok bool) {
 	rest := t.From(1)
 	for rest.Is(0, "low_priority", "high_priority", "quick", "into", "from") {

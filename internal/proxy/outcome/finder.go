@@ -1,12 +1,12 @@
 // Package outcome uses the log to determine what happened to a command whose master was lost before
 // it responded.
 //
-// The search waits until the next epoch is chosen, because any later log entry from the old master
-// is void. It covers only the log after the session's previous response, so earlier commits are not
-// attributed to the command.
+// The search waits until the entry that begins the next epoch is chosen. The outcome is then final,
+// because any later log entry from the old master is void. The search covers only the log after the
+// session's previous response, so earlier commits are not attributed to the command.
 //
-// A session is identified by its connection ID. This is reliable because an epoch has one server
-// process, which repeats an ID only after 2^32 connections, and because changing the logged ID
+// A session is identified by its connection ID. This is reliable for two reasons. An epoch has one
+// server process, which repeats an ID only after 2^32 connections. And changing the logged ID
 // requires SESSION_VARIABLES_ADMIN.
 package outcome
 
@@ -30,8 +30,8 @@ import (
 // Lost identifies a command whose response was lost.
 type Lost struct {
 	Epoch uint64 // a log position within the epoch of the master that received the command
-	// After is a log position. The session's earlier commits are at or before it, and the command's
-	// commits are after it.
+	// After is the log position that separates the session's earlier commits from the command's
+	// commits. The earlier commits are at or before this position.
 	After      uint64
 	Connection uint32
 	Rows       bool // whether Find must count the changed rows
@@ -72,7 +72,7 @@ type Finder struct {
 	tables  Tables
 	await   func(ctx context.Context, gtids string) error
 
-	mu    sync.Mutex // held while the log is read, so that the lookups after a failover, which need the same range, read it only once
+	mu    sync.Mutex // held while the log is read, so that concurrent lookups after a failover read their common range only once
 	cache commitRange
 }
 
@@ -83,7 +83,8 @@ type commitRange struct {
 	list      []journal.Commit
 }
 
-// cacheTTL is how long a commitRange is cached. All lookups happen soon after a failover.
+// cacheTTL is how long a commitRange is cached. A short time is enough, because all lookups happen
+// soon after a failover.
 const cacheTTL = time.Minute
 
 // New returns a Finder that reads the journal. The function await must wait until the local server

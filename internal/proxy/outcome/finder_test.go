@@ -15,7 +15,8 @@ func commit(at paxos.Instance, thread uint32, n int64) journal.Commit {
 	return journal.Commit{Instance: at, Thread: thread, Known: true, GTID: gtid.GTID{GNO: n}}
 }
 
-// Only the connection's transactions after its last response are selected, each once.
+// committedBy selects only the transactions that the connection committed after its last response,
+// and selects each transaction once.
 func TestCommittedBySelectsTransactionsOfConnection(t *testing.T) {
 	log := []journal.Commit{commit(5, 7, 1), commit(6, 8, 2), commit(7, 7, 3), commit(8, 7, 3), commit(9, 7, 4)}
 	for after, want := range map[uint64]string{4: "[1 3 4]", 5: "[3 4]", 8: "[4]", 9: "[]"} {
