@@ -1,10 +1,10 @@
-// Package programs tracks the stored programs (routines, triggers and views) that can change or
-// read session state, by name. After a crash, the proxy uses it to decide whether a session may
-// hold state that its own statements do not show.
+// Package programs tracks, by name, the stored programs (routines, triggers and views) that can
+// change or read session state. After a server crash, the proxy uses this catalog to decide whether
+// a session may have state that the session's own statements do not reveal.
 //
-// Definitions are loaded from the local server. New definitions are also taken from the log, which
-// has them before the server does. Dropped programs are remembered for the sessions that could have
-// used them.
+// Definitions are loaded from the local server. New definitions are also read from the log, where
+// they appear before the server applies them. A dropped program is remembered for the sessions that
+// could have used it.
 package programs
 
 import (
@@ -42,7 +42,7 @@ type Catalog struct {
 	effects  effectsByName // combined effects of the loaded and observed definitions; nil if they must be recomputed
 	retired  map[object]retirement
 	gaps     int  // number of times that statements may have been missed; see Invalidate
-	complete bool // a successful load began after statements were last missed
+	complete bool // set if a successful load began after the last time that statements may have been missed
 }
 
 type retirement struct {
@@ -100,12 +100,12 @@ func (c *Catalog) Run(ctx context.Context) {
 			return
 		}
 		began, pause := time.Now(), minPause
-		if err := c.load(ctx, began); err != nil { // the server is not running
+		if err := c.load(ctx, began); err != nil { // the server is presumably not running, so schedule another load
 			c.reload.Send()
 		} else {
 			pause = min(max(pause, pauseFactor*time.Since(began)), maxPause)
 		}
-		_ = retry.Sleep(ctx, pause) // the loop checks the context
+		_ = retry.Sleep(ctx, pause) // ignore the error, because the loop checks the context
 	}
 }
 
@@ -171,7 +171,7 @@ func (c *Catalog) EffectsSince(ctx context.Context, used *statement.NameSet, sin
 		if effects, complete := c.effectsSince(used, since); complete {
 			return effects, nil
 		}
-		_ = retry.Sleep(ctx, minPause) // the loop checks the context
+		_ = retry.Sleep(ctx, minPause) // ignore the error, because the loop checks the context
 	}
 	return 0, fmt.Errorf("load stored programs: %w", ctx.Err())
 }

@@ -16,7 +16,8 @@ type definition struct {
 
 type object struct{ schema, name statement.Name }
 
-// in reports whether a session that has used the given names can have referred to the object.
+// in reports whether a session may have referred to the object, given the identifiers that the
+// session has used.
 func (o object) in(used *statement.NameSet) bool {
 	return used.Has(o.name) && (o.schema == anySchema || used.Has(o.schema))
 }
