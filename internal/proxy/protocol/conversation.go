@@ -23,7 +23,7 @@ type Conversation struct {
 	seq         byte // sequence number of the last packet in either direction
 	uploading   bool // the client's last packet had the maximum size, so a continuation follows
 	unsolicited bool
-	suspended   bool // see Suspend
+	suspended   bool // set while out-of-band messages may precede the response to a COM_CHANGE_USER; see Suspend
 
 	held      []byte // the beginning of a packet that must be buffered until it is complete
 	skip      int    // remaining length of the packet that is being forwarded without buffering
@@ -37,7 +37,8 @@ func NewConversation(caps uint32, status uint16, viaMember bool) Conversation {
 }
 
 // Begin registers the first packet of a command. The conversation must be idle. The observer can be
-// nil. If capture is set, the response is stored there instead of being returned for the client.
+// nil. If the capture argument is not nil, the response is stored in it instead of being returned
+// for the client.
 func (c *Conversation) Begin(packet []byte, o Observer, capture *Response) {
 	p := &c.parser
 	p.command, p.observer, p.capture = 0, o, capture
@@ -53,8 +54,9 @@ func (c *Conversation) Begin(packet []byte, o Observer, capture *Response) {
 	c.begun, c.seq, c.uploading = false, packet[3], wire.PayloadLen(packet) == wire.MaxPayload
 }
 
-// Continue registers a client packet that belongs to the current command: a part of a long command
-// or of a file. It reports false if the packet begins a new command instead.
+// Continue registers a client packet that belongs to the current command: a further part of a long
+// command, or file data for LOAD DATA LOCAL. It returns false if the packet begins a new command
+// instead.
 func (c *Conversation) Continue(packet []byte) bool {
 	if !c.uploading && c.parser.stage != stageFile {
 		return c.Streaming()
@@ -86,7 +88,7 @@ func (c *Conversation) FromServer(b []byte) (out []byte, done bool, err error) {
 		b, c.held = c.held, nil
 	}
 	pending := c.Pending()
-	out, moved := b[:0], false // out aliases b until a packet grows
+	out, moved := b[:0], false // out shares the memory of b until a packet has to be enlarged
 	for at := 0; at < len(b) && !c.Upstream.Closed; {
 		used := c.passData(b[at:])
 		kept := b[at : at+used]
@@ -157,9 +159,9 @@ func (c *Conversation) passData(b []byte) int {
 	return at - c.skip
 }
 
-// control consumes the packet or out-of-band message at the beginning of b, if it is complete. The
-// result kept holds the bytes for the client. It aliases the start of b, unless the packet has
-// grown.
+// control consumes the packet or out-of-band message at the beginning of b, if it is complete. It
+// returns the number of bytes consumed, and the bytes to send to the client. Those bytes share the
+// memory of b, unless the packet had to be enlarged.
 func (c *Conversation) control(b []byte) (used int, kept []byte, err error) {
 	p, size := &c.parser, packetSize(b)
 	switch {
@@ -218,9 +220,9 @@ func (c *Conversation) Ending() bool { return c.unsolicited || c.parser.command 
 // Status returns the status flags of the last result.
 func (c *Conversation) Status() uint16 { return c.parser.result.Status }
 
-// ErrorSeq returns the sequence number for an ERR packet that replaces the pending response or, if
-// no command is in progress, the next response. It returns false in the middle of a result, where
-// no ERR packet can be sent.
+// ErrorSeq returns the sequence number for an ERR packet that replaces the pending response. If no
+// command is in progress, the number is for the response to the next command. ErrorSeq returns
+// false in the middle of a result, where no ERR packet can be sent.
 func (c *Conversation) ErrorSeq() (byte, bool) {
 	if !c.ClientBusy() {
 		return 1, true

@@ -121,8 +121,8 @@ var conversations = []struct {
 	}},
 }
 
-// Each conversation is parsed with each step's bytes at once, and again in chunks of odd sizes. The
-// resulting state must be the same, and no byte may change.
+// The test parses each conversation with every step's bytes in one piece, and again in chunks of
+// odd sizes. The resulting state must be the same, and the bytes must pass through unchanged.
 func TestConversationParsingIsIndependentOfChunking(t *testing.T) {
 	for _, c := range conversations {
 		for _, chunk := range []int{1 << 30, 1, 3, 7} {

@@ -38,9 +38,9 @@ type Config struct {
 	// the password.
 	Key       KeySource
 	Passwords *authcache.Cache
-	// NativeHash returns the mysql_native_password hash of an account, if the proxy converts that
-	// account's logins to caching_sha2_password. For other accounts it returns nil. The field
-	// itself may be nil.
+	// NativeHash is optional. If the proxy converts an account's logins to caching_sha2_password,
+	// NativeHash returns that account's mysql_native_password hash. For other accounts it returns
+	// nil.
 	NativeHash func(user string) []byte
 	// EndsTLS is set if the proxy terminates client TLS, and RequireTLS if clients must use TLS.
 	EndsTLS, RequireTLS bool
@@ -69,7 +69,7 @@ type Handshake struct {
 	Status uint16
 	Schema string
 
-	serverTLS     bool // the connection to the server is encrypted, too
+	serverTLS     bool // the proxy's connection to the server also uses TLS
 	auth          authentication
 	in            Assembler
 	seq           byte // sequence number of the last packet, as the client sees it
@@ -109,7 +109,7 @@ func (h *Handshake) FromServer(b []byte) (step Step, rest []byte) {
 func (h *Handshake) serverPacket(payload []byte, step *Step) []byte {
 	a := &h.auth
 	if h.Phase == PhaseGreeting {
-		h.Phase = PhaseOpaque // the phase stays opaque if this is an ERR packet or an unknown protocol
+		h.Phase = PhaseOpaque // stop parsing, unless the packet turns out below to be a valid greeting
 		if g, ok := wire.ParseGreeting(payload); ok {
 			h.Greeting, h.Phase, a.nonce = g, PhaseLogin, g.Nonce
 		}
@@ -154,8 +154,8 @@ func (h *Handshake) loggedIn(payload []byte) []byte {
 	return r.Append(payload[:0])
 }
 
-// FromClient consumes a whole client packet. After an error the session must end; the step can hold
-// an ERR packet for the client.
+// FromClient consumes a whole client packet. If it returns an error, the session must end, and the
+// returned Step may hold an ERR packet for the client.
 func (h *Handshake) FromClient(packet []byte) (step Step, err error) {
 	h.seq = packet[3]
 	switch h.Phase {
@@ -211,8 +211,8 @@ func (h *Handshake) adjust(packet []byte, tls bool) {
 	binary.LittleEndian.PutUint32(packet[wire.HeaderSize:], caps)
 }
 
-// TLSRequest returns the SSL request for the server, given the client's handshake response. The
-// server takes the capabilities from this request.
+// TLSRequest builds the SSL request to send to the server from the client's handshake response. The
+// server reads the session's capability flags from this request.
 func (h *Handshake) TLSRequest(login []byte) []byte {
 	request := wire.AppendPacket(nil, 1, login[wire.HeaderSize:][:wire.TLSRequestSize])
 	h.adjust(request, true)

@@ -23,7 +23,8 @@ func TestTLSAndCompressionPassthroughDisableParsing(t *testing.T) {
 	}
 }
 
-// The proxy supplies the key and decrypts the password, and each side sees consecutive sequence numbers.
+// During full authentication, the proxy supplies the server's public key and decrypts the password.
+// The client and the server must each see consecutive sequence numbers.
 func TestFullAuthentication(t *testing.T) {
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {

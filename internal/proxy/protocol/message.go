@@ -7,7 +7,8 @@ import (
 )
 
 // Message is an out-of-band message from the master's proxy to the member that forwards a session.
-// It is an empty packet between two responses, where a server never sends one:
+// It is encoded as an empty packet between two responses. A server never sends an empty packet
+// there, so the encoding is unambiguous:
 //
 //	00 00 00 | message u8 | for Position: instance u64, big-endian
 //
@@ -16,8 +17,8 @@ type Message byte
 
 // The messages.
 const (
-	// Marker precedes the greeting. After the greeting, it means that the session has been closed,
-	// and that any unanswered commands were not executed.
+	// Marker is sent before the greeting. A Marker that is sent after the greeting means that the
+	// session has been closed, and that any unanswered commands were not executed.
 	Marker Message = iota
 	// Position follows each response and carries a log position. Everything that the session has
 	// committed so far is at or before that position.

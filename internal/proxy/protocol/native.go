@@ -6,7 +6,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// MySQL 5.7 cannot log in with caching_sha2_password as a replica, and MySQL 9 lacks
+// A MySQL 5.7 replica cannot log in with caching_sha2_password, and MySQL 9 lacks
 // mysql_native_password. For an account with a Config.NativeHash, the proxy therefore bridges the
 // login: it uses mysql_native_password with the client and caching_sha2_password with the server;
 // see wire.BridgedPassword. The server decides whether the login succeeds.

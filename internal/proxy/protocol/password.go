@@ -13,9 +13,10 @@ import (
 // authentication is the state of one authentication exchange.
 //
 // caching_sha2_password regards the server's Unix socket as secure, and so expects a cleartext
-// password in a full authentication. A client without TLS encrypts the password with the server's
-// public key instead. The proxy supplies that key and decrypts the password, and hides the additional
-// packets from the server. sha256_password trusts only TLS, so the server handles it alone.
+// password in a full authentication. A client without TLS instead encrypts the password with the
+// server's public key. The proxy therefore supplies that key, decrypts the password, and hides the
+// additional packets from the server. The plugin sha256_password trusts only TLS, so the proxy does
+// not intervene in its exchange.
 type authentication struct {
 	change   bool // the exchange was started by COM_CHANGE_USER
 	plugin   string
@@ -44,8 +45,8 @@ func (h *Handshake) Password(cache *authcache.Cache) (string, bool) {
 	return string(password), a.plugin == wire.CachingSHA2 && (ok || len(wire.TrimNUL(a.response)) == 0)
 }
 
-// supplyPassword answers the server's request for the password from the password cache, if the
-// client's scramble matches a cached password.
+// supplyPassword answers the server's request for full authentication with a password from the
+// cache. It does so only if the client's scramble matches a cached password.
 func (h *Handshake) supplyPassword(step *Step) bool {
 	a := &h.auth
 	password, ok := h.Passwords.Find(h.Login.User, a.nonce, a.response)
@@ -70,7 +71,7 @@ func (h *Handshake) authenticate(packet []byte) (Step, error) {
 	switch {
 	case a.plugin != wire.CachingSHA2:
 	case !a.full:
-		if len(payload) < minCiphertext { // a longer payload is not a scramble, but an encrypted password for another member's server
+		if len(payload) < minCiphertext { // record only a scramble; a longer payload is a password that the client has encrypted for another member's server
 			a.response = bytes.Clone(payload)
 		}
 	case h.Key == nil:

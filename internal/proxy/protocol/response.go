@@ -78,7 +78,7 @@ func (p *parser) expectColumns(n int) {
 }
 
 // packet consumes a complete, nonempty payload. It returns the payload for the client, or nil if
-// the packet is malformed. The result overwrites the given payload if it fits.
+// the packet is malformed. The returned payload reuses the memory of the argument if it fits there.
 func (p *parser) packet(payload []byte) []byte {
 	switch {
 	case payload[0] == wire.MarkERR:
@@ -118,7 +118,7 @@ func (p *parser) first(payload []byte) []byte {
 		return p.endResult(payload)
 	case payload[0] == wire.MarkInfile:
 		p.stage = stageFile
-	default: // a result set begins: column count (lenenc), then with optional metadata a "definitions follow" byte
+	default: // a result set begins with the column count (lenenc); if metadata is optional, a "definitions follow" byte comes next
 		c := wire.Cursor{Rest: payload}
 		columns := c.Lenenc()
 		if c.Bad || columns > maxColumns {

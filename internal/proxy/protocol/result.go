@@ -42,8 +42,8 @@ func (r *Result) parse(payload []byte) bool {
 	return !c.Bad
 }
 
-// Append appends the encoded OK or EOF payload to b. It is safe to overwrite the payload that the
-// result was parsed from.
+// Append appends the encoded OK or EOF payload to b. The slice b may share memory with the payload
+// that r was parsed from.
 func (r *Result) Append(b []byte) []byte {
 	le, mark := binary.LittleEndian, byte(wire.MarkOK)
 	if r.ResultSet {
