@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// Command is one command from a client. The command updates the Session only when its response is
-// observed. A command that got no response can therefore be passed to Describe again, for another
+// Command is one command from a client. It updates the Session only when its response is observed.
+// If a command gets no response, it can therefore be passed to Describe again and sent to another
 // server.
 type Command struct {
 	// Analysis describes the statements that the command executes. It is never nil.
@@ -32,7 +32,7 @@ type Command struct {
 	rewriter rewrite.Session
 	notices  []string // warnings that tell the client how its statements were rewritten
 	recorded int      // number of statements that have been recorded in the session so far
-	late     bool     // statements are being recorded after the server has already executed later ones
+	late     bool     // set while statements are recorded after the fact, when the server has already executed later statements
 	warnings uint16   // warning count of the last result
 	// rolledBack is set once the server has rolled back the transaction during a statement without
 	// reporting an error.
@@ -45,7 +45,7 @@ var noStatements = &statement.Analysis{}
 // c. The payload must remain valid until the command is done.
 func (s *Session) Describe(c *Command, payload []byte) { s.describe(c, payload, false) }
 
-// describe implements Describe. The parameter noPartialRevokes sets
+// describe implements Describe. It passes noPartialRevokes to the statement rewriter; see
 // rewrite.Context.NoPartialRevokes.
 func (s *Session) describe(c *Command, payload []byte, noPartialRevokes bool) {
 	*c = Command{Analysis: noStatements, Mode: s.Mode(), Schema: s.settings.schema, session: s, payload: payload, original: payload, own: c.own,
@@ -97,8 +97,8 @@ func (c *Command) analyze(a *statement.Analysis, text string, multi bool) *state
 	return a
 }
 
-// includeExecuted extends the command's analysis with the effects and names of the prepared
-// statements that it runs with EXECUTE.
+// includeExecuted finds the prepared statements that the command runs with EXECUTE, and adds their
+// effects and names to the command's analysis.
 func (c *Command) includeExecuted() {
 	a, local := &c.own, map[string]*statement.Analysis{}
 	include := func(executed *statement.Analysis) {
@@ -179,8 +179,9 @@ func (c *Command) NeedsThisServer() bool {
 	return c.Analysis.Effects&atRisk != 0
 }
 
-// Admit checks the command, and prepares the server to run it. It returns a *wire.Error to send to
-// the client if the command must be refused, and an Obstacle if the session must end.
+// Admit checks the command, and prepares the server to run it. If the command must be refused,
+// Admit returns a *wire.Error to send to the client. If the session must end, Admit returns an
+// Obstacle.
 func (c *Command) Admit(conn Conn, programs Programs) error {
 	s, server := c.session, server{conn, c.session.caps}
 	if s.tx.rejects(c) {
@@ -313,7 +314,7 @@ func (c *Command) Refuse(conn Conn, e *wire.Error) error {
 	if err := s.signal(conn, e); err != nil {
 		return err
 	}
-	s.tx = tx // assigned last: if the server is lost earlier, the client has not yet learned of the rollback
+	s.tx = tx // update the transaction state last: if the server is lost before this point, the client must still be told of the rollback
 	if p := c.prepared; p != nil && c.Code() == wire.ComStmtExecute {
 		_, _ = p.bind(c.payload, s.caps) // called only to record the parameter types
 		s.prepared.clearLongData(p)
@@ -322,7 +323,7 @@ func (c *Command) Refuse(conn Conn, e *wire.Error) error {
 	return nil
 }
 
-// signal puts an error that the proxy reports into the server's diagnostics area.
+// signal runs SIGNAL to put a proxy-generated error into the server's diagnostics area.
 func (s *Session) signal(conn Conn, e *wire.Error) error {
 	const maxMessage = 128 // maximum number of characters in MESSAGE_TEXT
 	message := fmt.Sprintf("%.*s", maxMessage, e.Message)

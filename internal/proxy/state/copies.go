@@ -13,9 +13,9 @@ import (
 
 const createThenInsert = "use CREATE TABLE, then INSERT ... SELECT"
 
-// tableOfQuery refuses a CREATE TABLE ... SELECT that would not replicate exactly. For this
-// statement, the server logs the output of SHOW CREATE TABLE. That output is inexact for some
-// columns, and omits the table options in the SQL mode ANSI.
+// tableOfQuery refuses a CREATE TABLE ... SELECT that would not replicate exactly. The server logs
+// this statement as the output of SHOW CREATE TABLE. That output describes some columns inexactly,
+// and it omits the table options if sql_mode is ANSI.
 func (r *review) tableOfQuery(t sqltext.Tokens, d ddl.Statement) error {
 	schema, at := d.Object().Schema, d.Next
 	options := t.From(t.SkipParentheses(at))

@@ -9,10 +9,11 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
-// creatorGrants refuses to create a routine if members would give its creator different privileges.
-// Each server grants EXECUTE and ALTER ROUTINE to a creator who lacks them, and does not log the
-// grant. To decide whether the creator lacks them, the master uses the session's active roles, but
-// a replica uses the account's default roles.
+// creatorGrants refuses to create a routine if its creator would end up with different privileges
+// on different members. Each server automatically grants EXECUTE and ALTER ROUTINE to a creator who
+// lacks these privileges, and does not log the grant. The servers can disagree on whether the
+// privileges are lacking: the master checks the session's active roles, but a replica checks the
+// account's default roles.
 func (r *review) creatorGrants(schema string) error {
 	const roles = "(SELECT CONCAT('[', GROUP_CONCAT(JSON_ARRAY(role_name, role_host)), ']') FROM information_schema.applicable_roles"
 	values, err := r.values("@@automatic_sp_privileges", "CURRENT_USER()", "CURRENT_ROLE()",
@@ -64,7 +65,7 @@ func roleList(array string) string {
 	return strings.Join(list, ", ")
 }
 
-// holds reports whether a result of SHOW GRANTS gives a privilege on a schema.
+// holds reports whether the output of SHOW GRANTS includes the given privilege on a schema.
 func (r *review) holds(grants *protocol.Response, schema string, privilege ...string) bool {
 	var global, revoked bool
 	for _, row := range grants.Rows {

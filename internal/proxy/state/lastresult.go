@@ -16,21 +16,23 @@ import (
 type lastResult struct {
 	insertID, foundRows uint64
 	rowCount            int64
-	// unknown is the set of values that the server has but the proxy does not know. lost is the set
-	// of values that the current server does not have.
+	// unknown is the set of values, such as FOUND_ROWS(), that the server has but the proxy has not
+	// read. lost is the set of values that a migration has failed to carry over to the current
+	// server.
 	unknown, lost statement.Effects
-	// strayRows is set after a failed query. Such a query leaves a row count in the server that
-	// FOUND_ROWS() does not show yet, but may show after a later statement.
+	// strayRows is set after a failed query. The server keeps the row count of that query
+	// internally. FOUND_ROWS() does not return the count yet, but may return it after a later
+	// statement.
 	strayRows bool
 
-	// conditions are rows that the proxy adds to SHOW WARNINGS: warnings from a former server, and
-	// notices about rewritten statements. captured is set if conditions includes all the warnings
-	// that the server no longer has.
+	// conditions holds the rows that the proxy adds to the result of SHOW WARNINGS: warnings from a
+	// former server, and notices about rewritten statements. captured is set if these rows include
+	// every warning that the server no longer has.
 	conditions [][]byte
 	captured   bool
-	// warnings is the warning count of the last statement, which responses to commands such as
-	// COM_PING repeat. repeat is set if the server's own count differs, so that the proxy must
-	// substitute this count.
+	// warnings is the warning count of the last statement. The server repeats that count in its
+	// responses to commands such as COM_PING. repeat is set if the server has a different count, in
+	// which case the proxy must put the recorded count into those responses.
 	warnings uint16
 	repeat   bool
 }
@@ -53,8 +55,9 @@ func (l *lastResult) setRowCount(n int64) {
 	l.overwritten(statement.ReadsRowCount)
 }
 
-// setDiagnostics records that a statement has replaced the diagnostics area with count warnings, to
-// which the proxy adds the given notices.
+// setDiagnostics records that a statement has replaced the contents of the diagnostics area. The
+// parameter count is the number of warnings from the server, and notices holds the proxy's
+// additional warnings.
 func (l *lastResult) setDiagnostics(count uint16, notices []string) {
 	l.overwritten(statement.ReadsDiagnostics)
 	l.conditions, l.captured, l.warnings, l.repeat = nil, false, count+uint16(len(notices)), len(notices) > 0
@@ -112,13 +115,14 @@ func (l *lastResult) capture(server server) error {
 	if err != nil {
 		return fmt.Errorf("read the last result: %w: %w", err, protocol.ErrProtocol)
 	}
-	if l.unknown = 0; l.insertID != 0 { // a lost insert ID reads as 0, so a nonzero ID was generated since and is valid
+	if l.unknown = 0; l.insertID != 0 { // the server returns 0 for a lost insert ID, so a nonzero ID was generated after the loss and is valid
 		l.overwritten(statement.ReadsInsertID)
 	}
 	return nil
 }
 
-// abandon marks as lost the values that only the former server knew.
+// abandon is called when the session has left its server. It marks each value that only that server
+// knew as lost.
 func (l *lastResult) abandon() {
 	if l.strayRows {
 		l.unknown |= statement.ReadsFoundRows
@@ -136,7 +140,7 @@ func (l *lastResult) restoreFoundRows(server server) error {
 		return nil
 	}
 	query := fmt.Sprintf("1 LIMIT %d", l.foundRows)
-	if l.foundRows > 1 { // FOUND_ROWS() also counts the rows that the LIMIT offset skips
+	if l.foundRows > 1 { // produce the count without returning rows: FOUND_ROWS() includes the rows that the LIMIT offset skips
 		query = fmt.Sprintf("n FROM JSON_TABLE(CONCAT(_utf8mb4'[0', REPEAT(_utf8mb4',0', %d), _utf8mb4']'), '$[*]' COLUMNS (n FOR ORDINALITY)) j LIMIT %d, 1",
 			l.foundRows-1, l.foundRows)
 	}
@@ -160,8 +164,8 @@ func (l *lastResult) restoreRowCount(server server) error {
 	return nil
 }
 
-// reinstate restores the values in the server that the proxy's own queries have overwritten since
-// the call of lastResult.capture.
+// reinstate sets values such as FOUND_ROWS() in the server again, after the proxy's own queries
+// have overwritten them. It uses the values that lastResult.capture has read.
 func (l *lastResult) reinstate(server server) error {
 	if err := l.restoreFoundRows(server); err != nil {
 		return err

@@ -71,8 +71,8 @@ func (s *Session) Review(ctx context.Context, inventory *Inventory, programs Pro
 	return nil
 }
 
-// Capture reads the state that the trackers do not report, after a successful Review. The session
-// cannot continue on this connection afterward.
+// Capture reads the session state that the server's session trackers do not report. Review must
+// have succeeded. The session cannot continue on this connection afterward.
 func (s *Session) Capture(conn Conn, inventory *Inventory) error {
 	server, names := server{conn, s.caps}, s.user.names()
 	if inventory != nil {
@@ -104,8 +104,9 @@ func (s *Session) Capture(conn Conn, inventory *Inventory) error {
 	return nil
 }
 
-// Restore recreates the state in a session that has just logged in without a default schema. Check
-// and CheckPrograms must have succeeded. After a connection error it can be called again.
+// Restore recreates the recorded state on a connection that has just logged in without a default
+// schema. Check and CheckPrograms must have succeeded. If the connection fails, Restore can be
+// called again.
 func (s *Session) Restore(conn Conn) error {
 	server := server{conn, s.caps}
 	e := &environment{server: server}
@@ -141,9 +142,9 @@ func restoreFailed(err error) error {
 	return err
 }
 
-// restoreResetSchema selects the default schema early, if the session selected it before its last
-// COM_RESET_CONNECTION. The order matters, because the reset sets collation_database to the global
-// value.
+// restoreResetSchema selects the default schema before Restore repeats COM_RESET_CONNECTION, if the
+// client originally used that order. The order matters, because the reset sets collation_database
+// to the global value.
 func (s *Session) restoreResetSchema(e *environment) error {
 	if !s.wasReset || s.schemaChanged || s.settings.schema == "" || !charset.IsASCII(s.settings.schema) {
 		return nil
@@ -209,9 +210,10 @@ func (s *Session) restoreVariables(server server) error {
 	return nil
 }
 
-// restoreRestricted restores a variable that the account may lack the privilege to set. Such a
-// variable can be part of the state for two reasons: the session set it through a statement that
-// the proxy rewrote, or a SET_VAR hint made the server report it although its value did not change.
+// restoreRestricted restores a system variable that the account may lack the privilege to set.
+// There are two ways in which such a variable gets into the session state. The session may have set
+// it through a statement that the proxy rewrote. Or a SET_VAR hint may have made the server report
+// the variable, although its value did not change.
 func (s *Session) restoreRestricted(server server, v variable) error {
 	err := server.exec("SET " + v.assignment())
 	if !refused(err) {

@@ -33,7 +33,7 @@ func (c *Command) Result(r *protocol.Result) {
 	if kind != statement.Compound && (kind != statement.Call || !r.ResultSet) {
 		c.recordNext(succeeded)
 	}
-	if r.InsertID != 0 { // the reported ID can be an explicitly inserted value, which LAST_INSERT_ID() ignores
+	if r.InsertID != 0 { // LAST_INSERT_ID() is now unknown: the reported ID may be an explicitly inserted value, which that function ignores
 		l.unknown |= statement.ReadsInsertID
 	}
 	c.recordRowCount(r, kind)
@@ -113,8 +113,8 @@ func (c *Command) Done(code uint16) {
 	}
 }
 
-// Committed records that the command has committed a transaction on a server that was lost before it
-// responded.
+// Committed records that the command has committed a transaction, although the server was lost
+// before it could respond.
 func (c *Command) Committed(affectedRows uint64, exact bool) {
 	s, inserts := c.session, c.Analysis.Has(statement.Insert)
 	s.tx = transaction{status: s.Status() &^ (wire.StatusInTransaction | wire.StatusReadOnlyTransaction)}
@@ -139,7 +139,7 @@ func (c *Command) recordDiagnostics(code uint16) {
 	}
 	switch command := c.Code(); {
 	case command != wire.ComQuery && (command != wire.ComStmtExecute || c.prepared == nil) && command != wire.ComStmtPrepare:
-		if code != 0 { // the error is added to the diagnostics area
+		if code != 0 { // the server adds this error to the existing diagnostics area
 			l.unknown |= statement.ReadsDiagnostics
 			l.warnings, l.captured = l.warnings+1, false
 		}
@@ -156,8 +156,7 @@ func (c *Command) recordDiagnostics(code uint16) {
 	}
 }
 
-// recordStatements records the command's remaining statements: those that no result has been
-// matched to.
+// recordStatements records the statements of the command that have not been matched to a result.
 func (c *Command) recordStatements(code uint16) {
 	s, statements := c.session, c.Analysis.Statements
 	if s.rewriter = c.rewriter; s.tracked {
@@ -209,8 +208,8 @@ func (c *Command) recordNext(result outcome) {
 // hidden is the set of statement effects that leave the session in an unknown state.
 const hidden = statement.SetsUserVariables | statement.SetsSystemVariables | statement.TakesLocks | statement.CreatesTemporaryTables | statement.PreparesStatements
 
-// record updates the session state for one executed statement. The parameter in holds the settings
-// under which the statement ran, or nil if they are unknown.
+// record updates the session state for one executed statement. The last argument holds the settings
+// under which the statement ran, and is nil if they are unknown.
 func (c *Command) record(st *statement.Statement, result outcome, in *settings) {
 	s := c.session
 	s.unknown |= st.Effects&hidden | s.held.apply(st, result, in)
@@ -241,8 +240,8 @@ func (c *Command) record(st *statement.Statement, result outcome, in *settings) 
 	}
 }
 
-// recordUntracked updates the session state for a statement that ran while the client had
-// overridden the session trackers, so its changes may not have been reported.
+// recordUntracked updates the session state for a statement whose changes the server may not have
+// reported, because the client had overridden the session trackers.
 func (s *Session) recordUntracked(st *statement.Statement) {
 	if s.trackers.stale[trackSchema] && (st.Kind == statement.Show || st.Kind == statement.Compound) { // the statement may be USE, which changes the default schema
 		s.trackers.staleSchema = true

@@ -47,8 +47,8 @@ type Obstacle struct {
 
 func (o *Obstacle) Error() string { return fmt.Sprintf("[%s] %s", o.Reason, o.Detail) }
 
-// maxSize is the size limit in bytes for a session's user variables, and separately for its
-// prepared statements with their long data. A session that exceeds the limit does not migrate.
+// maxSize is a size limit in bytes. It applies separately to a session's user variables, and to its
+// prepared statements including their long data. A session that exceeds the limit does not migrate.
 const maxSize = 8 << 20
 
 func tooLarge(what string) error {
@@ -70,8 +70,8 @@ func (s *Session) Holds() error {
 	return s.held.check()
 }
 
-// Check returns an Obstacle if too little of the session's state is known for Restore. It considers
-// only the session's own statements; see CheckPrograms.
+// Check returns an Obstacle if the session's state is not known well enough for Restore to recreate
+// it. It considers only the session's own statements; see CheckPrograms.
 func (s *Session) Check() error {
 	if s.settings == nil { // the session has not logged in yet
 		return nil
@@ -91,9 +91,9 @@ func (s *Session) Check() error {
 	return nil
 }
 
-// CheckPrograms returns an Obstacle if stored programs that the session may have run could have
-// changed its state. It complements Check. It needs a master, and waits for the catalog of stored
-// programs.
+// CheckPrograms complements Check. It returns an Obstacle if the session may have run a stored
+// program that can change session state. It needs a master, and waits until the catalog of stored
+// programs is complete.
 func (s *Session) CheckPrograms(ctx context.Context, p Programs) error {
 	effects, err := s.programEffects(ctx, p)
 	if err != nil {

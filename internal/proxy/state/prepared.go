@@ -19,7 +19,7 @@ import (
 // SQL statement PREPARE.
 type prepared struct {
 	name     string
-	text     string    // "" if it is not known or was too large
+	text     string    // the statement's SQL text; "" if the text is unknown or was too large to keep
 	settings *settings // the settings in effect when the statement was prepared; nil if unknown
 	analysis *statement.Analysis
 	// missing is set if the current server does not have the statement, because preparing it failed.
@@ -167,8 +167,8 @@ func (ps *preparedStatements) check() error {
 	return nil
 }
 
-// maxInspectedText is the length up to which a statement text from the Performance Schema is known
-// not to be truncated.
+// maxInspectedText is the longest statement text that the Performance Schema is certain to report
+// without truncation.
 const maxInspectedText = 1020
 
 // inspected updates the named prepared statements to match the server's list, which maps statement
@@ -240,7 +240,8 @@ func (p *prepared) prepare(e *environment) error {
 	return nil
 }
 
-// environment switches a session between the settings that statements were prepared with.
+// environment switches a session's default schema and variables, so that each statement can be
+// prepared again under its original settings.
 type environment struct {
 	server
 	schema, assignments string // the default schema and the variable assignments that are currently in effect

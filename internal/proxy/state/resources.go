@@ -16,11 +16,12 @@ type resources struct {
 	handlers     int
 	lockedTables bool // tables are locked by LOCK TABLES, according to the transaction tracker
 	flushed      bool // tables are locked by FLUSH TABLES ... WITH READ LOCK or FOR EXPORT
-	// unconfirmed is set if the transaction tracker has stopped reporting locked tables, but no
-	// statement has unlocked them. This happens at DROP TEMPORARY TABLE, although the locks remain.
+	// unconfirmed is set if the transaction tracker no longer reports locked tables, although no
+	// statement has unlocked them. For example, the tracker stops reporting them after DROP
+	// TEMPORARY TABLE, while the locks remain.
 	unconfirmed bool
-	// reported is the Obstacle for a resource in the server's last Inventory, or nil if that listed
-	// no resource.
+	// reported is the Obstacle for a resource that the server listed in its last Inventory. It is
+	// nil if that Inventory listed no resource.
 	reported error
 }
 
@@ -29,8 +30,8 @@ type resources struct {
 const maxResources = 256
 
 // apply records the resources that a statement acquires or releases, and returns the effects that
-// it cannot record exactly. The parameter in holds the statement's settings, or nil if they are
-// unknown.
+// it cannot record exactly. The last argument holds the settings under which the statement ran, and
+// is nil if they are unknown.
 func (r *resources) apply(s *statement.Statement, result outcome, in *settings) (unknown statement.Effects) {
 	if s.Lock != "" && len(r.locks) == maxResources {
 		unknown = statement.TakesLocks

@@ -8,9 +8,9 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
-// revokeDirectly undoes the rewrite of a REVOKE into a procedure call, if the session's account has
-// no partial revokes. Only accounts with partial revokes need the rewrite, and the procedure
-// requires more privileges than the original statement.
+// revokeDirectly restores the original text of a REVOKE that was rewritten into a procedure call,
+// unless the session's account has partial revokes. Only accounts with partial revokes need the
+// rewrite, and the procedure requires more privileges than the original statement.
 func (c *Command) revokeDirectly(server server) error {
 	if !rewrite.RevokesByProcedure(c.notices) || len(c.Analysis.Statements) != 1 {
 		return nil

@@ -8,9 +8,9 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// Since 9.6, MySQL drops the error if a foreign key action deadlocks. It rolls the transaction
-// back, but reports success for the statement and for a later COMMIT. Only the status flags reveal
-// the rollback.
+// Since version 9.6, MySQL reports no error if a foreign key action deadlocks. It rolls the
+// transaction back, but reports success for the statement and for a later COMMIT. Only the status
+// flags reveal the rollback.
 
 const firstSQLCascades = 90600
 
@@ -43,8 +43,8 @@ func (c *Command) reportRollback(r *protocol.Result) {
 	}
 }
 
-// endsTransaction reports whether result r shows that the transaction has ended, although the
-// current statement cannot commit. That indicates a silent rollback.
+// endsTransaction reports whether result r reveals a silent rollback: the transaction has ended,
+// although the current statement is of a kind that never commits.
 func (c *Command) endsTransaction(r *protocol.Result) bool {
 	s, kind := c.session, c.current()
 	switch {
@@ -55,14 +55,15 @@ func (c *Command) endsTransaction(r *protocol.Result) bool {
 	case s.tx.active() && !s.tx.mayHaveEnded && !s.tx.mayBeRolledBack:
 		return true
 	}
-	// Without autocommit, changing rows begins a transaction, so a missing transaction means a
-	// rollback. The exception is a nontransactional table, as in the Performance Schema.
+	// With autocommit off, a statement that changes rows begins a transaction. If no transaction is
+	// open afterward, the server must have rolled it back. The exception is a change to a
+	// nontransactional table, such as a table of the Performance Schema.
 	return r.Status&wire.StatusAutocommit == 0 && kind != statement.Select && r.AffectedRows > 0 &&
 		s.settings.schema != "performance_schema" && !slices.Contains(c.Analysis.Names, performanceSchema)
 }
 
-// keepsTransaction reports whether an error certainly rolls back only its statement: invalid SQL,
-// a violated constraint, or SIGNAL.
+// keepsTransaction reports whether an error is certain to roll back only the failed statement, not
+// the whole transaction. This holds for invalid SQL, constraint violations and SIGNAL.
 func keepsTransaction(code uint16) bool {
 	return slices.Contains([]uint16{1048, 1054, 1062, codeSyntax, 1146, 1264, 1406, 1451, 1452, 1644, 3819}, code)
 }

@@ -43,8 +43,9 @@ func (c *Command) checkRowSafety(server server) error {
 	return nil
 }
 
-// inspection runs the proxy's own queries in a session before a client's command. It saves and
-// restores FOUND_ROWS(), which that command would not overwrite.
+// inspection runs the proxy's own queries in a session before a client's command. The queries
+// change FOUND_ROWS(), and the client's command would not overwrite that value, so inspection saves
+// and restores it.
 type inspection struct {
 	session *Session
 	server  server

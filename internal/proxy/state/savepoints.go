@@ -6,12 +6,13 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// savepoints tracks the savepoints that were set before a transaction's first table access. No
-// status flag shows such a savepoint, or the implicit commit that removes it.
+// savepoints tracks the savepoints that a transaction sets before it first accesses a table. The
+// server's status flags reveal neither these savepoints nor an implicit commit that removes them.
 type savepoints struct {
 	names []string // oldest first; some may no longer exist
-	// verified is set between the calls of capture and restore. It means that names lists exactly
-	// the existing savepoints, and that the transaction is empty.
+	// verified is set from the call of savepoints.capture until the call of savepoints.restore. It
+	// means that the names field lists exactly the existing savepoints, and that the transaction is
+	// empty.
 	verified bool
 	unknown  bool // savepoints may exist that are not in names
 	called   bool // a procedure was called, and may have set a savepoint

@@ -34,8 +34,8 @@ type Session struct {
 
 	schemaChanged bool // the default schema has changed since the login or the last reset
 
-	// unknown is the set of unobserved changes that may have happened since the last Capture. used
-	// holds the identifiers of all statements since that Capture.
+	// unknown is the set of changes that may have happened since the last Capture without being
+	// observed. used holds the identifiers that have appeared in any statement since that Capture.
 	unknown statement.Effects
 	used    statement.NameSet
 	since   time.Time
@@ -72,8 +72,8 @@ func (s *Session) LoggedIn(h *protocol.Handshake, defaults TrackerSettings) {
 }
 
 // reset discards the state that the server discards at COM_RESET_CONNECTION. Active roles survive a
-// reset. The used names are therefore kept too, because they may refer to stored programs that
-// changed the roles.
+// reset. The identifiers in Session.used are therefore kept too, because they may name stored
+// programs that changed the roles.
 func (s *Session) reset(schema string) {
 	*s = Session{
 		connection: s.connection, role: s.role, used: s.used, since: s.since, settings: &settings{schema: schema, mode: sqltext.Mode{Version: s.version}},

@@ -15,8 +15,9 @@ import (
 // preparation.
 type settings struct {
 	schema string
-	// The character sets are empty until the trackers are enabled. An empty collation stands for the
-	// default of the connection character set.
+	// These fields hold the client character set, the connection character set and the connection
+	// collation. The character sets are empty until the session trackers are enabled. An empty
+	// collation means the default collation of the connection character set.
 	client, connection, collation string
 	// results is the SET assignment that restores character_set_results, or "" if the variable is
 	// unchanged since the login. Internally the variable also holds a collation. Only SET NAMES
@@ -104,7 +105,8 @@ func (s *settings) connectionCollation() string {
 	return "character_set_connection = " + sqltext.Text(s.connection)
 }
 
-// forPreparing returns assignments for the settings that a prepared statement keeps.
+// forPreparing returns the SET assignments that restore the settings which affect the preparation
+// of a statement.
 func (s *settings) forPreparing() string {
 	list := []string{s.connectionCollation(), "character_set_client = " + sqltext.Text(s.client)}
 	for _, name := range preparing {

@@ -12,15 +12,15 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// The variables that control the trackers which the proxy needs.
+// These system variables control the session trackers that the proxy needs.
 const (
 	trackVariables   = "session_track_system_variables"
 	trackSchema      = "session_track_schema"
 	trackTransaction = "session_track_transaction_info"
 
 	enableTrackers = trackVariables + " = '*', " + trackSchema + " = ON, " + trackTransaction + " = CHARACTERISTICS"
-	// reportSettings assigns variables to themselves, so that the server reports their values.
-	// Session always needs these values.
+	// reportSettings is a list of SET assignments that assign variables to themselves, which makes
+	// the server report their values. A Session must always know these values.
 	reportSettings = "sql_mode = @@sql_mode, autocommit = @@autocommit, completion_type = @@completion_type, character_set_client = @@character_set_client, " +
 		"collation_connection = @@collation_connection"
 	// clearDiagnostics is a statement that clears the diagnostics area. It changes neither
@@ -69,14 +69,14 @@ type trackers struct {
 	refused bool // the server has refused to enable the trackers
 	// overridden is set after the client has assigned a tracker variable, until Track runs again.
 	overridden bool
-	// pending is set after a response that could not carry state change reports. The server sends
-	// those reports in its next OK packet.
+	// pending is set after a response whose format has no room for state change reports. The server
+	// sends those reports in its next OK packet.
 	pending bool
 	// deferred holds state change reports that Session.flush has collected for the client. They are
 	// added to the client's next OK packet.
 	deferred []byte
 	stale    map[string]bool // variables whose current value is unknown and must be read from the server
-	failure  string          // if set, state changes may have been missed irrecoverably, and this is the reason
+	failure  string          // if not empty, explains why state changes may have been missed permanently
 	// staleSchema is set if a change of the default schema may not have been reported.
 	staleSchema bool
 }
@@ -84,7 +84,7 @@ type trackers struct {
 // expected reports whether the client expects to be told of a state change that command c has
 // caused.
 func (t *trackers) expected(change protocol.Change, c *Command) bool {
-	unfiltered := func(variable string) bool { return t.stale[variable] || c.hasAssigned(variable) } // the client has set this tracker variable itself, so the server already reports what the client wants
+	unfiltered := func(variable string) bool { return t.stale[variable] || c.hasAssigned(variable) } // true if the client has set the tracker variable itself; the server's reports then need no filtering
 	switch change.Tracker {
 	case protocol.TrackVariable:
 		list := t.client.variables
@@ -194,7 +194,7 @@ func (s *Session) variableChanged(name, value string, transient bool) {
 			s.settings = s.settings.with(name, value)
 			delete(s.trackers.stale, name)
 		}
-		if transient || name == "character_set_connection" { // see Statement.Collation
+		if transient || name == "character_set_connection" { // the reported value is temporary or incomplete, so read the variable later; see Statement.Collation
 			s.trackers.markStale(name)
 		}
 	}
@@ -211,9 +211,9 @@ func (s *Session) needsTracking() bool {
 // NeedsTracking reports whether Track must be called before the command. After Track, the caller
 // must call Describe again.
 //
-// The queries of Track overwrite values such as FOUND_ROWS() and the warnings, so Track is
-// postponed until a statement that does not read them. It is also postponed for commands that are
-// not statements, because those commands preserve the warnings for a later statement.
+// Track runs queries that overwrite the warnings and values such as FOUND_ROWS(). It is therefore
+// postponed if the command reads those values. It is also postponed if the command is not an SQL
+// statement, because such a command must preserve the warnings for a later statement.
 func (c *Command) NeedsTracking() bool {
 	t := &c.session.trackers
 	switch code := c.Code(); {

@@ -11,7 +11,8 @@ import (
 // transaction is the transaction state of a session.
 type transaction struct {
 	status uint16
-	// characteristics is the server's SQL for recreating the current or the next transaction.
+	// characteristics holds the SQL statements, as reported by the server, that recreate the
+	// characteristics of the current or the next transaction.
 	characteristics string
 	savepoints      savepoints
 	// These fields record what a failed statement may have done to the transaction. The proxy
@@ -28,8 +29,8 @@ type transaction struct {
 	// open transaction. That transaction keeps the former characteristics.
 	redefined bool
 	// changed is set if the transaction characteristics may have changed while the client had
-	// overridden the trackers. untracked is set while the characteristics are unknown, which lasts
-	// until a transaction ends.
+	// overridden the session trackers. untracked means that the characteristics are unknown; it
+	// stays set until a transaction ends.
 	changed, untracked bool
 }
 
@@ -103,7 +104,7 @@ func (t *transaction) failed(c *Command, code uint16) {
 		t.mayHaveEnded = t.mayHaveEnded || t.savepoints.mayBeLost() && c.runsPrograms()
 	case code == codeDeadlock && !c.runsPrograms():
 		t.status &^= wire.StatusInTransaction | wire.StatusReadOnlyTransaction
-		t.mayHaveBegun = true // SIGNAL can also raise this error code, without any rollback
+		t.mayHaveBegun = true // the transaction may still be open, because SIGNAL can raise the deadlock error code without any rollback
 	default:
 		t.mayHaveEnded = t.mayHaveEnded || c.runsPrograms() ||
 			a.Has(statement.Other, statement.Commit, statement.XA, statement.DropTable, statement.RenameTable, statement.FlushWithLock, statement.LockTables)
@@ -161,7 +162,7 @@ func (t *transaction) rejects(c *Command) bool {
 	case !t.aborted, !protocol.HasResponse(code), code == wire.ComReset, code == wire.ComChangeUser:
 		return false
 	case code == wire.ComQuery, code == wire.ComStmtExecute:
-		return c.Analysis.Kind() != statement.Rollback || t.redefined // ROLLBACK could chain a new transaction with the former characteristics
+		return c.Analysis.Kind() != statement.Rollback || t.redefined // allow ROLLBACK, unless the defaults have changed: ROLLBACK could then have to chain a transaction with the former characteristics
 	}
-	return t.mayHaveBegun || t.inexact || t.redefined // in these cases, the status flags of the response could be wrong
+	return t.mayHaveBegun || t.inexact || t.redefined // reject other commands only if the status flags of their response could be wrong
 }

@@ -47,8 +47,8 @@ func (c *Command) refuseUnreplicable(server server) error {
 }
 
 // samePreparation refuses to execute prepared DDL if the session's current settings would parse its
-// text differently. The server executes the statement as originally parsed, but logs its text with
-// the current settings.
+// text differently. The server executes the statement as it was parsed at preparation, but logs the
+// text with the current settings, so followers would execute a different statement.
 func (r *review) samePreparation(p *prepared) error {
 	then, now := p.settings, r.c.session.settings
 	if then == nil || then == now && r.assigned == nil || len(p.analysis.Statements) != 1 {

@@ -23,9 +23,9 @@ type userVariables struct {
 }
 
 type value struct {
-	// sql is an expression that has the variable's value and type, or "" if the value is unknown.
-	// If the field null is set, the variable is first assigned sql and then NULL, which preserves
-	// its type.
+	// sql is an SQL expression with the variable's value and type, or "" if the value is unknown.
+	// If the null field is set, the variable is restored by assigning that expression and then
+	// NULL, which preserves the variable's type.
 	sql  string
 	null bool
 	// collation is the SET assignment for the connection collation under which the value was
@@ -56,9 +56,9 @@ func (u *userVariables) put(name string, v value) {
 	u.values[name], u.size = v, u.size+size
 }
 
-// assign records an assignment to a user variable. The parameter in holds the settings of the
-// assigning statement, or nil if they are unknown. For a prepared statement, those settings can
-// differ from the current settings.
+// assign records an assignment to a user variable. The second argument holds the settings under
+// which the assigning statement ran, and is nil if they are unknown. For a prepared statement,
+// those settings can differ from the session's current settings.
 func (u *userVariables) assign(a statement.Assignment, in, current *settings) {
 	v := value{text: a.Value, literal: a.Kind != sqltext.End}
 	if current.connection != "" {
@@ -166,8 +166,8 @@ func (u *userVariables) read(server server, names []string) error {
 	return nil
 }
 
-// inherit fills in the connection collations from the previously recorded variables, because the
-// server does not show the collation of a numeric value.
+// inherit copies each variable's connection collation from an earlier record of the variables. This
+// is necessary because the server does not show the collation of a numeric value.
 func (u *userVariables) inherit(from userVariables, current *settings) {
 	for name, v := range u.values {
 		v.collation = cmp.Or(from.values[name].collation, current.connectionCollation())
