@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// maxTokens limits the number of tokens in a statement whose tokens must be stored, which
-	// excludes queries and DML. maxStatements limits the number of statements in a text. Beyond
-	// either limit, the rest of the text is not analyzed and may have any effect.
+	// maxTokens limits the number of tokens that are stored for one statement; the tokens of
+	// queries and DML are not stored. maxStatements limits the number of statements in a text.
+	// Beyond either limit, the rest of the text is not analyzed, and is assumed to have any effect.
 	maxTokens     = 1 << 17
 	maxStatements = 1 << 14
 )
@@ -48,9 +48,10 @@ func (a *Analysis) Analyze(text string, mode sqltext.Mode, multi bool) {
 }
 
 // assumeAll returns the possible effects of a text that cannot be tokenized with certainty, and
-// appends the text's words to names. Such a text may change any session state. It is assumed to
-// read a value such as FOUND_ROWS() only if the corresponding keyword appears anywhere in it.
-// ReadsPrepared stands for any value that an earlier prepared statement may read.
+// appends the text's words to the names slice. The text is assumed to change any session state. It
+// is assumed to read a value such as FOUND_ROWS() only if the corresponding keyword appears
+// somewhere in it. The effect ReadsPrepared covers any value that an earlier prepared statement may
+// read.
 func assumeAll(text string, names []Name) (Effects, []Name) {
 	effects := All &^ (ReadsInsertID | ReadsFoundRows | ReadsRowCount | ReadsDiagnostics | ReadsPrepared)
 	separates := func(r rune) bool {
@@ -59,7 +60,7 @@ func assumeAll(text string, names []Name) (Effects, []Name) {
 	var prepares, drops bool
 	for word := range strings.FieldsFuncSeq(text, separates) {
 		names = appendName(names, NameOf(word))
-		switch word = strings.ToLower(strings.TrimLeft(word, "0123456789")); word { // a version comment needs no space
+		switch word = strings.ToLower(strings.TrimLeft(word, "0123456789")); word { // strip leading digits, because a keyword can directly follow the number in a version comment
 		case "row_count":
 			effects |= ReadsRowCount
 		case "found_rows":
@@ -190,8 +191,8 @@ func (s *scanner) statement(multi bool) {
 }
 
 // definition consumes the definition of a stored program. Defining a program does not execute its
-// body. But if the body contains a semicolon, further statements may follow the definition, so the
-// rest of the text is treated as executed.
+// body. However, a semicolon in the body may instead end the definition and start further
+// statements. The rest of the text is then conservatively treated as executed.
 func (s *scanner) definition(head sqltext.Tokens, multi, first bool) {
 	body := s.lexer
 	s.current = Statement{Effects: ReadsData}

@@ -139,8 +139,9 @@ func (s *Statement) describeTableLock(t sqltext.Tokens) {
 	}
 }
 
-// describeLocks records the lock name if the statement is a single call of a locking function with
-// a literal name, such as SELECT GET_LOCK('a', 0). Such a call is evaluated exactly once.
+// describeLocks records the lock name if the whole statement is one call of a locking function with
+// a literal name, such as SELECT GET_LOCK('a', 0). Only in that form is the function certain to be
+// evaluated exactly once.
 func (s *Statement) describeLocks(t sqltext.Tokens, calls int) {
 	end := t.Find(3, ")")
 	alias := t.From(end + 1)

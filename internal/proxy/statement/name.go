@@ -2,19 +2,19 @@ package statement
 
 import "slices"
 
-// Name is a case-insensitive hash of an identifier. A collision only makes the analysis more
-// conservative. It is never zero.
+// Name is a case-insensitive hash of an identifier. A Name is never zero. A hash collision only
+// makes the analysis more conservative.
 type Name uint32
 
 // nonASCII is the Name that all non-ASCII identifiers share, because their bytes depend on the
 // character set.
 const nonASCII Name = 2
 
-// The server ignores accents in routine names, so a non-ASCII name can match an ASCII name. To
-// cover this, calls are divided into four classes, each with its own Name: function or procedure,
-// ASCII or non-ASCII. A call uses the Name of its class in addition to the routine's Name. A
-// routine is also registered under the class of the calls that can reach it with a different
-// spelling.
+// The server ignores accents in routine names, so a call with a non-ASCII name can reach a routine
+// with an ASCII name, and vice versa. The hashes of the two names differ. To cover this case, calls
+// are divided into four classes: function or procedure, each with an ASCII or a non-ASCII name.
+// Each class has its own Name, which a call records in addition to the routine's Name. A routine is
+// also registered under the class of calls that can reach it with a different spelling.
 const (
 	asciiFunctionCall Name = 4 + 2*iota
 	nonASCIIFunctionCall
@@ -78,7 +78,8 @@ func (s *NameSet) Has(n Name) bool {
 // Empty reports whether the set contains no name.
 func (s *NameSet) Empty() bool { return len(s.sorted) == 0 && !s.full }
 
-// appendName appends a name, and removes duplicates before a long list grows.
+// appendName appends a name to a list. If the list is long and at capacity, appendName first
+// removes duplicates.
 func appendName(names []Name, n Name) []Name {
 	if len(names) == cap(names) && len(names) >= 256 {
 		slices.Sort(names)

@@ -16,8 +16,8 @@ type Program struct {
 }
 
 // Programs returns the stored programs that a DDL statement defines. A renamed table or view is
-// modeled as a program that uses the former name. The result relevant is true if the statement can
-// define or remove a program.
+// modeled as a new program that refers to the former name. The second result is true if the
+// statement can define or remove a program.
 func Programs(text string, mode sqltext.Mode) (defined []Program, relevant bool) {
 	d := ddl.ParseText(text, mode)
 	name := d.Object()
@@ -36,9 +36,9 @@ func Programs(text string, mode sqltext.Mode) (defined []Program, relevant bool)
 	}
 	p := Program{Name: NameOf(name.Name)}
 	p.Effects, p.Uses = bodyEffects(sqltext.NewLexer(text, mode), nil)
-	// Two effects never concern the caller. A program cannot read the caller's diagnostics, because
-	// it starts with an empty diagnostics area. Only a procedure can change the caller's
-	// LAST_INSERT_ID(), and every CALL is already assumed to do so.
+	// Remove two effects that never matter to the program's caller. A program cannot read the
+	// caller's diagnostics, because it starts with an empty diagnostics area. Only a procedure can
+	// change the caller's LAST_INSERT_ID(), and every CALL is already assumed to change it.
 	p.Effects &^= ReadsDiagnostics | SetsInsertID
 	defined = []Program{p}
 	if d.Kind == ddl.Procedure || d.Kind == ddl.Function {
@@ -60,8 +60,8 @@ type body struct {
 	produced Effects // values, such as ROW_COUNT(), that earlier statements of the body have certainly set
 	pending  Effects // values that the current statement sets
 	locals   NameSet // words that may be parameters or local variables
-	declares bool    // in a DECLARE or a parameter list
-	sets     bool    // in a SET statement
+	declares bool    // the scanner is inside a DECLARE statement or a parameter list
+	sets     bool    // the scanner is inside a SET statement
 	prepares bool
 }
 
@@ -102,7 +102,7 @@ func (b *body) keyword() {
 	case t.Is(";"):
 		b.produced |= b.pending
 		b.pending, b.outputs, b.into, b.declares, b.sets = 0, false, false, false, false
-	case t.Is("end", "else", "elseif", "when") && b.previous.Is(";"): // the preceding statements may have been skipped
+	case t.Is("end", "else", "elseif", "when") && b.previous.Is(";"): // a conditional branch ends here, so its statements are not certain to have run
 		b.produced = 0
 	case t.Is("declare"):
 		b.declares = !next.Is("continue", "exit")
@@ -140,7 +140,8 @@ func (b *body) sessionStatement(t, next sqltext.Token) Effects {
 	return 0
 }
 
-// assignment examines the first token of what may be an assignment in a SET statement or clause.
+// assignment examines the current token as the possible start of an assignment in a SET statement
+// or a SET clause.
 func (b *body) assignment() {
 	t, ahead := b.token, b.lexer
 	switch next := ahead.Next(); {

@@ -9,7 +9,7 @@ import (
 
 func (s *Statement) describeSet(t sqltext.Tokens) {
 	switch {
-	case t.Is(1, "password", "default"): // account management
+	case t.Is(1, "password", "default"): // SET PASSWORD and SET DEFAULT ROLE change accounts, not the session
 		return
 	case t.Is(1, "role"):
 		s.describeRole(t[2:])

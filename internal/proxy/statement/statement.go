@@ -15,8 +15,8 @@ import (
 // Effects is a set of things that a statement may do.
 type Effects uint32
 
-// The effects. An effect that changes session state is set only if the other fields of Statement
-// cannot describe the change exactly.
+// These are the possible effects. A change of session state is reported as an effect only if the
+// other fields of Statement cannot describe the change exactly.
 const (
 	SetsUserVariables Effects = 1 << iota
 	SetsSystemVariables
@@ -136,8 +136,8 @@ type Table struct{ Schema, Name string }
 // Analysis describes a text, which can contain several statements.
 type Analysis struct {
 	Statements []Statement
-	// Effects combines the effects of all statements. It omits the read of a value, such as
-	// ROW_COUNT(), that an earlier statement in the same text has set.
+	// Effects combines the effects of all statements. If a statement reads a value, such as
+	// ROW_COUNT(), that an earlier statement of the same text has set, that read is omitted.
 	Effects Effects
 	// Names are the words and identifiers in the text.
 	Names []Name

@@ -6,8 +6,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// uncertain is the set of effects, other than ReadsData, of any text that cannot be tokenized with
-// certainty.
+// uncertain is the set of effects that every text has if it cannot be tokenized with certainty.
+// ReadsData is left out.
 const uncertain = All &^ (ReadsData | ReadsInsertID | ReadsFoundRows | ReadsRowCount | ReadsDiagnostics | ReadsPrepared)
 
 var examples = []struct {
