@@ -21,10 +21,10 @@ const (
 	digestSize    = 16
 )
 
-// Anchor is a fingerprint of a log's history through the instance Last. It is a digest of the
-// entries from Last back to the nearest entry that contains a timestamp. That entry is unique to
-// one history, so two logs with the same anchor are equal through Last. The zero Anchor means that
-// the history is unknown.
+// Anchor is a fingerprint of a log's history up to and including the instance Last. It is a digest
+// of a range of entries. The range ends at Last, and begins at the nearest entry that contains a
+// timestamp. An entry with a timestamp is unique to one history, so two logs with the same anchor
+// are equal through Last. The zero Anchor means that the history is unknown.
 type Anchor struct {
 	First  paxos.Instance `json:"first"`
 	Last   paxos.Instance `json:"last"`
@@ -88,9 +88,9 @@ func (a Anchor) digest(sum func(paxos.Instance) (entrySum, bool)) (string, bool)
 	return hex.EncodeToString(h.Sum(nil)[:digestSize]), true
 }
 
-// A link ties a log object to the anchor of the preceding instance. It is stored as a zstd
-// skippable frame (RFC 8878, section 3.1.2), which earlier releases ignore. All integers
-// are little-endian.
+// A link is the anchor of the instance just before a log object's first entry. It is stored in the
+// object as a zstd skippable frame (RFC 8878, section 3.1.2), which earlier releases ignore. All
+// integers are little-endian.
 //
 //	+-----------+---------------+-----------+----------+-----------+-------------------+
 //	| magic u32 | size u32 = 36 | first u64 | last u64 | digest 16 | CRC-32 of the rest |
@@ -124,8 +124,8 @@ var ErrMixed = hint.Add(errors.New("the archive mixes two histories of the clust
 	"two clusters with the same ID have written to the target; restore an earlier point in time, or take a new full backup")
 
 // continuity verifies that the log objects read by a restore form one history, and that the
-// restored full backup belongs to that history. Each object has a link, which is the anchor of the
-// preceding instance. Objects written by earlier releases have no link.
+// restored full backup belongs to that history. It uses each object's link: the anchor of the
+// instance just before the object's first entry. Objects written by earlier releases have no link.
 type continuity struct {
 	backup Anchor                      // see Manifest.Anchor
 	end    paxos.Instance              // last instance of the objects verified so far

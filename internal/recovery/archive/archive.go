@@ -26,8 +26,8 @@ const (
 	currentName    = "current"
 )
 
-// Archive holds the objects of one timeline of a cluster in a store. Cluster is the archive's name;
-// see Timeline.Name.
+// Archive holds the objects of one timeline of a cluster in a store. The Cluster field is the
+// archive's name; see Timeline.Name.
 type Archive struct {
 	store    Store
 	Cluster  string
@@ -58,13 +58,14 @@ func Register(ctx context.Context, store Store, cluster string) error {
 
 // Current records how far the log has been archived.
 type Current struct {
-	// Through is the last instance that was chosen at the time At.
+	// Through is the last instance that had been chosen at the time in the At field.
 	Through paxos.Instance `json:"through"`
 	At      time.Time      `json:"at"`
 	// End is the last instance written to the archive. It lets readers detect that the newest log
 	// objects are missing.
 	End paxos.Instance `json:"end,omitempty"`
-	// Anchor identifies the history through End. Earlier releases omit it.
+	// Anchor is the fingerprint of the log's history through the instance End. Earlier releases
+	// omit it.
 	Anchor Anchor `json:"anchor,omitzero"`
 }
 
@@ -92,7 +93,8 @@ func (a *Archive) current(ctx context.Context) (Current, error) {
 	return c, nil
 }
 
-// Spans lists the log objects that end at or after instance from, ordered by their last instance.
+// Spans lists the log objects that end at or after the given instance, ordered by their last
+// instance.
 func (a *Archive) Spans(ctx context.Context, from paxos.Instance) ([]Span, error) {
 	var spans []Span
 	for o, err := range a.store.List(ctx, logFolder, listStartKey(from)) {
@@ -112,7 +114,8 @@ func (a *Archive) PutLog(ctx context.Context, entries []paxos.Entry, newest time
 }
 
 // PutLogAfter writes consecutive entries as one log object. The argument link is the anchor of the
-// preceding instance. For the argument newest, see Span.Newest.
+// instance before the first entry. The argument newest is an upper bound on the commit times
+// through the last entry; see Span.Newest.
 func (a *Archive) PutLogAfter(ctx context.Context, link Anchor, entries []paxos.Entry, newest time.Time, to Recipients) (Span, error) {
 	s := Span{First: entries[0].Instance, Last: entries[len(entries)-1].Instance, Newest: newest}
 	name := s.path()
@@ -122,7 +125,7 @@ func (a *Archive) PutLogAfter(ctx context.Context, link Anchor, entries []paxos.
 	}
 	s.Size = int64(len(b))
 	if err = a.store.Put(ctx, name, b); err != nil {
-		a.keyCache.remove(name) // the store may still hold an earlier version of the object, encrypted with a different key
+		a.keyCache.remove(name) // forget the key: after a failed write, the store may still hold an earlier version of the object that has a different key
 	}
 	return s, err
 }

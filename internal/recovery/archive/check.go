@@ -46,8 +46,9 @@ type checker struct {
 	progress    func(done, total int64)
 	done, total int64
 	failed      map[string]error // by path
-	// wrongKey is the error from an object that could not be decrypted. A damaged encryption header
-	// causes the same error, so the error counts as damage if other objects can be decrypted.
+	// wrongKey is the error from an object that could not be decrypted. The cause can be a wrong
+	// key or a damaged encryption header. If the keys decrypt other objects, the error therefore
+	// counts as damage.
 	wrongKey error
 	opened   bool
 }

@@ -17,7 +17,7 @@ type Relation int
 const (
 	// Unverified means that the archive is empty, or ends before the member's log begins.
 	Unverified Relation = iota
-	// Prefix means that the member's log continues the archive.
+	// Prefix means that the archived log is a prefix of the member's log.
 	Prefix
 	// Ahead means that the archive has instances that the member does not have yet.
 	Ahead
@@ -28,14 +28,14 @@ const (
 // Comparison is the result of Archive.Compare.
 type Comparison struct {
 	Relation Relation
-	// At is the archive's last instance if Relation is Ahead. If Relation is Diverged, the logs
-	// differ at or before this instance.
+	// At depends on Relation. For Ahead, it is the archive's last instance. For Diverged, the two
+	// logs differ at or before this instance.
 	At paxos.Instance
 }
 
 // Compare compares the archive's content with a member's log. It needs no decryption key, because
-// it uses the anchor stored in Current. For log objects that the anchor does not cover, it uses the
-// commit times in their names.
+// it uses the anchor stored in Current. For log objects that the anchor does not cover, Compare
+// uses the commit times in the objects' names.
 func (a *Archive) Compare(ctx context.Context, log journal.Log) (Comparison, error) {
 	current, err := a.current(ctx)
 	if err != nil && !IsLost(err) {
@@ -63,13 +63,15 @@ func (a *Archive) Compare(ctx context.Context, log journal.Log) (Comparison, err
 	return Comparison{Relation: max(result.Relation, byTime.Relation)}, nil
 }
 
-// Anchor returns the anchor of the archive's end, or zero if it has none.
+// Anchor returns the anchor of the last archived instance, or the zero Anchor if the archive does
+// not record it.
 func (a *Archive) Anchor(ctx context.Context) (Anchor, error) {
 	current, err := a.Current(ctx)
 	return current.Anchor, err
 }
 
-// Current returns the archive's end, or the zero value if that record is missing or damaged.
+// Current returns the record of how far the log has been archived. It returns the zero value if
+// that record is missing or damaged.
 func (a *Archive) Current(ctx context.Context) (Current, error) {
 	current, err := a.current(ctx)
 	if IsLost(err) {
@@ -101,8 +103,8 @@ func compareAnchor(log journal.Log, a Anchor) (Comparison, error) {
 
 // compareTimes compares the commit times in the spans' names with the commit times in the log. It
 // checks the spans that end after the given instance, newest first, until a comparison is
-// conclusive. A span's time is normally its latest commit time, but may be a later time carried
-// over from an earlier span.
+// conclusive. A comparison can be inconclusive because the time in a span's name is not always the
+// span's own latest commit time. It may be a later time that was carried over from an earlier span.
 func compareTimes(log journal.Log, spans []Span, after paxos.Instance) (Comparison, error) {
 	first, chosen := log.First(), log.Chosen()
 	for n, s := range slices.Backward(spans) {

@@ -24,7 +24,7 @@ func (l memberLog) WaitChosen(context.Context, paxos.Instance) error { return ni
 func (l memberLog) Read(i paxos.Instance) (paxos.Entry, error)       { return l[i-1], nil }
 
 // grow returns a copy of a generated log with more entries appended. Some of the new entries are
-// unique to this branch of the history, and some are no-ops, which any branch may have.
+// unique to this branch of the history. The others are no-ops, which look the same on every branch.
 func grow(t *rapid.T, s script, branch string) *script {
 	s.entries, s.committed = slices.Clone(s.entries), nil
 	for n := range rapid.IntRange(1, 8).Draw(t, "steps") {
@@ -42,7 +42,8 @@ func grow(t *rapid.T, s script, branch string) *script {
 	return &s
 }
 
-// branches returns two histories with a common beginning, whose clocks differ in either direction.
+// branches returns two histories that share a common beginning. The clock of the second history may
+// be ahead of or behind the clock of the first.
 func branches(t *rapid.T) (common int, a, b memberLog, skew time.Duration) {
 	s := script{clock: startTime, epoch: 1}
 	s.add(entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
@@ -53,8 +54,8 @@ func branches(t *rapid.T) (common int, a, b memberLog, skew time.Duration) {
 	return len(s.entries), a, grow(t, s, "b").entries, skew
 }
 
-// upload archives a log, starting at instance next. If anchors is false, it omits the anchors, as
-// earlier releases did.
+// upload archives a log, starting at the given instance. If the last argument is false, upload
+// omits the anchors, as earlier releases did.
 func upload(t *rapid.T, a *Archive, log memberLog, next paxos.Instance, anchors bool) {
 	var current Current
 	for ; next <= log.Chosen(); next = current.End + 1 {
@@ -88,7 +89,7 @@ func TestCompareDetectsAnotherHistory(t *testing.T) {
 		switch {
 		case len(archived) <= common:
 			check(second, Prefix)
-		case len(archived) <= len(second) && !anchors && skew < 0: // the first object's time may be carried over from the common history, which is inconclusive
+		case len(archived) <= len(second) && !anchors && skew < 0: // the comparison may be inconclusive, because the first object's time may be carried over from the common history
 			check(second, Diverged, Unverified)
 		case len(archived) <= len(second):
 			check(second, Diverged)

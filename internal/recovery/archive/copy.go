@@ -23,8 +23,8 @@ type Copy struct {
 	// Through is an instance at or after the last transaction in the backup. Next is the first
 	// instance to replay after the backup is restored.
 	Through, Next paxos.Instance
-	// Newest is an upper bound on the commit times of the transactions in the data. The backup can
-	// restore any point in time from then on.
+	// Newest is an upper bound on the commit times of the transactions in the backup. Together with
+	// the log, the backup can restore any point in time from Newest onward.
 	Newest time.Time
 	Bytes  int64 // size of the data before compression and encryption
 	ID     string
@@ -61,9 +61,11 @@ type Manifest struct {
 	Executed string `json:"executed"`
 	Engine   string `json:"engine"` // server version
 	Parts    int    `json:"parts"`
-	// Repaired is the instance through which the data include all row repairs; see Repair.
+	// Repaired is a log instance. The backup's data includes every row repair up to that instance;
+	// see Repair.
 	Repaired paxos.Instance `json:"repaired,omitempty"`
-	// Anchor identifies the history that the data belong to, at Copy.Through. Earlier releases omit it.
+	// Anchor is the fingerprint of the log at Copy.Through. It identifies the history that the
+	// backup belongs to. Earlier releases omit it.
 	Anchor Anchor `json:"anchor,omitzero"`
 }
 
@@ -77,9 +79,9 @@ func partName(copyName string, n int) string {
 	return fmt.Sprintf("%s/%s.%08d", dataFolder, copyName, n)
 }
 
-// PutCopy writes a full backup. It seals and uploads the stream produced by the data function, and
-// then uploads the manifest, which commits the backup. It generates a random c.ID and sets m.Parts.
-// On failure, it tries to delete what it has uploaded.
+// PutCopy writes a full backup. It seals (compresses and encrypts) the stream that the data
+// callback produces, and uploads it. It then uploads the manifest, which makes the backup valid. It
+// generates a random c.ID and sets m.Parts. On failure, it tries to delete what it has uploaded.
 func (a *Archive) PutCopy(ctx context.Context, c Copy, m Manifest, to Recipients, data func(io.Writer) error) (_ Copy, err error) {
 	c.ID = rand.Text()[:8]
 	p := &partWriter{ctx: ctx, store: a.store, name: c.name(), lastUpload: time.Now()}
@@ -129,8 +131,8 @@ type partWriter struct {
 	buf        bytes.Buffer
 }
 
-// abortTimeout limits the time spent deleting the objects of a failed backup. Sweep deletes the
-// rest.
+// abortTimeout limits the time spent deleting the objects of a failed backup. Sweep later deletes
+// any objects that remain.
 const abortTimeout = 5 * time.Second
 
 func (p *partWriter) put(path string, data []byte) error {
@@ -138,7 +140,8 @@ func (p *partWriter) put(path string, data []byte) error {
 	return p.store.Put(p.ctx, path, data)
 }
 
-// abort deletes what was written, newest first, so that a full target has free space again.
+// abort deletes the uploaded objects, newest first, so that a backup target that has run out of
+// space regains it.
 func (p *partWriter) abort() {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(p.ctx), abortTimeout)
 	defer cancel()
@@ -234,8 +237,8 @@ func (d *dataReader) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// explain returns the error to report for a failed read. It prefers the store's error, because the
-// decoders report every failed read as damage.
+// explain returns the error to report for a failed read. If the store has failed, explain reports
+// the store's error, because the decoders would misreport that failure as damaged data.
 func (d *dataReader) explain(err error) error { return d.backup.failed(cmp.Or(d.parts.err, err)) }
 
 // partReader reads the parts of a stream in order, and prefetches the next one.

@@ -15,7 +15,7 @@ var ErrNoBackup = errors.New("the archive has no full backup")
 
 const listHint = "'phxsql backup list' shows the points in time that can be restored"
 
-// contiguousLog is the log from some instance up to its first gap.
+// contiguousLog is the archived log from a starting instance up to the first gap.
 type contiguousLog struct {
 	spans []Span
 	last  paxos.Instance
@@ -50,8 +50,8 @@ func later(a, b time.Time) time.Time {
 	return a
 }
 
-// Coverage describes the points in time that one full backup and the log can restore. They range
-// from the backup's Newest time to the time To.
+// Coverage describes the points in time that one full backup and the log can restore. These points
+// range from Copy.Newest to Coverage.To.
 type Coverage struct {
 	Copy
 	// To is zero if the backup is unusable.
@@ -97,8 +97,8 @@ func (v *Inventory) cover(c Copy, spans []Span) Coverage {
 	return cover
 }
 
-// check returns the reason why the backup cannot restore the point in time m, or nil. The caller
-// must ensure that m is not earlier than the backup.
+// check returns an error that explains why the backup cannot restore the point in time m, or nil if
+// it can. The caller must ensure that m is not earlier than the backup.
 func (c Coverage) check(m Moment) error {
 	switch {
 	case c.To.IsZero(), m.latest():
@@ -115,9 +115,9 @@ func endsBefore(end time.Time, m Moment) error {
 	return hint.Add(fmt.Errorf("the archive ends at %s, before %v", Moment{At: end}, m), "--latest restores everything that it contains")
 }
 
-// Candidates returns the full backups that can restore a point in time, newest first, or an error
-// that explains why no backup can. It cannot locate a GTID (Moment.Before), because that requires
-// reading the manifests and the log.
+// Candidates returns the full backups that can restore a point in time, newest first. If there are
+// none, it returns an error that explains why. It cannot check a point that is given as a GTID
+// (Moment.Before), because locating the GTID requires reading the manifests and the log.
 func (v *Inventory) Candidates(m Moment) ([]Coverage, error) {
 	if len(v.Copies) == 0 {
 		return nil, ErrNoBackup

@@ -67,13 +67,13 @@ func (f folder) Put(ctx context.Context, name string, data []byte) error {
 	tmp := filepath.Join(filepath.Dir(path), tempPrefix+rand.Text())
 	err := writeSynced(tmp, data)
 	if err == nil {
-		err = ctx.Err() // a canceled write must not complete, because it could overwrite a later write
+		err = ctx.Err() // fail a canceled write, because completing it now could overwrite a later write
 	}
 	if err == nil {
 		err = os.Rename(tmp, path)
 	}
 	if err != nil {
-		_ = os.Remove(tmp) // List removes leftover files
+		_ = os.Remove(tmp) // ignore the error: a later List removes leftover temporary files
 		return withHint(fmt.Errorf("write %s: %w", path, err))
 	}
 	return syncFolder(filepath.Dir(path))
@@ -181,7 +181,7 @@ func (f folder) List(ctx context.Context, folder, after string) iter.Seq2[Object
 			}
 			if strings.HasPrefix(e.Name(), tempPrefix) {
 				if time.Since(st.ModTime()) > tempFileMaxAge {
-					_ = os.Remove(filepath.Join(dir, e.Name())) // the next listing tries again
+					_ = os.Remove(filepath.Join(dir, e.Name())) // if the removal fails, the next listing tries again
 				}
 				continue
 			}

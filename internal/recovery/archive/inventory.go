@@ -10,11 +10,12 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Inventory describes the objects of an archive and the points in time that they can restore. The
-// status, listings, checks, expiry and restores all use it to decide what is restorable.
+// Inventory describes the objects of an archive and the points in time that they can restore.
+// Status reports, listings, checks, expiry and restores all use the Inventory to decide what is
+// restorable.
 //
-// It is built from object names and sizes and needs no key. Damage inside an object is known only
-// after a reader has found it; see MarkDamaged.
+// It is built from object names and sizes, and needs no decryption key. Damage inside an object is
+// known only after a reader has found it; see MarkDamaged.
 type Inventory struct {
 	Copies  []Copy // full backups that have a manifest, oldest first
 	Current Current
@@ -29,7 +30,7 @@ type Inventory struct {
 	receipts   []receipt
 	repairs    []Repair
 	longTerm   map[string]bool  // IDs of the full backups that are marked as long-term; see longTermPath
-	marks      []string         // paths of the objects that have a damage marker, even an obsolete one
+	marks      []string         // paths of the objects that have a damage marker, including markers that are obsolete
 	damaged    map[string]error // the known damage, by object path
 	currentErr error
 }
@@ -43,9 +44,9 @@ func (a *Archive) Inventory(ctx context.Context) (*Inventory, error) {
 	return v, err
 }
 
-// list builds the inventory. It lists the objects in the reverse of the order in which they are
-// written, so that whenever it sees an object, it also sees the objects that this object depends
-// on.
+// list builds the inventory. Writers store an object only after the objects that it depends on, and
+// list reads the folders in the opposite order. Whenever the listing includes an object, it
+// therefore also includes that object's dependencies.
 func (a *Archive) list(ctx context.Context) (*Inventory, error) {
 	v := &Inventory{archive: a, parts: map[string][]Object{}, damaged: map[string]error{}, longTerm: map[string]bool{}}
 	if v.Current, v.currentErr = a.current(ctx); v.currentErr != nil && !IsLost(v.currentErr) {
@@ -89,8 +90,8 @@ func (v *Inventory) addCopy(o Object) {
 			v.damaged[c.path()] = ErrDamaged
 		}
 		v.Copies = append(v.Copies, c)
-		// Sort by completion time if backups end at the same instance, as they do in an idle
-		// cluster. Their names do not sort chronologically.
+		// Sort backups that end at the same instance by completion time, because their names do not
+		// sort chronologically. An idle cluster produces such backups.
 		for n := len(v.Copies) - 1; n > 0 && v.Copies[n-1].Through == c.Through && v.Copies[n-1].Made.After(c.Made); n-- {
 			v.Copies[n], v.Copies[n-1] = v.Copies[n-1], c
 		}
@@ -116,12 +117,13 @@ func (v *Inventory) addLog(o Object) {
 	}
 }
 
-// IgnoreDamageMarkers discards the damage that earlier readers recorded. It is for callers that
-// read the objects themselves, because an operator may have replaced a damaged object.
+// IgnoreDamageMarkers makes the inventory disregard the damage that earlier readers recorded. A
+// caller that reads the objects itself uses it, because an operator may have replaced a damaged
+// object since then.
 func (v *Inventory) IgnoreDamageMarkers() { clear(v.damaged) }
 
-// IgnoreRepairs disregards row repairs, which allows restoring points in time whose rows may differ
-// from the master's.
+// IgnoreRepairs makes the inventory disregard row repairs (see Repair). A restore is then allowed
+// even if the restored rows may differ from the master's rows.
 func (v *Inventory) IgnoreRepairs() { v.repairs = nil }
 
 // Spans returns the log objects that are not known to be damaged.
@@ -177,7 +179,7 @@ func (v *Inventory) copyDefect(c Copy) error {
 	switch {
 	case known && stored == r.stored:
 		return nil
-	case stored == int64(parts)*partSize: // all parts are full, but a complete backup ends with a shorter part
+	case stored == int64(parts)*partSize: // the last part is missing: every stored part is full, but a complete backup ends with a shorter part
 		return fmt.Errorf("part %d is missing: %w", parts+1, ErrNotFound)
 	case known || stored <= int64(parts-1)*partSize:
 		return fmt.Errorf("its parts have the wrong size: %w", ErrDamaged)
@@ -196,8 +198,8 @@ func (v *Inventory) gaps(spans []Span, next paxos.Instance) []*GapError {
 	return gaps
 }
 
-// Needed returns the first log instance that the full backups need, not counting long-term backups.
-// The archived log must have no gap from there on.
+// Needed returns the first log instance that any full backup needs, not counting long-term backups.
+// The archived log must have no gap from that instance onward.
 func (v *Inventory) Needed() paxos.Instance {
 	needed := v.end() + 1
 	for _, c := range v.Copies {

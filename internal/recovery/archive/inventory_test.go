@@ -16,7 +16,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// In these tests, instance i commits at minute(i).
+// minute returns the commit time of instance i in these tests: i minutes after startTime.
 func minute(i paxos.Instance) time.Time { return startTime.Add(time.Duration(i) * time.Minute) }
 
 type tester interface {
@@ -104,7 +104,8 @@ func (h damagedArchive) restorable(i paxos.Instance) bool {
 	})
 }
 
-// The listed ranges and the restore candidates match a model. Deletions are detected without a key.
+// After objects are lost or damaged, the inventory's restorable ranges and candidate backups must
+// match a model. Deleted objects must be detected without a decryption key.
 func TestInventoryMatchesTheSurvivingObjects(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		h := drawDamagedArchive(t)
@@ -130,7 +131,7 @@ func TestInventoryMatchesTheSurvivingObjects(t *testing.T) {
 	})
 }
 
-// Sweep never deletes a usable backup in favor of a damaged backup.
+// Sweep never deletes a usable backup while keeping a damaged backup in its place.
 func TestSweepKeepsDamagedArchiveRestorable(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		h, horizon := drawDamagedArchive(t), paxos.Instance(rapid.IntRange(1, damagedArchiveEnd).Draw(t, "horizon"))
@@ -154,7 +155,7 @@ func TestEarlierBackupsCannotRestorePastRowRepair(t *testing.T) {
 	a := Of(newMemStore(), "C")
 	putLog(t, a, 1, 20)
 	putCopy(t, a, 1, 2)
-	putCopy(t, a, 7, 9) // cloned before the repair was performed
+	putCopy(t, a, 7, 9) // this backup was cloned before the repair was performed
 	if err := a.PutRepair(t.Context(), Repair{Instance: 8, Exact: minute(5)}); err != nil {
 		t.Fatal(err)
 	}

@@ -18,13 +18,13 @@ var ErrKeyNotCached = errors.New("it can be decrypted only with the secret key, 
 const maxCachedKeys = 200_000
 
 // KeyCache holds the per-object encryption keys of the objects that a process writes, so that the
-// process can read them back without the secret key. A key is dropped when its object is deleted,
-// or superseded by the next full backup. The cache is never persisted. It can decrypt only the
-// newest full backup and the log after it, so it exposes no more data than a member already stores.
-// It is safe for concurrent use.
+// process can read those objects back without the secret key. A key is dropped when its object is
+// deleted, or when a new full backup supersedes the object. The cache is never persisted. Its keys
+// decrypt only the newest full backup and the log after that backup, so they expose no more data
+// than a member already stores. KeyCache is safe for concurrent use.
 type KeyCache struct {
 	mu   sync.Mutex
-	keys map[string][]byte // the keys, by object name or by name of a backup's data; a nil key means not encrypted
+	keys map[string][]byte // the keys, indexed by the name of an object or of a backup's data; the key is nil if the object is not encrypted
 }
 
 // NewKeyCache returns an empty cache.
@@ -76,8 +76,8 @@ func (m *KeyCache) removeBefore(c Copy) {
 	}
 }
 
-// SetKeyCache makes the archive record the keys of the objects that it writes in m, instead of in
-// its own cache.
+// SetKeyCache replaces the archive's own key cache with m. The keys of the objects that the archive
+// writes are then recorded in m.
 func (a *Archive) SetKeyCache(m *KeyCache) { a.keyCache = m }
 
 // HasCopy reports whether the key of a full backup's data is cached.

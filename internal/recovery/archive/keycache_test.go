@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A process can read back and verify its own objects without the secret key. Other processes
-// cannot, and keys that a new full backup supersedes are dropped.
+// A process can read back and verify its own objects without the secret key, but other processes
+// cannot read them. A new full backup causes the keys of older objects to be dropped.
 func TestKeyCacheDecryptsOwnObjects(t *testing.T) {
 	public, _, err := NewKey()
 	if err != nil {
@@ -74,7 +74,7 @@ func TestKeyCacheDecryptsOwnObjects(t *testing.T) {
 	if n := bytes.Count(b, []byte("-> X25519")); n != 1 {
 		t.Errorf("the object can be opened by %d keys", n)
 	}
-	for _, i := range []int{len(b) / 4, len(b) / 2, len(b) - 1} { // the header, the body, the last byte
+	for _, i := range []int{len(b) / 4, len(b) / 2, len(b) - 1} { // corrupt the header, the body and the last byte in turn
 		bad := bytes.Clone(b)
 		bad[i] ^= 1
 		if err := store.Put(ctx, name, bad); err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/textfile"
 )
 
-// ReadKeys reads the key file that decrypts backups. An empty path means that they are not
+// ReadKeys reads the key file that decrypts backups. An empty path means that the backups are not
 // encrypted.
 func ReadKeys(path string) (Keys, error) {
 	if path == "" {

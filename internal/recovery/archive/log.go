@@ -15,9 +15,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// maxCachedSpans is the number of log objects cached in memory. A few are enough, because the
-// readers of a Log are at nearby positions. If a large transaction needs an evicted object, the
-// object is fetched again.
+// maxCachedSpans is the number of log objects cached in memory. A few are enough, because all
+// readers of a Log read at nearby positions. If a reader needs an evicted object, as can happen for
+// a large transaction, the object is fetched again.
 const maxCachedSpans = 4
 
 // Log is the chosen log up to a point in time, read from an archive. Entries become visible as
@@ -32,7 +32,7 @@ type Log struct {
 	gap     *GapError      // the gap after end; nil if end is the end of the archive
 
 	reading    sync.Mutex // held while an object is read; guards the fields below
-	spans      []Span     // without a gap, in order
+	spans      []Span     // the log objects to read, in log order and without a gap
 	unreadable []Span
 	history    continuity
 	cache      []cachedSpan // most recently used last
@@ -125,9 +125,9 @@ func (l *Log) read(ctx context.Context, i paxos.Instance) (paxos.Entry, error) {
 	return entries[i-s.First], nil
 }
 
-// fetch reads the log object that holds instance i. If that object was merged into a larger object
-// or cannot be opened, fetch tries other objects that hold the instance. The end of the log stays
-// the same.
+// fetch reads the log object that holds instance i. If that object has been merged into a larger
+// object or cannot be opened, fetch tries other objects that hold the instance. Switching to
+// another object never changes where the Log ends.
 func (l *Log) fetch(ctx context.Context, i paxos.Instance) (Span, []paxos.Entry, error) {
 	for {
 		n, _ := slices.BinarySearchFunc(l.spans, i, func(s Span, i paxos.Instance) int { return cmp.Compare(s.Last, i) })
@@ -154,9 +154,10 @@ func (l *Log) fetch(ctx context.Context, i paxos.Instance) (Span, []paxos.Entry,
 	}
 }
 
-// Advance reads the log up to the point in time, and returns the last instance to apply. Other
-// goroutines may read entries as soon as Advance has passed them. It fails if the archive does not
-// cover the point in time, so transactions are never omitted silently.
+// Advance reads the log up to the requested point in time, and returns the last instance to apply.
+// While Advance runs, other goroutines may read the entries that it has already checked. Advance
+// fails if the archive does not cover the point in time, so transactions are never omitted
+// silently.
 func (l *Log) Advance(ctx context.Context) (end paxos.Instance, err error) {
 	l.mu.Lock()
 	l.ctx = ctx
@@ -178,7 +179,8 @@ func (l *Log) Advance(ctx context.Context) (end paxos.Instance, err error) {
 	return l.end, l.checkEnd()
 }
 
-// lookahead returns Advance's view of the log, which includes entries that are not yet published.
+// lookahead returns the view of the log that Advance uses. It includes entries that are not yet
+// visible to other readers.
 func (l *Log) lookahead() journal.Log { return lookaheadLog{l} }
 
 type lookaheadLog struct{ *Log }
@@ -192,8 +194,8 @@ func (l *Log) publish(i paxos.Instance, last *paxos.Entry, newest time.Time) {
 	l.changed.Send()
 }
 
-// cut ends the log within the entry at instance i. The argument keep is the number of that entry's
-// transactions that precede the point in time.
+// cut ends the log within the entry at instance i. The second argument is the number of that
+// entry's transactions that precede the point in time.
 func (l *Log) cut(i paxos.Instance, keep int, newest time.Time) (paxos.Instance, error) {
 	if keep == 0 {
 		return i - 1, nil
@@ -225,8 +227,8 @@ func (l *Log) checkEnd() error {
 		"'phxsql log dump' lists transactions; --latest restores everything that the archive contains")
 }
 
-// Progress returns the number of instances that Advance has read, the total, and the latest commit
-// time seen.
+// Progress returns the number of instances that Advance has read, the total number of instances,
+// and the latest commit time seen.
 func (l *Log) Progress() (done, all uint64, newest time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

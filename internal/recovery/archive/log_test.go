@@ -21,9 +21,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// script generates a log such as masters write. It also tracks which transactions are committed: a
-// transaction counts only if its value belongs to the newest epoch at that point. A large
-// transaction commits at its last chunk.
+// script generates a log like those that masters write. It also tracks which transactions are
+// committed. A transaction is committed only if its value belongs to the epoch that is newest at
+// that log position. A large transaction commits with its last chunk.
 type script struct {
 	entries   []paxos.Entry
 	committed []committedTxn
@@ -47,7 +47,7 @@ func (s *script) add(v entry.Value) {
 }
 
 // txn generates a transaction of the given size. Its commit time is usually later than the previous
-// one.
+// transaction's commit time.
 func (s *script) txn(t *rapid.T, size int) (entry.Txn, []byte, time.Time) {
 	s.gno++
 	s.clock = s.clock.Add(time.Duration(rapid.IntRange(-300, 2000).Draw(t, "later")) * time.Millisecond)
@@ -112,8 +112,8 @@ func (s *script) upTo(m Moment) (set *gtid.Set, found bool) {
 	return set, false
 }
 
-// write archives the script like several uncoordinated writers: each object starts at a random
-// position that leaves no gap.
+// write archives the generated log as several uncoordinated writers would. Each object starts at a
+// random position, so objects may overlap, but they leave no gap.
 func (s *script) write(t *rapid.T, a *Archive, to Recipients) {
 	done := 0
 	for done < len(s.entries) {
@@ -222,8 +222,8 @@ func TestRestoreRefusesGapsAndCorruption(t *testing.T) {
 	})
 }
 
-// A point in time after the archive's last commit is rejected, unless the cluster is known to have
-// been idle since.
+// Restoring a point in time after the archive's last commit fails, unless the cluster is known to
+// have been idle since that commit.
 func TestPointInTimeAfterEndRequiresIdleCluster(t *testing.T) {
 	s, a, ctx := &script{epoch: 1}, Of(newMemStore(), "CLUSTER"), t.Context()
 	s.add(entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1, ServerUUID: gtid.UUID{1}})
@@ -244,7 +244,8 @@ func TestPointInTimeAfterEndRequiresIdleCluster(t *testing.T) {
 	}
 }
 
-// A reader continues when a writer merges the objects that the reader has listed.
+// A reader must be able to continue if a writer merges log objects after the reader has listed
+// them.
 func TestReadSurvivesConcurrentMerge(t *testing.T) {
 	s, a, ctx := &script{epoch: 1}, Of(newMemStore(), "CLUSTER"), t.Context()
 	for n := range 9 {

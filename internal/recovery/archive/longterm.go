@@ -10,9 +10,9 @@ import (
 type Retention struct {
 	// Horizon is the oldest point in time that must be restorable.
 	Horizon time.Time
-	// Daily, Weekly and Monthly are the numbers of days, ISO weeks and months whose first full
-	// backup is kept beyond the horizon. The latest periods are used, and periods without a backup
-	// do not count.
+	// Daily, Weekly and Monthly select the long-term backups, which are kept even if they are older
+	// than Horizon. For example, Daily = 7 keeps the first full backup of each of the latest 7 days
+	// that have a backup. Weekly counts ISO weeks.
 	Daily, Weekly, Monthly int
 	// Zone is the time zone in which days, weeks and months begin. Nil means UTC.
 	Zone *time.Location
@@ -51,7 +51,7 @@ func (r Retention) longTerm(all []Coverage) map[string]bool {
 func longTermPath(id string) string { return copiesFolder + "/" + longTermPrefix + id }
 
 // LongTerm returns the usable full backups that are kept without the later log, oldest first. Each
-// restores the point in time Copy.Newest.
+// of these backups can restore only its own point in time, Copy.Newest.
 func (v *Inventory) LongTerm() []Coverage {
 	return slices.DeleteFunc(v.Coverage(), func(c Coverage) bool { return !v.longTerm[c.ID] || c.To.IsZero() })
 }

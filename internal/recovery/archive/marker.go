@@ -44,8 +44,8 @@ func parseReceipt(name string) (receipt, bool) {
 	return receipt{backup, stored, repaired}, ok && err1 == nil && err2 == nil
 }
 
-// Repair records that a consistency check changed rows outside the log. Replaying the log on an
-// earlier full backup does not reproduce that change.
+// Repair records that a consistency check has changed rows without writing the change to the log. A
+// restore from an earlier full backup therefore does not reproduce that change.
 type Repair struct {
 	Instance paxos.Instance // position of the log entry that started the repair
 	Exact    time.Time      // the last point in time before the rows diverged
@@ -85,7 +85,7 @@ func (e *InexactError) Error() string {
 		Moment{At: e.Exact})
 }
 
-// ErrorHint returns what to do next.
+// ErrorHint returns advice for the operator on what to do next.
 func (e *InexactError) ErrorHint() string {
 	return listHint + "; 'phxsql restore --allow-inexact' accepts the difference"
 }
@@ -118,8 +118,8 @@ func damageMarker(object string) string {
 }
 
 // MarkDamaged stores a damage marker if the read error reports a damaged object, so that every
-// later Inventory includes the damage. It ignores other errors. Writing the object again makes the
-// marker obsolete.
+// later Inventory knows of the damage. It ignores other errors. The marker becomes obsolete when
+// the object is written again.
 func (a *Archive) MarkDamaged(ctx context.Context, readErr error) error {
 	if object, ok := errors.AsType[*ObjectError](readErr); ok && errors.Is(object, ErrDamaged) {
 		return a.store.Put(ctx, damageMarker(object.path), nil)

@@ -52,8 +52,9 @@ type cutter struct {
 	newest time.Time // the latest commit time that was seen
 }
 
-// at scans the transactions of instance i. It returns true if any of them is past the point in
-// time. The result keep is then the number of transactions before the first such transaction.
+// at scans the transactions of instance i for the first transaction that is past the point in time.
+// If it finds such a transaction, it returns the number of transactions before it in the instance,
+// and true.
 func (c *cutter) at(i paxos.Instance) (keep int, found bool, err error) {
 	err = c.txns.At(i, func(g gtid.GTID, events io.Reader) error {
 		committed, err := CommitTime(events)
@@ -83,7 +84,7 @@ func CommitTime(events io.Reader) (time.Time, error) {
 	return at, err
 }
 
-// truncate returns e with only its first keep transactions.
+// truncate returns a copy of e that holds only the given number of leading transactions.
 func truncate(e paxos.Entry, keep int) (paxos.Entry, error) {
 	v, err := entry.Decode(e.Data)
 	if err != nil {
@@ -98,8 +99,9 @@ func truncate(e paxos.Entry, keep int) (paxos.Entry, error) {
 	return e, nil
 }
 
-// CommitTimes returns the latest commit time in an entry, or zero. It also counts transactions that
-// were never committed because their value is void, so the result is an upper bound.
+// CommitTimes returns the latest commit time in an entry, or zero if the entry has no transaction.
+// The result is only an upper bound, because it includes the transactions of a void value, which
+// were never committed.
 func CommitTimes(e paxos.Entry) (time.Time, error) {
 	var newest time.Time
 	if e.Kind != paxos.Normal {

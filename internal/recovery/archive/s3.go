@@ -37,7 +37,7 @@ type bucket struct {
 	keys       *keySource
 	timeout    baseTimeout
 	options    Options
-	authorized atomic.Bool // a request has succeeded
+	authorized atomic.Bool // set once the store has accepted a request
 }
 
 func openS3(p config.Bucket, o Options, transport http.RoundTripper) (Store, error) {
@@ -48,7 +48,7 @@ func openS3(p config.Bucket, o Options, transport http.RoundTripper) (Store, err
 	lookup := map[string]minio.BucketLookupType{config.AddressingVirtual: minio.BucketLookupDNS, config.AddressingPath: minio.BucketLookupPath}
 	c, err := minio.New(p.Endpoint.Host, &minio.Options{
 		Creds: credentials.New(keys), Secure: p.Endpoint.Scheme == "https", Region: p.Region,
-		BucketLookup: lookup[p.Addressing], Transport: transport, MaxRetries: 1, // bucket.attempt does the retrying
+		BucketLookup: lookup[p.Addressing], Transport: transport, MaxRetries: 1, // disable the client's retries, because bucket.attempt retries requests itself
 	})
 	if err == nil {
 		err = s3utils.CheckValidBucketName(p.Name)
@@ -101,7 +101,7 @@ func (b *bucket) Get(ctx context.Context, name string) (data []byte, err error) 
 
 func (b *bucket) List(ctx context.Context, folder, after string) iter.Seq2[Object, error] {
 	return func(yield func(Object, error) bool) {
-		last := after // a retry resumes here
+		last := after // the name of the last object yielded; a retry resumes the listing after it
 		err := b.attempt(ctx, func() error {
 			return b.list(ctx, folder, last, func(o Object) bool {
 				last = o.Name

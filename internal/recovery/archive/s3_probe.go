@@ -13,16 +13,17 @@ import (
 var ErrImmutable = hint.Add(errors.New("the bucket does not allow overwriting objects"),
 	"allow overwriting; to protect backups against changes, enable versioning for the bucket")
 
-// CheckOverwrite returns ErrImmutable for a bucket that rejects or ignores a second write of an
-// object. Concurrent callers must use different names. Directories always pass.
+// CheckOverwrite returns ErrImmutable if the store is a bucket that rejects or ignores a second
+// write of an object. It probes with an object of the given name, so concurrent callers must use
+// different names. For a directory, it always returns nil.
 func CheckOverwrite(ctx context.Context, store Store, name string) error {
 	b, ok := store.(*bucket)
 	if !ok {
 		return nil
 	}
 	name = "probes/" + name
-	// Keep the error for later: the first write can fail if the object of an earlier probe could
-	// not be deleted.
+	// Do not fail yet if this first write fails. It may itself be a rejected overwrite, if an
+	// earlier probe could not delete its object.
 	writeErr := b.Put(ctx, name, []byte("first"))
 	if b.transient(writeErr) {
 		return writeErr
@@ -30,7 +31,7 @@ func CheckOverwrite(ctx context.Context, store Store, name string) error {
 	if _, err := b.Get(ctx, name); err != nil {
 		return cmp.Or(writeErr, err)
 	}
-	defer func() { _ = b.Delete(ctx, name) }() // if the bucket forbids deletion, the expiry of old backups reports that later
+	defer func() { _ = b.Delete(ctx, name) }() // ignore the error: if the bucket forbids deletion, that is reported later, when old backups expire
 	if err := b.Put(ctx, name, []byte("second")); b.transient(err) {
 		return err
 	} else if err != nil {

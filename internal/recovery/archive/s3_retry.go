@@ -15,10 +15,10 @@ import (
 
 // Values for Options.RetryFor.
 const (
-	// RetryTransfer is long enough to survive an outage of the store, so that hours of transfer are
-	// not discarded.
+	// RetryTransfer is the retry period for long transfers. It outlasts a typical outage of the
+	// store, so that hours of transfer are not discarded.
 	RetryTransfer = 10 * time.Minute
-	// RetryInteractive is for commands whose user waits for the answer.
+	// RetryInteractive is the retry period for commands whose user is waiting for the answer.
 	RetryInteractive = 3 * time.Second
 )
 

@@ -53,7 +53,8 @@ func openInProcess(t *testing.T, options string) (*fakeS3, *bucket) {
 	return s, store.(*bucket)
 }
 
-// Every request, including each page of a listing, fails during an outage before it succeeds.
+// The store simulates an outage for every request, including each page of a listing. Each request
+// must be retried until it succeeds.
 func TestRequestsAreRetriedThroughOutages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, b := openInProcess(t, "")

@@ -28,8 +28,8 @@ import (
 // s3Server is the path of a real S3 server program, which TestRealObjectStore runs.
 var s3Server = flag.String("s3", "", "the `program` versitygw; 'make s3' builds it")
 
-// fakeS3 is an in-memory object store with small listing pages. It simulates failures that a
-// healthy server cannot produce on demand; *s3Server covers normal behavior.
+// fakeS3 is an in-memory object store with small listing pages. It simulates failures that a real
+// server cannot produce on demand. TestRealObjectStore covers the normal behavior of a real server.
 type fakeS3 struct {
 	*memStore
 	// intercept, if set, is called first, and returns true if it has handled the request.

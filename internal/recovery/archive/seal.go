@@ -132,7 +132,7 @@ type unsealer struct {
 	z    *zstd.Decoder
 	sum  hash.Hash
 	buf  []byte
-	tail []byte // the part of buf not yet returned; at the end of the stream, it holds the checksum
+	tail []byte // the bytes of buf that have not been returned yet; at the end of the stream, only the checksum remains
 	err  error
 }
 
@@ -195,8 +195,8 @@ func decrypt(r io.Reader, keys Keys) (io.Reader, error) {
 	return c, nil
 }
 
-// damaged wraps a decoder's error in ErrDamaged. An error of the underlying reader remains in the
-// chain.
+// damaged wraps a decoder's error in ErrDamaged. If the decoder failed because the underlying
+// reader failed, errors.Is still finds the reader's error.
 func damaged(err error) error { return fmt.Errorf("%w: %w", ErrDamaged, err) }
 
 func (o *unsealer) Read(b []byte) (int, error) {
@@ -213,7 +213,7 @@ func (o *unsealer) Read(b []byte) (int, error) {
 	}
 	switch {
 	case o.err == nil:
-		return 0, nil // b is empty
+		return 0, nil // nothing to return, because the caller's buffer is empty
 	case !errors.Is(o.err, io.EOF):
 		return 0, fmt.Errorf("read sealed content: %w", damaged(o.err))
 	case len(o.tail) != sha256.Size || subtle.ConstantTimeCompare(o.tail, o.sum.Sum(nil)) != 1:

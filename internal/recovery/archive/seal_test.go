@@ -21,7 +21,7 @@ func testKeys(t testing.TB) (Recipients, Keys) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	keys, err := ParseKeys(bytes.ReplaceAll(file, []byte("\n"), []byte("\r\n"))) // as Windows saves it
+	keys, err := ParseKeys(bytes.ReplaceAll(file, []byte("\n"), []byte("\r\n"))) // use CRLF line endings, as an editor on Windows would
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -33,8 +33,8 @@ func (s Span) name() string {
 	return fmt.Sprintf("%020d-%020d-%s", s.Last, s.First, stamp(s.Newest))
 }
 
-// listStartKey returns the key after which a listing yields all spans that hold i or a later
-// instance.
+// listStartKey returns the name after which to start a listing, so that the listing includes every
+// span that holds instance i or a later instance.
 func listStartKey(i paxos.Instance) string { return fmt.Sprintf("%020d", i) }
 
 func parseSpan(o Object) (Span, bool) {
@@ -63,10 +63,10 @@ func (e *GapError) Error() string {
 	return fmt.Sprintf("the archive lacks instances %d to %d of the log", e.First, e.Last)
 }
 
-// ErrorHint returns what to do next.
+// ErrorHint returns advice for the operator on what to do next.
 func (e *GapError) ErrorHint() string { return listHint }
 
-// Chain returns, in order, the fewest spans that cover the log from the instance next up to the
+// Chain returns, in order, the fewest spans that cover the log from the given instance up to the
 // first gap. It also returns that gap, or nil if the spans have no gap.
 func Chain(spans []Span, next paxos.Instance) ([]Span, *GapError) {
 	spans = slices.SortedFunc(slices.Values(spans), func(x, y Span) int { return cmp.Compare(x.First, y.First) })

@@ -7,15 +7,16 @@ import (
 	"time"
 )
 
-// abandonedAfter is how long the parts of an unfinished full backup are kept after the last one was
-// written.
+// abandonedAfter is how long the parts of an unfinished full backup are kept after the last part
+// was written.
 const abandonedAfter = 12 * time.Hour
 
 // errUploadStalled aborts a full backup that has stalled for so long that Sweep could consider it
 // abandoned and delete its parts.
 var errUploadStalled = errors.New("the upload has stalled for too long")
 
-// Sweep deletes the objects that the retention does not need, and the parts of abandoned full backups.
+// Sweep deletes the objects that the retention policy no longer requires, and the parts of
+// abandoned full backups.
 func (a *Archive) Sweep(ctx context.Context, r Retention, now time.Time) error {
 	v, err := a.Inventory(ctx)
 	if err != nil {
@@ -43,7 +44,7 @@ func (a *Archive) deleteAll(ctx context.Context, paths []string) error {
 	return nil
 }
 
-// expiry classifies the full backups of an archive by retention.
+// expiry classifies the full backups of an archive according to the retention policy.
 type expiry struct {
 	old      []Copy // backups to delete
 	longTerm []Copy // backups kept with only the log entries needed to make them consistent

@@ -14,11 +14,12 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// Timeline is one history of a cluster. A cluster whose log no longer continues its archive, for
-// example after its disks were reverted, begins the next timeline in an archive of its own.
+// Timeline is one history of a cluster. Each timeline has its own archive. A cluster begins a new
+// timeline when its log has diverged from the archived log, for example because its disks were
+// reverted to a snapshot.
 type Timeline struct {
 	Cluster string
-	Number  int // from 1
+	Number  int // the timeline's number, starting at 1
 	// Began and Reason record when and why this timeline diverged from the earlier timelines. Both
 	// are zero for the first timeline.
 	Began  time.Time
@@ -41,10 +42,11 @@ func (t Timeline) Name() string {
 	return t.ID()
 }
 
-// ID is CLUSTER.NUMBER, by which a restore selects the timeline.
+// ID returns the identifier by which a restore selects the timeline, in the form CLUSTER.NUMBER.
 func (t Timeline) ID() string { return t.Cluster + "." + strconv.Itoa(t.Number) }
 
-// ParseTimeline splits an archive's name or a timeline's ID.
+// ParseTimeline extracts the cluster ID and the timeline number from an archive's name or a
+// timeline's ID.
 func ParseTimeline(name string) Timeline {
 	cluster, suffix, _ := strings.Cut(name, ".")
 	if n, err := strconv.Atoi(suffix); err == nil && n > 0 && strconv.Itoa(n) == suffix {
@@ -72,7 +74,7 @@ func Timelines(ctx context.Context, store Store, cluster string) ([]Timeline, er
 				return nil, err
 			}
 			var r timelineRecord
-			_ = json.Unmarshal(b, &r) // if the record is unreadable, the start time is unknown, and ChooseTimeline asks the operator
+			_ = json.Unmarshal(b, &r) // ignore the error: the timeline's start time then stays unknown, and ChooseTimeline leaves the choice to the operator
 			t.Began, t.Reason = r.Began, r.Reason
 		}
 		all = append(all, t)
@@ -96,7 +98,8 @@ func (t Timeline) Register(ctx context.Context, store Store) error {
 	return store.Put(ctx, clustersFolder+"/"+t.Name(), append(b, '\n'))
 }
 
-// ErrAmbiguous means that two timelines were written at the same time.
+// ErrAmbiguous means that two timelines were being written during the same period, so the timeline
+// to restore cannot be chosen automatically.
 var ErrAmbiguous = errors.New("the history is ambiguous")
 
 // ChooseTimeline selects, from the given timelines, the timeline that was current at a point in

@@ -28,9 +28,9 @@ func (p baseTimeout) bound(ctx context.Context, bytes int, cause error) (context
 
 var errFolderTimeout = hint.Add(errors.New("the directory does not respond in time"), "check that the mounted file system is reachable from this machine")
 
-// timeoutStore adds a timeout to each operation. A system call on a mounted file system whose
-// server is down cannot be interrupted, so its goroutine is abandoned and exits when the server is
-// back.
+// timeoutStore adds a timeout to each operation of a Store. If the server of a network file system
+// is down, a system call on that file system cannot be interrupted. After the timeout, the
+// goroutine that made the call is therefore abandoned. It exits when the server is back.
 type timeoutStore struct {
 	Store
 	timeout  baseTimeout

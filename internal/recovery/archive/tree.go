@@ -12,7 +12,7 @@ import (
 )
 
 // WriteTree writes the contents of dir as a tar stream. The directory must not change meanwhile.
-// Each file is read through the wrapper that the read function returns.
+// The callback wraps the reader of each file, and WriteTree reads the file through that wrapper.
 func WriteTree(w io.Writer, dir string, read func(io.Reader) io.Reader) error {
 	t := tar.NewWriter(w)
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -77,7 +77,7 @@ func ReadTree(ctx context.Context, r io.Reader, dir string) error {
 			return fmt.Errorf("unpack data: %w", err)
 		}
 	}
-	if _, err := io.Copy(io.Discard, r); err != nil { // the checksum is verified at the end of the stream
+	if _, err := io.Copy(io.Discard, r); err != nil { // read the rest of the stream, because the checksum is verified only at its end
 		return fmt.Errorf("unpack data: %w", err)
 	}
 	return syncFolders(dir)

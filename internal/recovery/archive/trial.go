@@ -11,12 +11,12 @@ import (
 // Trial is the result of the latest trial restore. It is stored unencrypted, so it must not contain
 // user data.
 type Trial struct {
-	At time.Time `json:"at"` // when it ended
+	At time.Time `json:"at"` // when the trial restore ended
 	// Good is when the last successful trial restore ended, or zero if there was none.
 	Good time.Time `json:"good,omitzero"`
 	Copy string    `json:"copy"` // the ID of the full backup that was restored
 	// Wrong describes why the trial restore failed, and is empty on success. Failures counts the
-	// trial restores since the last success.
+	// failed trial restores since the last success.
 	Wrong    string `json:"wrong,omitempty"`
 	Failures int    `json:"failures,omitempty"`
 }

@@ -22,9 +22,9 @@ const (
 	maxSTSResponse = 1 << 20
 )
 
-// WebIdentity is a role that is assumed with an OpenID Connect token. The address of the token
-// service has no default, so the token is only ever sent to an address that the operator has
-// configured.
+// WebIdentity describes an object store role that the node assumes with an OpenID Connect token.
+// The address of the token service has no default, so the token is only ever sent to an address
+// that the operator has configured.
 type WebIdentity struct {
 	TokenFile, Role, Endpoint string
 }
@@ -66,7 +66,7 @@ func (w WebIdentity) assume(ctx context.Context, transport http.RoundTripper) (k
 	form := url.Values{
 		"Action": {"AssumeRoleWithWebIdentity"}, "Version": {"2011-06-15"}, "RoleSessionName": {"phxsql"}, "WebIdentityToken": {token},
 	}
-	if w.Role != "" { // some stores derive the role from the token
+	if w.Role != "" { // the role is optional, because some stores derive it from the token
 		form.Set("RoleArn", w.Role)
 	}
 	ctx, cancel := context.WithTimeout(ctx, stsTimeout)
@@ -76,7 +76,7 @@ func (w WebIdentity) assume(ctx context.Context, transport http.RoundTripper) (k
 		return keys, expires, err
 	}
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	res, err := transport.RoundTrip(req) // follows no redirect
+	res, err := transport.RoundTrip(req) // use RoundTrip directly, so that no redirect is followed
 	if err != nil {
 		return keys, expires, err
 	}

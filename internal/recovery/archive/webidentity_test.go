@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// tokenService is a mock of STS, and of a store that accepts only the newest session.
+// tokenService is a mock of the security token service (STS). It also acts as an object store that
+// accepts only the most recently issued session token.
 type tokenService struct {
 	mu       sync.Mutex
 	token    string // the only token that the service accepts
