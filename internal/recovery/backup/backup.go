@@ -34,7 +34,8 @@ const (
 	// minBackoff and maxBackoff bound the delay between retries after a failure.
 	minBackoff = time.Second
 	maxBackoff = 10 * time.Second
-	// maxCopyBackoff replaces maxBackoff for full backups, whose attempts are expensive.
+	// maxCopyBackoff is used instead of maxBackoff for full backups, because each attempt is
+	// expensive.
 	maxCopyBackoff = time.Minute
 	// problemDelay is how long a failure must last before it is reported, so that a restart of the
 	// target is not reported.
@@ -64,23 +65,25 @@ type Options struct {
 	Cluster func() string
 	Config  func() config.Backup
 	Self    paxos.NodeID
-	// CredentialsFile is described at archive.Options.
+	// CredentialsFile holds the access keys of a bucket; see archive.Options.
 	CredentialsFile string
 	// StagingDir is this node's directory for staging full backups and trial restores. If it is
 	// empty, the data directory is used. Its parent must exist.
 	StagingDir string
 	// UsedByOthers reports whether another member has written backups to a target.
 	UsedByOthers func(target string) bool
-	// Repaired returns the instance through which the local server has performed all row repairs.
+	// Repaired returns a log instance. The local server has performed every row repair up to that
+	// instance; see archive.Repair.
 	Repaired func() paxos.Instance
 	// Settle waits until no concurrent ALTER TABLE is running, and prevents new ALTERs from
-	// starting until the returned function is called. That function may be called more than once.
-	// Settle may be nil.
+	// starting until the returned function is called. The returned function may be called more than
+	// once. Settle may be nil.
 	Settle func(ctx context.Context) (end func(), err error)
-	// Elected reports whether this node is the backup sender; see Elect.
+	// Elected reports whether this node is the backup sender, the member that uploads the backups;
+	// see Elect.
 	Elected func() bool
-	// Chosen returns the master's last chosen instance and the time of that report. It returns
-	// false if no report is available.
+	// Chosen returns the last chosen instance that the master has reported, and the time of that
+	// report. It returns false if no report is available.
 	Chosen func() (paxos.Instance, time.Time, bool)
 	// Pace throttles the upload of a full backup; see rebuild.Rebuilder.BeginBackup.
 	Pace func() (pace func(ctx context.Context, bytes int), done func())
@@ -123,7 +126,7 @@ func New(o Options) *Backup {
 // Run uploads backups whenever this node is the sender, until ctx is canceled.
 func (b *Backup) Run(ctx context.Context) {
 	for _, dir := range []string{b.cloneDir(), b.trialDir(), filepath.Join(b.serverDir(), cloneName), filepath.Join(b.dataDir(), trialName)} {
-		_ = os.RemoveAll(dir) // left over from a crash; the next full backup or trial restore also removes it
+		_ = os.RemoveAll(dir) // remove what a crash may have left; on error, the next full backup or trial restore tries again
 	}
 	b.loadUsedTarget()
 	previous := ""
@@ -132,7 +135,7 @@ func (b *Backup) Run(ctx context.Context) {
 		b.trackTarget(previous, c.Target)
 		if previous = c.Target; c.Target != "" && cluster != "" && b.o.Elected() {
 			b.serve(ctx, c, cluster)
-		} else if b.requests.get().copy { // a pending request is kept when the settings change, but dropped when another node becomes the sender
+		} else if b.requests.get().copy { // this node is no longer the sender, so drop the pending request; a mere change of settings keeps the request
 			b.o.Logger.Warn("requested full backup canceled: this member no longer sends backups")
 			b.requests.remove(requestSet{copy: true})
 		}
@@ -149,7 +152,7 @@ func (b *Backup) serve(ctx context.Context, c config.Backup, cluster string) {
 	defer wg.Wait()
 	wg.Go(func() {
 		b.repeat(ctx, "target", maxBackoff, func(ctx context.Context) error {
-			s, err := b.open(c, cluster) // fails until a bucket's credentials exist
+			s, err := b.open(c, cluster) // for a bucket, this call fails until the credentials are available
 			if b.recordResult("target", err); err == nil {
 				err = s.run(ctx)
 				b.updateStatus(func(s *api.Backup) { *s = api.Backup{Target: c.Target, Unexamined: true} })
@@ -247,8 +250,8 @@ func (b *Backup) Status() *api.Backup {
 	return b.status
 }
 
-// problem defines how a task's failure is reported: the problem name, how long the failure must
-// last first, and the hint.
+// problem defines how the failure of a task is reported: the problem's name, how long the failure
+// must last before it is reported, and the hint for the operator.
 type problem struct {
 	task, name string
 	after      time.Duration
@@ -290,7 +293,7 @@ func (b *Backup) Problems() []api.Problem {
 	return ps
 }
 
-// Now requests a full backup. It reports whether this node sends the backups.
+// Now requests a full backup. It returns false if this node is not the backup sender.
 func (b *Backup) Now() bool {
 	if b.Status() == nil {
 		return false

@@ -88,7 +88,8 @@ func TestRunRemovesLeftoverDirectories(t *testing.T) {
 	}
 }
 
-// After a key change, the existing backups cannot be decrypted with the new key alone.
+// A key change must request a new full backup, because the existing backups cannot be decrypted
+// with the new key alone.
 func TestKeyChangeRequestsFullBackup(t *testing.T) {
 	b := New(Options{})
 	c := config.Backup{Target: t.TempDir()}

@@ -88,13 +88,13 @@ func (s *session) cloneAndUpload(ctx context.Context, base journal.Base, dir str
 	if err != nil {
 		return err
 	}
-	// c.Through must cover every commit up to the time c.Newest, and c.Newest must be no earlier
-	// than any commit in the cloned data.
+	// Take both values from the end of the archived log. This ensures that c.Through covers every
+	// commit up to the time c.Newest, and that no commit in the cloned data is later than c.Newest.
 	c.Through, c.Newest = archived.Last, archived.Newest
 	if m.Anchor, err = archive.AnchorAt(o.Log, c.Through); err != nil {
 		return err
 	}
-	if err := s.resealLog(ctx, base.Next); err != nil { // the public key may have changed
+	if err := s.resealLog(ctx, base.Next); err != nil { // upload the log again, because its objects may be encrypted for an earlier public key
 		return err
 	}
 	_, err = s.archive.PutCopy(ctx, c, m, s.to, func(w io.Writer) error { return s.send(ctx, w, dir, total) })

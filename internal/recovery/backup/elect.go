@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Candidate is a live member with data that could send the backups.
+// Candidate is a member that could send the backups: it is running and has data.
 type Candidate struct {
 	ID     paxos.NodeID
 	Master bool
@@ -18,10 +18,17 @@ type Candidate struct {
 	Sends, Copying bool
 }
 
-// Elect returns the member that should send the backups, or 0 if there is no candidate. In order of
-// preference: a member that is taking a full backup, the follower named by backup.member, a
-// follower that is already the sender, any other follower, the master. Members with the same view
-// elect the same sender, and two concurrent senders are harmless.
+// Elect returns the member that should send the backups, or 0 if there is no candidate. The order
+// of preference is:
+//
+//  1. a member that is taking a full backup
+//  2. the follower that backup.member names
+//  3. a follower that is already the sender
+//  4. any other follower
+//  5. the master
+//
+// Members with the same view of the cluster elect the same sender. If their views differ, two
+// concurrent senders are harmless.
 func Elect(all []Candidate) paxos.NodeID {
 	if len(all) == 0 {
 		return 0

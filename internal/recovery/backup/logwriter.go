@@ -26,20 +26,22 @@ type logWriter struct {
 	size    int // target object size; see objectSize
 
 	next     paxos.Instance // first instance that is not archived; 0 if unknown
-	newest   time.Time      // see archive.Span
+	newest   time.Time      // upper bound on the commit times of the archived transactions; see archive.Span
 	unmerged []unmergedSpan // consecutive objects that are not merged yet
-	// interrupted is set when a gap or a repair may have changed what can be restored.
+	// interrupted is set when a gap in the log or a row repair may have changed which points in
+	// time can be restored.
 	interrupted bool
 	diverged    divergence
 }
 
 type unmergedSpan struct {
 	archive.Span
-	bytes int // size before sealing, or a lower estimate
+	bytes int // the object's size before compression and encryption; may be an underestimate
 }
 
-// locate positions the writer at the end of the archived log. If this node's log starts later than
-// that, the writer starts there instead, which leaves a gap in the archive; see session.survey.
+// locate positions the writer at the end of the archived log. If this node has already trimmed that
+// position, the writer starts at the beginning of this node's log instead. The archive then has a
+// gap; see session.survey.
 func (w *logWriter) locate(ctx context.Context, now time.Time) error {
 	first := w.log.First()
 	spans, err := w.archive.Spans(ctx, max(first, 2)-1)
@@ -76,7 +78,7 @@ func (w *logWriter) write(ctx context.Context) (more bool, err error) {
 	return w.next <= end, w.merge(ctx)
 }
 
-// put writes one log object that begins at w.next and ends at or before the instance end.
+// put writes one log object that begins at w.next and ends at or before the given instance.
 func (w *logWriter) put(ctx context.Context, end paxos.Instance) error {
 	entries, size, err := w.gather(w.next, end, w.size)
 	if err != nil {
@@ -112,8 +114,8 @@ func (w *logWriter) putLinked(ctx context.Context, entries []paxos.Entry, newest
 	return w.archive.PutLogAfter(ctx, link, entries, newest, w.to)
 }
 
-// gather reads consecutive log entries, until their size reaches the wanted number of bytes or it
-// has read the instance end.
+// gather reads consecutive log entries in the given range of instances. It stops early once their
+// total size reaches the wanted number of bytes.
 func (w *logWriter) gather(from, end paxos.Instance, want int) (entries []paxos.Entry, size int, err error) {
 	for i := from; i <= end && size < want; i++ {
 		e, err := w.log.Read(i)
@@ -127,9 +129,9 @@ func (w *logWriter) gather(from, end paxos.Instance, want int) (entries []paxos.
 	return entries, size, nil
 }
 
-// merge replaces a run of small objects with one object. It reads the entries from this node's log,
-// because the archived objects are encrypted. Objects whose entries it cannot read are left
-// unchanged.
+// merge replaces a run of small objects with one object. It takes the entries from this node's log,
+// because the archived objects are encrypted. If this node's log no longer has an object's entries,
+// that object is left unchanged.
 func (w *logWriter) merge(ctx context.Context) error {
 	size := 0
 	for n, s := range w.unmerged {

@@ -40,8 +40,9 @@ func (c *fakeLog) Read(i paxos.Instance) (paxos.Entry, error) {
 	return paxos.Entry{Instance: i, Kind: paxos.Membership, Data: bytes.Repeat([]byte{byte(i)}, c.size)}, nil
 }
 
-// flakyStore is an in-memory store that fails whenever fail returns true, either before or after
-// the operation takes effect. The caller cannot tell which.
+// flakyStore is an in-memory store whose operations fail whenever its fail function returns true.
+// The failure occurs either before or after the operation takes effect, and the caller cannot tell
+// which.
 type flakyStore struct {
 	objects map[string][]byte
 	fail    func() bool

@@ -6,12 +6,12 @@ import (
 )
 
 // maxMarks limits the number of samples in a marks queue. At the limit, a new sample replaces the
-// last sample, which loses precision but not correctness.
+// newest queued sample. The reported point in time is then less precise, but still correct.
 const maxMarks = 1000
 
-// marks is a queue of samples, each with a time and the master's last chosen instance at that time.
-// Under write load, the archive always lags behind the chosen log, so only earlier samples show
-// which point in time the archive has reached.
+// marks is a queue of samples. Each sample holds a time and the master's last chosen instance at
+// that time. The samples tell which point in time the archive has reached. The latest sample alone
+// would not be enough, because under write load the archive always lags behind it.
 type marks struct{ list []archive.Current }
 
 func (m *marks) add(c archive.Current) {

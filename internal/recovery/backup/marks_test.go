@@ -14,12 +14,12 @@ func TestLaggingArchiveReportsTimeReached(t *testing.T) {
 	at := func(s int) time.Time { return time.Unix(int64(s), 0) }
 	for s := 1; s <= 10*maxMarks; s++ {
 		m.add(archive.Current{Through: paxos.Instance(100 * s), At: at(s)})
-		got, ok := m.reached(paxos.Instance(max(0, 100*s-250))) // three seconds behind
+		got, ok := m.reached(paxos.Instance(max(0, 100*s-250))) // the archive lags three seconds behind the master
 		if want := s - 3; ok != (want > 0) || ok && (!got.At.Equal(at(want)) || got.Through != paxos.Instance(100*want)) {
 			t.Fatalf("after %d seconds: got %+v, %v", s, got, ok)
 		}
 	}
-	// The target is unavailable for a long time.
+	// Simulate a long outage of the target: samples accumulate, but the queue must stay bounded.
 	for s := range 3 * maxMarks {
 		m.add(archive.Current{Through: paxos.Instance(1e9 + s), At: at(1e6 + s)})
 	}
@@ -29,7 +29,8 @@ func TestLaggingArchiveReportsTimeReached(t *testing.T) {
 	if got, ok := m.reached(2e9); !ok || !got.At.Equal(at(1e6+3*maxMarks-1)) {
 		t.Errorf("got %+v, %v", got, ok)
 	}
-	// An idle cluster reports the same instance at later times.
+	// An idle cluster reports the same instance repeatedly. The archive must then report the latest
+	// of these times.
 	m.add(archive.Current{Through: 3e9, At: at(2e6)})
 	m.add(archive.Current{Through: 3e9, At: at(2e6 + 9)})
 	if got, ok := m.reached(3e9); !ok || !got.At.Equal(at(2e6+9)) || len(m.list) != 0 {

@@ -9,8 +9,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// refillLog uploads the missing and damaged parts of the archived log again, starting at instance
-// next. It can upload only the entries that this node still has.
+// refillLog uploads the missing and damaged parts of the archived log again, starting at the given
+// instance. It can upload only the entries that this node still has.
 func (s *session) refillLog(ctx context.Context, v *archive.Inventory, next paxos.Instance) error {
 	s.rewriting.Lock()
 	defer s.rewriting.Unlock()
@@ -43,9 +43,9 @@ func newestBefore(spans []archive.Span, i paxos.Instance, fallback time.Time) ti
 	return fallback
 }
 
-// resealLog uploads again the log objects that another process wrote, starting at instance next. A
-// trial restore can decrypt only objects that this process wrote; see archive.KeyCache. Entries
-// that this node has trimmed are skipped.
+// resealLog uploads new versions of the log objects that another process wrote, starting at the
+// given instance. This is necessary because a trial restore can decrypt only objects that this
+// process wrote; see archive.KeyCache. Entries that this node has trimmed are skipped.
 func (s *session) resealLog(ctx context.Context, next paxos.Instance) error {
 	s.rewriting.Lock()
 	defer s.rewriting.Unlock()
@@ -67,7 +67,8 @@ func (s *session) resealLog(ctx context.Context, next paxos.Instance) error {
 	return nil
 }
 
-// upload sends the chosen log through an instance, without merging.
+// upload archives the chosen log up to and including the given instance. It does not merge small
+// objects.
 func (w *logWriter) upload(ctx context.Context, last paxos.Instance) error {
 	for last = min(last, w.log.Chosen()); w.next <= last; {
 		if err := w.put(ctx, last); err != nil {

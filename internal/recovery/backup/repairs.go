@@ -16,10 +16,11 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A consistency check repairs rows without writing the changes to the log, typically after an ALTER
-// TABLE that each server evaluated differently. A restore replays that statement and diverges in
-// the same way. The log does contain the entry that starts the repair, so the member that archives
-// this entry also records an archive.Repair. The record limits the points in time that earlier full
+// A consistency check repairs differing rows without writing the changes to the log. The typical
+// cause of the difference is an ALTER TABLE that each server evaluated differently. A restore
+// replays that statement, so its rows can differ in the same way, and the log does not repair them.
+// However, the log does contain the entry that starts the repair. The member that archives this
+// entry also records an archive.Repair. That record limits the points in time that earlier full
 // backups can restore, and triggers a new full backup.
 
 // maxRepairScan limits the search for the cause of a repair, in bytes of the log.
@@ -38,8 +39,9 @@ type divergence struct {
 	exact time.Time
 }
 
-// recordRepair archives a repair marker if the entry starts a repair, reports a failed replay, or
-// voids imported transactions. The argument now is the newest commit time so far.
+// recordRepair archives a repair marker (see archive.Repair) in three cases: the entry starts a row
+// repair, reports that a follower could not apply the log, or voids imported transactions. The last
+// argument is the newest commit time so far.
 func (w *logWriter) recordRepair(ctx context.Context, e paxos.Entry, now time.Time) error {
 	v := valueOf(e)
 	round, ok := auditRound(v)
@@ -60,12 +62,12 @@ func (w *logWriter) recordRepair(ctx context.Context, e paxos.Entry, now time.Ti
 }
 
 // lastExact returns the last time at which a table's rows were presumably identical on all servers.
-// It reads the log backward from the entry that starts a repair, looking for an ALTER of the table
-// since the table was last compared. It returns the time just before that ALTER, or the argument
-// now if it finds no ALTER.
+// Starting at the entry that begins a repair, it searches the log backward for an ALTER of the
+// table. The search ends at the table's previous comparison. lastExact returns the time just before
+// the ALTER, or its last argument if it finds no ALTER.
 func lastExact(log journal.Log, notice paxos.Instance, table consistency.Table, now time.Time) time.Time {
 	exact, altered, repairing := now, false, map[auditPass]bool{}
-	reachedEnd := map[auditPass]bool{} // the passes that reached the end of the table; passes alternate, so a pass counts only if it covered the whole table
+	reachedEnd := map[auditPass]bool{} // the passes that reached the end of the table; tracked per pass, because passes interleave and only a pass over the whole table ends the search
 	for i, size := notice, 0; i >= max(log.First(), 1) && size < maxRepairScan; i-- {
 		e, err := log.Read(i)
 		if err != nil {

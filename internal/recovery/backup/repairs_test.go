@@ -51,7 +51,7 @@ func TestRepairIsTracedToItsAlter(t *testing.T) {
 		"orders compare1 repair1 compare2 repair2":        1, // a lagging follower is repaired later
 		"orders compare1 repair1 orders compare2 repair2": 4,
 		"orders compare1 compare2 repair2":                now,
-		"orders compareEnd1 compare2 repair2":             1, // the first pass had already started on the table
+		"orders compareEnd1 compare2 repair2":             1, // compareEnd1 covers only the end of the table, so it does not rule out the earlier ALTER
 		"users compare1 repair1":                          now,
 	} {
 		log := scriptedLog{&fakeLog{first: 1}, strings.Fields(text)}

@@ -20,7 +20,7 @@ type requestSet struct{ copy, trial bool }
 
 func newPendingRequests() *pendingRequests { return &pendingRequests{added: notify.NewWakeup()} }
 
-// add merges more into the pending requests, and wakes await.
+// add adds the given requests to the pending requests, and wakes pendingRequests.await.
 func (w *pendingRequests) add(more requestSet) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

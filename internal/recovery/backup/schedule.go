@@ -16,9 +16,10 @@ const (
 	maxIdle = time.Hour
 )
 
-// makeCopies makes full backups and trial restores when they are due or requested, until one fails.
+// makeCopies makes full backups and trial restores when they are due or requested. It returns at
+// the first error.
 func (s *session) makeCopies(ctx context.Context) error {
-	if _, err := s.awaitThrough(ctx, 1); err != nil { // a full backup is useless without the log
+	if _, err := s.awaitThrough(ctx, 1); err != nil { // wait until archiving of the log has begun, because a full backup is useless without the log
 		return err
 	}
 	t, err := s.archive.Trial(ctx)
@@ -47,7 +48,7 @@ func (s *session) makeCopies(ctx context.Context) error {
 	}
 }
 
-// copyIfDue makes a full backup if one is needed, and returns the newest one.
+// copyIfDue makes a full backup if a new backup is needed, and returns the newest full backup.
 func (s *session) copyIfDue(ctx context.Context, asked requestSet) (archive.Copy, error) {
 	v, err := s.sweep(ctx) // delete expired objects first, so that a full target regains free space
 	if err != nil {
@@ -84,9 +85,9 @@ func (s *session) sweep(ctx context.Context) (*archive.Inventory, error) {
 	return s.survey(ctx)
 }
 
-// untilDue returns the time until the next scheduled full backup. It considers the local time of
-// the last backup as well as the store's time. Otherwise a store whose clock is behind could cause
-// the backup scheduled by backup.time to run twice.
+// untilDue returns the time until the next scheduled full backup. It considers when the last backup
+// was made by this node's clock as well as by the store's clock. Otherwise, if the store's clock
+// were behind, the backup that backup.time schedules could run twice.
 func (s *session) untilDue(newest archive.Copy) time.Duration {
 	last := newest.Made
 	if s.copied.After(last) {
@@ -109,8 +110,8 @@ func (s *session) idleFor(newest archive.Copy) time.Duration {
 // backups.
 const replacementsPerHour = 10
 
-// replacement tracks whether the newest full backup must be replaced because it cannot restore the
-// end of the archive. It is safe for concurrent use.
+// replacement tracks whether a new full backup is needed because the newest backup cannot restore
+// the latest archived point in time. It is safe for concurrent use.
 type replacement struct {
 	mu     sync.Mutex
 	needed bool

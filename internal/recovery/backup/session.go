@@ -22,8 +22,8 @@ type session struct {
 	to     archive.Recipients
 	end    func(cause error)
 
-	// The goroutine that sends the log sets these three fields before it sets the archived field.
-	// Other goroutines wait until archived is set before they read them.
+	// The goroutine that sends the log initializes the next three fields before it sets
+	// session.archived. Other goroutines may read these fields only after session.archived is set.
 	timeline archive.Timeline
 	archive  *archive.Archive
 	anchor   archive.Anchor // the anchor that was last stored
@@ -31,10 +31,10 @@ type session struct {
 	archived atomic.Pointer[archive.Span] // Last and Newest describe the end of the archived log
 	chosen   marks                        // samples of the master's chosen position; owned by the goroutine that sends the log
 
-	trial        archive.Trial // the latest result; owned by the goroutine that takes full backups
+	trial        archive.Trial // the result of the latest trial restore; owned by the goroutine that takes full backups
 	copied       time.Time     // when this session completed its last full backup
 	nextTrialAt  time.Time     // no automatic trial restore starts before this time
-	trialBackoff time.Duration // see minTrialBackoff
+	trialBackoff time.Duration // current delay before an incomplete trial restore is retried; see minTrialBackoff
 	restarts     int           // number of restarts of the requested trial restore
 
 	rewriting   sync.Mutex // held while log objects are rewritten, so that the cached key matches the stored object
@@ -44,7 +44,7 @@ type session struct {
 	replacement replacement
 }
 
-// run sends backups until ctx ends or the timeline diverges.
+// run sends backups until ctx ends, or until the archive turns out to hold a different history.
 func (s *session) run(ctx context.Context) error {
 	ctx, s.end = context.WithCancelCause(ctx)
 	defer s.end(nil)
@@ -71,7 +71,7 @@ func (s *session) followLog(ctx context.Context) error {
 		return err
 	}
 	s.b.o.Logger.Info("log archiving started", telemetry.KeyInstance, uint64(w.next))
-	stored, err := s.archive.Current(ctx) // the stored record is kept as long as no master is known
+	stored, err := s.archive.Current(ctx) // start from the stored record, so that its position is preserved while no master is known
 	if err != nil {
 		return err
 	}
@@ -99,8 +99,8 @@ func (s *session) followLog(ctx context.Context) error {
 	}
 }
 
-// awaitLog waits up to pollInterval for instance next to be chosen, and then for batchDelay to
-// collect further entries. It returns false on timeout or cancellation.
+// awaitLog waits up to pollInterval for the given instance to be chosen. It then waits for
+// batchDelay, so that further entries can accumulate. It returns false on timeout or cancellation.
 func (s *session) awaitLog(ctx context.Context, next paxos.Instance) bool {
 	wait, cancel := context.WithTimeout(ctx, pollInterval)
 	defer cancel()
@@ -110,8 +110,8 @@ func (s *session) awaitLog(ctx context.Context, next paxos.Instance) bool {
 	return retry.Sleep(ctx, batchDelay) == nil
 }
 
-// advance records the writer's position, first in the archive and then in the status. The argument
-// stored is the record last written to the archive.
+// advance records the writer's position, first in the archive and then in the status. The last
+// argument is the position record that was last written to the archive.
 func (s *session) advance(ctx context.Context, w *logWriter, stored *archive.Current) error {
 	if chosen, at, ok := s.b.o.Chosen(); ok {
 		s.chosen.add(archive.Current{Through: chosen, At: at})

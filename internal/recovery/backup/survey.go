@@ -65,7 +65,7 @@ func (s *session) survey(ctx context.Context) (*archive.Inventory, error) {
 	all := v.Coverage()
 	s.replacement.set(len(all) == 0 || all[len(all)-1].Limit != nil)
 	if s.replacement.due() {
-		s.b.requests.add(requestSet{}) // wakes makeCopies
+		s.b.requests.add(requestSet{}) // add an empty request, only to wake makeCopies
 	}
 	return v, nil
 }

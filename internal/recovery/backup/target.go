@@ -15,9 +15,10 @@ import (
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 )
 
-// usedTargetName is the name of a file in the data directory. The file records which target is
-// known to hold backups. Every member keeps this file, so that it does not mistake an empty mount
-// point for a new target after a restart or after becoming the sender.
+// usedTargetName is the name of a file in the data directory. The file records which backup target
+// is known to hold backups. If that target is later found empty, its file system is presumably not
+// mounted, and it must not be mistaken for a new target. Every member keeps the file, so that it
+// knows this after a restart or after becoming the sender.
 const usedTargetName = "backup-target"
 
 func (b *Backup) usedTargetFile() string { return filepath.Join(b.dataDir(), usedTargetName) }
@@ -40,9 +41,10 @@ func (b *Backup) setUsedTarget(target string) {
 	}
 }
 
-// trackTarget updates the record of the used target when the configured target changes, or when
-// another member has written backups to it. A change from an empty target is ignored, because the
-// setting is empty while a node replays its settings.
+// trackTarget updates the record of which target holds backups. It does so when the configured
+// target changes, or when another member has written backups to the configured target. A change
+// from an empty setting is ignored, because the setting is temporarily empty while a node replays
+// its log.
 func (b *Backup) trackTarget(previous, target string) {
 	switch {
 	case target != "" && b.o.UsedByOthers(target):
@@ -78,7 +80,8 @@ func (b *Backup) CheckTarget(ctx context.Context, target string) error {
 	return nil
 }
 
-// claimTarget checks the target and selects the timeline in it.
+// claimTarget checks that the target allows overwriting objects, and selects the timeline to write
+// to.
 func (s *session) claimTarget(ctx context.Context) error {
 	if err := archive.CheckOverwrite(ctx, s.store, fmt.Sprintf("%s-%d", s.timeline.Cluster, s.b.o.Self)); err != nil {
 		return err

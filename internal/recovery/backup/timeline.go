@@ -16,14 +16,15 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// aheadConfirmDelay is how long the master must keep reporting that its log is shorter than the
-// archive before this is believed. A single report may be stale.
+// aheadConfirmDelay is how long the master must keep reporting a log that is shorter than the
+// archive, before the sender accepts that the archive is ahead. A single report may be stale.
 const aheadConfirmDelay = 5 * time.Second
 
 // errDiverged ends a session when a different history has been written to its timeline.
 var errDiverged = errors.New("another cluster with the same ID writes to the target")
 
-// enterTimeline selects the timeline that this member's log continues, or begins a new one.
+// enterTimeline selects the timeline whose archive matches this member's log. If no timeline
+// matches, it begins a new timeline.
 func (s *session) enterTimeline(ctx context.Context) error {
 	t, isNew, err := s.findTimeline(ctx)
 	if err != nil {
@@ -51,8 +52,8 @@ func (s *session) enterTimeline(ctx context.Context) error {
 	return nil
 }
 
-// findTimeline returns the newest timeline that this member's log continues, or a new timeline if
-// the log continues none of them. If the log cannot be compared with the newest timeline,
+// findTimeline returns the newest timeline whose archive matches this member's log, or a new
+// timeline if no archive matches. If the log cannot be compared with the newest timeline,
 // findTimeline returns that timeline.
 func (s *session) findTimeline(ctx context.Context) (t archive.Timeline, isNew bool, err error) {
 	all, err := archive.Timelines(ctx, s.store, s.timeline.Cluster)
@@ -79,8 +80,8 @@ func (s *session) findTimeline(ctx context.Context) (t archive.Timeline, isNew b
 }
 
 // compare compares an archive with this member's log. If the member is merely lagging, compare
-// waits for it to catch up. A result of Ahead therefore means that the whole cluster lacks archived
-// instances.
+// waits for it to catch up. The result Ahead therefore means that the archive has instances that
+// the whole cluster lacks.
 func (s *session) compare(ctx context.Context, a *archive.Archive) (archive.Comparison, error) {
 	for {
 		c, err := a.Compare(ctx, s.b.o.Log)
@@ -93,8 +94,8 @@ func (s *session) compare(ctx context.Context, a *archive.Archive) (archive.Comp
 	}
 }
 
-// awaitChosen waits until this member's log contains the archived instance i. It returns true if it
-// finds instead that even the master lacks the instance.
+// awaitChosen waits until this member's log contains instance i, which is already in the archive.
+// It stops waiting and returns true if even the master lacks that instance.
 func (s *session) awaitChosen(ctx context.Context, i paxos.Instance) (lost bool, err error) {
 	var since time.Time // time of the master's first report that lacks the instance
 	for began := time.Now(); s.b.o.Log.Chosen() < i; {
@@ -115,8 +116,8 @@ func (s *session) awaitChosen(ctx context.Context, i paxos.Instance) (lost bool,
 }
 
 // verifyTimeline checks that no other cluster has written to the archive. If the archive's anchor
-// is not the anchor that this member wrote last, it compares the archive with the log, and ends the
-// session if they differ.
+// has changed since this member last wrote it, verifyTimeline compares the archive with the log. It
+// ends the session if they differ.
 func (s *session) verifyTimeline(ctx context.Context) error {
 	stored, err := s.archive.Anchor(ctx)
 	if err != nil || stored == s.anchor {

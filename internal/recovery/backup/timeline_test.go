@@ -28,7 +28,7 @@ func TestRevertedClusterBeginsNewTimeline(t *testing.T) {
 				}
 				return chosen.ID()
 			}
-			for range 2 { // a restart continues the new timeline
+			for range 2 { // run the sender twice: after a restart, it must keep using the new timeline
 				b, stop := runSender(t, dir, target, reverted, false)
 				if st := b.Status(); st.Timeline == nil || st.Timeline.ID != "C.2" || !st.At.IsZero() || !strings.Contains(reasons(b), "no full backup") {
 					t.Errorf("%s: status %+v, problems %q", name, st, reasons(b))

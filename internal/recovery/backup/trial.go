@@ -49,7 +49,7 @@ type Trials struct {
 	Config  func() *config.Config
 	Install install.Install
 	Group   paxos.Group
-	// Serve is described at restore.Trial.
+	// Serve starts the restored node, commits a write and stops the node; see restore.Trial.
 	Serve func(context.Context, config.Config) error
 	// Record runs a consistency check and returns this member's results. After the timeout it
 	// returns the results so far.
@@ -77,7 +77,7 @@ func planTrial(last archive.Trial, newest archive.Copy, decryptable bool, every 
 		return try, try
 	case last.Wrong != "", since >= every:
 		try = true
-	case last.Copy != newest.ID: // verify a backup while it is new, not just before the next one replaces it
+	case last.Copy != newest.ID: // the newest backup is unverified; verify it now rather than shortly before the next backup replaces it
 		try = since >= every/2
 	}
 	return try, try && !decryptable
@@ -95,7 +95,7 @@ func (s *session) planTrial(newest archive.Copy, asked bool) (try, newBackup boo
 		return true, !decryptable
 	case every == 0 || s.replacement.pending() || time.Now().Before(s.nextTrialAt):
 		return false, false
-	case s.config.Time != "" && s.trial.Wrong == "": // with backup.time set, run a trial only after a full backup, so that it also runs near that time
+	case s.config.Time != "" && s.trial.Wrong == "": // backup.time is set, so run a trial only right after a full backup; the trial then also runs near that time
 		return decryptable && s.trial.Copy != newest.ID && time.Since(s.trial.At) >= every/2, false
 	}
 	return planTrial(s.trial, newest, decryptable, every, time.Now())
@@ -168,7 +168,7 @@ func (s *session) postponeTrial(r trialResult) {
 		return // no delay is needed: the trial restore runs again after the new full backup
 	}
 	if errors.Is(r.err, archive.ErrKeyNotCached) {
-		s.b.keyCache.Clear() // forces a new full backup
+		s.b.keyCache.Clear() // dropping the cached keys forces a new full backup
 	}
 	s.trialBackoff = min(max(2*s.trialBackoff, minTrialBackoff), maxTrialBackoff)
 	s.nextTrialAt = time.Now().Add(s.trialBackoff)
@@ -276,8 +276,8 @@ func (s *session) guardTrial(ctx context.Context, cancel func(error)) {
 	}
 }
 
-// trialStore throttles reads like the upload of a full backup, and records whether the store
-// failed.
+// trialStore wraps a store for a trial restore. It throttles reads in the same way as the upload of
+// a full backup is throttled, and records whether the store has failed.
 type trialStore struct {
 	archive.Store
 	pace   func(ctx context.Context, bytes int)

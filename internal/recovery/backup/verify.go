@@ -11,8 +11,8 @@ import (
 // maxRestarts limits how often a requested trial starts again after an interruption.
 const maxRestarts = 3
 
-// Verify requests a trial restore. It returns the time of the request, which identifies its result
-// in api.Backup.Verification, or zero if this node does not send the backups.
+// Verify requests a trial restore, and returns the time of the request. That time identifies the
+// result in api.Backup.Verification. The time is zero if this node is not the backup sender.
 func (b *Backup) Verify() (time.Time, error) {
 	if t := b.o.Trials; t.Follows != nil && !t.Follows() {
 		return time.Time{}, api.Refused("no_follower", "only a follower runs trial restores, and none is available",
@@ -62,7 +62,7 @@ func (s *session) completeRequest(request *api.BackupVerification, r trialResult
 	}
 	s.restarts = 0
 	s.b.updateStatus(func(st *api.Backup) {
-		if st.Verification == request { // if a newer request has arrived, this result does not answer it
+		if st.Verification == request { // publish the result only if no newer request has replaced this request
 			st.Verification = &api.BackupVerification{Requested: request.Requested, Ended: time.Now(), Rows: r.rows,
 				Defect: rowdata.Message(errorText(r.wrong)), Error: rowdata.Message(errorText(r.err))}
 		}

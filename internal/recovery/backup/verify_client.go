@@ -22,7 +22,8 @@ const (
 var errVerifyLost = errors.New("the member that ran the trial restore is no longer responsible for backups")
 
 // VerifyAndWait requests a trial restore through the admin API and returns its result. It repeats
-// the request if another member becomes responsible for backups. show receives the progress.
+// the request if another member becomes responsible for backups. The callback receives progress
+// reports.
 func VerifyAndWait(ctx context.Context, c *api.Client, show func(restore.Progress)) (*api.BackupVerification, error) {
 	v, err := verifyOnce(ctx, c, show)
 	for n := 1; n < verifyAttempts && errors.Is(err, errVerifyLost); n++ {
