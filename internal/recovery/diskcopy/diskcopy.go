@@ -1,10 +1,10 @@
-// Package diskcopy assigns an identity to a data directory that was copied to another host. Until
-// then, the node refuses to start from the copy. Fork turns the copy into a separate cluster, and
-// Move turns it into the original member at a new address. Both require a stopped node and are
-// idempotent.
+// Package diskcopy assigns an identity to a data directory that was copied to another host. A node
+// refuses to start from a copy that has no such identity. Fork turns the copy into a separate
+// cluster, and Move turns it into the original member at a new address. Both require a stopped node
+// and are idempotent.
 //
 // Invariant: a fork never contacts the members of the original cluster, and never writes to a
-// backup target that holds the original's backups. See ForkGuard.
+// backup target that holds the original cluster's backups. See ForkGuard.
 package diskcopy
 
 import (
@@ -87,7 +87,7 @@ type ForkOptions struct {
 	// the first host.
 	Keep string
 	// SameHost confirms that the directory is a copy, even though this host has the same name as
-	// the original's host.
+	// the host that the directory was copied from.
 	SameHost bool
 }
 
@@ -115,7 +115,7 @@ func (d *disk) fork(o ForkOptions) (Outcome, error) {
 	if err != nil {
 		return "", err
 	}
-	join, joins := wish.Get() // the join request is checked too, because a node that joins a fork first replays the original cluster's log
+	join, joins := wish.Get() // check the join request as well as the log: a node that joins a fork first replays entries with the original cluster's ID
 	m, member := d.Members.Find(d.Self)
 	switch {
 	case begun.From == o.From && begun.Cluster == d.Members.Cluster:
@@ -147,8 +147,8 @@ func (d *disk) createCluster(from string, m paxos.Member) error {
 	return d.completeFork(p)
 }
 
-// completeFork performs the steps of a fork that follow the replacement of the log's membership. It
-// is idempotent.
+// completeFork performs the remaining steps of a fork, after the membership in the log has been
+// replaced. It is idempotent.
 func (d *disk) completeFork(p pendingFork) error {
 	if err := membership.WriteLost(d.cfg.Node.DataDir, p.Others); err != nil {
 		return err

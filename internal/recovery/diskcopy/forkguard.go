@@ -33,8 +33,9 @@ const (
 	stepTimeout     = 30 * time.Second
 )
 
-// pendingFork records a fork that still has the original cluster's settings. The record is written
-// before the log is changed, so it applies only if the log's cluster ID equals the Cluster field.
+// pendingFork is the stored record of a fork that still has the original cluster's settings. The
+// record is written before the log gets the fork's cluster ID. It is therefore valid only if the
+// log's cluster ID equals the Cluster field.
 type pendingFork struct {
 	Format  int            `json:"format"` // 1
 	From    string         `json:"from"`
