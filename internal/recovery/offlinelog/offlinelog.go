@@ -23,10 +23,10 @@ type reader struct {
 	// latest maps each instance to the sequence number of its last record, which supersedes the
 	// instance's earlier records.
 	latest map[uint64]int
-	trim   uint64 // instances below it are no longer kept
+	trim   uint64 // the trim position: lower instances are no longer kept
 }
 
-// State returns the latest state under a key.
+// State returns the latest state record that the log stores under the given key.
 func (o *reader) State(_ wal.Group, key uint8) ([]byte, bool) {
 	b, ok := o.states[key]
 	return b, ok
