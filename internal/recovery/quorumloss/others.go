@@ -22,8 +22,8 @@ const probeTimeout = 3 * time.Second
 type Other struct {
 	ID   paxos.NodeID `json:"id"`
 	Addr string       `json:"addr"`
-	// Up reports that the member's address accepts connections. The listener may be another
-	// program, but the member must then be treated as possibly running.
+	// Up reports that the member's address accepts connections. The listener could be another
+	// program, but to be safe the member is treated as running.
 	Up bool `json:"up"`
 	// Blind reports that the probe failed because of this machine or its network, so the member's
 	// state is unknown.

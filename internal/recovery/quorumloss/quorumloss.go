@@ -105,7 +105,7 @@ func (s *Survivor) inspect() error {
 	for i := s.Last; i > 0 && s.GTID == ""; i-- {
 		e, ok := s.read(i)
 		if !ok {
-			break // the entry is trimmed or damaged; an older entry would not show the last transaction
+			break // the entry is trimmed or damaged; stop, because an older entry would give the wrong last transaction
 		}
 		if i == s.Last {
 			s.Ballot = e.Ballot
@@ -135,16 +135,16 @@ func lastTransaction(e paxos.Entry) (string, time.Time) {
 	}
 	t := v.Txns[len(v.Txns)-1]
 	at := time.Time{}
-	// Each event begins with a timestamp in seconds.
+	// Read the time from the transaction's first event, which begins with a timestamp in seconds.
 	if n := len(v.Events) - int(t.Size); n >= 0 && len(v.Events) >= n+4 {
 		at = time.Unix(int64(binary.LittleEndian.Uint32(v.Events[n:])), 0).UTC()
 	}
 	return t.GTID.String(), at
 }
 
-// Complete reports whether the log is certain to contain every acknowledged transaction. This holds
-// if the log is undamaged and the other members cannot form a majority, because every quorum then
-// included this member.
+// Complete reports whether the log is certain to contain every acknowledged transaction. This
+// requires that the log is undamaged, and that the other members cannot form a majority on their
+// own. In that case, every quorum included this member.
 func (r *Report) Complete() bool {
 	return r.Damaged == 0 && !r.majority(func(id paxos.NodeID) bool { return id != r.Self })
 }
@@ -215,8 +215,8 @@ func (r *Report) validateLost(lost []paxos.NodeID) error {
 }
 
 // ForceNewCluster makes the member the only member of a new cluster, and returns the new cluster
-// ID. The other members belong to the old cluster and are rejected from then on. The caller lists
-// the permanently lost members; the rest must not form a majority.
+// ID. The other members belong to the old cluster and are rejected from then on. The argument lists
+// the permanently lost members. The call fails if the remaining members form a majority.
 func (s *Survivor) ForceNewCluster(lost []paxos.NodeID) (string, error) {
 	if err := s.Refuse(); err != nil {
 		return "", err
