@@ -34,8 +34,8 @@ type bootstrapOptions struct {
 }
 
 // bootstrap creates a single-member cluster from existing data. The cluster's log begins after the
-// transactions that the data contains. The cluster gets a new ID, because the old cluster's log has
-// different values at the same instances. The node must not be running. If bootstrap is
+// transactions that the data contains. The cluster gets a new ID, because its log will differ from
+// the old cluster's log at the same instances. The node must not be running. If bootstrap is
 // interrupted, the log must be removed before another attempt.
 func bootstrap(o bootstrapOptions) (cluster string, err error) {
 	l, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: filepath.Join(o.Dir, "log"), Logger: o.Logger})
@@ -55,7 +55,7 @@ func bootstrap(o bootstrapOptions) (cluster string, err error) {
 		return "", fmt.Errorf("create cluster: %w", err)
 	}
 	b := o.Base
-	b.Next = max(b.Next, 2) // at least one instance must precede the start of the log, to stand for the restored data
+	b.Next = max(b.Next, 2) // start the log at instance 2 or later, so that at least one earlier instance represents the restored data
 	b.Epoch, b.Members = journal.Epoch{}, ms.Encode()
 	store := rebuild.BaseStore{Dir: o.Dir, Log: l, Group: group}
 	if err := store.Write(b); err != nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// A node starts from the bootstrapped log at the position after the restored data, as the only
-// member. The log has no epoch, so that the new cluster's first epoch takes effect.
+// A node that starts from the bootstrapped log is the only member, and its log begins after the
+// restored data. The log must contain no epoch, so that the new cluster's first epoch is valid.
 func TestBootstrappedLogStartsAfterRestoredData(t *testing.T) {
 	set, err := gtid.ParseSet("0f0e0d0c-0b0a-0908-0706-050403020100:1-9")
 	if err != nil {

@@ -51,7 +51,7 @@ type baseBackup struct {
 	archive.Coverage
 	manifest archive.Manifest
 	base     journal.Base
-	executed *gtid.Set // includes all transactions in the backup's data
+	executed *gtid.Set // a GTID set that includes every transaction in the backup's data
 }
 
 func (r *restorer) read(ctx context.Context, c archive.Coverage) (baseBackup, error) {
@@ -100,8 +100,8 @@ func (r *restorer) open(ctx context.Context) (err error) {
 	return nil
 }
 
-// choose calls fetch for the newest full backup that can restore the requested point in time. If
-// that backup is unreadable, it falls back to older backups.
+// choose selects the newest full backup that can restore the requested point in time, and passes it
+// to the callback to be fetched. If that backup is unreadable, choose falls back to older backups.
 func (r *restorer) choose(ctx context.Context, fetch func(baseBackup) error) (baseBackup, error) {
 	candidates, err := r.inventory.Candidates(r.o.Moment)
 	if err != nil && r.timeline.Number > 1 {

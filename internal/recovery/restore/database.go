@@ -45,7 +45,8 @@ func NewDatabaseLoader(cluster *mysql.Config, into string) (*DatabaseLoader, err
 	return &DatabaseLoader{staging: s, into: into}, nil
 }
 
-// Check fails early if the database is not empty or the account cannot create tables in it.
+// Check returns an error if the target database is not empty, or if the account cannot create
+// tables in it. It lets the caller fail before the restore begins.
 func (l *DatabaseLoader) Check(ctx context.Context) error {
 	defer l.session.Close() // close the session, which would otherwise stay idle for a long time
 	if err := l.session.Open(ctx, 0); err != nil {
@@ -159,8 +160,9 @@ func (l *DatabaseLoader) createAll(ctx context.Context, objects []object, collat
 	return errors.Join(rejected...)
 }
 
-// create creates an object with its original session settings. A stored program also records its
-// database's collation, so create temporarily changes that collation if necessary.
+// create creates an object with its original session settings. The server stores the database's
+// collation with each stored program, so create temporarily sets the original collation if
+// necessary.
 func (l *DatabaseLoader) create(ctx context.Context, o object, collation string) (err error) {
 	what := "create " + o.String()
 	if o.unusable != nil {
@@ -175,7 +177,7 @@ func (l *DatabaseLoader) create(ctx context.Context, o object, collation string)
 	}
 	err = l.once(ctx, what, func() error {
 		if err := l.exec(ctx, statements...); err != nil || o.Kind == catalog.Event {
-			return err // an event is not verified below, because the server discards it if its schedule has ended
+			return err // skip the check below for a scheduled event, because the server discards an event whose schedule has ended
 		}
 		_, err := table.ShowCreate(ctx, l.session.Conn, string(o.Kind)+" "+o.Qualified().Quoted()) // verify that the object exists under the expected name
 		return err

@@ -53,7 +53,8 @@ func (l *DatabaseLoader) read(ctx context.Context, source *tableSource, schema s
 	if d.collation == "" {
 		return nil, hint.Add(fmt.Errorf("there was no database %s at this point in time", schema), "choose a time before it was dropped, with --at or --before")
 	}
-	// Select the database, because SHOW CREATE then omits its name wherever possible.
+	// Make the database the default schema, so that SHOW CREATE omits the database name wherever
+	// possible.
 	if err := table.Exec(ctx, source.conn, "USE "+sqltext.Name(schema)); err != nil {
 		return nil, fmt.Errorf("read database %s: %w", schema, err)
 	}
@@ -61,7 +62,7 @@ func (l *DatabaseLoader) read(ctx context.Context, source *tableSource, schema s
 	if err != nil {
 		return nil, fmt.Errorf("read database %s: %w", schema, err)
 	}
-	for _, e := range entries { // the entries list the tables before the other objects
+	for _, e := range entries { // in this list, tables come before all other objects
 		if e.Schema = schema; e.Kind == catalog.Table {
 			err = l.readTable(ctx, source, d, e.Qualified())
 		} else {

@@ -19,9 +19,9 @@ const (
 )
 
 // prepared describes the XA transactions that are prepared, but not committed or rolled back, at
-// the restored point in time. A replica rolls them back when it restarts, and then receives them
-// from the log again. The new cluster's log must therefore begin with them. The zero value has no
-// transactions.
+// the restored point in time. A server rolls these transactions back when it restarts as a replica,
+// and must then receive them from the log again. The new cluster's log must therefore begin with
+// them. The zero value has no transactions.
 type prepared struct {
 	log   journal.Log
 	start journal.Base         // a log position before the first of the transactions
@@ -76,8 +76,8 @@ func (p prepared) gtids() *gtid.Set {
 	return set
 }
 
-// write encodes the transactions as log values proposed by the given node, and passes them to put
-// in their original order.
+// write encodes the prepared transactions as log values proposed by the given node, and passes the
+// values to the callback in their original order.
 func (p prepared) write(node paxos.NodeID, put func(value []byte) error) error {
 	if len(p.sizes) == 0 {
 		return nil

@@ -19,7 +19,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// execute starts a server on the unpacked backup, replays the log and calls finish.
+// execute starts a server on the unpacked backup, replays the log, and then calls the given
+// finisher.
 func (r *restorer) execute(ctx context.Context, from baseBackup, finish finisher) (res Result, err error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
@@ -35,7 +36,7 @@ func (r *restorer) execute(ctx context.Context, from baseBackup, finish finisher
 		return res, cmp.Or(context.Cause(ctx), err)
 	}
 	_, _, res.Newest = p.log.Progress()
-	if from.Limit != nil && res.Newest.After(from.To) { // if the target is a GTID, its commit time is known only now, so check the backup's limit here
+	if from.Limit != nil && res.Newest.After(from.To) { // check the backup's coverage again: if the restore point is a GTID, its commit time is known only now
 		return res, from.Limit
 	}
 	err = finish(ctx, p, &res)
@@ -56,7 +57,7 @@ func (r *restorer) replay(ctx context.Context, p *replay, fail func(error)) (*gt
 		return nil, err
 	}
 	end := make(chan paxos.Instance, 1)
-	go func() { _ = p.journal.Follow(ctx) }() // keeps up with the log, so that nothing is fetched twice
+	go func() { _ = p.journal.Follow(ctx) }() // keep the journal current while the log is read, so that no log object is fetched twice
 	go func() {
 		if last, err := p.log.Advance(ctx); err != nil {
 			fail(err)
@@ -94,8 +95,8 @@ func (r *restorer) serve(ctx context.Context, p *replay, fail func(error)) (sqla
 		Batches: p.server.Batches, BatchedApply: func() bool { return r.batched },
 		Logger:   r.o.Logger,
 		CaughtUp: func() (paxos.Instance, bool) { return p.from.Through, true },
-		// If the backed-up server had GTIDs that are not in the log, they come from its local
-		// statements, which changed no data. Accept them all.
+		// Accept all errant GTIDs, which the server has but the log lacks. They come from
+		// statements that ran only on the backed-up server and changed no data.
 		Errant:   func(_ context.Context, extra *gtid.Set) *gtid.Set { return extra },
 		OnRefuse: fail,
 	}
@@ -111,7 +112,7 @@ func (r *restorer) serve(ctx context.Context, p *replay, fail func(error)) (sqla
 	return src, nil
 }
 
-// sourceUUID is the identity under which the archive's log is served.
+// sourceUUID is the server UUID of the replication source that serves the archived log.
 var sourceUUID = gtid.UUID{0x70, 0x68, 0x78, 0x73, 0x71, 0x6c, 0x80, 0, 0x80, 0, 0, 0, 0, 0, 0, 1}
 
 // awaitApplied waits until the server has applied all transactions before the target point, and has

@@ -30,12 +30,13 @@ type Options struct {
 	Cluster string // a cluster ID or a timeline ID; may be empty if the store has one cluster
 	Moment  archive.Moment
 	Keys    archive.Keys
-	// AllowInexact permits a restore whose data lacks rows that a consistency check has repaired;
-	// see archive.Repair.
+	// AllowInexact permits a restore whose data lacks the row repairs that a consistency check has
+	// made; see archive.Repair.
 	AllowInexact bool
 	// Backup, if set, is the ID of the only full backup to use.
 	Backup string
-	// AtBackup restores the point in time of the backup named by Backup, instead of Moment.
+	// AtBackup, if set, restores the point in time at which the selected Backup was taken. Moment
+	// is then ignored.
 	AtBackup bool
 	Config   config.Config // configuration of the new node; its data directory must be empty or absent
 	Group    paxos.Group
@@ -46,9 +47,9 @@ type Options struct {
 	OnProgress func(Progress)
 	// Adjust, if set, modifies the configuration of the server that applies the log.
 	Adjust func(*mysqld.Config)
-	// AtAudit, if set, is called with the text of each audit notice in the log, which marks a round
-	// of a consistency check. At that point, the server has been sent exactly the transactions
-	// before the notice. An error aborts the restore.
+	// AtAudit, if set, is called for each log entry that marks a round of a consistency check (an
+	// audit notice), with the entry's text. At the time of the call, the server has been sent
+	// exactly the transactions before that entry. An error aborts the restore.
 	AtAudit func(ctx context.Context, s *mysqld.Server, text []byte) error
 	Logger  *slog.Logger
 }
@@ -56,7 +57,7 @@ type Options struct {
 // Progress is the progress of a restore.
 type Progress struct {
 	Phase       string // "copy", "log" or "table"
-	Done, Total int64  // in bytes of the full backup, log instances or rows, depending on Phase; for rows, Total is an estimate
+	Done, Total int64  // the unit depends on Phase: bytes for "copy", log instances for "log", and rows for "table", where Total is an estimate
 	At          time.Time
 }
 
@@ -67,8 +68,9 @@ type Result struct {
 	Newest  time.Time // commit time of the last restored transaction; zero if that transaction is in the full backup
 	// Executed is the GTID set of the restored data.
 	Executed *gtid.Set
-	// Events is the number of scheduled events, which are paused. Prepared is the number of XA
-	// transactions that await a commit or rollback. The function Aside leaves both fields zero.
+	// Events is the number of scheduled events in the restored data; they are all paused. Prepared
+	// is the number of XA transactions that await a commit or rollback. Both fields are zero in a
+	// result of Aside.
 	Events, Prepared int
 }
 
@@ -78,8 +80,8 @@ type restorer struct {
 	archive   *archive.Archive
 	inventory *archive.Inventory
 	server    mysqld.Config
-	batched   bool // replication.batched_apply
-	temporary bool // no node will start from Options.Config
+	batched   bool // the value of the setting replication.batched_apply
+	temporary bool // the restored server is temporary; no node will be started with Options.Config
 }
 
 // Run restores into a new cluster. It does not start the node.
@@ -165,9 +167,9 @@ func (r *restorer) prepare(ctx context.Context, from baseBackup) error {
 	return server.Close()
 }
 
-// checkEngine returns an error if the installed MySQL cannot open a backup made by the given
-// release. It also refuses to upgrade a new cluster to a later MySQL series, unless the upgrade was
-// requested.
+// checkEngine returns an error if the installed MySQL cannot open a backup that was made by the
+// given MySQL release. It also returns an error if the restore would upgrade the new cluster to a
+// later MySQL series, unless Options.Upgrade is set.
 func (r *restorer) checkEngine(release string) error {
 	has, series := r.o.Install.Version, install.Series(release)
 	differs := fmt.Errorf("the backup was taken with MySQL %s, but the restore would use %s", release, has)

@@ -61,8 +61,9 @@ func sampleArchive(t *testing.T) archive.Store {
 	return store
 }
 
-// A restore starts from the newest full backup that contains nothing after the target point, and
-// from which the archived log continues.
+// A restore starts from the newest full backup that meets two conditions: the backup contains
+// nothing after the requested point in time, and the archived log continues from the backup without
+// a gap.
 func TestChoosesNewestBackupBeforeTarget(t *testing.T) {
 	store := sampleArchive(t)
 	before := func(text string) archive.Moment {

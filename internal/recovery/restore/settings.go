@@ -30,9 +30,9 @@ func pauseEvents(s *journal.Settings) {
 	s.Values[config.RunEventsKey] = journal.Setting{Value: "false", Instance: s.At, Time: time.Now().UTC(), By: "restore"}
 }
 
-// adoptDataOptions adds the mysqld options with which the backup's data directory was initialized,
-// because the server does not start with other values. The argument recorded is the value of the
-// setting settings.CommonKey.
+// adoptDataOptions adds to the map the mysqld options with which the backup's data directory was
+// initialized. The server does not start if these options have other values. The second argument is
+// the value of the replicated setting settings.CommonKey, which records the options.
 func adoptDataOptions(options map[string]string, recorded string) error {
 	if recorded == "" {
 		return nil
@@ -49,10 +49,10 @@ func adoptDataOptions(options map[string]string, recorded string) error {
 	return nil
 }
 
-// firstCommon returns the value of the setting settings.CommonKey at base. If the backup is older
-// than that setting, as it can be in a new cluster, firstCommon searches the following log for the
-// value. It returns "" if it finds no value. It does not report errors in the log, because the
-// replay may end before it reaches them.
+// firstCommon returns the value that the replicated setting settings.CommonKey has at the given log
+// position. A backup of a new cluster can be older than that setting. In that case, firstCommon
+// searches the following log for the value, and returns "" if it finds none. It ignores errors in
+// the log, because the replay may end before it reaches the affected entries.
 func (r *restorer) firstCommon(ctx context.Context, base journal.Base) string {
 	if value := commonValue(base.Settings); value != "" {
 		return value

@@ -31,7 +31,8 @@ func NewTableLoader(cluster *mysql.Config, into table.Name) (*TableLoader, error
 	return &TableLoader{s, into}, nil
 }
 
-// Check fails early if the name is taken or the account lacks privileges.
+// Check returns an error if a table with the target name exists, or if the account lacks
+// privileges. It lets the caller fail before the restore begins.
 func (l *TableLoader) Check(ctx context.Context) error {
 	defer l.session.Close() // close the session, which would otherwise stay idle for a long time
 	if err := l.session.Open(ctx, 0); err != nil {

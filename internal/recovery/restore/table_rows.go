@@ -103,7 +103,8 @@ func (s *staging) fill(ctx context.Context, source *tableSource, t *tableCopy, r
 
 var errRowCount = errors.New("another session has changed the staged table")
 
-// insert writes a group of rows exactly once.
+// insert writes a group of rows to the staged table. The rows are written exactly once, even if the
+// write is retried after a failover.
 func (s *staging) insert(ctx context.Context, t *tableCopy, g table.Group) error {
 	target, want := t.source.As(t.staged), t.copied+int64(len(g.Rows))
 	err := s.once(ctx, "write rows", func() error {

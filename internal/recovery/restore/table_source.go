@@ -60,9 +60,9 @@ func (s *tableSource) describe(ctx context.Context, name table.Name) (*tableCopy
 	return &tableCopy{source: d, status: status}, err
 }
 
-// standaloneDefinition returns a statement that creates the staged table without name conflicts
-// with the original table. It relies on CREATE TABLE ... LIKE, which omits foreign keys and renames
-// check constraints.
+// standaloneDefinition returns a CREATE TABLE statement for the staged table whose constraint names
+// do not conflict with the original table's. It derives the statement from CREATE TABLE ... LIKE,
+// which omits foreign keys and renames check constraints.
 func (s *tableSource) standaloneDefinition(ctx context.Context, t *tableCopy) (string, error) {
 	clone := table.Name{Schema: "phxsql_restoring", Name: t.staged.Name}
 	statements := []string{

@@ -21,8 +21,9 @@ import (
 )
 
 // staging builds tables in a running cluster under temporary names, and then renames them all at
-// once. It continues across failovers. A marker table shows that the temporary names belong to a
-// restore, so that a later restore can remove the tables that an interrupted restore left behind.
+// once. It continues across failovers. It also creates a marker table, which shows that the
+// temporarily named tables belong to a restore. A later restore can then safely remove the tables
+// that an interrupted restore left behind.
 type staging struct {
 	marker  table.Name
 	db      *sql.DB
@@ -79,9 +80,9 @@ func (s *staging) exec(ctx context.Context, statements ...string) error {
 	return table.Exec(ctx, s.session.Conn, statements...)
 }
 
-// once makes f take effect exactly once, retrying it across failovers. Before each retry, it calls
-// the done function, which reports whether f has already taken effect and only its response was
-// lost.
+// once makes f take effect exactly once, retrying it across failovers. A failed attempt may have
+// taken effect and only lost its response. Before each retry, once therefore calls the second
+// callback, which reports whether f has already taken effect.
 func (s *staging) once(ctx context.Context, what string, f func() error, done func() (bool, error)) error {
 	tried := false
 	return s.session.Retry(ctx, what, func(*sql.Conn) error {
@@ -95,7 +96,7 @@ func (s *staging) once(ctx context.Context, what string, f func() error, done fu
 	})
 }
 
-// claim removes the remains of an earlier restore and creates the marker.
+// claim removes the tables that an earlier restore has left behind, and creates the marker table.
 func (s *staging) claim(ctx context.Context) error {
 	if err := s.remove(ctx); err != nil {
 		return err
@@ -140,7 +141,7 @@ func (s *staging) remove(ctx context.Context) error {
 	return s.exec(ctx, "DROP TABLE "+strings.Join(names, ", "))
 }
 
-// cleanUp calls remove on a new connection, even if ctx has been canceled.
+// cleanUp runs the given removal function on a new connection, even if ctx has been canceled.
 func (s *staging) cleanUp(ctx context.Context, remove func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanUpTimeout)
 	defer cancel()
@@ -161,9 +162,9 @@ func (s *staging) publish(ctx context.Context, tables []*tableCopy) error {
 	for _, t := range tables {
 		renames = append(renames, t.staged.Quoted()+" TO "+t.final.Quoted())
 	}
-	// Rename each child table again, to make the server load its foreign keys. If a parent table is
-	// renamed into place after its child, MySQL 8.4 otherwise does not enforce the key until the
-	// next restart.
+	// Rename each child table again, to make the server load its foreign keys. This works around a
+	// defect of MySQL 8.4: if a parent table gets its final name after its child table, the server
+	// does not enforce the foreign key until the next restart.
 	for _, t := range tables {
 		if strings.Contains(t.create, " FOREIGN KEY ") {
 			renames = append(renames, t.final.Quoted()+" TO "+t.staged.Quoted(), t.staged.Quoted()+" TO "+t.final.Quoted())

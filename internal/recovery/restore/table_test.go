@@ -69,8 +69,8 @@ func (m *failingConn) Write(b []byte) (int, error) {
 	return 0, net.ErrClosed
 }
 
-// dialer returns a client configuration whose first few connections fail. The argument stream seeds
-// the random choice of the writes at which they fail.
+// dialer returns a client configuration whose first few connections fail at a randomly chosen
+// write. The last argument seeds that random choice.
 func dialer(t *testing.T, s *mysqld.Server, failures int, stream uint64) *mysql.Config {
 	c := mysql.NewConfig()
 	c.User, c.Passwd = s.Agent()
@@ -87,8 +87,8 @@ func dialer(t *testing.T, s *mysqld.Server, failures int, stream uint64) *mysql.
 	return c
 }
 
-// edgeCaseTables have values and definitions that other tools do not preserve. Most come with one
-// row.
+// edgeCaseTables are test tables with values and definitions that other tools fail to preserve.
+// Most entries include an INSERT of one row.
 var edgeCaseTables = []struct{ create, insert string }{
 	{"texts (id INT PRIMARY KEY AUTO_INCREMENT, g VARCHAR(9) CHARACTER SET gbk, s CHAR(9) CHARACTER SET sjis, u VARCHAR(9) CHARACTER SET ucs2, l TEXT CHARACTER SET latin1, b VARBINARY(9), e ENUM('é','ß') CHARACTER SET latin1, m SET('a','b','c'))",
 		`(0, _gbk 0x815C, _sjis 0x835C, _ucs2 0x0041, _latin1 0x8127, 0x00FF5C27, 'ß', 'a,c')`},

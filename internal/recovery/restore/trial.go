@@ -56,7 +56,7 @@ func (e *DifferError) Error() string {
 // checksums during the replay, and commits a write on the restored cluster. It returns the number
 // of rows compared, and removes the node's directory. Options.Config must come from TrialConfig.
 func Try(ctx context.Context, o Options, t Trial) (rows uint64, err error) {
-	var mu sync.Mutex // the server may reconnect while a comparison for its previous connection is running
+	var mu sync.Mutex // serializes the comparisons, because the server may reconnect while a comparison for its previous connection is running
 	o.Adjust = lowestPriority
 	o.AtAudit = func(ctx context.Context, s *mysqld.Server, text []byte) error {
 		mu.Lock()
@@ -66,7 +66,7 @@ func Try(ctx context.Context, o Options, t Trial) (rows uint64, err error) {
 			err = &DifferError{differs}
 		}
 		if ctx.Err() != nil {
-			return nil // the connection has ended; the server will reconnect
+			return nil // the replication connection has ended, so discard the result; the server will reconnect
 		}
 		return err
 	}
@@ -97,7 +97,7 @@ func (t Trial) run(ctx context.Context, o Options) error {
 
 func lowestPriority(c *mysqld.Config) {
 	c.Wrap = func(cmd *exec.Cmd) (started func()) {
-		if nice, err := exec.LookPath("nice"); err == nil { // without nice, the server just runs at normal priority
+		if nice, err := exec.LookPath("nice"); err == nil { // if the nice program is missing, the server runs at normal priority
 			cmd.Path, cmd.Args = nice, append([]string{"nice", "-n", "19", cmd.Path}, cmd.Args[1:]...)
 		}
 		return func() {}
