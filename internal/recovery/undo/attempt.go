@@ -21,8 +21,9 @@ const (
 	errCheck       = 3819
 )
 
-// An undo is refused beyond these limits. Each conflict takes memory, and each constraint violation
-// takes several statements to locate.
+// An undo is refused if it has more conflicts or constraint violations than these limits allow. The
+// limits exist because each conflict takes memory, and locating each violation takes several
+// statements.
 const (
 	maxConflicts  = 100_000
 	maxViolations = 1000

@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/rowsearch"
 )
 
-// FindChanges serves api.FindChanges.
+// FindChanges implements the admin API call api.FindChanges.
 func (r *Changes) FindChanges(ctx context.Context, q api.LogQuery, f func(api.LogChange) error) error {
 	set, err := gtid.ParseSet(q.GTIDs)
 	if err != nil {

@@ -30,7 +30,7 @@ const (
 
 var errDemoted = errors.New("the master changed during the undo")
 
-// Undo serves api.Undo.
+// Undo implements the admin API call api.Undo.
 func (r *Changes) Undo(ctx context.Context, req api.UndoRequest) (api.UndoResult, error) {
 	var res api.UndoResult
 	err := r.o.Peers.AskMaster(ctx, callUndo, req, &res)

@@ -23,7 +23,7 @@ type collector struct {
 	// invalidates those definitions.
 	described    bool
 	record       []byte
-	last         gtid.GTID // GTID of the transaction of the newest record
+	last         gtid.GTID // GTID of the transaction that was most recently written to the spool file
 	transactions uint64
 }
 
@@ -57,8 +57,9 @@ func (c *collector) Statement(schema, text string) error {
 	return nil
 }
 
-// Row implements rowevent.Handler. It spools one record per row change. The record holds the number
-// of the transaction, the index of the table layout, and the before and after images.
+// Row implements rowevent.Handler. It writes one record per row change to the spool file. The
+// record holds the transaction's sequential number, the index of the table layout, and the before
+// and after images.
 func (c *collector) Row(change *rowevent.RawChange) error {
 	name := table.Name{Schema: change.Table.Schema, Name: change.Table.Name}
 	switch {

@@ -9,12 +9,13 @@ import (
 // is reported as a conflict.
 const maxDeletionBytes = 16 << 20
 
-// deletions holds the keys of the rows that a transaction deletes after the current change.
+// deletions holds the keys of the rows that a transaction deletes later than the change that is
+// being examined.
 //
-// When a foreign key cascade reaches the row that is being deleted, MySQL logs the cascaded update
-// or deletion first. It then logs the original deletion with an outdated row image. The images of
-// the two changes do not match, but this is not a conflict, because the transaction held the lock
-// on the row throughout.
+// It is needed for foreign key cascades that lead back to the row that is being deleted. MySQL logs
+// the cascaded update or deletion of that row first. It then logs the original deletion, with an
+// outdated row image. The images of the two changes do not match. This is not a conflict, because
+// the transaction held the lock on the row throughout.
 type deletions struct {
 	transaction uint64
 	keys        map[string]bool
@@ -34,7 +35,7 @@ func (d *deletions) mark(s *step, key []int) {
 		d.size += entryBytes + len(to)
 	case to:
 		s.superseded = d.keys[from]
-	default: // before this change, the key was unused or belonged to another row
+	default: // this change gave the row its key, so a later deletion of that key does not apply to earlier changes
 		delete(d.keys, from)
 	}
 }

@@ -30,8 +30,8 @@ type reference struct {
 	names      []string
 	columns    []int // positions of the key's columns; set only if the table has changes to revert
 
-	// tuples are the key values to check: values written to the child table, or removed from the
-	// parent table.
+	// tuples holds the key values to check: values that the undo has written to the child table, or
+	// has removed from the parent table.
 	tuples stack
 	// displaced is set if the old key of a parent row could not be restored.
 	displaced bool

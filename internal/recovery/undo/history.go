@@ -10,9 +10,9 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/rowsearch"
 )
 
-// A marker is the text by which an undo transaction names the transactions that it reverts. It
-// consists of one of these prefixes and a GTID set. It is not valid SQL, so no client's statement
-// can be mistaken for it. Markers are stored in the log, so the format must not change.
+// A marker is a text that an undo transaction writes to the log to name the transactions that it
+// reverts. It consists of one of these prefixes and a GTID set. It is not valid SQL, so no client's
+// statement can be mistaken for it. Markers are stored in the log, so the format must not change.
 const (
 	completeMarker = "PHXSQL UNDO OF "
 	partialMarker  = "PHXSQL PARTIAL UNDO OF "
@@ -107,8 +107,8 @@ func (h *history) Annotation(text string) error {
 	return nil
 }
 
-// WantsRows implements rowevent.Handler. It requests the rows of selected transactions only in
-// order to see the statements that can follow those rows.
+// WantsRows implements rowevent.Handler. It returns true for the selected transactions. Their rows
+// are not needed, but the statements that can follow the rows would otherwise be skipped.
 func (h *history) WantsRows() bool { return h.selected.Contains(h.current) }
 
 // Row implements rowevent.Handler.

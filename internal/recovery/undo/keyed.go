@@ -24,8 +24,7 @@ type keyed struct {
 	*target
 }
 
-// action is a step (the inverse of one row change), together with the decision whether to apply it
-// to the current rows.
+// action is a step (the inverse of one row change), together with the decision to apply or skip it.
 type action struct {
 	*step
 	expected, restored row    // step.from and step.to, in comparable form
@@ -70,7 +69,7 @@ func (k keyed) revertBatch(ctx context.Context, batch []*step) error {
 	}
 	reason := violation(err)
 	switch {
-	case reason != "" && len(batch) > 1: // nothing was written; bisect to find the row
+	case reason != "" && len(batch) > 1: // a row violates a constraint, and nothing was written; bisect the batch to find that row
 		if err := k.revertBatch(ctx, batch[:len(batch)/2]); err != nil {
 			return err
 		}
@@ -206,7 +205,7 @@ func (k keyed) skipReason(a *action, key string) string {
 		return reason
 	}
 	if a.conflict != "" && (!k.overwrite || a.from != nil && a.before != nil && key != a.fromKey) {
-		return a.conflict // even with overwrite, a row found under the old key is skipped, because it may be an unrelated row
+		return a.conflict // skip the row even if overwriting was requested, because the row under the old key may be an unrelated row
 	}
 	for i, searched := range k.searched {
 		if searched && k.columns[i].Generated && a.before != nil && a.to != nil && k.keepsLaterChanges(a) {
@@ -221,9 +220,10 @@ func (k keyed) skip(a *action, reason string) {
 	k.excluded.add(reason, k.name, a.fromKey, a.toKey)
 }
 
-// keepsTimestamp reports whether column i is an ON UPDATE timestamp that the undo leaves alone.
-// This applies if the timestamp changed as a side effect of the logged change, and has advanced
-// again since. Such a column does not count as a conflict, and is not reverted.
+// keepsTimestamp reports whether column i is an ON UPDATE timestamp that the undo must leave
+// unchanged. This is the case if the logged change updated the timestamp as a side effect, and a
+// later change has updated it again. The column then does not count as a conflict, and is not
+// reverted.
 func (k keyed) keepsTimestamp(a *action, i int) bool {
 	if !k.columns[i].OnUpdate || a.from == nil || a.to == nil || a.before[i] == a.expected[i] {
 		return false
@@ -236,13 +236,13 @@ func (k keyed) keepsTimestamp(a *action, i int) bool {
 	return false
 }
 
-// reverts reports whether an update assigns the old value to column i.
+// reverts reports whether the action, which must be an update, restores the old value of column i.
 func (k keyed) reverts(a *action, i int) bool {
 	return a.changed[i] && (a.conflict != "" || !k.keepsTimestamp(a, i))
 }
 
-// keepsLaterChanges reports whether the reverted row differs from the logged before image, because
-// it keeps later changes to some columns.
+// keepsLaterChanges reports whether the reverted row keeps later changes to some columns, and
+// therefore differs from the logged before image.
 func (k keyed) keepsLaterChanges(a *action) bool {
 	for i := range k.columns {
 		if !k.columns[i].Generated && !k.reverts(a, i) && a.before[i] != a.restored[i] {
@@ -253,7 +253,7 @@ func (k keyed) keepsLaterChanges(a *action) bool {
 }
 
 // update returns the edit that reverts the changed columns of a row, and sets a.after. The image
-// found supplies the row's current key.
+// argument supplies the row's current key.
 func (k keyed) update(a *action, found rowevent.Image) edit {
 	e := edit{before: k.keyImage(found), after: k.keyImage(a.to)}
 	if !k.keepsLaterChanges(a) {

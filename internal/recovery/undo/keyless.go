@@ -16,16 +16,17 @@ const (
 	// keylessBytes limits the memory of a batch for a table without a key. The server scans the
 	// table once per batch, so batches are as large as the agent's memory allows.
 	keylessBytes = 32 << 20
-	// pairOverhead estimates the memory of a pair besides its images.
+	// pairOverhead is the estimated memory use of a pair value in bytes, not counting its row
+	// images.
 	pairOverhead = 120
 	// unpackBytes limits the total size of the row images that are decoded at a time.
 	unpackBytes = 128 << 10
 )
 
-// keyless reverts the changes of a table without a usable key, where a row is identified by all its
-// columns. It computes the net effect of a batch, deletes the surplus rows with one event, and
-// inserts the missing rows. It does not use updates, because the server applies the rows of an
-// event in table order, which can violate a nullable unique key.
+// keyless reverts the changes of a table without a usable key. In such a table, a row is identified
+// by all its columns. keyless computes the net effect of a batch, deletes the surplus rows with one
+// event, and inserts the missing rows. It avoids updates, because the server applies the rows of an
+// event in table order, and that order can violate a nullable unique key.
 type keyless struct {
 	*attempt
 	*target
@@ -35,7 +36,7 @@ type keyless struct {
 // stands for a nil image.
 type pair struct {
 	from, to string
-	missing  bool // the table has no row that equals the from image
+	missing  bool // the table has no row that equals the image in the from field
 }
 
 func pack(image rowevent.Image) string {
@@ -139,7 +140,8 @@ func (k keyless) writeNet(ctx context.Context, batch []pair) error {
 		}
 	}
 	// Delete with the default session variables, because followers use the defaults to search for
-	// rows. A row that can be found only with other settings must not be deleted.
+	// the rows. If the master deleted a row that can be found only with other settings, the
+	// followers would not find it.
 	if err := k.apply(ctx, k.target, surplus, table.Variables{}); err != nil {
 		return err
 	}

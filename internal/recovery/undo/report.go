@@ -21,7 +21,7 @@ const (
 	maxNamed = 10
 )
 
-// report counts all actions of an undo, and lists the first few for the result.
+// report counts all actions of an undo, and lists the first few actions in the undo's result.
 type report struct {
 	rows, conflicts         int
 	done, skipped           []api.UndoStep

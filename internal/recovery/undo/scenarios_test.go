@@ -17,15 +17,17 @@ const (
 	deleteAll  = "DELETE FROM t"
 )
 
-// scenario is a test case for an undo. The test executes the SQL in the fields setup (by default
-// withKey), mistake and later, in that order. It then undoes the transactions of the mistake field.
+// scenario is a test case for an undo. The test executes the SQL of three fields in order: "setup"
+// (withKey by default), "mistake" and "later". It then undoes the transactions of the "mistake"
+// field.
 type scenario struct {
 	name, setup, mistake, later string
 	overwrite, partial          bool
 	// cascades marks a scenario that is refused unless the server logs cascades.
 	cascades bool
-	// After the undo, query (by default allRows) must return the text in want. If failure is set,
-	// the undo must instead fail with an error that contains that text.
+	// After the undo, the SQL in the "query" field (allRows by default) must return the text in the
+	// "want" field. If the "failure" field is set, the undo must instead fail with an error that
+	// contains that field's text.
 	query, want, failure string
 }
 
@@ -215,8 +217,8 @@ var schemaScenarios = []scenario{
 	{name: "table truncated overwrite", mistake: deleteAll, later: "TRUNCATE t", overwrite: true, want: original},
 }
 
-// testRepeated repeats an undo. It uses a table without a key, whose rows do not show that the
-// first undo has happened.
+// testRepeated checks that repeating an undo changes nothing. It uses a table without a key,
+// because the rows of that table do not reveal that the first undo has already happened.
 func testRepeated(f *fixture) {
 	f.exec(withoutKey)
 	first, second := f.exec(deleteAll+" LIMIT 1"), f.exec(deleteAll)

@@ -17,7 +17,8 @@ const (
 	spoolStep = 64 << 20
 )
 
-// spool is an unlinked temporary file that holds the chunks of any number of stacks.
+// spool is an unlinked temporary file. It stores the records of any number of stack values, in
+// chunks.
 type spool struct {
 	dir  string
 	file *os.File
@@ -97,9 +98,9 @@ func eachInChunk(chunk []byte, f func([]byte) error) error {
 	return nil
 }
 
-// appendImage appends an encoded row image to b. The encoding starts with the number of cells. Each
-// cell follows as one number that combines its length and state, and then its bytes. A nil image
-// has no cells.
+// appendImage appends an encoded row image to b. The encoding starts with the number of cells
+// (column values). Each cell is then encoded as one number that combines its length and state,
+// followed by its bytes. A nil image has no cells.
 func appendImage(b []byte, image rowevent.Image) []byte {
 	b = wire.AppendLenenc(b, uint64(len(image)))
 	for _, cell := range image {

@@ -17,14 +17,15 @@ type layout struct {
 	unloggedCascades  bool
 	removed, modified []string // columns that later DDL has dropped or renamed, and columns that it has redefined
 
-	// position and lost have one element per logged column. The position is the column's index in
-	// the current definition, or -1. A non-nil lost error explains why the column cannot be
-	// restored. A column with position -1 and no error is computed by the server.
+	// position and lost have one element per logged column. An element of position is the column's
+	// index in the current table definition, or -1. An element of lost, if not nil, explains why
+	// the column cannot be restored. If the index is -1 and the error is nil, the server computes
+	// the column.
 	position []int
 	lost     []error
 }
 
-// match maps the logged columns to the current ones by name.
+// match maps the logged columns to the table's current columns by name.
 func (l *layout) match(t *target) {
 	for _, c := range l.logged.Columns {
 		named := func(written string) bool { return ddl.MayName(written, c.Name) }
@@ -47,14 +48,16 @@ func (t *target) schemaChanged(column string, how error) error {
 	return refuse(restoreHint, "the columns of %v have changed since the transaction: %s %w", t.name, sqltext.Name(column), how)
 }
 
-// step is the inverse of a logged row change, encoded for the current definition.
+// step is the inverse of a logged row change, encoded for the table's current definition.
 type step struct {
-	// The from image is the after image of the logged change, and the to image is its before image.
-	// The step inserts a row if the from image is nil, and deletes a row if the to image is nil.
+	// The step replaces the row image step.from with step.to. These are the after image and the
+	// before image of the logged change, respectively. If step.from is nil, the step inserts a row.
+	// If step.to is nil, it deletes a row.
 	from, to rowevent.Image
 	// changed marks the columns that the change wrote.
 	changed []bool
-	// lost explains why an unchanged column is missing from the images.
+	// lost, if not nil, explains why the images lack a column that the logged change did not
+	// modify.
 	lost error
 	// transaction is a number that all steps of one transaction share.
 	transaction uint64
@@ -89,7 +92,8 @@ func (t *target) step(record []byte) (*step, error) {
 
 func isEmptyDiff(c rowevent.Cell) bool { return c.State == rowevent.Diff && len(c.Bytes) == 0 }
 
-// blank returns a row image without values. It returns nil if its argument is nil.
+// blank returns a row image for the current table definition in which no column has a value. It
+// returns nil if its argument is nil.
 func (t *target) blank(like rowevent.Image) rowevent.Image {
 	if like == nil {
 		return nil

@@ -123,7 +123,7 @@ func (r row) pick(columns []int) []string {
 func (t *target) comparable(i int, value []byte) string {
 	c := &t.columns[i]
 	switch {
-	case c.DataType == "json": // equal documents can be printed with different lengths
+	case c.DataType == "json": // normalize JSON values, because equal documents can be printed with different lengths
 		value = []byte(c.Literal(value))
 	case t.searched[i] || len(value) < 256:
 		return c.Literal(value)
@@ -132,7 +132,7 @@ func (t *target) comparable(i int, value []byte) string {
 	return string(digest[:])
 }
 
-// rowOf converts the given columns of an image.
+// rowOf converts the given columns of a row image to their comparable form.
 func (t *target) rowOf(image rowevent.Image, columns []int) row {
 	if image == nil {
 		return nil
@@ -175,8 +175,9 @@ func (t *target) read(ctx context.Context, s table.Session, columns []int, filte
 }
 
 // equals returns an SQL condition that tests a column for a value. For a literal with a positive
-// exponent, it uses a range instead of an equality: the maximum of FLOAT(M,D) can be stored as a
-// power of ten, which an index lookup rejects as out of range.
+// exponent, the condition is a range instead of an equality. The reason is that the server can
+// round the maximum value of FLOAT(M,D) up to a power of ten when storing it, and an index lookup
+// for that value fails as out of range.
 func equals(column, literal string) string {
 	if !strings.Contains(literal, "e+") {
 		return column + "=" + literal

@@ -34,7 +34,7 @@ const (
 // changed.
 type refusal struct{ error }
 
-// Unwrap returns the error, which has a hint.
+// Unwrap returns the underlying error, which carries a hint for the operator.
 func (r *refusal) Unwrap() error { return r.error }
 
 func refuse(next, format string, args ...any) error {
@@ -46,11 +46,11 @@ var errOutcome = errors.New("the outcome is unknown")
 
 // environment holds the node's resources that an undo uses.
 type environment struct {
-	// conn runs the undo transaction, and scratch creates temporary tables outside of that
-	// transaction. Both connections must be discarded afterward, which also rolls back a failed
-	// undo.
+	// conn is the connection that runs the undo transaction. scratch is a second connection, which
+	// creates temporary tables outside of that transaction. Both connections must be discarded
+	// afterward. Discarding them also rolls back a failed undo.
 	conn, scratch *sql.Conn
-	logged        table.Variables // the most recent session variables that were not the defaults
+	logged        table.Variables // the non-default session variables that were most recently used to write rows
 	// openLog returns a reader that starts at or before the first transaction of a set.
 	openLog       func(*gtid.Set) (logReader, error)
 	spoolDir      string
@@ -62,7 +62,7 @@ type environment struct {
 type undo struct {
 	environment
 	overwrite, partial bool
-	maxEvents          int // bytes of events that fit in a statement
+	maxEvents          int // maximum size in bytes of the events in one BINLOG statement
 	log                *collector
 	foreignKeys        []*foreignKey
 
@@ -150,7 +150,7 @@ func (u *undo) readLog(ctx context.Context, gtids string, spool *spool) (*gtid.S
 	if err := u.log.read(ctx, u.log); err != nil {
 		return nil, err
 	}
-	return reverted, u.log.require(pending) // the log may have been trimmed since the first pass
+	return reverted, u.log.require(pending) // check again that all transactions were found, because the log may have been trimmed since the first pass
 }
 
 // lockTables waits for running DDL on the target tables to finish. If called within a transaction,

@@ -143,7 +143,7 @@ func (f *fixture) undo(req api.UndoRequest) (res api.UndoResult, committed strin
 	return res, committed, err
 }
 
-// revert undoes transactions that must not conflict.
+// revert undoes transactions, and fails the test if the undo finds a conflict.
 func (f *fixture) revert(gtids string) string {
 	f.Helper()
 	res, committed, err := f.undo(api.UndoRequest{GTIDs: gtids, Commit: true})

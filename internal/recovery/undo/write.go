@@ -42,7 +42,8 @@ func (a *attempt) write(ctx context.Context, t *target, edits []edit) error {
 	return err
 }
 
-// variables returns for each edit the session variables that reproduce its stored generated columns.
+// variables returns, for each edit, the session variables under which the server computes the
+// original values of the row's stored generated columns.
 func (a *attempt) variables(ctx context.Context, t *target, edits []edit) ([]table.Variables, error) {
 	all := make([]table.Variables, len(edits))
 	rows, positions := t.results(edits)
@@ -85,8 +86,8 @@ func (t *target) results(edits []edit) (rows []table.Row, positions []int) {
 }
 
 // encoder returns an encoder for the row events of one BINLOG statement. Every statement carries
-// the undo's marker, because any single statement might change nothing, and then would not be
-// logged.
+// the marker that names the reverted transactions. One statement would not be enough, because a
+// statement that changes nothing is not logged.
 func (a *attempt) encoder(t *target) *rowevent.Encoder {
 	return rowevent.NewEncoder(t.encoding, a.marker, a.serverID, time.Now())
 }
