@@ -32,14 +32,14 @@ func (s *Server) statement(ctx context.Context, x Session, text string) error {
 		return writeResultSet(x, []column{{st.column, true}}, [][]string{{strconv.Itoa(int(x.Port()))}})
 	case statementServerID, statementGTIDMode:
 		return s.showHandshake(x, st)
-	case statementSnapshot: // return no rows, as MySQL does; a snapshot position would refer to mysqld's own binary log
+	case statementSnapshot: // return no rows, as MySQL does; Percona Server would return a position in mysqld's own binary log, not in the cluster's
 		return writeResultSet(x, []column{{"Variable_name", false}, {"Value", false}}, nil)
 	case statementCutover:
 		return s.showCutover(x, st.column)
 	case statementReplicas, statementSlaveHosts:
 		return s.showReplicas(x, st.kind == statementSlaveHosts)
 	}
-	if _, _, err := x.Query("SHOW BINARY LOG STATUS"); err != nil { // lets the server check the privileges
+	if _, _, err := x.Query("SHOW BINARY LOG STATUS"); err != nil { // run the statement on mysqld only so that it checks the client's privileges
 		return err
 	}
 	var rows [][]string
@@ -79,8 +79,8 @@ func (s *Server) showReplicas(x Session, old bool) error {
 	return writeResultSet(x, columns, rows)
 }
 
-// showGrants answers SHOW GRANTS. It displays the privilege to read the binary log as REPLICATION
-// SLAVE, the name under which it was granted, because tools check for that name.
+// showGrants answers SHOW GRANTS. In the result, it replaces readPrivilege with REPLICATION SLAVE,
+// because the user granted the privilege under that name and tools check for that name.
 func showGrants(x Session, text string) error {
 	return x.Amend(text, namedGrant, "phxsql: "+readPrivilege+" is shown as REPLICATION SLAVE")
 }

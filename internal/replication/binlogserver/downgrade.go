@@ -20,8 +20,8 @@ const (
 )
 
 const (
-	// maxEdited is how much of a query or table map event is buffered. The text of a longer statement
-	// is passed on unchanged.
+	// maxEdited is the number of bytes of a query or table map event that are buffered for
+	// conversion. The text of a longer statement is passed on unchanged.
 	maxEdited = 1 << 20
 	// rowsHead is the size of the table ID (u48) and the flags (u16) at the start of table map and
 	// row events.
@@ -35,17 +35,19 @@ const (
 
 const typeIgnorable binlog.Type = 28
 
-// downgrader converts a stream of transactions for the former source. Every transaction keeps its size,
-// so positions stay valid, and a damaged event keeps an invalid checksum.
+// downgrader converts a stream of transactions for the server that the cluster was migrated from;
+// see FormerSource. Every transaction keeps its size, so positions stay valid. A damaged event
+// keeps an invalid checksum. The conversions are:
 //
 //   - All events get the cluster's server ID. A replica silently skips events with its own ID, and a
 //     member may have the same ID as the former source.
 //   - A server without GTIDs gets anonymous transactions.
-//   - A server before 9.6 would repeat cascades that are logged as rows, so foreign keys are disabled.
+//   - For a server before 9.6, foreign keys are disabled. That server would otherwise repeat the
+//     cascades that are already logged as rows.
 //   - The cluster's internal changes become empty transactions and ignorable events.
 //   - Statements are converted by FormerSource.convert.
 //
-// Anything else is passed on, and stops the replica if it cannot be applied.
+// Anything else is passed on unchanged, and stops the replica if it cannot be applied.
 type downgrader struct {
 	to       *FormerSource
 	serverID uint32
@@ -54,8 +56,9 @@ type downgrader struct {
 	split    binlog.Splitter
 	header   binlog.Header
 	buffered []byte // the beginning of the event, collected for conversion
-	want     int    // number of bytes to collect in buffered; 0 once they have been sent
-	// logged and sent are the checksums of the event so far, before and after the conversion.
+	want     int    // number of bytes to collect in the buffered field; 0 once those bytes have been sent
+	// These fields are the running checksums of the current event: as it was logged, and as it is
+	// sent after the conversion.
 	logged, sent uint32
 
 	events  int      // number of events started in the current transaction
@@ -103,8 +106,8 @@ func (d *downgrader) body(b []byte) error {
 	return d.emit(d.correct(slices.Clone(b[n:]), binlog.ChecksumSize-(left-n)))
 }
 
-// correct adjusts the event's checksum for the conversion. The slice b holds a part of the
-// checksum, starting at the given offset within the checksum.
+// correct adjusts the event's checksum to match the converted event. The slice b holds a part of
+// the checksum, starting at the given offset within the checksum.
 func (d *downgrader) correct(b []byte, offset int) []byte {
 	for i := range b {
 		b[i] ^= byte((d.logged ^ d.sent) >> (8 * (offset + i)))

@@ -17,9 +17,9 @@ func (f *FormerSource) isInternalSchema(name string) bool {
 	return name == "mysql" || slices.Contains(f.InternalSchemas, name)
 }
 
-// isHousekeeping reports whether a statement is internal to the cluster. Such a statement affects
-// only an account or schema that belongs to the migration, or only the account attributes that the
-// cluster maintains.
+// isHousekeeping reports whether a statement is internal to the cluster. A statement is internal if
+// it affects only an account or schema that was created for the migration, or only account
+// attributes that the cluster maintains.
 func (f *FormerSource) isHousekeeping(q queryevent.Query) bool {
 	s := sqltext.Tokenize(q.Text, q.Mode)
 	account := 0
@@ -43,9 +43,9 @@ func (f *FormerSource) isHousekeeping(q queryevent.Query) bool {
 	return slices.Contains(f.InternalUsers, user) || user == "root" && host == "%" && makesDefiner(s)
 }
 
-// makesDefiner reports whether a statement is one of the agent's statements that set up the locked
-// account root@'%'. The agent runs them whenever it creates an administrator. They must not change
-// the former source's own root account.
+// makesDefiner reports whether a statement is among those with which the agent sets up the locked
+// account root@'%'. The agent runs these statements whenever it creates an administrator. They must
+// not be applied on the former source, where they would change that server's own root account.
 func makesDefiner(s sqltext.Tokens) bool {
 	switch {
 	case s.Match(0, "create", "user", "if"):
@@ -57,8 +57,8 @@ func makesDefiner(s sqltext.Tokens) bool {
 }
 
 // collation maps a collation ID to an ID that the former source knows. MySQL 5.7 lacks the IDs from
-// 255 on, which all belong to utf8mb4. They are mapped to utf8mb4_general_ci, its default for that
-// character set, or to utf8mb4_bin for the binary collation.
+// 255 on, which all belong to utf8mb4. The binary collation among them is mapped to utf8mb4_bin.
+// The others are mapped to utf8mb4_general_ci, which is the default for utf8mb4 in MySQL 5.7.
 func (f *FormerSource) collation(id uint16) uint16 {
 	const firstUCA9, uca9Binary, generalCI, binary = 255, 309, 45, 46
 	switch {
@@ -93,10 +93,10 @@ func (f *FormerSource) convert(q queryevent.Query, text []byte) {
 	}
 }
 
-// convertGrant rewrites a GRANT or REVOKE for the former source. It undoes the cluster's
-// replacement of global privileges. It also removes the grantor clause, which mysqld logs because
-// of partial revokes: the former source has neither partial revokes nor the cluster's administrator
-// account.
+// convertGrant rewrites a GRANT or REVOKE for the former source. It restores the global privileges
+// that the cluster has replaced with others. It also removes the grantor clause (AS account), which
+// mysqld logs because partial revokes are enabled. The former source has neither partial revokes
+// nor the cluster's administrator account.
 func (f *FormerSource) convertGrant(s sqltext.Tokens, text []byte) {
 	first, on := s.SkipIfExists(1), s.Find(1, "on")
 	if on <= first || !s.Match(s.Skip(on+1, "table"), "*", ".", "*") {

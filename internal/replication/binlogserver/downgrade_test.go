@@ -85,9 +85,9 @@ func TestStatementsAreConvertedForFormerSource(t *testing.T) {
 	}
 }
 
-// No matter where the stream is split, only damaged events have invalid checksums after the
-// conversion, and all of them do. The rows of the cluster's internal tables are ignored, and no
-// other rows are.
+// The conversion must not depend on where the stream is split. An event must have an invalid
+// checksum afterward if and only if it was damaged before. Rows must be ignored if and only if they
+// belong to the cluster's internal tables.
 func TestRowEventsAreConvertedForFormerSource(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		stream, ignored, damaged := beginTransaction(), []bool{false}, []bool{false}

@@ -72,8 +72,9 @@ func queryReaderOptions(x Session, serverID uint32) (reader, error) {
 	return r, nil
 }
 
-// maxName limits a reader's name, in bytes. The names of readers for which the log is retained have
-// a lower limit, so a truncated name never matches such a reader.
+// maxName is the length in bytes to which a reader's name is truncated. The log can be retained for
+// named readers, but their names have a lower limit, so a truncated name never matches them by
+// accident.
 const maxName = 200
 
 func readerName(given []byte) string {
@@ -228,9 +229,10 @@ func (s *Server) containsReaderSet(set *gtid.Set) bool {
 // errAhead means that the wait for the log to catch up with a reader timed out.
 var errAhead = errors.New("the reader is ahead of this member's log")
 
-// await waits until this member's log has caught up with a reader. The reader may previously have
-// read from a member that was further ahead, and this member's knowledge of the other members' logs
-// is always slightly stale.
+// await waits until this member's log has caught up with a reader that is ahead of it. A reader can
+// legitimately be ahead, because it may previously have read from a more up-to-date member. This
+// member cannot rule that out, because its knowledge of the other members' logs is always slightly
+// stale.
 func (s *Server) await(ctx context.Context, done func() bool) error {
 	ok, err := retry.Within(ctx, s.o.CatchUpTimeout, min(s.o.CatchUpTimeout, 50*time.Millisecond), func() (bool, error) { return done(), nil })
 	if ok || err != nil {
@@ -239,8 +241,9 @@ func (s *Server) await(ctx context.Context, done func() bool) error {
 	return errAhead
 }
 
-// aheadError returns the error for a reader that is still ahead of the log after Server.await. The
-// error stops a replica only if this member has the whole log; otherwise the replica retries.
+// aheadError returns the error for a reader that is still ahead of the log after Server.await. If
+// this member has the whole log, the error is fatal and stops a replica. Otherwise the error makes
+// the replica retry.
 func (s *Server) aheadError(err error, reason string) error {
 	if !errors.Is(err, errAhead) {
 		return err
@@ -320,15 +323,15 @@ func (d *dump) heartbeat() error {
 	return d.out.packets.W.Flush()
 }
 
-// begin starts sending in the current file.
+// begin starts sending events to the reader, from the given position in the current file.
 func (d *dump) begin(pos uint64) error {
 	d.begun = true
 	return d.open(d.file, pos)
 }
 
-// open starts sending a file, from its beginning or from a position within it. An artificial rotate
-// event is sent first. The format description event has position zero unless the reader starts at
-// the beginning of the file.
+// open starts sending a file, from its beginning or from a position within it. It first sends an
+// artificial rotate event, and then the format description event. The latter has its real position
+// only if the reader starts at the beginning of the file; otherwise its position is zero.
 func (d *dump) open(f journal.Files, pos uint64) error {
 	o := &d.s.o
 	first := d.lastSent.IsZero()
@@ -356,8 +359,8 @@ func (d *dump) open(f journal.Files, pos uint64) error {
 	return nil
 }
 
-// withoutChecksum removes the checksum from an event. It is for the first event, which a reader
-// receives before any format description.
+// withoutChecksum removes the checksum from an event. It is used for the first event of a dump,
+// because the reader receives that event before any format description has announced checksums.
 func withoutChecksum(event []byte) []byte {
 	event = event[:len(event)-binlog.ChecksumSize]
 	event[9] -= binlog.ChecksumSize // adjust only the lowest byte of the size, which is enough because the event is short
@@ -367,7 +370,7 @@ func withoutChecksum(event []byte) []byte {
 // File implements journal.Visitor.
 func (d *dump) File(f journal.Files) error {
 	want := d.r.from
-	if !d.begun && want.File == d.file.Number { // the requested file has ended before the dump began, so the only valid start position is that file's end
+	if !d.begun && want.File == d.file.Number { // the requested file has ended without reaching the start position, so that position must be the end of the file
 		if want != d.last.get() {
 			return fatal("Client requested source to start replication from position > file size")
 		}
@@ -415,14 +418,14 @@ func (d *dump) Events(b []byte) error {
 	return d.send(rest)
 }
 
-// Committed implements journal.Visitor. It sends a heartbeat if transactions have been skipped for
-// a whole heartbeat period.
+// Committed implements journal.Visitor. It sends a heartbeat if the dump has sent nothing for a
+// whole heartbeat period because it has been skipping transactions.
 func (d *dump) Committed(t *entry.Txn) error {
 	if d.out.split.Inside() {
 		return fmt.Errorf("transaction %v ends within an event: %w", t.GTID, entry.ErrMalformed)
 	}
 	d.out.from = 0
-	d.last.setThrough(d.from.Next() - 1) // the current instance is not complete yet, because it may hold more transactions
+	d.last.setThrough(d.from.Next() - 1) // report progress only through the previous instance, because the current instance may hold more transactions
 	if d.begun && d.reader.heartbeat > 0 && time.Since(d.lastSent) > d.reader.heartbeat {
 		return d.heartbeat()
 	}

@@ -206,7 +206,8 @@ func TestDumpOfLargeEvents(t *testing.T) {
 	}
 }
 
-// A reader gets the transactions that its set lacks, at the same positions as all other readers.
+// A reader gets only the transactions that are missing from its GTID set. They have the same
+// positions as for any other reader.
 func TestDumpSkipsExecutedGTIDs(t *testing.T) {
 	s := newTestServer(t, busyLog())
 	all, err := received(t, s, dumpGTIDCommand(&gtid.Set{}, flagNonBlock))

@@ -17,7 +17,8 @@ type executedPosition struct {
 	at       journal.Position
 }
 
-// findExecutedPosition returns the position of the session's server.
+// findExecutedPosition returns the binlog position that corresponds to the executed GTID set of the
+// session's mysqld.
 func (s *Server) findExecutedPosition(ctx context.Context, x Session) (executedPosition, error) {
 	if s.o.SettleGTIDs != nil {
 		if err := s.o.SettleGTIDs(ctx); err != nil {

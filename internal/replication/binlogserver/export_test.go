@@ -11,5 +11,6 @@ func NewLog() *Chosen { return newLog() }
 // Master starts the epoch of another master.
 func (l *chosen) Master() { l.master() }
 
-// Commit appends a transaction to the log, in chunks of the given size unless that is 0.
+// Commit appends a transaction to the log. If the chunk size is not 0, the transaction is split
+// into chunks of that size.
 func (l *chosen) Commit(t entry.Txn, events []byte, chunk int) { l.put(t, events, chunk) }

@@ -14,9 +14,9 @@ import (
 type FormerSource struct {
 	// UUID is the former source's server_uuid, by which its requests for the log are recognized.
 	UUID string
-	// Users are the accounts with which the former source may log in. They identify it before its
-	// UUID is known, because a replica asks for the source's server ID and GTID mode before it
-	// reveals its UUID.
+	// Users are the accounts with which the former source may log in. They are needed to recognize
+	// the former source early, because a replica asks for its source's server ID and GTID mode
+	// before it reveals its own UUID.
 	Users []string
 	// Version is the former source's MySQL version, as a number such as 50720.
 	Version int
@@ -27,12 +27,13 @@ type FormerSource struct {
 	File     string
 	Position uint64
 	Executed string
-	// InternalUsers and InternalSchemas belong to the migration, and do not exist on the former
-	// source.
+	// InternalUsers and InternalSchemas are the accounts and schemas that were created for the
+	// migration. They do not exist on the former source.
 	InternalUsers, InternalSchemas []string
 }
 
-// CutoverQuery asks a cluster for its GTID set at its last cut-over. It needs REPLICATION SLAVE.
+// CutoverQuery asks a cluster for the GTID set that it had at its last cut-over. The query requires
+// the REPLICATION SLAVE privilege.
 const CutoverQuery = "SELECT @@GLOBAL.phxsql_cutover_gtids"
 
 // formerSource returns the server that the cluster was migrated from, or nil if the cluster has had
@@ -56,9 +57,10 @@ func (s *Server) showCutover(x Session, name string) error {
 	return writeResultSet(x, []column{{name, false}}, [][]string{{executed}})
 }
 
-// showHandshake answers a replica's query for server_id or gtid_mode. The former source gets
-// adjusted answers, because it would reject a member with its own server ID. If it does not use
-// GTIDs, it would also reject a source that uses them.
+// showHandshake answers a replica's query for server_id or gtid_mode. If the replica is the former
+// source, the answers are adjusted so that it accepts this member as its source. It would reject a
+// member that has the same server ID. If the former source does not use GTIDs, it would also reject
+// a member that uses them.
 func (s *Server) showHandshake(x Session, st statement) error {
 	_, rows, err := x.Query("SELECT " + st.column + ", CURRENT_USER(), @master_binlog_checksum")
 	if err != nil {
@@ -84,10 +86,10 @@ func (f *FormerSource) uses(account string) bool {
 	return slices.Contains(f.Users, account[:max(strings.LastIndexByte(account, '@'), 0)])
 }
 
-// admit keeps the former source from reading the log before the cut-over, because replaying the
-// initial copy would drop and rewrite its tables. With auto-positioning, the former source lacks
-// the GTIDs of that copy, so admit adds them to the request. A request for an earlier file position
-// is rejected.
+// admit prevents the former source from reading the part of the log that precedes the cut-over.
+// That part contains the initial copy of the former source's data, and replaying it would drop and
+// rewrite the original tables. With auto-positioning, admit adds the GTIDs of that part to the
+// request, so that the dump skips them. A request for an earlier file position is rejected.
 func (f *FormerSource) admit(r *request) error {
 	if r.executed != nil {
 		if before, err := gtid.ParseSet(f.Executed); err == nil && !before.Empty() {

@@ -7,12 +7,13 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 )
 
-// withoutGrantor returns the events of a transaction in a form that readers can execute. The server
-// logs the grantor of a global GRANT (GRANT ... AS account WITH ROLE ...). For the first accounts
-// of a cluster, the grantor is the agent's account. That account is not in the log, so a replica
-// would stop at the statement. The clause is overwritten with spaces, so that no position changes.
+// withoutGrantor removes the agent's account as the grantor from the events of a transaction. For a
+// global GRANT, the server logs the grantor (GRANT ... AS account WITH ROLE ...). The first
+// accounts of a cluster get their privileges from the agent's account. The log never creates that
+// account, so a replica would stop at the statement. The clause is overwritten with spaces, so that
+// no position changes.
 //
-// b must start at the beginning of the transaction. It is not modified.
+// The slice b must start at the beginning of the transaction. It is not modified.
 func withoutGrantor(b []byte, agent string) []byte {
 	rest := binlog.AfterGTID(b)
 	event, ok := queryevent.First(rest)

@@ -92,14 +92,15 @@ func (l *chosen) transaction(sizes ...int) (entry.Txn, []byte) {
 		rest = binlog.AppendEvent(rest, h, make([]byte, n), 12345)
 	}
 	head := binlog.AppendGTID(nil, t, 1, at, 4242)
-	for t.Length != uint64(len(head)+len(rest)) { // the length includes its own variable-size encoding
+	for t.Length != uint64(len(head)+len(rest)) { // repeat until the length is stable, because it includes its own variable-size encoding
 		t.Length = uint64(len(head) + len(rest))
 		head = binlog.AppendGTID(nil, t, 1, at, 4242)
 	}
 	return entry.Txn{GTID: t.GTID, Size: t.Length}, append(head, rest...)
 }
 
-// commit appends a transaction to the log, in chunks of the given size unless that is 0.
+// commit appends a transaction to the log. If the chunk size is not 0, the transaction is split
+// into chunks of that size.
 func (l *chosen) commit(chunk int, sizes ...int) {
 	t, events := l.transaction(sizes...)
 	l.put(t, events, chunk)

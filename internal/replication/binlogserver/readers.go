@@ -18,8 +18,8 @@ type Reader struct {
 	// otherwise a name derived from its server ID.
 	Name     string
 	ServerID uint32
-	// File and Position are its position in the cluster's binlog. Behind is the number of bytes
-	// after that position.
+	// File and Position are the reader's position in the cluster's binlog. Behind is the number of
+	// bytes after that position.
 	File     string
 	Position uint64
 	Behind   uint64

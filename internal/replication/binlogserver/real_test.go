@@ -92,9 +92,9 @@ func (s *server) transactions(t *testing.T) (list []entry.Txn, events [][]byte) 
 	return list, events
 }
 
-// front starts a master node, and a second node that forwards clients to it. It returns the second
-// node's address. The master node uses s as its mysqld and l as its log, which holds that server's
-// transactions.
+// front starts a master node, and a second node that forwards clients to the master. It returns the
+// second node's address. The master node uses s as its mysqld and l as its log. The log holds the
+// transactions of s.
 func front(t *testing.T, s *server, l *binlogserver.Chosen, beats *atomic.Int64) string {
 	t.Helper()
 	j := journal.New(l, journal.Base{}, slog.New(slog.DiscardHandler))

@@ -41,8 +41,8 @@ type request struct {
 	from     journal.Position // the start position that the file and pos fields resolve to
 }
 
-// ends reports whether the dump stops at the current end of the log. mysqlbinlog requests that by
-// sending server ID 0.
+// ends reports whether the dump stops at the current end of the log. A client requests this with
+// flagNonBlock or, as mysqlbinlog does, by sending server ID 0.
 func (r *request) ends() bool { return r.flags&flagNonBlock != 0 || r.serverID == 0 }
 
 // String describes the requested start position.

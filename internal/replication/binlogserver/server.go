@@ -40,10 +40,12 @@ type Options struct {
 	// ServerVersion and ServerID are used in generated events.
 	ServerVersion string
 	ServerID      uint32
-	// Agent is the user name of the agent's MySQL account, which is not in the log.
+	// Agent is the user name of the agent's MySQL account. The log contains no statement that
+	// creates this account.
 	Agent string
-	// CaughtUp returns the instance that the journal must have processed before a reader can be
-	// told that it is ahead of the log. It returns false if that is not known yet.
+	// CaughtUp returns the instance at which this member's log counts as complete. A reader is told
+	// that it is ahead of the log only after the journal has processed that instance. CaughtUp
+	// returns false if the instance is not known yet.
 	CaughtUp func() (paxos.Instance, bool)
 	// FormerSource, if set, returns the server that the cluster was migrated from, or nil if there
 	// is no such server.
@@ -110,8 +112,8 @@ func (s *Server) Takes(command byte, argument []byte) bool {
 }
 
 // takesStatement reports whether this package handles a statement. Some statements, such as SHOW
-// GRANTS and variable queries, can also be answered by mysqld. These are left to mysqld if they are
-// prepared statements, or part of a multi-statement query.
+// GRANTS and variable queries, can also be answered by mysqld. This package leaves them to mysqld
+// if the client prepares them, or sends them as part of a multi-statement query.
 func (s *Server) takesStatement(st statement, command byte) bool {
 	switch st.kind {
 	case statementOther:
@@ -173,7 +175,7 @@ func mayRead(x Session) error {
 	}
 	for _, row := range grants {
 		privileges, _, all := strings.Cut(string(row[0]), " ON *.* TO ")
-		if !all || strings.ContainsAny(privileges, "`'\"") { // a role, or a grant that is not global
+		if !all || strings.ContainsAny(privileges, "`'\"") { // skip lines that grant a role or a non-global privilege
 			continue
 		}
 		for p := range strings.SplitSeq(strings.TrimPrefix(privileges, "GRANT "), ",") {

@@ -76,7 +76,7 @@ func parseStatement(text string) statement {
 	}
 	s := sqltext.Head(text, sqltext.Mode{}, maxTokens)
 	if len(s) == maxTokens && s.Is(1, "grants") {
-		return statement{} // other statements may follow
+		return statement{} // do not handle the text, because further statements may follow
 	}
 	for s.Is(len(s)-1, ";") {
 		s = s[:len(s)-1]
@@ -93,9 +93,9 @@ func parseStatement(text string) statement {
 	return statement{}
 }
 
-// snapshotPattern matches the SHOW STATUS patterns with which tools ask Percona Server for the
-// binary log position of their snapshot. It does not match the variable with the snapshot's GTID
-// set, because that value is also valid in a cluster.
+// snapshotPattern matches the SHOW STATUS patterns that tools use to ask Percona Server for the
+// binary log position of their snapshot. It does not match the status variable for the snapshot's
+// GTID set, because a GTID set, unlike a position, is also valid for the cluster's binary log.
 var snapshotPattern = regexp.MustCompile(`(?i)^binlog\\?_snapshot(\\?_)?(%|file|position)$`)
 
 // alone reports whether no other statement follows.

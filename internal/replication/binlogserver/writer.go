@@ -12,9 +12,9 @@ import (
 // sendBuffer is the size of the write buffer for a reader, in bytes.
 const sendBuffer = 128 << 10
 
-// eventWriter packs events into packets, and rewrites their positions to those in the cluster's
-// binlog. Events may arrive in fragments of any size, and are streamed, so memory use does not
-// depend on their size.
+// eventWriter packs events into packets, and replaces each event's position with its position in
+// the cluster's binlog. Events may arrive in fragments of any size, and are streamed, so memory use
+// does not depend on their size.
 type eventWriter struct {
 	packets wire.PacketWriter
 	prefix  []byte // precedes each event: the semi-sync header, or empty
@@ -53,7 +53,8 @@ func (o *eventWriter) begin(h binlog.Header, head []byte) error {
 	return o.write(head)
 }
 
-// body writes the event's next bytes, correcting those of its checksum.
+// body writes the next bytes of the current event. If they include checksum bytes, it corrects them
+// for the changed position.
 func (o *eventWriter) body(b []byte) error {
 	if o.drop {
 		return nil
