@@ -1,10 +1,11 @@
-// Package discarded preserves the transactions at the end of a server's binary log that were never
-// chosen. The restart procedure deletes them; this package keeps a copy and records whether any of
-// them had been acknowledged.
+// Package discarded preserves the transactions in a server's binary log that were never chosen. The
+// node deletes the binary log before each start of the server. This package keeps a copy of the
+// unchosen transactions, and records whether any of them had been acknowledged.
 //
-// Before the server starts, its latest binary log is hard-linked into the directory, with an Origin
-// that identifies the server run. Once the node has caught up with the replicated log, Judge
-// compares the file with that log, drops the chosen transactions and keeps the rest in a subdirectory:
+// Before the server starts, its latest binary log is hard-linked into the directory "discarded",
+// with an Origin that identifies the server run. Once the node has caught up with the replicated
+// log, Judge compares the file with that log. It drops the chosen transactions and keeps the rest
+// in a subdirectory:
 //
 //	discarded/1-binlog.000007           hard link, not yet checked
 //	discarded/1-binlog.000007.life      its Origin, as JSON
@@ -13,7 +14,7 @@
 //	    evidence.json                   the result of the check
 //
 // Invariants: only complete transactions count, and a torn file is read up to the damage. MaxOne,
-// MaxAll and MaxFolders limit the directory; the oldest entries are removed first.
+// MaxAll and MaxFolders limit the size of the directory; the oldest entries are removed first.
 package discarded
 
 import (
@@ -112,7 +113,7 @@ type Comparison struct {
 	Count  uint64    // number of unchosen transactions
 	Chosen uint64    // number of chosen transactions
 	// InEngine is the number of unchosen transactions that the server has executed. BeforeAck is
-	// the number of unchosen transactions that precede the acknowledged position.
+	// the number of unchosen transactions that precede the acknowledged file offset, Known.Acked.
 	InEngine, BeforeAck uint64
 }
 
@@ -126,10 +127,10 @@ type Known struct {
 // Judge compares a binary log with the known state, to find the transactions that were not chosen.
 //
 // The unchosen transactions are usually at the end of the file, but a chosen transaction can follow
-// an unchosen transaction. This happens if an intermediate leader chose another value at the first
-// transaction's instance, and a later leader recovered the second transaction. Both were still
-// waiting in COMMIT, so neither was acknowledged to a client, and neither could see the other's
-// changes.
+// an unchosen transaction. For example, a master proposes transactions A and B, and fails. The next
+// leader chooses another value at the instance of A, and a later leader recovers B. This is safe
+// because both transactions were still waiting in COMMIT: neither was acknowledged to a client, and
+// neither could see the other's changes.
 func Judge(r io.Reader, k Known) (Comparison, error) {
 	j := Comparison{Set: &gtid.Set{}}
 	head, err := Scan(r, func(t Txn) error {

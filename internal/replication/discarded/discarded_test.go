@@ -42,7 +42,7 @@ func file(n int64, size int) []byte {
 			h := binlog.Header{Timestamp: 1, Type: binlog.Query, ServerID: 1}
 			return binlog.AppendEvent(nil, h, make([]byte, size), uint32(at))
 		}
-		for range 3 { // the length includes its own variable-size encoding
+		for range 3 { // repeat until the length is stable, because it includes its own variable-size encoding
 			t.Length = uint64(len(binlog.AppendGTID(nil, t, 1, noon, 0)) + len(event(0)))
 		}
 		b = binlog.AppendGTID(b, t, 1, noon, uint32(len(b)))
@@ -87,8 +87,8 @@ func TestScanReportsReadErrors(t *testing.T) {
 	}
 }
 
-// The discarded transactions need not be at the end of a binary log. Transactions can be chosen
-// after a gap left by a short-lived leader.
+// The unchosen transactions need not be at the end of a binary log. A short-lived leader can
+// replace one transaction with another value, while a later transaction is still chosen.
 func TestJudgeFindsUnchosenTransactionsAnywhereInFile(t *testing.T) {
 	b := file(10, 30)
 	var ends []int64

@@ -15,7 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
-// Limits of the directory.
+// These constants limit the contents of the directory of preserved binary logs.
 const (
 	MaxOne     = 64 << 20  // maximum bytes of transactions kept from one binary log
 	MaxAll     = 256 << 20 // maximum total bytes of checked files; the oldest are removed first
@@ -57,8 +57,8 @@ type Kept struct {
 	InEngine  uint64    `json:"in_engine"`
 	BeforeAck uint64    `json:"before_ack"`
 	Bytes     int64     `json:"bytes"` // size of the preserved transactions
-	Cut       bool      `json:"cut"`   // the file was truncated at MaxOne
-	Read      string    `json:"read"`  // the command that displays the file
+	Cut       bool      `json:"cut"`   // the preserved transactions were truncated to MaxOne bytes
+	Read      string    `json:"read"`  // the shell command that displays the preserved transactions
 }
 
 // Folder is the directory of preserved binary logs. Its methods must not be called concurrently,
@@ -68,8 +68,8 @@ type Folder struct{ Dir string }
 // errFound ends a scan.
 var errFound = errors.New("found")
 
-// Take hard-links a binary log into the directory if it contains transactions, and reports whether
-// it did. The original may then be removed.
+// Take hard-links a binary log into the directory if the log contains transactions, and reports
+// whether it created the link. The original file may then be removed.
 func (f Folder) Take(file string, l Origin) (bool, error) {
 	r, err := os.Open(file)
 	if err != nil {
@@ -99,8 +99,8 @@ func (f Folder) Take(file string, l Origin) (bool, error) {
 	return true, nil
 }
 
-// Pending returns the unchecked binary logs, oldest first. It removes the oldest ones beyond the
-// limit.
+// Pending returns the unchecked binary logs, oldest first. If there are more than maxPending, it
+// removes the oldest.
 func (f Folder) Pending() ([]Pending, error) {
 	names, err := f.names(func(name string) bool { return strings.HasSuffix(name, lifeExt) })
 	if err != nil {
@@ -111,7 +111,7 @@ func (f Folder) Pending() ([]Pending, error) {
 		p := Pending{path: filepath.Join(f.Dir, strings.TrimSuffix(name, lifeExt))}
 		origin, found, _ := datadir.Load[Origin](p.path + lifeExt)
 		if _, err := os.Stat(p.path); !found || err != nil {
-			_ = p.drop() // left by an interrupted Take
+			_ = p.drop() // remove the incomplete files that an interrupted Take has left behind
 			continue
 		}
 		p.Origin = origin
@@ -184,8 +184,9 @@ func (f Folder) Judge(p Pending, known Known, through uint64, now time.Time) (k 
 	return k, path, errors.Join(p.drop(), f.prune())
 }
 
-// writeTail writes the header of a binary log, followed by as many complete transactions from
-// j.From as the limit allows. It returns their size.
+// writeTail writes the header of a binary log to a new file, followed by the transactions that
+// start at offset j.From. It writes as many complete transactions as MaxOne allows, and returns
+// their size.
 func writeTail(r *os.File, path string, j Comparison) (int64, error) {
 	end := j.From
 	if _, err := r.Seek(0, io.SeekStart); err != nil {
