@@ -29,8 +29,8 @@ func (bl *Builder) Start(epoch, node uint64, capacity int) {
 // Started reports whether a value is being built.
 func (bl *Builder) Started() bool { return bl.buf != nil }
 
-// Extend appends n bytes to the events and returns them. The caller must fill them before the next
-// call.
+// Extend adds n bytes to the end of the events, and returns the new bytes. The caller must fill
+// them in before it calls the Builder again.
 func (bl *Builder) Extend(n int) []byte {
 	at := len(bl.buf)
 	bl.buf = slices.Grow(bl.buf, n)[:at+n]
@@ -61,8 +61,8 @@ func (bl *Builder) Len() int {
 	return len(bl.buf) - headerSize
 }
 
-// EndTxn marks the events since the last call as the complete transaction t. Their size must equal
-// t.Size.
+// EndTxn marks the events that were added since the previous EndTxn as the complete transaction t.
+// Their size must equal t.Size.
 func (bl *Builder) EndTxn(t Txn) {
 	if got := uint64(len(bl.buf) - bl.open); got != t.Size {
 		panic(fmt.Sprintf("entry: %v has %d bytes of events, but declares %d", t.GTID, got, t.Size))
@@ -71,7 +71,8 @@ func (bl *Builder) EndTxn(t Txn) {
 	bl.txns = append(bl.txns, t)
 }
 
-// Txns returns the transactions ended so far; valid until the next Start.
+// Txns returns the transactions that EndTxn has completed so far. The slice is valid until the next
+// call of Start.
 func (bl *Builder) Txns() []Txn { return bl.txns }
 
 // Finish completes a Transactions value and returns its bytes, which the caller then owns.
@@ -83,8 +84,8 @@ func (bl *Builder) Finish() []byte {
 	return bl.seal()
 }
 
-// FinishChunk completes a Chunk value that holds the events of t starting at offset, and returns
-// its bytes, which the caller then owns.
+// FinishChunk completes a Chunk value and returns its bytes, which the caller then owns. The chunk
+// holds the part of transaction t that starts at the given byte offset.
 func (bl *Builder) FinishChunk(t Txn, offset uint64) []byte {
 	n := uint64(bl.Len())
 	if n == 0 || len(bl.txns) != 0 || offset+n > t.Size {

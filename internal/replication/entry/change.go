@@ -9,15 +9,16 @@ import (
 // MaxChange is the maximum size of an encoded Change in bytes.
 const MaxChange = 64 << 10
 
-// Change is the body of a Settings value: one change of the cluster-wide settings. It takes effect
-// only if the latest effective change before it is at instance After. This compare-and-swap
-// prevents two independently validated changes from being combined.
+// Change is the body of a Settings value: one change of the cluster-wide settings. It works like a
+// compare-and-swap: the change takes effect only if its After field names the instance of the
+// previous effective change. This prevents two independently validated changes from being combined.
 //
 // It is encoded as JSON. Older releases ignore unknown fields, so any new field must be safe to
 // ignore.
 type Change struct {
 	Format int `json:"format"` // 1
-	// After is the instance of the latest effective change, or 0 if there is none.
+	// After is the instance of the last change that had taken effect when this change was computed,
+	// or 0 if there was no such change.
 	After uint64 `json:"after"`
 	// At is the time on the proposing node's clock, and By is the self-reported author. Both are
 	// informational.
@@ -37,7 +38,7 @@ func (c *Change) Assign(key, value string) {
 	c.Set[key] = value
 }
 
-// Encode sets the format and returns the encoded change.
+// Encode returns the change as JSON, with the Format field set to the current version.
 func (c Change) Encode() ([]byte, error) {
 	c.Format = 1
 	b, err := json.Marshal(c)

@@ -1,11 +1,13 @@
 // Package entry encodes and decodes the application's values in the replicated log, such as a
 // master's binary log events and the start of its epoch.
 //
-// It is not the log, and does not decide which values are void; see package journal.
+// The package does not store the log, and does not decide which values are void; see package
+// journal.
 //
-// Invariants: no input causes a panic, and sizes are checked before allocation. A decoded value's
-// Events alias the input. Events are the unchanged bytes that the master's server wrote, including
-// their CRC32s. A golden test freezes the layout; a different layout needs a new version.
+// Invariants: no input causes a panic, and sizes are checked before allocation. The Events of a
+// decoded value share memory with the input. Events are the unchanged bytes that the master's
+// server wrote, including their CRC32s. A golden test freezes the layout; a different layout needs
+// a new version.
 package entry
 
 import (
@@ -105,7 +107,7 @@ type Value struct {
 //	| uuid 16 | gno u64 | size u64 | tag length u8 | tag |
 //	+---------+---------+----------+---------------+-----+
 //
-// The table follows the events, so that a writer appends events as they arrive.
+// The list of transactions comes last, so that a writer can append events as they arrive.
 const (
 	headerSize = 40
 	rowSize    = 16 + 8 + 8 + 1 // without the tag
@@ -121,7 +123,8 @@ const (
 // ErrMalformed is wrapped by every error for an invalid encoding.
 var ErrMalformed = errors.New("malformed value")
 
-// Decode reads a value that fills b exactly. Its Events alias b.
+// Decode decodes b, which must hold exactly one value. The result's Events field shares memory with
+// b.
 func Decode(b []byte) (Value, error) {
 	var v Value
 	err := v.Decode(b)
