@@ -18,7 +18,7 @@ type Ages struct {
 }
 
 type firstCommit struct {
-	at       time.Time // commit time; zero if no commit was found up to the instance in searched
+	at       time.Time // commit time of the first transaction; zero if the search so far has found no transaction
 	searched paxos.Instance
 }
 
@@ -57,7 +57,8 @@ func (a *Ages) Before(t time.Time) (through paxos.Instance, err error) {
 	return all[later-1].first - 1, nil
 }
 
-// first returns the time of the first commit in consecutive sections, or zero.
+// first returns the time of the first commit in the given consecutive sections, or zero if they
+// contain no commit.
 func (a *Ages) first(all []section) (time.Time, error) {
 	for _, s := range all {
 		c := a.cache[s.first]

@@ -8,7 +8,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Chunks rereads the chunks of a transaction one at a time, after its last chunk is chosen.
+// Chunks reads a large transaction, which is split over several log entries, one chunk at a time.
+// It is used after the transaction's last chunk has been chosen.
 type Chunks struct {
 	log  Log
 	fold fold // the classification state, which identifies the next chunk of the transaction
@@ -18,8 +19,8 @@ type Chunks struct {
 	rest []byte // unread part of the current chunk, for Read
 }
 
-// newChunks returns a reader for the chunks of transaction t, whose final chunk is at instance
-// last. The final chunk must be the value most recently applied to f.
+// newChunks returns a reader for the chunks of transaction t. The last argument is the instance of
+// the final chunk. That chunk must be the value most recently applied to f.
 func newChunks(log Log, f fold, t entry.Txn, last paxos.Instance) *Chunks {
 	f.open, f.txn, f.next = true, t, 0
 	return &Chunks{log: log, fold: f, at: f.first, last: last}

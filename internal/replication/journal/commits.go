@@ -12,12 +12,12 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Commit is a valid transaction and the connection that committed it.
+// Commit describes a valid transaction and the connection that committed it.
 type Commit struct {
 	Instance paxos.Instance
 	GTID     gtid.GTID
-	// Thread is the connection ID on the master. Known is false if the transaction does not reveal
-	// it, as with a compressed transaction.
+	// Thread is the ID of that connection on the master. Known is false if the transaction's events
+	// do not reveal the ID, as with a compressed transaction.
 	Thread uint32
 	Known  bool
 }
@@ -77,9 +77,10 @@ func EpochEnd(ctx context.Context, j *Journal, i paxos.Instance) (paxos.Instance
 }
 
 // Commits returns, in log order, the valid transactions that lie strictly between the two given
-// instances. The journal must already have processed the upper bound. The list starts at a
-// checkpoint, so it may also include earlier transactions; the result from is its first instance.
-// Only transactions that originate on the mysqld of the epoch's master are included.
+// instances. The journal must already have processed the upper bound. The scan starts at a
+// checkpoint, so the list may also include earlier transactions. The first result is the instance
+// at which the scan started. Only transactions that originate on the master's own mysqld are
+// included.
 func Commits(ctx context.Context, j *Journal, after, before paxos.Instance) (from paxos.Instance, list []Commit, err error) {
 	first := j.log.First()
 	j.mu.Lock()
@@ -118,8 +119,8 @@ func Commits(ctx context.Context, j *Journal, after, before paxos.Instance) (fro
 // for a statement can precede the event that holds the ID.
 const maxBefore = 16
 
-// threadOf returns the ID of the connection that committed a transaction. It is in the first
-// statement, which is usually BEGIN (Query_event: slave_proxy_id).
+// threadOf returns the ID of the connection that committed a transaction. The ID is in the
+// transaction's first query event, which is usually BEGIN (Query_event: slave_proxy_id).
 func threadOf(events io.Reader) (thread uint32, known bool, err error) {
 	r := binlog.NewReader(events)
 	for range maxBefore {

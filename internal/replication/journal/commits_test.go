@@ -37,7 +37,7 @@ func TestCommitsOfAnEndedEpoch(t *testing.T) {
 	l.Add(epochValue(1))
 	l.Add(committed(1, 1, 1, 7))
 	l.Add(committed(1, 1, 2, 8))
-	l.Add(committed(1, 9, 1, 7)) // from a read-only server
+	l.Add(committed(1, 9, 1, 7)) // this transaction originates on a read-only server, not on the master
 	l.Add(committed(1, 1, 3, 7))
 
 	short, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)

@@ -33,7 +33,7 @@ type section struct {
 	following   uint64 // total size of the values from the start of this section to the end of the log
 }
 
-// sections returns the part of the processed log that has not been trimmed.
+// sections splits the processed, untrimmed part of the log into sections, one for each checkpoint.
 func sections(j *Journal) []section {
 	first := j.log.First()
 	j.mu.Lock()

@@ -32,16 +32,17 @@ func Resume(j *Journal, executed *gtid.Set) (*Cursor, error) {
 	}, nil
 }
 
-// Forgotten returns the trimmed transactions that the replica has executed, but whose GTIDs it lost
-// in a crash.
+// Forgotten returns the GTIDs that the replica lost in a crash although it had executed their
+// transactions. It covers only transactions that have been trimmed from the log.
 func (c *Cursor) Forgotten() *gtid.Set { return c.forgotten }
 
-// Next returns the instance that Read reads next.
+// Next returns the instance that the next call of Read will consume.
 func (c *Cursor) Next() paxos.Instance { return c.next }
 
-// Read consumes the next instance, which must be chosen. It returns the value if it is a notice,
-// the start of an epoch, a group of valid transactions, or the last chunk of a valid transaction.
-// It returns nil for any other entry. The value is valid until the next call.
+// Read consumes the next instance, which must be chosen. It returns the entry's value in four
+// cases: a notice, the start of an epoch, a group of valid transactions, or the last chunk of a
+// valid transaction. For any other entry it returns nil. The returned value may be used only until
+// the next call.
 func (c *Cursor) Read() (*entry.Value, error) {
 	i := c.next
 	e, err := c.log.Read(i)
@@ -69,14 +70,14 @@ func (c *Cursor) Chunks() *Chunks { return newChunks(c.log, c.fold, c.value.Txns
 // transaction. It must be called for every transaction that Read returns, in order.
 func (c *Cursor) Pass(g gtid.GTID) (has bool) { return c.gaps.has(g) }
 
-// InGap reports whether the cursor is in a gap of the replica's GTID set, which means that the
-// replica has executed a later transaction. Empty and errant transactions are ignored, because a
-// replica can have them out of order.
+// InGap reports whether the cursor is in a gap of the replica's GTID set. In a gap, the replica has
+// already executed a transaction that comes later in the log. Empty and errant transactions do not
+// count as later transactions, because a replica can have them out of order.
 func (c *Cursor) InGap() bool { return c.gaps.within() }
 
-// Undecided scans the log for XA transactions for which the replica lacks both the XA PREPARE and
-// the XA COMMIT or XA ROLLBACK, although it has later transactions. Only these XA PREPAREs may be
-// sent again.
+// Undecided scans the log for XA transactions in the gaps of the replica's GTID set. It returns the
+// XA PREPAREs for which the replica has neither the prepare nor the commit or rollback. Only these
+// XA PREPAREs may be sent to the replica again.
 func (c *Cursor) Undecided() (*gtid.Set, error) {
 	return findUndecided(c.log, c.start, c.gaps.have, c.gaps.proof)
 }

@@ -21,7 +21,7 @@ type StatementObserver interface {
 // to the journal's executed set.
 type StatementFeed struct {
 	observer atomic.Pointer[StatementObserver]
-	large    bool // the unfinished chunked transaction may be a statement
+	large    bool // the unfinished chunked transaction may be a DDL statement
 }
 
 // Subscribe sets the observer.

@@ -13,29 +13,29 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The log can be read like the binary log of a single server, with files and positions. These are
-// derived only from the valid transactions, so they are the same on all members. A new file starts
-// with the first transaction of each master, and with the first transaction after the file has
-// reached fileSize.
+// The replicated log can be read like the binary log of a single server, with files and positions.
+// The files and positions are derived only from the valid transactions, so they are the same on all
+// members. A new file starts with the first transaction of each master, and with the first
+// transaction after the current file has reached fileSize.
 
 // fileSize is the size at which a file is rotated.
 const fileSize = 128 << 20
 
 // FilesKey is a setting that forces a new binary log file when it changes. Its value is the new
-// file's number, which is far above all earlier file numbers. Members that started without file
-// coordinates obtain them this way; see Files.
+// file's number, which is far above all earlier file numbers. A member that does not know the
+// binary log coordinates learns them from this change; see Files.
 const FilesKey Key[uint64] = "binlog.file"
 
 // FileName returns the name under which clients see a file.
 func FileName(number uint64) string { return fmt.Sprintf("binlog.%06d", number) }
 
-// Files holds the binary log coordinates at one log position. The zero value means that they are
-// unknown, because the log was trimmed by a release that did not track them. A Files value is
-// immutable.
+// Files holds the binary log coordinates at one log position. The zero value means that the
+// coordinates are unknown, because the log was trimmed by an earlier release that did not track
+// them. A Files value is immutable.
 type Files struct {
 	Number   uint64    // number of the current file, from 1
-	End      uint64    // position after its last transaction
-	Epoch    uint64    // epoch of its last transaction
+	End      uint64    // position after the current file's last transaction
+	Epoch    uint64    // epoch of the current file's last transaction
 	Previous *gtid.Set // all valid transactions before the file; immutable
 
 	start uint64 // the position of the file's first transaction
@@ -68,8 +68,8 @@ func (f Files) Position() Position {
 	return Position{f.Number, f.End}
 }
 
-// with returns the coordinates after appending a transaction of the given size and epoch. The
-// argument executed is the set of all valid transactions before that transaction.
+// with returns the coordinates after a transaction of the given size and epoch is appended. The
+// last argument is the set of all valid transactions before that transaction.
 func (f Files) with(size, epoch uint64, executed *gtid.Set) Files {
 	if f.Number == 0 {
 		return f
@@ -82,7 +82,8 @@ func (f Files) with(size, epoch uint64, executed *gtid.Set) Files {
 	return f
 }
 
-// withSettings returns the coordinates after an effective settings change.
+// withSettings returns the coordinates after a settings change has taken effect. A change of
+// FilesKey starts a new file.
 func (f Files) withSettings(c entry.Change, epoch uint64, executed *gtid.Set) Files {
 	n, err := strconv.ParseUint(c.Set[string(FilesKey)], 10, 63)
 	if err != nil || n <= f.Number {
@@ -150,8 +151,8 @@ func (b *binlogFiles) setFiles(f Files) {
 	b.files = f
 }
 
-// forgetFiles drops the files that start before the given coordinates, which are the oldest
-// retained coordinates.
+// forgetFiles drops the files that can no longer be read from their beginning. The argument holds
+// the coordinates of the oldest retained log position.
 func (b *binlogFiles) forgetFiles(at Files) {
 	n := 0
 	for ; n < len(b.ended) && !at.before(b.ended[n].Number); n++ {

@@ -12,7 +12,7 @@ type Epoch struct {
 	Number     uint64
 	Node       uint64
 	ServerUUID gtid.UUID
-	// Instance is the position of the Epoch value.
+	// Instance is the log position of the entry that began the epoch.
 	Instance paxos.Instance
 }
 
@@ -30,8 +30,8 @@ const (
 	numVerdicts    = iota
 )
 
-// fold is the state needed to classify the next log value as valid or void. It accumulates from all
-// earlier values. It is small and is copied freely.
+// fold is the state needed to classify the next log value as valid or void. It is computed by
+// applying all earlier values in order. It is small and is copied freely.
 type fold struct {
 	epoch Epoch
 
@@ -69,8 +69,9 @@ func (f *fold) apply(i paxos.Instance, v *entry.Value) verdict {
 	return f.chunk(i, v)
 }
 
-// chunk classifies a chunk of the current master. A chunk at offset 0 always starts a new
-// transaction, because the master starts over after losing the connection to its server.
+// chunk classifies a chunk that the current master has proposed. A chunk at offset 0 always starts
+// a new transaction, even if a transaction is unfinished, because the master's node starts over
+// after it loses the connection to its mysqld.
 func (f *fold) chunk(i paxos.Instance, v *entry.Value) verdict {
 	if v.Offset == 0 {
 		f.open, f.txn, f.first, f.next = true, v.Txns[0], i, 0
@@ -87,7 +88,7 @@ func (f *fold) chunk(i paxos.Instance, v *entry.Value) verdict {
 	return finalChunk
 }
 
-// continues reports whether the chunk is the next one of the open transaction.
+// continues reports whether v is the next chunk of the unfinished transaction.
 func (f *fold) continues(v *entry.Value) bool {
 	return f.open && v.Kind == entry.Chunk && v.Epoch == f.epoch.Number && v.Node == f.epoch.Node &&
 		v.Txns[0] == f.txn && v.Offset == f.next

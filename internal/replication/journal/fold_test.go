@@ -206,7 +206,8 @@ func TestStartReportsTrimmedLog(t *testing.T) {
 	if c, _, _, err := j.start(j.Executed()); err != nil || c.next < 50 {
 		t.Errorf("start with everything: %d, %v", c.next, err)
 	}
-	// A gap before an executed transaction is reported as lost GTIDs, not as an error.
+	// If the replica has a later transaction, the missing earlier transactions are reported as lost
+	// GTIDs, not as an error.
 	hole := &gtid.Set{}
 	hole.Add(memlog.GTID(7))
 	set := j.Executed()

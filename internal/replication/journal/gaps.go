@@ -6,29 +6,30 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/entry"
 )
 
-// A server persists a GTID together with the transaction's rows. The GTID of a transaction that
-// writes no rows is stored only in the binary log, which is removed before each start. Examples are
-// DROP TABLE IF EXISTS for a missing table, CREATE DATABASE IF NOT EXISTS for an existing one,
-// FLUSH TABLES, and XA PREPARE on a replica. After a crash the server requests such a statement
-// again, although it has later transactions. Executing it then would be harmful: a DROP TABLE that
-// preceded a CREATE TABLE would drop the new table.
+// A server persists a GTID together with the transaction's rows. If a transaction writes no rows,
+// its GTID is stored only in the binary log, and the node removes that log before each start.
+// Examples are DROP TABLE IF EXISTS for a missing table, CREATE DATABASE IF NOT EXISTS for an
+// existing database, FLUSH TABLES, and XA PREPARE on a replica. After a crash, the server therefore
+// requests these statements again, although it has executed later transactions. Executing them
+// again would be harmful: a DROP TABLE that preceded a CREATE TABLE would drop the new table.
 //
-// A server commits in log order, and so do our replicas. A missing statement that precedes an
-// executed transaction has therefore been executed, and the server is sent an empty transaction
-// with its GTID. Missing row transactions are sent unchanged, because a server never loses their
-// GTID without their rows. XA has its own rules; see undecided.
+// The master and the followers all commit in log order. If a server lacks the GTID of a statement
+// but has a later transaction, it has therefore executed the statement, and is sent only an empty
+// transaction with that GTID. A missing transaction with rows is sent unchanged, because a server
+// that has lost its GTID has also lost its rows. XA has its own rules; see undecided.
 
 // gaps tracks, while the log is sent to a replica, whether the replica has already executed a
 // transaction that comes later in the log.
 type gaps struct {
 	have   *gtid.Set // the replica's executed set
 	proof  *gtid.Set // the executed transactions that show how far the replica has applied the log; see Journal.proof
-	passed *gtid.Set // the transactions in proof that the dump has already passed
-	left   uint64    // the number of transactions in proof that the dump has yet to pass
+	passed *gtid.Set // the transactions of the proof field that the log reader has already passed
+	left   uint64    // the number of transactions of the proof field that the log reader has yet to pass
 }
 
-// newGaps returns a gap tracker for a replica. The argument have is the replica's executed set, and
-// before holds the transactions that precede the start of the dump.
+// newGaps returns a gap tracker for a replica. Its arguments are the replica's executed set, the
+// subset that shows the replica's position (see Journal.proof), and the transactions that precede
+// the point at which reading starts.
 func newGaps(have, proof, before *gtid.Set) gaps {
 	later := proof.Minus(before)
 	return gaps{have: have, proof: proof, passed: before.Clone(), left: later.Count()}
@@ -45,7 +46,8 @@ func (h *gaps) has(g gtid.GTID) bool {
 	return true
 }
 
-// within reports whether the dump is in a gap, that is, before a transaction that the replica has.
+// within reports whether the log reader is in a gap, that is, whether the replica has a transaction
+// that comes later in the log.
 func (h *gaps) within() bool { return h.left > 0 }
 
 // proof returns the subset of a server's GTID set that proves how far it has executed the log. It

@@ -11,14 +11,15 @@ import (
 
 // Limits of the index.
 const (
-	// checkpointBytes and checkpointInstances are the distance between checkpoints while the index
-	// is small. A replica that resumes rereads at most that much of the log.
+	// checkpointBytes and checkpointInstances are the distance between checkpoints, in bytes and in
+	// instances, while the index is small. When a replica resumes, at most that much of the log is
+	// read again.
 	checkpointBytes     = 4 << 20
 	checkpointInstances = 4096
-	// maxIndexCost limits the memory of the index. The cost is the number of intervals in its GTID
-	// sets plus a constant per checkpoint, at about 16 bytes per unit. At the limit, every other
-	// checkpoint is dropped and the distance doubles, so the index of any log uses at most about 16
-	// MiB.
+	// maxIndexCost limits the memory of the index. The cost of an index is the number of intervals
+	// in its GTID sets, plus checkpointCost for each checkpoint. One unit is about 16 bytes. At the
+	// limit, every second checkpoint is dropped and the distance between checkpoints doubles. The
+	// index of any log therefore uses at most about 16 MiB.
 	maxIndexCost   = 1 << 20
 	checkpointCost = 16
 )
@@ -59,7 +60,8 @@ type index struct {
 	due       bool // forces a checkpoint, regardless of the distance
 }
 
-// note counts a value and reports whether a checkpoint is due.
+// note adds the size of a log value to the distance since the last checkpoint, and reports whether
+// a new checkpoint is due.
 func (x *index) note(bytes int) bool {
 	x.bytes += uint64(bytes)
 	x.instances++
@@ -108,13 +110,13 @@ func (x *index) within(set *gtid.Set) int {
 }
 
 // find returns the newest untrimmed checkpoint whose transactions are all in the replica's GTID
-// set.
+// set. The second argument is the subset of that set that shows the replica's position; see
+// Journal.proof.
 //
-// If there is no such checkpoint, the replica may have executed trimmed transactions and lost their
-// GTIDs; see the types gaps and undecided. This must be the case if the replica has a later
-// transaction. find then returns the oldest readable checkpoint, and the lost GTIDs. The argument
-// proof is the subset that shows the replica's position; see Journal.proof. Undecided XA
-// transactions are never trimmed.
+// If there is no such checkpoint, the replica lacks the GTIDs of some trimmed transactions. If it
+// has a later transaction, it must have executed the trimmed transactions and then lost their
+// GTIDs; see the types gaps and undecided. find then returns the oldest readable checkpoint and the
+// lost GTIDs. These never include undecided XA transactions, which are never trimmed.
 func (x *index) find(set, proof *gtid.Set, first paxos.Instance) (at checkpoint, forgotten *gtid.Set, err error) {
 	n := x.within(set)
 	if n > 0 && x.list[n-1].next >= first {
@@ -133,8 +135,9 @@ func (x *index) find(set, proof *gtid.Set, first paxos.Instance) (at checkpoint,
 	return checkpoint{}, nil, &TrimmedError{First: first, Missing: missing}
 }
 
-// tagged reports whether the set contains a tagged GTID. An empty transaction with a tagged GTID
-// can be built only from the original transaction's events.
+// tagged reports whether the set contains a tagged GTID. A trimmed transaction with a tagged GTID
+// cannot be replaced by an empty transaction, because building the replacement requires the
+// original events.
 func tagged(set *gtid.Set) bool {
 	for s := range set.Sources() {
 		if s.Tag != "" {

@@ -23,8 +23,8 @@ var ErrSuperseded = errors.New("the log contains a newer epoch")
 type Counts struct {
 	Epochs       uint64 // epochs that began
 	Transactions uint64 // valid transactions
-	Bytes        uint64 // size of their events
-	Values       uint64 // application values, void ones included
+	Bytes        uint64 // total size in bytes of the valid transactions' events
+	Values       uint64 // log values, including void values
 	Void         uint64 // void values
 	Notices      uint64 // values that hold no transaction
 	Settings     uint64 // effective settings changes
@@ -52,7 +52,7 @@ type Journal struct {
 	next     paxos.Instance // the first unprocessed instance
 	fold     fold
 	executed *gtid.Set
-	empty    *gtid.Set // the empty transactions processed by this journal; see proof
+	empty    *gtid.Set // the empty transactions that this journal has processed; Journal.proof excludes them
 	before   *gtid.Set // the executed GTID set at the start of the newest epoch; immutable
 	epochs   epochs    // first instances of the latest epochs; see commits.go
 	members  []byte    // the newest membership, encoded; immutable
@@ -76,9 +76,9 @@ type Journal struct {
 // Base is the start of the log.
 type Base struct {
 	Next     paxos.Instance  // the first instance to process
-	Executed *gtid.Set       // all valid transactions before it
-	Epoch    Epoch           // the newest epoch before it
-	Members  []byte          // the newest membership before it, encoded; nil if there is none
+	Executed *gtid.Set       // all valid transactions before the instance Next
+	Epoch    Epoch           // the newest epoch before the instance Next
+	Members  []byte          // the newest membership before the instance Next, encoded; nil if there is none
 	Settings *Settings       // the settings in effect; nil if there are none
 	Disabled *DisabledEvents // the disabled scheduled events; nil if there are none
 	Files    Files           // the cluster's binlog coordinates
@@ -91,9 +91,9 @@ func New(log Log, base Base, logger *slog.Logger) *Journal {
 	return j
 }
 
-// Listener receives the notices of the log, which are values without transactions, in order. It
-// runs on the commit acknowledgment path, so it must not block or call the journal. It may retain
-// the text.
+// Listener receives the log's notices in order. A notice is a value without transactions. The
+// Listener runs on the commit acknowledgment path, so it must not block or call the journal. It may
+// retain the text.
 type Listener func(i paxos.Instance, kind entry.Kind, text []byte)
 
 // Listen sets the listener for all notices that are processed from now on.
@@ -143,8 +143,8 @@ func (j *Journal) addCheckpoint() {
 	})
 }
 
-// Rebase moves the journal to a base beyond its current position. The install function must make
-// the log start at that base. The journal does not read the log while install runs.
+// Rebase moves the journal to a base beyond its current position. The callback must make the log
+// start at that base. The journal does not read the log while the callback runs.
 func (j *Journal) Rebase(b Base, install func() error) error {
 	j.advancing.Lock()
 	defer j.advancing.Unlock()
@@ -174,8 +174,9 @@ func (j *Journal) Follow(ctx context.Context) error {
 	}
 }
 
-// Advance processes all currently chosen entries. Callers that need a current journal call it
-// directly, which saves a goroutine switch on the commit acknowledgment path.
+// Advance processes all currently chosen entries. A caller that needs an up-to-date journal calls
+// Advance directly instead of waiting for Follow. This saves a goroutine switch on the commit
+// acknowledgment path.
 func (j *Journal) Advance(ctx context.Context) error {
 	j.advancing.Lock()
 	defer j.advancing.Unlock()
@@ -269,7 +270,7 @@ func (j *Journal) apply(i paxos.Instance, v *entry.Value) {
 		}
 		rest := v.Events
 		for k := range v.Txns {
-			if n := v.Txns[k].Size; n <= uint64(len(rest)) { // the events are available for a whole transaction, but not for a chunked transaction
+			if n := v.Txns[k].Size; n <= uint64(len(rest)) { // skip a chunked transaction, because the value holds only a part of its events
 				if s, ok := statementOf(v.Txns[k].GTID, rest[:n]); ok {
 					j.Statements.statement(s)
 					if j.observe != nil {
@@ -370,9 +371,9 @@ func (j *Journal) Err() error {
 	return j.failed
 }
 
-// start returns the checkpoint at which a replica with the given GTID set starts reading. It also
-// returns the GTIDs that the replica has executed but lost in a crash, and the subset of its GTIDs
-// that shows its position; see Journal.proof.
+// start returns the checkpoint at which a replica with the given GTID set starts reading. The
+// second result holds the GTIDs that the replica has executed but lost in a crash. The third result
+// is the subset of the replica's GTIDs that shows its position; see Journal.proof.
 func (j *Journal) start(set *gtid.Set) (at checkpoint, forgotten, proof *gtid.Set, err error) {
 	first := j.log.First()
 	j.mu.Lock()
@@ -382,8 +383,8 @@ func (j *Journal) start(set *gtid.Set) (at checkpoint, forgotten, proof *gtid.Se
 	return at, forgotten, proof, err
 }
 
-// Moved returns a channel that is closed once the journal has advanced beyond i, which may already
-// be the case.
+// Moved returns a channel that is closed once the journal has advanced beyond instance i. The
+// channel may already be closed.
 func (j *Journal) Moved(i paxos.Instance) <-chan struct{} {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -15,8 +15,9 @@ import (
 // Journal.Settings.
 type WatchFunc = func() (*Settings, <-chan struct{})
 
-// ChangeFunc proposes the change that compute derives from the current settings, and returns the
-// settings once it has taken effect. An empty change is not proposed. It works only on the leader.
+// ChangeFunc changes the replicated settings. It calls its callback to compute a change from the
+// current settings, proposes that change, and returns the new settings once the change has taken
+// effect. An empty change is not proposed. A ChangeFunc works only on the leader.
 type ChangeFunc = func(ctx context.Context, compute func(now *Settings) (entry.Change, error)) (*Settings, error)
 
 // Key is the name of a setting whose value has the type T. A string is stored as it is, and any other
@@ -86,15 +87,16 @@ func (k Key[T]) Unset(c *entry.Change, now *Settings) {
 	}
 }
 
-// Change returns a change, by the given author, that assigns a value.
+// Change returns a settings change that assigns a value to the setting. The first argument names
+// the author of the change.
 func (k Key[T]) Change(by string, value T) (entry.Change, error) {
 	c := entry.Change{By: by}
 	err := k.Set(&c, value)
 	return c, err
 }
 
-// Store sets the setting to a value by calling the change function, regardless of the current
-// value.
+// Store assigns a value to the setting, regardless of its current value. It proposes the assignment
+// through the given ChangeFunc.
 func (k Key[T]) Store(ctx context.Context, change ChangeFunc, by string, value T) (*Settings, error) {
 	return change(ctx, func(*Settings) (entry.Change, error) { return k.Change(by, value) })
 }

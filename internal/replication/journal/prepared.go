@@ -15,17 +15,19 @@ import (
 // rolls back the prepared rows, because no binary log records them as prepared. The decision (XA
 // COMMIT or XA ROLLBACK) is persisted with its GTID, like any commit.
 //
-// If the replica lacks an XA PREPARE but has later transactions, there are two cases. If it has the
-// decision, the transaction is complete, and resending the rows would stop replication or change
-// the data. Otherwise the prepared rows are gone and must be resent. Resending is safe, because the
-// later transactions do not touch the rows that the XA transaction locks.
+// If the replica lacks an XA PREPARE but has later transactions, there are two cases. If the
+// replica has the decision, the transaction is complete, and resending the rows would stop
+// replication or change the data. Otherwise the prepared rows are gone and must be resent.
+// Resending is safe, because the later transactions do not touch the rows that the XA transaction
+// locks.
 //
-// On a master, both the XA PREPARE and the decision survive a restart with their GTIDs, so this gap
-// does not occur.
+// On a master, both the XA PREPARE and the decision survive a restart with their GTIDs, so a master
+// never lacks an XA PREPARE in this way.
 
-// undecided finds the XA transactions that a replica must be sent again. These precede the
-// replica's last transaction, but the replica has neither their XA PREPARE nor their commit or
-// rollback. Memory use grows with the number of such transactions, not with the log.
+// undecided finds the XA transactions that must be sent to a replica again. These transactions
+// precede the replica's last transaction, but the replica has neither their XA PREPARE nor their
+// commit or rollback. Memory use grows with the number of these transactions, not with the length
+// of the log.
 type undecided struct {
 	gaps gaps
 	xa   queryevent.XAReader
@@ -34,7 +36,9 @@ type undecided struct {
 	set  *gtid.Set
 }
 
-// findUndecided scans the log from a checkpoint whose transactions the replica has all executed.
+// findUndecided returns the XA PREPAREs that must be sent to a replica again; see undecided. It
+// scans the log from the given checkpoint. The replica must have executed all transactions before
+// that checkpoint.
 func findUndecided(log Log, at checkpoint, have, proof *gtid.Set) (*gtid.Set, error) {
 	u := undecided{
 		gaps: newGaps(have, proof, at.executed),

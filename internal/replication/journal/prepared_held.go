@@ -11,8 +11,8 @@ import (
 )
 
 // Prepared returns the XA transactions that must be in the prepared state on a server with the
-// given executed GTID set. The result maps each XID to the GTID of its XA PREPARE. It returns
-// ErrLogShort if the log does not contain the set yet.
+// given executed GTID set. The result maps each XID to the GTID of its XA PREPARE. Prepared returns
+// ErrLogShort if the log does not yet contain all transactions of the set.
 func Prepared(ctx context.Context, j *Journal, have *gtid.Set) (map[string]gtid.GTID, error) {
 	if err := j.WaitThrough(ctx, j.log.Chosen()); err != nil {
 		return nil, err
@@ -47,9 +47,10 @@ func Prepared(ctx context.Context, j *Journal, have *gtid.Set) (map[string]gtid.
 	return open, nil
 }
 
-// beforeUndecided returns a checkpoint that precedes both a server's last transaction and every XA
-// transaction that is undecided at that point. It also returns the subset of the server's GTIDs
-// that shows its position; see Journal.proof.
+// beforeUndecided returns a checkpoint from which a scan finds all XA transactions that are
+// undecided at a server's position. The checkpoint precedes these transactions and the server's
+// last transaction. The second result is the subset of the server's GTIDs that shows its position;
+// see Journal.proof.
 func beforeUndecided(j *Journal, have *gtid.Set) (checkpoint, *gtid.Set) {
 	first := j.log.First()
 	j.mu.Lock()

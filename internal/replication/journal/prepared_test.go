@@ -14,8 +14,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// xaEvents returns the events of a transaction: "prepare", "one phase", "commit",
-// "rollback" or "rows".
+// xaEvents returns the events of a test transaction. The second argument selects the kind of
+// transaction: "prepare", "one phase", "commit", "rollback" or "rows".
 func xaEvents(gno int64, what, id string) []byte {
 	now := time.Unix(1, 0)
 	var b []byte

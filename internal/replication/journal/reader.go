@@ -26,13 +26,14 @@ var ErrNoFiles = errors.New("this member does not know the positions of the clus
 type Visitor interface {
 	// File is called when the reader enters a new file.
 	File(f Files) error
-	// Transaction is called at the start of a transaction. Its events are read only if wanted is
-	// true.
+	// Transaction is called at the start of a transaction. The transaction's events are read only
+	// if this method returns true.
 	Transaction(t *entry.Txn, at Position) (wanted bool, err error)
-	// Events receives the next part of a wanted transaction's events, split at arbitrary offsets. b
-	// is valid only during the call, and must not be modified.
+	// Events receives the next part of a transaction's events, if Transaction has requested them.
+	// The parts are split at arbitrary offsets. The slice b is valid only during the call, and must
+	// not be modified.
 	Events(b []byte) error
-	// Committed is called after each transaction, wanted or not.
+	// Committed is called at the end of each transaction, whether or not its events were requested.
 	Committed(t *entry.Txn) error
 }
 
@@ -85,8 +86,8 @@ func ReadFor(j *Journal, set *gtid.Set) (*Reader, error) {
 	})
 }
 
-// readFrom returns a reader that starts at the newest checkpoint for which usable returns true. If
-// usable returns true for a checkpoint, it must also return true for all earlier checkpoints.
+// readFrom returns a reader that starts at the newest checkpoint that satisfies the predicate. If a
+// checkpoint satisfies the predicate, all earlier checkpoints must satisfy it too.
 func (j *Journal) readFrom(usable func(*checkpoint) bool) (*Reader, error) {
 	first := j.log.First()
 	j.mu.Lock()
@@ -193,8 +194,9 @@ func (r *Reader) transaction(t *entry.Txn, v Visitor, events []byte, chunks *Chu
 	return v.Committed(t)
 }
 
-// events passes the events of a transaction to the visitor. Chunks are reread, now that the last
-// one is chosen.
+// events passes the events of a transaction to the visitor. For a chunked transaction, it reads the
+// earlier chunks from the log again, because a transaction is delivered only after its last chunk
+// is chosen.
 func (r *Reader) events(g gtid.GTID, v Visitor, events []byte, chunks *Chunks) (err error) {
 	if chunks != nil {
 		if events, err = chunks.Next(); err != nil {

@@ -5,10 +5,11 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Held returns the instance through which a server no longer needs the log, given the GTID set that
-// it has durably executed. The result is exact if the server has executed the whole processed log.
-// Otherwise it is too low by at most the distance between two checkpoints. The server still needs
-// undecided XA transactions, because a killed replica rolls them back.
+// Held returns the last instance that a server no longer needs, given the GTID set that the server
+// has durably executed. The result is exact if the server has executed the whole processed log.
+// Otherwise it is too low by at most the distance between two checkpoints. The result always
+// precedes undecided XA transactions, because a killed replica rolls them back and needs them
+// again.
 func (j *Journal) Held(set *gtid.Set) paxos.Instance {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -55,10 +56,10 @@ func (j *Journal) Cut(through paxos.Instance, keep uint64) (Base, bool) {
 	return Base{}, false
 }
 
-// Locate returns the newest base from which a server with the given GTID set can resume, even after
-// being killed. The log after that base is still retained. If possible, the base precedes at least
-// one transaction of the set, because that transaction proves the server's position. See
-// index.find.
+// Locate returns the newest base from which a server with the given GTID set can resume
+// replication, even after being killed. The log after that base is still retained. If possible, at
+// least one transaction of the set follows the base, so that this transaction can prove the
+// server's position; see index.find.
 func (j *Journal) Locate(set *gtid.Set) (Base, error) {
 	first := j.log.First()
 	j.mu.Lock()
@@ -81,10 +82,11 @@ func (j *Journal) Locate(set *gtid.Set) (Base, error) {
 	return x.list[n-1].base(), nil
 }
 
-// Distance measures the log on both sides of the position at which a server with the given GTID set
-// starts reading. The first result is the size of the values after that position, which
-// approximates the server's backlog. The second is the size of the values before it, counted from
-// the journal's start. Distance returns a *TrimmedError if the position has been trimmed.
+// Distance finds the log position at which a server with the given GTID set starts reading, and
+// returns two sizes in bytes. The first is the size of the values after that position, which
+// approximates the server's backlog. The second is the size of the values before that position,
+// counted from the journal's start. Distance returns a *TrimmedError if the position has been
+// trimmed.
 func (j *Journal) Distance(set *gtid.Set) (left, passed uint64, err error) {
 	first := j.log.First()
 	j.mu.Lock()

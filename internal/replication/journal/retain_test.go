@@ -78,8 +78,8 @@ func TestCutRespectsLimits(t *testing.T) {
 	}
 }
 
-// A journal that starts at the base of a trimmed log has the same state as one that processed the
-// whole log, and resumes replicas at the same positions.
+// A journal that starts at the base of a trimmed log must have the same state as a journal that has
+// processed the whole log. It must also resume replicas at the same positions.
 func TestJournalStartsAtTrimmedBase(t *testing.T) {
 	l, whole := retained(t, 5)
 	base, ok := whole.Cut(5, 0)
@@ -109,8 +109,9 @@ func TestJournalStartsAtTrimmedBase(t *testing.T) {
 	}
 }
 
-// Before finds a checkpoint a given number of bytes before an instance. Callers need this because a
-// reader's actual position lags a little behind what it was sent.
+// Before must find a checkpoint that lies a given number of bytes before an instance. Callers use
+// this margin because a binary log reader may not yet have processed everything that was sent to
+// it.
 func TestBeforeFindsEarlierCheckpoint(t *testing.T) {
 	_, j := retained(t, 5) // instances 3 to 7
 	for _, c := range []struct {

@@ -11,21 +11,22 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 )
 
-// A server executes DROP PROCEDURE, DROP FUNCTION and DROP LIBRARY in two steps. The first is a
-// storage engine transaction with the statement's GTID. After it commits, the second removes the
-// grants on the routine, in an unlogged transaction without a GTID. A server that crashes between
-// the two steps has executed the statement but keeps the grants, which would then apply to the next
-// routine of that name.
+// A server executes DROP PROCEDURE, DROP FUNCTION and DROP LIBRARY in two steps. First, it drops
+// the routine in a storage engine transaction that has the statement's GTID. Then it removes the
+// grants on the routine, in an unlogged transaction without a GTID. If the server crashes between
+// the two steps, the statement counts as executed, but the grants remain. They would then apply to
+// the next routine of that name.
 //
-// Grants on a nonexistent routine do not prove such a crash, because DROP DATABASE leaves such
-// grants on every member. The log is conclusive, however: nothing can be granted on a nonexistent
-// routine, so a grant is stale if the latest executed statement about the routine dropped it. DROP
-// IF EXISTS of a missing routine has no effect, even on grants. Its event can be recognized because
-// it has no storage engine transaction.
+// A grant on a nonexistent routine does not prove such a crash, because DROP DATABASE leaves these
+// grants behind on every member. The log is conclusive, however. Nothing can be granted on a
+// nonexistent routine, so a grant is stale if the latest executed statement about the routine
+// dropped it. DROP IF EXISTS of a missing routine does not count, because it has no effect, even on
+// grants. The event of that statement is recognized by its lack of a storage engine transaction.
 
 const (
 	// maxRoutineScan is the number of log bytes, counted back from the server's position, that are
-	// scanned for dropped routines. A crash loses only seconds of work.
+	// scanned for dropped routines. The limit is safe because a crash loses only the last few
+	// seconds of work.
 	maxRoutineScan = 256 << 20
 	// maxRoutineHead is the length of the transaction prefix that is examined. It covers the GTID
 	// and the names in the statement.
@@ -109,7 +110,7 @@ func (d *dropped) pass(g gtid.GTID, events io.Reader) error {
 			}
 		}
 	case queryevent.RoutineUnreadable:
-		clear(d.found) // the statement may have created any of the dropped routines again
+		clear(d.found) // forget all dropped routines, because the statement may have recreated any of them
 	}
 	return nil
 }

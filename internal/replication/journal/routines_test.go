@@ -27,8 +27,8 @@ const (
 )
 
 // statusOf encodes the status variables of a query event: a catalog, the client's collation, and
-// some variables that the parser skips. If effective is set, it adds the XID of a storage engine
-// transaction.
+// some variables that the parser skips. If the second argument is true, it adds the XID of a
+// storage engine transaction, which marks a statement that had an effect.
 func statusOf(collation uint16, effective bool) []byte {
 	b := []byte{0, 1, 2, 3, 4, statusCatalog, 3, 's', 't', 'd', statusCharset}
 	b = binary.LittleEndian.AppendUint16(b, collation)
@@ -39,7 +39,7 @@ func statusOf(collation uint16, effective bool) []byte {
 	return b
 }
 
-// ddl is a transaction of one statement.
+// ddl returns the events of a transaction that consists of one statement.
 func ddl(g gtid.GTID, schema, sql string, status []byte) []byte {
 	now := time.Unix(1e9, 0)
 	b := binlog.AppendGTID(nil, binlog.Transaction{GTID: g}, 1, now, 0)

@@ -13,10 +13,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A replica stores every scheduled event with the status REPLICA_SIDE_DISABLED, whether it is
-// enabled or disabled on the master. A new master therefore needs another source for which events
-// to enable. The statements in the log determine each event's status, and the result is part of the
-// journal's state.
+// A replica stores every scheduled event with the status REPLICA_SIDE_DISABLED, whether the event
+// is enabled or disabled on the master. A new master therefore cannot tell from its own data which
+// events to enable. Instead, the journal derives each event's status from the statements in the
+// log, and keeps the result as part of its state.
 
 // DisabledEvents is the set of disabled scheduled events at one log position. It is immutable, and
 // the same on every member at that position. Nil is the empty set.
@@ -99,8 +99,9 @@ func (d *DisabledEvents) with(c queryevent.EventChange) *DisabledEvents {
 	return &DisabledEvents{names: n}
 }
 
-// examineStatements returns the changes to scheduled events, and the empty transactions, in a value
-// that has not been applied yet. The caller must hold j.advancing, but not j.mu.
+// examineStatements inspects a value that has not been applied yet. It returns the value's changes
+// to scheduled events, and the GTIDs of its empty transactions. The caller must hold j.advancing,
+// but not j.mu.
 func (j *Journal) examineStatements(i paxos.Instance, v *entry.Value) ([]queryevent.EventChange, []gtid.GTID) {
 	f := j.fold
 	verdict := f.apply(i, v)

@@ -19,8 +19,9 @@ import (
 // but the values that they set stay in effect.
 const maxHistory = 100
 
-// MarkKey is the setting that holds the replication position in an external server; see package
-// upstream. It changes often, so the history keeps only the latest of consecutive changes.
+// MarkKey is the setting that records how far the cluster has replicated from an external server;
+// see package upstream. It changes often, so the settings history keeps only the last of several
+// consecutive changes.
 const MarkKey = "follow.at"
 
 func onlyMarks(set map[string]string, unset []string) bool {

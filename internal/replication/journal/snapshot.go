@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// snapshotBytes is the amount of log between two snapshots. A snapshot is offered for storage
-	// only after the next snapshot is taken. A restart therefore replays at least this much log to
-	// the journal's observers.
+	// snapshotBytes is the amount of log between two snapshots. Only the older of the latest two
+	// snapshots is stored. A restart therefore always passes at least this much of the log to the
+	// journal's observers again.
 	snapshotBytes = 256 << 20
 	// snapshotCheckpoints is the number of newest checkpoints that a snapshot keeps. It also keeps
 	// about as many older checkpoints, evenly spaced.
@@ -21,7 +21,7 @@ const (
 )
 
 // Snapshot is the state that a journal has derived from the log up to an instance. Unlike a Base,
-// it includes the index of the earlier log, so that part of the log need not be read again. A
+// it includes the index of the earlier log, so a restart need not read the earlier log again. A
 // Snapshot is immutable.
 type Snapshot struct {
 	Checkpoints []Checkpoint // ascending; the last one is the position of the snapshot
@@ -42,7 +42,8 @@ type Checkpoint struct {
 // Next is the first instance that the snapshot does not cover.
 func (s *Snapshot) Next() paxos.Instance { return s.Checkpoints[len(s.Checkpoints)-1].Next }
 
-// newSnapshot returns the state of a journal that has just added a checkpoint; mu is held.
+// newSnapshot returns a snapshot of the journal's state. The journal must just have added a
+// checkpoint. The caller holds mu.
 func newSnapshot(j *Journal) *Snapshot {
 	s := &Snapshot{Before: j.before, Empty: j.empty.Clone(), Epochs: slices.Clone(j.epochs), Prepared: maps.Clone(j.open), Files: slices.Clone(j.ended)}
 	list := j.index.list

@@ -15,8 +15,8 @@ func NewTransactions(log Log, base Base) *Transactions {
 	return &Transactions{walk{log: log, fold: fold{epoch: base.Epoch}}}
 }
 
-// At calls pass for each valid transaction that is complete at instance i. It must be called for
-// every instance, in order. The events can be read only during the call.
+// At calls the callback for each valid transaction that ends at instance i. At must be called for
+// every instance, in order. The transaction's events can be read only during the callback.
 func (t *Transactions) At(i paxos.Instance, pass func(gtid.GTID, io.Reader) error) error {
 	return t.walk.step(i, pass)
 }

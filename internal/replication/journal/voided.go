@@ -12,19 +12,20 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// VoidKey is the setting that holds the GTID set of voided transactions. These are imported
-// transactions that no server could apply, and the transactions that followed them in the log.
-// Every reader of the log gets empty transactions in their place. The setting is always changed
-// later in the log than the transactions that it voids, and the set only grows.
+// VoidKey is the setting that holds the GTID set of voided transactions. An import voids a
+// transaction that no server can apply, together with the transactions that follow it in the log.
+// Every reader of the log gets empty transactions in their place. The change of this setting always
+// comes later in the log than the transactions that it voids, and the set only grows.
 const VoidKey Key[string] = "follow.void"
 
-// ErrVoided ends a Reader that has delivered transactions which were voided afterward.
+// ErrVoided means that a Reader cannot continue, because transactions that it has already delivered
+// have since been voided.
 var ErrVoided = errors.New("transactions that this reader has received were voided, because the cluster could not apply them during an import; take a new snapshot")
 
 func voidedOf(s *Settings) *gtid.Set {
 	set, err := gtid.ParseSet(VoidKey.Get(s))
 	if err != nil {
-		return &gtid.Set{} // nothing is voided, so the server stops at the first transaction that it cannot apply
+		return &gtid.Set{} // treat an unreadable setting as empty; the server then stops at the first transaction that it cannot apply
 	}
 	return set
 }
@@ -41,8 +42,8 @@ func Voided(j *Journal) *gtid.Set {
 // Voided reports whether a transaction is voided.
 func (c *Cursor) Voided(g gtid.GTID) bool { return Voided(c.journal).Contains(g) }
 
-// emptyReplacement returns an empty transaction that replaces another transaction, given that
-// transaction's first events.
+// emptyReplacement returns an empty transaction to send in place of a voided transaction. The
+// argument holds the first events of the voided transaction.
 func emptyReplacement(events []byte) ([]byte, error) {
 	event, _, err := binlog.CutGTID(events)
 	if err != nil {

@@ -16,7 +16,7 @@ type walk struct {
 	value entry.Value
 }
 
-// step calls pass for each valid transaction that is complete at instance i.
+// step calls the callback for each valid transaction that ends at instance i.
 func (w *walk) step(i paxos.Instance, pass func(gtid.GTID, io.Reader) error) error {
 	e, err := w.log.Read(i)
 	if err != nil || e.Kind != paxos.Normal {
