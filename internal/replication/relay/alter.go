@@ -19,18 +19,19 @@ import (
 type Alters interface {
 	// Notice delivers a notice of kind entry.Alter.
 	Notice(at paxos.Instance, text []byte, given *gtid.Set)
-	// NewEpoch reports that no statement of an earlier master can follow.
+	// NewEpoch reports that a new epoch has begun, so no more statements from an earlier master
+	// will arrive.
 	NewEpoch(at paxos.Instance)
-	// Statement is called before a transaction that consists of a statement is sent. If it returns
-	// a non-nil channel, the Source waits until the channel is closed.
+	// Statement is called before the Source sends a transaction that consists of one statement. If
+	// the returned channel is not nil, the Source waits until the channel is closed.
 	Statement(g gtid.GTID, events []byte, given *gtid.Set) <-chan struct{}
 	// Applied reports whether the replica has already executed the statement with GTID g, and lacks
 	// only the GTID.
 	Applied(ctx context.Context, g gtid.GTID) (bool, error)
 }
 
-// appliedEarly reports whether a transaction is a statement that the replica has already executed
-// through Alters.
+// appliedEarly reports whether the replica has already executed a transaction's statement, because
+// Alters applied it while the master was still executing it.
 func (d *dump) appliedEarly(t *entry.Txn, events []byte) (bool, error) {
 	if d.s.o.Alters == nil || !queryevent.IsStatement(events) {
 		return false, nil
@@ -76,8 +77,8 @@ func ServeTransaction(ctx context.Context, ln net.Listener, events []byte, o Sou
 	return s.Serve(ctx, ln)
 }
 
-// sendOnly sends the single transaction of ServeTransaction. A replica that reconnects and receives
-// the transaction again skips it, because it has the GTID.
+// sendOnly sends the single transaction of ServeTransaction. If a replica reconnects and receives
+// the transaction again, the replica recognizes the GTID and skips the transaction.
 func (d *dump) sendOnly() error {
 	if err := d.begin(); err != nil {
 		return err

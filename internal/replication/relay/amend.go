@@ -9,8 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/entry"
 )
 
-// ErrRefused means that followers could not reproduce a transaction. It is never proposed, so the
-// server must be killed, which rolls it back.
+// ErrRefused means that followers could not reproduce a transaction. The transaction is never
+// proposed, so the master's mysqld must be killed to roll it back.
 var ErrRefused = errors.New("a transaction cannot be replicated, and is rolled back")
 
 // Amender adds to a master's transactions the information that followers need but MySQL does not
@@ -28,15 +28,16 @@ type Amendment struct {
 	Events []byte
 	// Growth is the number of bytes by which the whole transaction grows.
 	Growth int
-	// Rest, if set, rewrites each later part of a chunked transaction. Its result is valid until
-	// the next call.
+	// Rest, if set, rewrites each chunk after the first, for a transaction that is split into
+	// chunks. The returned bytes are valid until the next call.
 	Rest func(part []byte) ([]byte, error)
-	// Observe, if set, receives each later part of a chunked transaction, as it was logged. An
-	// error rejects the transaction.
+	// Observe, if set, receives each chunk after the first, as the master logged it. An error
+	// rejects the transaction.
 	Observe func(part []byte, last bool) error
 }
 
-// amend applies the Amender to the beginning of the current transaction, which is in the builder.
+// amend passes the first events of the current transaction to the Amender. These events have
+// already been collected in the entry builder.
 func (s *stream) amend(whole bool) error {
 	s.amendment = Amendment{}
 	if s.t.o.Amender == nil {
@@ -62,7 +63,8 @@ func (s *stream) amend(whole bool) error {
 	return nil
 }
 
-// amendChunk amends the chunk in the builder.
+// amendChunk applies the Amender's changes to the transaction chunk that the entry builder
+// currently holds.
 func (s *stream) amendChunk(last bool) error {
 	if s.offset == 0 {
 		if err := s.amend(last); err != nil {

@@ -26,7 +26,8 @@ const loginTimeout = 10 * time.Second
 // tail does not need heartbeats to detect failures, because a Unix socket does not fail silently.
 const heartbeatPeriod = 10_000_000_000
 
-// attach runs one connection until it ends. It reports whether the dump was started.
+// attach connects to the master and reads its binary log until the connection ends. It reports
+// whether the binary log dump was started.
 func (t *Tail) attach(ctx context.Context) (connected bool, err error) {
 	dialer := net.Dialer{Timeout: loginTimeout}
 	conn, err := dialer.DialContext(ctx, "unix", t.o.Socket)
@@ -109,9 +110,9 @@ func (t *Tail) checkSameProcess(conn *net.UnixConn) error {
 	return nil
 }
 
-// settings lists the variable values that a master requires, each with a hint for the operator.
-// Semi-sync may stay disabled while the server is read-only. Enabling it after the tail has
-// attached makes the server receive the tail's acknowledgements immediately.
+// settings lists the system variable values that a master requires, each with a hint for the
+// operator. Semi-sync may stay disabled while the server is read-only. If semi-sync is enabled
+// after the tail has attached, the server receives the tail's acknowledgements without delay.
 var settings = []struct{ variable, or, want, hint string }{
 	{"gtid_mode", "", "ON", "every transaction needs a GTID"},
 	{"binlog_checksum", "", "CRC32", "events are stored and served with their checksums"},
@@ -161,7 +162,7 @@ func (t *Tail) inspect(ctx context.Context, c *client.Conn) (*gtid.Set, error) {
 }
 
 // requestDump registers as a semi-synchronous replica and requests all transactions that are not in
-// executed.
+// the given GTID set.
 func (t *Tail) requestDump(c *client.Conn, executed *gtid.Set) error {
 	for _, sql := range []string{
 		fmt.Sprintf("SET @source_heartbeat_period = %d, @master_heartbeat_period = %[1]d", heartbeatPeriod),

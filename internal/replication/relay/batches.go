@@ -15,8 +15,9 @@ import (
 const (
 	// gatherTime is how long a busy source lets transactions accumulate.
 	gatherTime = 50 * time.Millisecond
-	// A source counts as busy once it has sent idleBurst more transactions than a rate of one per
-	// idleSpacing allows.
+	// idleSpacing and idleBurst define when a source is busy. An idle source sends at most one
+	// transaction per idleSpacing. A source is busy once it exceeds that rate by idleBurst
+	// transactions.
 	idleSpacing = 5 * time.Millisecond
 	idleBurst   = 64
 	// renewAfter is the number of batches after which replication is restarted; see Batches.
@@ -26,14 +27,15 @@ const (
 // Batches adds the GTIDs of applied batches to a replica's gtid_executed; see sqladmin.Batches.
 type Batches interface {
 	Ledger() *batch.Ledger
-	// Attach begins a stream of batches for a replica that has announced a GTID set. It completes
-	// that set with the other transactions of the batches that the replica has executed or
-	// received.
+	// Attach begins a stream of batches for a replica, given the GTID set that the replica
+	// announced. A batch runs under a single GTID. Attach therefore adds the remaining GTIDs of
+	// each executed or received batch to the announced set.
 	Attach(ctx context.Context, announced *gtid.Set) (batch.Stream, error)
-	// Renew waits until the replica has executed the set, and then restarts replication to discard
-	// the state that the replica accumulates for each batch.
+	// Renew waits until the replica has executed the given GTID set. It then restarts replication,
+	// to discard the state that the replica accumulates for each batch.
 	Renew(ctx context.Context, executed string) error
-	// Run keeps adding the missing GTIDs to the replica's set until ctx is done.
+	// Run adds the missing GTIDs of applied batches to the replica's gtid_executed, until ctx is
+	// done.
 	Run(ctx context.Context)
 }
 
@@ -57,8 +59,8 @@ func (d *dump) gather(events []byte) bool {
 	return o.Batches != nil && len(events) <= maxPacked && !d.cursor.InGap() && o.BatchedApply() && d.batcher.window.Add(events)
 }
 
-// gatherMore delays a busy source so that transactions accumulate, unless a caller is waiting for
-// the replica.
+// gatherMore pauses a busy source for up to gatherTime, so that transactions accumulate for a
+// batch. It does not pause while a caller is waiting for the replica to catch up.
 func (d *dump) gatherMore() {
 	if time.Until(d.batcher.due) < idleBurst*idleSpacing {
 		return
@@ -74,7 +76,7 @@ func (d *dump) gatherMore() {
 	}
 }
 
-// flush sends everything that is gathered or buffered.
+// flush sends the transactions collected for a batch, and all buffered events, to the replica.
 func (d *dump) flush() error {
 	if err := d.writeGathered(); err != nil {
 		return err
@@ -98,7 +100,8 @@ func (d *dump) writeGathered() error {
 // batchOutput implements batch.Output.
 type batchOutput struct{ *dump }
 
-// Reserve waits while too many batches are in progress, or batches are paused.
+// Reserve reserves a slot in the batch ledger for a new batch. It waits while too many batches are
+// in progress, or while batching is paused.
 func (d batchOutput) Reserve(label gtid.GTID, all *gtid.Set) (slot int, ok bool, err error) {
 	for ledger := d.s.o.Batches.Ledger(); ; {
 		changed := ledger.Changed()

@@ -30,8 +30,8 @@ import (
 
 var batchFaults = flag.Int("batch-faults", 6, "number of faults in TestBatchedApply")
 
-// batchRig adds a follower to a rig's master. The follower is configured as it would be on a real
-// node.
+// batchRig is a test rig (a master and its log) with an additional follower. The follower is
+// configured as it would be on a real node.
 type batchRig struct {
 	*rig
 	follower *mysqld.Server
@@ -269,9 +269,9 @@ func (b *batchRig) compare() {
 	}
 }
 
-// checkFullText changes the same rows of a FULLTEXT table in consecutive transactions, which a
-// batch could merge. Within one transaction, InnoDB fails to index a new text if the row's primary
-// key is lowered afterward.
+// checkFullText changes the same rows of a FULLTEXT table in consecutive transactions. Merging them
+// into a batch would trigger a bug: InnoDB fails to index a row's new text if the same transaction
+// then lowers the row's primary key.
 func (b *batchRig) checkFullText() {
 	must(b.t, b.follower.Replica.Stop(b.ctx, true))
 	b.master.exec("CREATE TABLE b.moved (id INT PRIMARY KEY, v INT, s TEXT, FULLTEXT (s))")
@@ -334,8 +334,8 @@ func (b *batchRig) checkSetting() {
 	}
 }
 
-// checkFailure inserts a row on the follower that the master inserts later. Replication must stop
-// exactly at the conflicting transaction.
+// checkFailure provokes a conflict: it inserts a row on the follower, and later inserts the same
+// row on the master. Replication must stop exactly at the conflicting transaction.
 func (b *batchRig) checkFailure() {
 	must(b.t, b.follower.Replica.Stop(b.ctx, true))
 	var culprit gtid.GTID

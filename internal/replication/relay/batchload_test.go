@@ -41,7 +41,8 @@ var sessionChanges = []string{
 	"SET binlog_rows_query_log_events = OFF", "SET binlog_row_value_options = PARTIAL_JSON", "SET binlog_row_value_options = ''",
 }
 
-// batchWriter is one session. Each of its ordinary transactions inserts one row into b.marks.
+// batchWriter is a client session that generates load. Each of its ordinary transactions inserts
+// one row into the table b.marks.
 type batchWriter struct {
 	conn    *sql.Conn
 	rng     *rand.Rand
@@ -80,7 +81,8 @@ func (w *batchWriter) change() string {
 	return fmt.Sprintf(common[w.rng.IntN(len(common))], a, b)
 }
 
-// step runs one transaction or changes the session. Conflicts with other sessions roll it back.
+// step runs one transaction or changes the session's state. A transaction that conflicts with
+// another session is rolled back.
 func (w *batchWriter) step(ctx context.Context) error {
 	const mark = "INSERT INTO marks VALUES ()"
 	var statements []string

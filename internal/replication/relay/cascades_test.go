@@ -15,8 +15,8 @@ func replicate(r *rig, follower *server, statements ...string) {
 	follower.waitFor(r.journal.Executed())
 }
 
-// replacedParents checks that a follower keeps the child rows that the master keeps. The last
-// two transactions are too large to be gathered in memory.
+// replacedParents replaces parent rows of foreign keys, and checks that the follower keeps the same
+// child rows as the master. The last two transactions are too large to be buffered in memory.
 func replacedParents(t *testing.T, r *rig, follower *server) {
 	replicate(r, follower, "USE t",
 		"CREATE TABLE owner (id INT PRIMARY KEY, v LONGBLOB)",
@@ -29,7 +29,7 @@ func replacedParents(t *testing.T, r *rig, follower *server) {
 		"SET binlog_transaction_compression = 1", "REPLACE INTO owner VALUES (6, REPEAT('f', 9000000)), (6, 'f')", "SET binlog_transaction_compression = 0")
 	replicate(r, follower, "CREATE TABLE tree (id INT PRIMARY KEY, p INT, u INT UNIQUE, FOREIGN KEY (p) REFERENCES tree (id))",
 		"INSERT INTO tree VALUES (3, NULL, 3), (4, NULL, 4)")
-	_, err := r.master.DB.Exec("REPLACE INTO t.tree VALUES (3, 4, 4)") // deletes its own parent; MySQL 9.7 accepts that
+	_, err := r.master.DB.Exec("REPLACE INTO t.tree VALUES (3, 4, 4)") // the row deletes its own parent row, which MySQL 9.7 allows
 	if refused, ok := errors.AsType[*mysql.MySQLError](err); err != nil && (!ok || refused.Number != 1452) {
 		t.Fatal(err)
 	}
@@ -37,7 +37,8 @@ func replacedParents(t *testing.T, r *rig, follower *server) {
 	sameTables(t, r.master, follower, "t.tree", "t.owner", "t.owned", "t.lent")
 }
 
-// referenceCycles deletes rows that refer to each other, in one table and in two.
+// referenceCycles deletes rows whose foreign keys refer to each other, both within one table and
+// across two tables.
 func referenceCycles(t *testing.T, r *rig, follower *server) {
 	replicate(r, follower, "USE t", "SET foreign_key_checks = 0",
 		"CREATE TABLE ring (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES ring (id) ON DELETE CASCADE)",

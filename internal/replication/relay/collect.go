@@ -26,8 +26,8 @@ func (s *stream) beginTxn(h binlog.Header) error {
 	case s.t.proposed.Contains(tx.GTID):
 		s.mode = skipping
 	case s.t.before.Contains(tx.GTID):
-		// The log has a different transaction with this GTID. Acknowledging the new transaction as
-		// a duplicate would lose it.
+		// The log already has a different transaction with this GTID. Reject the new transaction:
+		// if it were acknowledged as a duplicate, it would never reach the log.
 		return fmt.Errorf("read dump: %w: %v is already in the log", ErrDiverged, tx.GTID)
 	case tx.Length > uint64(s.t.o.ChunkSize):
 		if err := s.proposeGroup(); err != nil {
@@ -43,8 +43,9 @@ func (s *stream) beginTxn(h binlog.Header) error {
 	}
 	sent := s.t.begin()
 	if s.mode != skipping {
-		// Advance the position if necessary. A new transaction comes after all earlier
-		// transactions, even if the server did not send those on this connection.
+		// Move the binary log position past the last transaction that was proposed or skipped. A
+		// new transaction always lies after that point, even if the server sent the earlier
+		// transactions on a previous connection.
 		if sent.File == s.file && s.pos < sent.Pos {
 			s.pos = sent.Pos
 			s.moveTo(h.LogPos)
@@ -66,7 +67,7 @@ func (s *stream) joinGroup(size, have int) error {
 	if !s.bl.Started() {
 		capacity := size
 		if arrived {
-			capacity = min(have+s.br.Buffered(), s.t.o.GroupSize) // buffered transactions may join the group
+			capacity = min(have+s.br.Buffered(), s.t.o.GroupSize) // leave room for the transactions that are already in the read buffer
 		}
 		s.bl.Start(s.t.o.Epoch, s.t.o.Node, capacity)
 	}
@@ -152,8 +153,8 @@ func (s *stream) advance(n int) error {
 	s.mode = between
 	switch was {
 	case skipping:
-		// Propose all earlier transactions first, because acknowledging this position covers them
-		// too.
+		// Propose all earlier transactions first, because an acknowledgement of this position also
+		// acknowledges those transactions.
 		if err := s.proposeGroup(); err != nil {
 			return err
 		}

@@ -31,7 +31,7 @@ type dump struct {
 	s        *Source
 	ctx      context.Context
 	cursor   *journal.Cursor
-	lost     *gtid.Set // XA PREPAREs that the replica lacks, for transactions not yet committed or rolled back; nil until computed
+	lost     *gtid.Set // XA PREPAREs that the replica lacks and whose XA transactions are still undecided; nil until computed
 	xa       queryevent.XAReader
 	out      eventWriter
 	v2       bool // the replica understands version 2 heartbeats
@@ -45,7 +45,7 @@ type dump struct {
 	serial  rowevent.SerialDetector
 	keyless *rowevent.KeylessRewriter // writes to omitter, which in turn writes to out
 	omitter *rowevent.ColumnOmitter
-	defined *gtid.Set // immutable copy of the given field, taken at the last statement or XA transaction
+	defined *gtid.Set // snapshot of dump.given, taken after the most recent statement or XA transaction
 	defines bool      // the current transaction is a statement or XA transaction
 	spatial spatialGuard
 	batcher batcher
@@ -134,7 +134,7 @@ func (d *dump) run() error {
 	}
 }
 
-// wait waits for the next instance and sends heartbeats meanwhile.
+// wait blocks until the next log entry is chosen, and sends heartbeats meanwhile.
 func (d *dump) wait() error {
 	if d.period <= 0 {
 		return d.s.log.WaitChosen(d.ctx, d.cursor.Next())
@@ -172,7 +172,7 @@ func (d *dump) begin() error {
 
 func (d *dump) fileName() string { return fmt.Sprintf("chosen.%06d", d.file) }
 
-// rotate switches to the next file name.
+// rotate sends a rotate event that switches the replica to the next synthetic binary log file.
 func (d *dump) rotate() error {
 	d.file++
 	err := d.out.write(binlog.AppendRotate(nil, d.fileName(), uint64(binlog.MagicSize), d.s.o.ServerID))
@@ -180,8 +180,8 @@ func (d *dump) rotate() error {
 	return err
 }
 
-// heartbeatWhenDue prevents the replica from timing out during a run of log entries that produce no
-// events for it.
+// heartbeatWhenDue sends a heartbeat if nothing was sent for one heartbeat period. Without it, the
+// replica could time out during a series of log entries that produce no events.
 func (d *dump) heartbeatWhenDue() error {
 	if d.period <= 0 || time.Since(d.lastSent) < d.period {
 		return nil
@@ -205,8 +205,8 @@ func (d *dump) heartbeat() error {
 	return d.out.flush()
 }
 
-// send reads the next log entry, and sends the transactions that it completes or delivers its
-// notice.
+// send reads the next log entry. It sends the replica any transactions that end in this entry. If
+// the entry is a notice, send delivers the notice instead.
 func (d *dump) send() error {
 	v, err := d.cursor.Read()
 	if err != nil || v == nil {
@@ -287,8 +287,8 @@ func (d *dump) sendEvents(t *entry.Txn, events []byte) error {
 	return nil
 }
 
-// sendChunks rereads the chunks of a transaction once the last one is chosen, and sends them one at
-// a time.
+// sendChunks sends a transaction that is split into chunks, once its last chunk is chosen. It
+// rereads the chunks from the log one at a time.
 func (d *dump) sendChunks(t entry.Txn) error {
 	if d.cursor.Pass(t.GTID) {
 		return nil
@@ -314,7 +314,7 @@ func (d *dump) sendChunks(t entry.Txn) error {
 	if err := d.setVariables(events); err != nil {
 		return err
 	}
-	if _, err := d.appliedEarly(&t, events); err != nil { // the result is ignored: a chunked statement is too large to have been announced and applied early
+	if _, err := d.appliedEarly(&t, events); err != nil { // ignore the result: a chunked statement is too large to be applied early
 		return err
 	}
 	if t.Size <= maxRewriteSize {

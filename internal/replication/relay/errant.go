@@ -23,7 +23,8 @@ import (
 // in the log. It returns the subset that is known to change no data.
 type ErrantFunc func(ctx context.Context, extra *gtid.Set) *gtid.Set
 
-// harmless returns the transactions in extra that change no data. A nil f returns none.
+// harmless returns the errant transactions that are known to change no data. If f is nil, the
+// result is empty.
 func (f ErrantFunc) harmless(ctx context.Context, extra *gtid.Set) *gtid.Set {
 	if f == nil || extra.Empty() {
 		return &gtid.Set{}

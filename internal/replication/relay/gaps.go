@@ -45,8 +45,8 @@ func (d *dump) shouldSendEmpty(t *entry.Txn, r io.Reader, first []byte) (bool, e
 	return !d.lost.Contains(t.GTID), nil
 }
 
-// sendEmpty sends an empty transaction in place of another transaction, given that transaction's
-// first events.
+// sendEmpty sends an empty transaction in place of a transaction from the log. The argument holds
+// the first events of the replaced transaction.
 func (d *dump) sendEmpty(events []byte) error {
 	empty, err := queryevent.EmptyReplacement(events, time.Now())
 	if err != nil {
@@ -55,9 +55,10 @@ func (d *dump) sendEmpty(events []byte) error {
 	return d.writeTxn(empty)
 }
 
-// fillTrimmedGaps sends empty transactions for GTIDs that the replica has executed but lost, and
-// that have been trimmed from the log. The empty transactions have no logical timestamps, so the
-// replica applies each only after all earlier transactions.
+// fillTrimmedGaps sends an empty transaction for each given GTID. The replica has executed these
+// transactions but lost their GTIDs, and the transactions have since been trimmed from the log. The
+// empty transactions have no logical timestamps, so the replica applies each only after all earlier
+// transactions.
 func (d *dump) fillTrimmedGaps(forgotten *gtid.Set) error {
 	if forgotten.Empty() {
 		return nil

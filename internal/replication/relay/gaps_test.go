@@ -21,9 +21,9 @@ func statement(gno int64, sql string) []byte {
 	return append(binlog.AppendGTID(nil, tx, 1, time.Unix(1, 0), 0), query...)
 }
 
-// In a crash, a server has lost the GTID of a no-op DROP TABLE IF EXISTS, but kept the GTID of the
-// following CREATE TABLE. It must not execute the DROP now. Transactions after its last GTID are
-// sent unchanged.
+// In this test, a server has crashed. It has lost the GTID of a no-op DROP TABLE IF EXISTS, but
+// kept the GTID of the following CREATE TABLE. The server must not execute the DROP again.
+// Transactions after the server's last GTID must be sent unchanged.
 func TestStatementsInGTIDGapAreNotReexecuted(t *testing.T) {
 	l := memlog.New(t)
 	s := newTestSource(l, SourceOptions{})
@@ -68,7 +68,8 @@ func TestStatementsInGTIDGapAreNotReexecuted(t *testing.T) {
 	}
 }
 
-// Row changes in a gap of the GTID set are never sent, because they would overwrite newer values.
+// The source never sends row changes that fall in a gap of the replica's GTID set, because they
+// would overwrite newer values.
 func TestSkippedRowsAreRefused(t *testing.T) {
 	l := memlog.New(t)
 	var refused error

@@ -9,9 +9,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// variableColumns returns the generated columns that depend on the time zone, which a replica must
-// not compare; see rowevent.ColumnOmitter. If a transaction already sent may have changed the
-// table's definition, it first waits for the replica to apply that transaction.
+// variableColumns returns a table's generated columns that depend on the time zone. A replica must
+// not compare these columns; see rowevent.ColumnOmitter. If an earlier transaction may have changed
+// the table's definition, variableColumns first waits for the replica to apply that transaction.
 func (d *dump) variableColumns(t *rowevent.Table) (columns []string, err error) {
 	if d.s.o.VariableColumns == nil {
 		return nil, nil

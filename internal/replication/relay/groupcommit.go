@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// groupSpacing limits the group commit delay: a group is proposed at most groupSpacing, divided
-	// by the number of CPUs, after the previous group.
+	// groupSpacing limits the group commit delay. The longest wait after the previous group is
+	// groupSpacing divided by the number of CPUs.
 	groupSpacing = 64 * time.Millisecond
 	// groupRecheck is how often a waiting group checks whether the CPUs are still saturated.
 	groupRecheck = time.Millisecond
@@ -17,8 +17,8 @@ const (
 	// writersPerWaiter limits group commit delays: at most one in this many writing sessions waits
 	// for a group to fill.
 	writersPerWaiter = 3
-	// After maxMisses consecutive waits time out without a new commit, some groups skip the wait.
-	// Their number doubles with each further timeout, up to maxSkipped.
+	// After maxMisses consecutive waits time out without a new commit, the next few groups skip the
+	// wait. The number of those groups doubles with each further timeout, up to maxSkipped.
 	maxMisses, maxSkipped = 3, 1024
 )
 

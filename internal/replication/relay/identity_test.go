@@ -54,9 +54,9 @@ func (k *keylessRig) shiftedParentKeys(t *testing.T) {
 	k.compare(t, "follows", "t.follows")
 }
 
-// triggersWithCascades runs triggers that change a parent row, whose cascade then changes the
-// trigger's own row. It tests each kind of row image, and a transaction that is too large to be
-// corrected in memory.
+// triggersWithCascades runs triggers that change a parent row. The foreign key cascade then changes
+// the row that fired the trigger. The test covers each kind of row image, and a transaction that is
+// too large to be corrected in memory.
 func (k *keylessRig) triggersWithCascades(t *testing.T) {
 	if !mysqltest.Engine(t).Version.AtLeast(9, 6) {
 		t.Skip("this version does not log cascades")

@@ -91,7 +91,7 @@ func (k *keylessRig) compare(t *testing.T, name, quoted string) {
 	}
 	got := tablegen.Images(t, k.to, "t", name)
 	tablegen.RequireEqual(t, tablegen.Images(t, k.from, "t", name), got)
-	k.run(t) // wait for the follower to apply the transaction that reading the row images created
+	k.run(t) // reading the row images created a transaction; wait for the follower to apply it
 }
 
 func (k *keylessRig) followerRowsRead(t *testing.T) int {
@@ -107,8 +107,8 @@ func (k *keylessRig) followerRowsRead(t *testing.T) int {
 // events.
 const keylessRows = 2000
 
-// rowsRead checks how many rows the follower reads. A table scan for each event would read each row
-// 50 times.
+// rowsRead checks that the follower does not scan the table once per row event. That would read
+// each row 50 times.
 func (k *keylessRig) rowsRead(t *testing.T) {
 	k.run(t, "CREATE TABLE history (id INT)")
 	for _, c := range []struct{ name, keys, options, prepare, reset string }{
@@ -216,8 +216,9 @@ func (k *keylessRig) documentID(t *testing.T) {
 	}
 }
 
-// generatedStatements runs random statements. Their values come from a small range, so that rows
-// are duplicates, take each other's values, and change several times in one statement.
+// generatedStatements runs random statements that use only a few distinct values. As a result,
+// tables contain duplicate rows, rows take each other's values, and a row can change several times
+// in one statement.
 func (k *keylessRig) generatedStatements(t *testing.T) {
 	rounds := 12
 	if testenv.Long() {
@@ -264,8 +265,8 @@ func asOneStatement(statements ...string) []string {
 	}
 }
 
-// generatedTable runs changes on a generated table, to cover all data types. A row must have the
-// same image wherever a statement logs it.
+// generatedTable changes the rows of a randomly generated table, to cover all data types. All
+// events of a statement must log the same row with the same row image.
 func (k *keylessRig) generatedTable(t *testing.T, g *tablegen.Table) {
 	if k.follower.status("Last_SQL_Error") != "" {
 		t.Skip("the follower has stopped")

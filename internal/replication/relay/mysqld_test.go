@@ -83,7 +83,7 @@ func TestRelayWithRealServers(t *testing.T) {
 			defer r.use(old, follower, plain)
 			part.run(t)
 		}) {
-			return // later subtests depend on this one's state
+			return // stop here, because later subtests depend on the state that this subtest leaves
 		}
 	}
 }
@@ -258,9 +258,9 @@ func everyKindOfTransaction(t *testing.T, r *rig, follower *server) {
 	}
 }
 
-// cascadesAndTriggers covers foreign keys and triggers that change the same rows, for which MySQL
-// logs events that its replicas reject. It tests plain, compressed, tagged and chunked
-// transactions.
+// cascadesAndTriggers tests foreign keys and triggers that change the same rows. In that case,
+// MySQL logs events that its own replicas reject. The test covers plain, compressed, tagged and
+// chunked transactions.
 func cascadesAndTriggers(t *testing.T, r *rig, follower *server) {
 	for _, q := range []string{
 		"USE t",

@@ -19,8 +19,8 @@ import (
 var ErrSkipped = errors.New("the server has skipped a transaction that changed rows, and has applied later ones")
 
 // CheckOrder verifies that a replica has applied the log's row changes without skipping any, and
-// returns ErrSkipped otherwise. It reads the log from the last checkpoint that the replica has
-// passed.
+// returns ErrSkipped otherwise. The check starts at the newest journal checkpoint that the replica
+// has reached.
 func (s *Source) CheckOrder(ctx context.Context, executed *gtid.Set) error {
 	if s.o.omitsSkipped() {
 		return nil
@@ -55,8 +55,8 @@ func (s *Source) CheckOrder(ctx context.Context, executed *gtid.Set) error {
 
 func (o *SourceOptions) omitsSkipped() bool { return o.OmitSkipped != nil && o.OmitSkipped() }
 
-// eachMissing calls f for each transaction in v that the replica lacks. The cursor must have just
-// returned v.
+// eachMissing calls f for each transaction that is in the log value v but missing on the replica. v
+// must be the value that the cursor returned last.
 func eachMissing(cursor *journal.Cursor, v *entry.Value, f func(t *entry.Txn, first []byte, all io.Reader) error) error {
 	if v.Kind == entry.Chunk {
 		if cursor.Pass(v.Txns[0].GTID) {

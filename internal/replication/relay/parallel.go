@@ -2,9 +2,9 @@ package relay
 
 import "github.com/phxsql/phxsql/internal/mysql/binlog"
 
-// maxPacked is the maximum size, in bytes, of a transaction that is packed to reduce the replica's
-// per-event overhead. In a larger transaction, that overhead is less than the cost of applying the
-// contents.
+// maxPacked is the maximum size, in bytes, of a transaction whose events are packed together to
+// reduce the replica's per-event overhead. Packing a larger transaction gains little, because
+// applying its contents costs more than that overhead.
 const maxPacked = 32 << 10
 
 // writeTxn writes the first events of a transaction, starting with its GTID event.

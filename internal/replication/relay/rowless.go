@@ -18,7 +18,7 @@ import (
 type rowlessXA struct {
 	reader    queryevent.XAReader
 	undecided map[string]bool    // by XID
-	omitted   map[gtid.GTID]bool // whether to replace each transaction not yet proposed; cached because the server resends it after a reconnect
+	omitted   map[gtid.GTID]bool // whether to replace each unproposed transaction; cached because the server resends transactions after a reconnect
 }
 
 // omitXAWithoutRows replaces the transaction just read with an empty transaction, if it belongs to

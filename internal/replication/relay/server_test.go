@@ -25,7 +25,7 @@ const agentUser, agentPassword = "phxsql_agent", "s3cret'; -- word"
 
 const driverParams = "interpolateParams=true&maxAllowedPacket=0"
 
-// server is a real mysqld of a test.
+// server is a real mysqld that a test has started.
 type server struct {
 	*mysqltest.Server
 	t testing.TB

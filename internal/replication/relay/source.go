@@ -25,9 +25,9 @@ import (
 // connections may still be closing. Connections above the limit are closed immediately.
 const maxReplicas = 16
 
-// divergenceCheckTimeout is how long the source waits for the log to catch up with a replica that
-// has transactions not known to be chosen. After the timeout, the source closes the connection, and
-// the replica reconnects.
+// divergenceCheckTimeout applies when a replica has transactions that are not yet known to be
+// chosen. The source waits this long for those transactions to appear in the log. It then closes
+// the connection, and the replica reconnects.
 const divergenceCheckTimeout = 30 * time.Second
 
 // DivergenceError reports that a replica has transactions that are not in the log. The replica must
@@ -54,8 +54,8 @@ type SourceOptions struct {
 	// Workers, if not nil, returns how many transactions the replica may apply at a time. The
 	// number must not exceed the replica's worker threads; see writeTxn.
 	Workers func() (n int, diskBound bool)
-	// Batches, if set, lets the source merge consecutive transactions into one. The source does so
-	// only while BatchedApply returns true.
+	// Batches, if set, lets the source merge consecutive transactions into a single transaction.
+	// Merging is active only while BatchedApply returns true.
 	Batches      Batches
 	BatchedApply func() bool
 
@@ -71,8 +71,8 @@ type SourceOptions struct {
 	// a *TrimmedError or ErrSkipped. It must not block.
 	OnRefuse func(error)
 	// OmitSkipped, if set, reports whether an operator has accepted the loss of the row changes
-	// that the replica has skipped. In that case, the replica gets empty transactions in their
-	// place, and is not rejected with ErrSkipped.
+	// that the replica has skipped. If it returns true, the source replaces the skipped
+	// transactions with empty transactions, and does not reject the replica with ErrSkipped.
 	OmitSkipped func() bool
 
 	// HoldForAudit, if set, is called with the text of each audit notice, which marks a round of a
@@ -104,7 +104,7 @@ type SourceStats struct {
 	Through      paxos.Instance
 }
 
-// Source is a MySQL source whose binlog is the chosen log.
+// Source acts as a MySQL replication source. It serves the chosen log entries as its binary log.
 type Source struct {
 	log        journal.Log
 	journal    *journal.Journal
@@ -118,7 +118,7 @@ type Source struct {
 
 	endGuard atomic.Pointer[context.CancelFunc] // cancels the newest dump's changes to SPATIAL indexes; see guardSpatialIndexes
 
-	defined atomic.Pointer[gtid.Set] // the newest dump's copy of dump.defined
+	defined atomic.Pointer[gtid.Set] // dump.defined of the newest dump, published for Settled
 
 	ids      atomic.Uint32
 	replicas atomic.Int64
@@ -130,7 +130,7 @@ type Source struct {
 	through  atomic.Uint64
 }
 
-// NewSource returns a source of the journal's log.
+// NewSource returns a Source that serves the given log, which the journal indexes.
 func NewSource(log journal.Log, j *journal.Journal, o SourceOptions) *Source {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -324,7 +324,7 @@ func (s *Source) checkDivergence(ctx context.Context, set *gtid.Set) error {
 			}
 			return &DivergenceError{Extra: extra}
 		}
-		timer := time.NewTimer(200 * time.Millisecond) // CaughtUp can change without the journal advancing
+		timer := time.NewTimer(200 * time.Millisecond) // poll, because the result of CaughtUp can change even if the journal does not advance
 		select {
 		case <-s.journal.Moved(through):
 		case <-timer.C:

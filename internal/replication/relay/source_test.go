@@ -388,7 +388,7 @@ func BenchmarkServeFraming(b *testing.B) {
 	var v entry.Value
 	b.SetBytes(int64(len(data)))
 	b.ReportAllocs()
-	for b.Loop() { // eight transactions each
+	for b.Loop() { // each iteration handles eight transactions
 		if err := v.Decode(data); err != nil {
 			b.Fatal(err)
 		}

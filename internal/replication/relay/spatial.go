@@ -27,7 +27,7 @@ type SpatialIndexes interface {
 // indexes stay hidden across consecutive row changes, so they are hidden only once for a whole
 // backlog.
 type spatialGuard struct {
-	ctx    context.Context // ends with the dump, or when a newer one begins
+	ctx    context.Context // canceled when the dump ends, or when a newer dump begins
 	finder *rowevent.GeometryFinder
 	ready  map[table.Name]bool // tables for which Hide has already been called
 }
@@ -100,8 +100,8 @@ func (d *dump) hideIndexes(tables []table.Name) error {
 	return nil
 }
 
-// showIndexes makes hidden indexes visible. It is called before anything that depends on table
-// definitions, and before every wait for the log.
+// showIndexes makes the hidden SPATIAL indexes visible again. It is called before any step that
+// depends on table definitions, and before the dump waits for new log entries.
 func (d *dump) showIndexes() error {
 	indexes := d.s.o.SpatialIndexes
 	if indexes == nil || !indexes.Hidden() {

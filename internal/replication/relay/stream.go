@@ -23,8 +23,8 @@ var errStreamEnded = errors.New("server ended the dump")
 const packetHead = wire.HeaderSize + 1 + semisync.HeaderSize
 
 // maxControl limits the size of the events that are buffered in full: GTID, rotate, heartbeat,
-// format description and previous GTIDs events. The last kind can be large if the server's GTID set
-// has very many intervals.
+// format description and previous-GTIDs events. A previous-GTIDs event can be large if the server's
+// GTID set has very many intervals.
 const maxControl = 64 << 20
 
 // mode determines how the events of the current transaction are handled.
@@ -76,7 +76,8 @@ func (s *stream) first() error { return s.next() }
 func (s *stream) run() error {
 	for {
 		if s.idle() && !s.awaitMore() {
-			// The next group accumulates while this one is replicated.
+			// Propose the current group now. The next group accumulates while the current group is
+			// replicated.
 			if err := s.proposeGroup(); err != nil {
 				return err
 			}
@@ -237,8 +238,8 @@ func (s *stream) endEvent(h binlog.Header) error {
 	return nil
 }
 
-// moveTo sets the position from the low 32 bits that an event header stores. The high bits are
-// inferred, because positions only increase within a file.
+// moveTo sets the stream's 64-bit binary log position from the low 32 bits that an event header
+// stores. The high bits can be inferred, because positions only increase within a file.
 func (s *stream) moveTo(low uint32) {
 	pos := s.pos&^0xffffffff | uint64(low)
 	if pos < s.pos {

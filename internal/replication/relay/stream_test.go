@@ -27,7 +27,7 @@ type fakeServer struct {
 	seq byte
 	pos uint32
 	gno int64
-	// events are the bytes of all transactions, without packets.
+	// events holds the concatenated events of all transactions, without packet headers.
 	events []byte
 }
 
@@ -145,7 +145,7 @@ func TestStreamKeepsEveryByte(t *testing.T) {
 	f.txn(false, 100, 31)
 	f.txn(true, 70, 31)
 	f.txn(true, 5000, 100000, 31)             // chunks of 64 KiB
-	f.txn(true, 23, 23, 65536-93)             // just about one chunk
+	f.txn(true, 23, 23, 65536-93)             // approximately the size of one chunk
 	f.txn(true, 17<<20, 31)                   // a split packet
 	f.txn(true, wire.MaxPayload-3, 31)        // a packet of exactly one full frame
 	f.txn(true, 2*wire.MaxPayload-3, 31, 200) // a packet of exactly two full frames
@@ -254,9 +254,9 @@ func TestStreamSkipsAlreadyProposedTransactions(t *testing.T) {
 	}
 }
 
-// If a server lacks a transaction that is in the log, it reuses that GTID for a new transaction.
-// The tail must reject the new transaction: treating it as a duplicate would acknowledge it
-// although it is not in the log.
+// If a server lacks a transaction that is in the log, the server reuses that GTID for a new
+// transaction. The tail must reject the new transaction. If the tail treated it as a duplicate, a
+// transaction that is not in the log would be acknowledged.
 func TestStreamRejectsReusedGTID(t *testing.T) {
 	f := newFakeServer()
 	f.txn(true, 100, 31)
@@ -415,7 +415,7 @@ func BenchmarkTailFraming(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
-	for n := 0; b.Loop(); n++ { // one transaction of five events each
+	for n := 0; b.Loop(); n++ { // each iteration reads one transaction of five events
 		if n%txns == 0 { // the input repeats, so reset the duplicate detection
 			tail.proposed, tail.tracker = &gtid.Set{}, semisync.Tracker{}
 		}
@@ -432,7 +432,7 @@ func BenchmarkTailFraming(b *testing.B) {
 	}
 }
 
-// repeat is a reader that returns the same bytes forever, at most step per read.
+// repeat is a reader that returns the same bytes forever. Its step field limits the bytes per read.
 type repeat struct {
 	b        []byte
 	at, step int

@@ -29,8 +29,8 @@ var (
 	// ErrUnfit means that the server's configuration could lose commits, or that it wrote an event
 	// that cannot be replicated.
 	ErrUnfit = errors.New("server cannot be the master")
-	// ErrDiverged means that the server has transactions that are not in the log, or reused a GTID
-	// of the log for a different transaction. It must be rebuilt.
+	// ErrDiverged means that the server has transactions that are not in the log, or has reused one
+	// of the log's GTIDs for a different transaction. The server must be rebuilt.
 	ErrDiverged = errors.New("server holds transactions that the log does not")
 )
 
@@ -64,7 +64,8 @@ type TailOptions struct {
 	// GroupSize is the approximate maximum size of a Transactions value in bytes, and ChunkSize is
 	// the same limit for a Chunk value. Larger transactions are split. Both default to 1 MiB.
 	GroupSize, ChunkSize int
-	// ConnectTimeout is the timeout for an unreachable server. The default is 5 s.
+	// ConnectTimeout is how long the Tail keeps trying to connect to an unreachable server. The
+	// default is 5 s.
 	ConnectTimeout time.Duration
 
 	// Errant, if set, identifies the server's harmless errant transactions. The Tail proposes an
@@ -86,7 +87,7 @@ type TailStats struct {
 	Chosen       semisync.Position
 	Acked        semisync.Position
 	InFlight     int    // values proposed but not yet chosen
-	Connections  uint64 // connections that reached the dump
+	Connections  uint64 // number of connections on which a binary log dump was started
 	Values       uint64
 	Transactions uint64
 	Skipped      uint64 // duplicate transactions that the server resent
@@ -102,9 +103,10 @@ type Tail struct {
 	logger *slog.Logger
 	cancel context.CancelCauseFunc
 
-	// The server sends only transactions that it wrote in this epoch. It therefore never sends a
-	// transaction from the first set below, and resends a transaction from the second set only
-	// after a reconnect. Only Run's goroutine uses these fields.
+	// These two GTID sets identify duplicates. The server sends only transactions that it wrote in
+	// this epoch. It therefore never sends a transaction from Tail.before, and resends a
+	// transaction from Tail.proposed only after a reconnect. Only Run's goroutine uses these
+	// fields.
 	before   *gtid.Set // transactions that were in the log when the Tail started
 	proposed *gtid.Set // transactions that this Tail has proposed
 	rowless  rowlessXA
@@ -123,7 +125,7 @@ type Tail struct {
 }
 
 // NewTail returns a Tail that proposes to p. The ledger must have processed the log up to and
-// including the epoch's own entry.
+// including the entry that begins the Tail's epoch.
 func NewTail(p Proposer, ledger Ledger, o TailOptions) *Tail {
 	if o.GroupSize <= 0 {
 		o.GroupSize = 1 << 20

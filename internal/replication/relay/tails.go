@@ -38,8 +38,8 @@ func NewTails(ctx context.Context, newTail func(epoch uint64) *Tail, release fun
 	return &Tails{ctx: ctx, newTail: newTail, release: release}
 }
 
-// Acked is the last position that the newest tail has acknowledged; zero if it is not
-// known.
+// Acked returns the last binary log position that the newest tail has acknowledged, or the zero
+// position if that is unknown.
 func (t *Tails) Acked() semisync.Position {
 	if tail := t.newest.Load(); tail != nil {
 		return tail.Stats().Acked

@@ -7,10 +7,11 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 )
 
-// Variables are the session variables of a replica's applier; see sqladmin.ApplierVariables.
+// Variables controls the session variables of a replica's applier; see sqladmin.ApplierVariables.
 type Variables interface {
-	// Use sets these variables for the applier, and resets all others to their global values. If
-	// that changes anything, it first waits until the replica has executed the GTID set.
+	// Use sets the given variables for the applier, and resets all other variables to their global
+	// values. If any variable has to change, Use first waits until the replica has executed the
+	// GTID set.
 	Use(ctx context.Context, executed string, values map[string]string) error
 	// Overridden reports whether the last call of Use had any effect.
 	Overridden() bool

@@ -114,7 +114,7 @@ func TestXATransactionsSurviveKills(t *testing.T) {
 	m.mustSession("XA COMMIT 'c'")
 	m.prepare("'r'", "'rolled back'")
 	m.mustSession("XA ROLLBACK 'r'")
-	m.prepare("'big'", "REPEAT('abcdefgh', 400000)") // in chunks
+	m.prepare("'big'", "REPEAT('abcdefgh', 400000)") // large enough to be split into chunks
 	m.mustSession("XA COMMIT 'big'")
 	m.prepare("'zip'", "REPEAT('z', 10000)", "SET binlog_transaction_compression = 1")
 	m.mustSession("XA COMMIT 'zip'")
@@ -154,8 +154,8 @@ func TestXATransactionsSurviveKills(t *testing.T) {
 	f.crashAndRejoin(addr)
 	r.sameXA(f)
 
-	// Trim the log. This may remove transactions whose GTIDs the replica loses in a kill, but must
-	// retain the entries that the replica then needs.
+	// Trim the log. Trimming may remove transactions whose GTIDs the replica will lose when it is
+	// killed. It must retain the entries that the replica needs to recover.
 	m.prepare("'held'", "'held'")
 	m.prepare("'x'", "REPEAT('x', 3 << 20)")
 	m.mustSession("XA COMMIT 'x'", "INSERT INTO t.a (v) VALUES (REPEAT('x', 3 << 20))", "INSERT INTO t.a (v) VALUES ('end')")
