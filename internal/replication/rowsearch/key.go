@@ -19,8 +19,8 @@ type Match struct {
 }
 
 // matchKey reports whether the row matches all values of the key, either before or after the
-// change. If the row does not match but may still be what the user is looking for, the second
-// result explains why.
+// change. If there is no match but the row may still be what the user is looking for, the result
+// named doubt gives the reason.
 func matchKey(c *rowevent.Change, key []Match) (match bool, doubt string) {
 	for _, row := range []rowevent.Row{c.Before, c.After} {
 		if row == nil {

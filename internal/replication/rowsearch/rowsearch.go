@@ -40,7 +40,8 @@ type Found struct {
 	At   time.Time
 	// Change is the row change, or nil.
 	Change *rowevent.Change
-	// Statement is a statement that is logged as text, and Schema its default schema.
+	// Statement is the text of a logged SQL statement, and Schema is that statement's default
+	// schema.
 	Schema, Statement string
 	// Note says what could not be searched, and why.
 	Note string
@@ -80,7 +81,7 @@ type search struct {
 	f         func(Found) error
 	decoder   *rowevent.Decoder
 	missing   *gtid.Set
-	trimmed   bool            // the log is trimmed, and its first transaction has not been seen
+	trimmed   bool            // the log is trimmed, and the search has not yet seen the first remaining transaction
 	current   Found           // GTID and commit time of the current transaction
 	xid       string          // XID of the current transaction
 	undecided map[string]bool // XA transactions whose rows were reported, but whose commit or rollback has not been reported yet
@@ -170,8 +171,8 @@ func (s *search) report(f Found) error {
 	return s.failed
 }
 
-// noteOnce reports a note on why rows of a table may be missing from the results. Each note is
-// reported only for the first affected transaction.
+// noteOnce reports a note that explains why rows of a table may be missing from the results. Each
+// note is reported only for the first affected transaction.
 func (s *search) noteOnce(table, why string) error {
 	text := "rows of " + table + " may be missing from this point: " + why
 	if s.noted[text] {
@@ -208,7 +209,7 @@ func (s *search) selects(schema, text string) bool {
 	}
 	statement := ParseStatement(schema, text)
 	for _, name := range tables {
-		for i, r := range name { // both parts of a name can contain dots
+		for i, r := range name { // try each dot as the separator, because schema and table names can contain dots
 			if r != '.' {
 				continue
 			}

@@ -16,7 +16,7 @@ type Effect struct {
 	// Replaced reports that rows were removed or exchanged without row events: the table or one of
 	// its partitions was dropped, truncated or renamed.
 	Replaced bool
-	// Written reports DML that was logged in statement format.
+	// Written reports that DML logged in statement format may have changed the table.
 	Written bool
 	// Removed lists the columns that were dropped or renamed. Modified lists the columns that were
 	// redefined.
@@ -26,11 +26,11 @@ type Effect struct {
 // Statement is a parsed statement from the log.
 type Statement struct {
 	schema string
-	// readings holds the statement for each sql_mode that can affect the result.
+	// readings holds one parsed form of the statement for each sql_mode that can affect parsing.
 	readings []reading
 }
 
-// reading is a statement as the server reads it in one sql_mode.
+// reading is a statement as the server parses it under one sql_mode.
 type reading struct {
 	tokens sqltext.Tokens
 	ddl    ddl.Statement
@@ -52,8 +52,8 @@ func ParseStatement(schema, text string) Statement {
 	return s
 }
 
-// EffectOn returns the effect on a table, or on any table if both names are empty. In case of
-// doubt, it reports an effect.
+// EffectOn returns the statement's effect on the named table, or on any table if both names are
+// empty. If an effect is possible but uncertain, EffectOn includes it.
 func (s Statement) EffectOn(schema, table string) Effect {
 	var e Effect
 	matches := func(n ddl.Name) bool { return table == "" || n.MayBe(schema, table) }
