@@ -9,10 +9,10 @@ type acceptor struct {
 	ballot       Ballot   // ballot of the leader whose entries are accepted; that leader may be this member
 	held         Instance // every entry through this instance is chosen, or accepted under the current ballot
 	leaderChosen Instance // everything through leaderChosen is chosen, as announced by leaders
-	durable      Instance // last held instance that is on disk; valid only while durableAt == ballot
+	durable      Instance // last accepted instance that is on disk; valid only while durableAt == ballot
 	durableAt    Ballot
 	acked        Instance // highest instance acknowledged under the current ballot; the acknowledgment may still await a sync
-	ack          Message  // if ackDue is set, the acknowledgment that the next Take returns for sending after a sync
+	ack          Message  // the scheduled acknowledgment, to be sent after a sync; valid only if ackDue is set
 	ackDue       bool
 }
 
@@ -58,8 +58,9 @@ func (a *acceptor) follow(b Ballot) {
 // lead switches to this member's own ballot.
 func (a *acceptor) lead(b Ballot) { a.ballot, a.held = b, a.log.chosen }
 
-// accept stores the entries of m that follow the last held instance. The result gap reports that
-// entries before m.First are missing. The result fresh reports that at least one entry was stored.
+// accept stores the entries of m that come after instance a.held. The result named gap is true if
+// entries before m.First are missing. The result named fresh is true if at least one entry was
+// stored.
 func (a *acceptor) accept(m *Message) (gap, fresh bool) {
 	if m.First > a.held+1 {
 		return true, false
@@ -89,7 +90,8 @@ func (a *acceptor) acceptOwn(e Entry) {
 	a.ackDue = true
 }
 
-// acknowledged reports whether all held entries were acknowledged under the current ballot.
+// acknowledged reports whether all entries through a.held were acknowledged under the current
+// ballot.
 func (a *acceptor) acknowledged() bool { return a.durableAt == a.ballot && a.acked >= a.held }
 
 // acknowledge schedules m to be sent once the entries it covers are durable. It replaces any
@@ -100,7 +102,7 @@ func (a *acceptor) acknowledge(m Message) { a.ack, a.ackDue = m, true }
 func (a *acceptor) dropAck() { a.ackDue = false }
 
 // sendAck sends the newest acknowledgment to the leader once the acknowledged records are durable.
-// It also sends a copy to this member, which thereby learns how much of its own log is durable.
+// This member also gets a copy, which tells it how much of its own log is durable.
 func (a *acceptor) sendAck() {
 	if !a.ackDue {
 		return
@@ -156,9 +158,9 @@ func (a *acceptor) provenChosen() Instance {
 // learned advances a.held to include all chosen entries. It is called after entries become chosen.
 func (a *acceptor) learned() { a.held = max(a.held, a.log.chosen) }
 
-// preempted reports whether any of the entries lies beyond the chosen prefix and has a higher
-// ballot than this member's ballot. In that case, another leader may have superseded this leader's
-// proposals.
+// preempted reports whether another leader may have superseded this leader's proposals. That is the
+// case if one of the given entries is not known to be chosen, and has a higher ballot than this
+// member's ballot.
 func (a *acceptor) preempted(es []Entry) bool {
 	for i := range es {
 		if es[i].Instance > a.log.chosen && a.ballot.Less(es[i].Ballot) {

@@ -37,12 +37,12 @@ func (s stage) String() string { return [...]string{"following", "canvassing", "
 type attempt struct {
 	stage      stage
 	ballot     Ballot
-	first      Instance // phase 1 covers all instances from first on
+	first      Instance // first instance that phase 1 covers; all later instances are covered too
 	votes      []NodeID
 	rejections []NodeID // members that rejected the request
 	found      []Entry  // for each instance, the entry with the highest ballot in any promise; ordered by instance
 	sentAt     Time
-	behind     Instance   // lowest chosen instance reported by a RejectBehind response; 0 if there was no such response
+	behind     Instance   // lowest chosen instance in any RejectBehind response; 0 if there was no such response
 	positions  []position // the chosen instance of each member that promised
 	raising    bool       // this member is already the leader, and is only raising its ballot
 }
@@ -119,8 +119,8 @@ func (d *candidate) begin(s stage) {
 }
 
 // resendPrepare repeats the Prepare request to the members that have not promised. It uses the same
-// ballot, so that responses delayed by a slow disk or network still count. It returns false if a
-// ballot with a higher round has been seen.
+// ballot, so that responses delayed by a slow disk or network still count. It gives up and returns
+// false if a ballot with a higher round has been seen.
 func (d *candidate) resendPrepare() bool {
 	if d.env.round > d.try.ballot.Round {
 		return false
@@ -184,8 +184,8 @@ func (d *candidate) onPromise(m *Message) bool {
 		d.onRejection(m)
 		return false
 	}
-	// Ignore duplicates, and promises for a different range of instances. The latter may be
-	// responses to a request that was sent before a restart.
+	// Ignore duplicate promises. Also ignore promises for a different range of instances, which may
+	// answer a request that was sent before a restart.
 	if m.First != d.try.first || slices.Contains(d.try.votes, m.From) {
 		return false
 	}
@@ -195,7 +195,7 @@ func (d *candidate) onPromise(m *Message) bool {
 }
 
 // onRejection records a rejection and acts on its reason. If the rejecting member has an empty log,
-// onRejection sends it the chosen entries, so that it can vote next time.
+// onRejection sends the chosen entries to that member, so that it can vote in the next election.
 func (d *candidate) onRejection(m *Message) {
 	if v, ok := d.log.members.Find(m.From); ok && v.Votes() && !slices.Contains(d.try.rejections, m.From) {
 		d.try.rejections = append(d.try.rejections, m.From)
@@ -211,9 +211,9 @@ func (d *candidate) onRejection(m *Message) {
 	}
 }
 
-// retryIfCaughtUp restarts an election attempt that was rejected because this member lacked
-// entries, once this member has those entries. The member may have found them on its own disk, in
-// which case no MsgLearn arrives to trigger the retry.
+// retryIfCaughtUp restarts an election attempt once this member has caught up. It applies if the
+// attempt was rejected because this member lacked entries. The member may have found those entries
+// on its own disk, in which case no MsgLearn arrives to trigger the retry.
 func (d *candidate) retryIfCaughtUp() {
 	if d.try.behind != 0 && d.try.behind <= d.log.chosen && !d.try.raising {
 		d.abandon()

@@ -32,8 +32,8 @@ type Config struct {
 	Self NodeID
 	// Lease is how long a follower rejects other candidates after a message from the leader. It is
 	// at most MaxLease, and applies until an EventLease changes it. Each lease grant states its
-	// duration, so members may use different values. The exception is older releases, which do not
-	// send the duration: their members must all use the same value.
+	// duration, so members may use different values. Older releases do not send the duration, so
+	// members that run an older release must all use the same value.
 	Lease time.Duration
 	// Heartbeat is the longest interval between two messages from a leader to a member.
 	Heartbeat time.Duration
@@ -48,7 +48,8 @@ type Config struct {
 	// MaxMessage limits the bytes of entries in one message, except that a
 	// message always carries at least one entry.
 	MaxMessage int64
-	// KeepBytes limits the chosen entries kept in memory for members that lag.
+	// KeepBytes limits the total size of the chosen entries that are kept in memory for lagging
+	// members.
 	KeepBytes int64
 	// Rand returns a number in [0, n).
 	Rand func(n int64) int64
@@ -73,10 +74,10 @@ func (a PendingAck) AfterSync() Message { return a.m }
 // Vow is the earlier name of PendingAck.
 type Vow = PendingAck
 
-// Fetch asks the caller of the Core to read chosen entries from the log and send them to the member
-// To, as a MsgLearn from this member. The entries range from First to Through. They are limited to
-// Limit bytes, but at least one entry is sent. The caller must then report EventFetched, even if
-// the read failed.
+// Fetch asks the caller of the Core to read chosen entries from the log and send them in a
+// MsgLearn. The field To identifies the recipient, and the fields First and Through give the range
+// of instances. The message holds at most Limit bytes of entries, but always at least one entry.
+// The caller must then report EventFetched, even if the read failed.
 type Fetch struct {
 	To      NodeID
 	First   Instance
@@ -85,9 +86,9 @@ type Fetch struct {
 }
 
 // Effects is the work that a Core has produced since the last Take. The caller must append Records
-// to the log in order, serve Fetches, and apply the Chosen entries in order. It may send the
-// messages in Free at any time, but the pending acknowledgments in Vows only after syncing the
-// records.
+// to the log in order, serve Fetches, and apply the Chosen entries in order. The messages in the
+// field Free may be sent at any time. The acknowledgments in the field Vows may be sent only after
+// the records are synced.
 type Effects struct {
 	Records []Record
 	// Lazy reports that no message depends on Records, so the caller need not sync them now.
@@ -114,16 +115,16 @@ const (
 	EventTick      EventKind = 1 // time passed; see Deadline
 	EventMessage   EventKind = 2 // Message was received
 	EventPropose   EventKind = 3 // proposes Data; allowed only when Room returns true
-	EventMembers   EventKind = 4 // proposes Members, provided that Was is nil or is still the current membership
+	EventMembers   EventKind = 4 // proposes Event.Members, provided that Event.Was is nil or is still the current membership
 	EventCandidacy EventKind = 5 // sets whether this member may lead (Able), and how long it lets others campaign first (Delay)
-	EventTransfer  EventKind = 6 // transfers leadership to the member To, or to the best candidate if To is 0
-	EventFetched   EventKind = 7 // a Fetch for the member To has been served; Through is the last instance sent, or 0 if nothing was sent
+	EventTransfer  EventKind = 6 // transfers leadership to the member in Event.To, or to the best candidate if that field is 0
+	EventFetched   EventKind = 7 // reports that a Fetch for Event.To was served; Event.Through is the last instance sent, or 0 if nothing was sent
 	EventReadIndex EventKind = 8 // requests a ReadIndex, identified by Token; a response is not guaranteed
 	EventLease     EventKind = 9 // sets the duration of future leases to Lease; ignored unless Lease is in (0, MaxLease]
 	// EventAbstain stops a member from voting and leading; the member only learns chosen entries.
-	// It is for members that have lost their stored promises or votes. EventResume is safe once the
-	// member has learned a membership that was proposed after EventAbstain, because a membership
-	// change invalidates all earlier votes.
+	// It is for members that have lost their stored promises or votes. EventResume ends this state.
+	// Resuming is safe once the member has learned a membership that was proposed after
+	// EventAbstain, because a membership change invalidates all earlier votes.
 	EventAbstain EventKind = 10
 	EventResume  EventKind = 11
 )
@@ -259,9 +260,9 @@ func (c *Core) receive(m *Message) {
 }
 
 // Take returns the effects since the last Take. It builds the messages that replicate new
-// proposals, so that one message carries the entries of a whole batch of events. Records, Free and
-// Chosen are valid until the next Take, which reuses their memory; the data they refer to may be
-// retained.
+// proposals, so that one message carries the entries of a whole batch of events. The slices
+// Records, Free and Chosen are valid only until the next Take, which reuses their memory. The
+// caller may retain the data that their elements refer to.
 func (c *Core) Take() Effects {
 	c.lead.replicate(false)
 	c.acceptor.sendAck()
@@ -294,7 +295,7 @@ func (c *Core) rejectReason(m *Message) Reject {
 	case c.env.now < c.grants.barred:
 		return RejectLease
 	case c.lead.active() && m.From != c.env.cfg.Self && c.env.now < c.lead.lease:
-		return RejectLease // the leader's lease relies on its own grant, so it must reject other candidates too
+		return RejectLease // a leader counts its own grant toward its lease, so it must reject other candidates
 	case c.grants.blocks(m):
 		return RejectLease
 	case m.Ballot.Less(promised), m.Ballot == promised && m.Kind == MsgPreVote:
@@ -385,8 +386,9 @@ func (c *Core) grant(m *Message) time.Duration {
 	return length
 }
 
-// onRenew renews the lease of the current leader. It ignores the request if this would be the first
-// grant under the ballot: that grant must wait for a sync, so a MsgAccepted carries it instead.
+// onRenew renews the lease of the current leader. It ignores the request if this member has not yet
+// granted a lease under the ballot. The first grant must wait for a sync, and is therefore sent in
+// a MsgAccepted.
 func (c *Core) onRenew(m *Message) {
 	a := &c.acceptor
 	if c.lead.active() || m.Ballot != a.ballot || a.durableAt != a.ballot || m.Ballot.Less(a.promised) {
@@ -479,8 +481,8 @@ func (c *Core) prepare(raising bool) {
 }
 
 // win completes phase 1. A leader that was raising its ballot may find that another leader has
-// meanwhile proposed values for the same instances. In that case its term is already over, and it
-// steps down.
+// meanwhile proposed values for the same instances. In that case, this member's term is already
+// over, and it steps down.
 func (c *Core) win() {
 	if try := &c.candidate.try; try.raising && c.acceptor.preempted(try.found) {
 		c.stepDown()

@@ -55,8 +55,8 @@ func (e *env) take() Effects {
 	return now
 }
 
-// reset returns empty effects that reuse the memory of e. The caller must already have executed e.
-// The Vows slice is not reused, because the caller of Take retains it.
+// reset returns an empty Effects that reuses the slices of the receiver, whose effects must already
+// have been executed. The Vows slice is not reused, because the caller of Take retains it.
 func (e *Effects) reset() Effects {
 	return Effects{Records: reuse(e.Records), Free: reuse(e.Free), Chosen: reuse(e.Chosen)}
 }
@@ -64,7 +64,7 @@ func (e *Effects) reset() Effects {
 // maxReused limits the capacity of a reused slice, so that a burst does not pin memory.
 const maxReused = 1024
 
-// reuse returns an empty slice in the memory of s, whose elements are no longer needed.
+// reuse clears s and returns it as an empty slice, so that its memory can be used again.
 func reuse[E any](s []E) []E {
 	clear(s)
 	if cap(s) > maxReused {

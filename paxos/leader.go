@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// peer is a leader's view of one member. The leader also keeps a peer for itself.
+// peer is the state that a leader keeps about one member. The leader also keeps this state about
+// itself.
 type peer struct {
 	id         NodeID
 	votes      bool
@@ -16,14 +17,14 @@ type peer struct {
 	match      Instance // last instance that is durable on the member under the leader's ballot
 	next       Instance // next instance to send
 	chosenSent Instance // highest Chosen that was sent to the member
-	shipped    Instance // last instance sent from disk; no more is read from disk until the member acknowledges it
-	sentAt     Time     // send time of the newest MsgAccept that the member responded to
+	shipped    Instance // last instance that was read from disk and sent; the next disk read waits for its acknowledgment
+	sentAt     Time     // send time of the newest MsgAccept that the member has answered
 	granted    Time     // send time of the newest message for which the member granted the lease
 	asked      Time     // when the leader last sent a separate lease renewal, which does not queue behind entries
 	until      Time     // expiry of the member's grant, on the leader's clock
 	window     int64    // limit on the bytes of entries in flight to the member
 	lastSend   Time
-	resetAt    Time // when the next field was last moved back; responses to earlier messages do not indicate a new loss
+	resetAt    Time // when peer.next was last rewound; responses to messages sent before then do not indicate a new loss
 }
 
 // leadership implements the pipelined phase 2. It tracks a leader's proposals, the progress of each
@@ -37,17 +38,17 @@ type leadership struct {
 	term
 }
 
-// term is the state of one leadership.
+// term is the state of one uninterrupted period in which this member leads.
 type term struct {
 	won            Ballot // the ballot with which the term began
 	since          Time
-	start          Instance // first instance of the term, or 0 until phase 1 completes under the final membership; once it is chosen, all earlier instances are known
+	start          Instance // first instance of the term; 0 until phase 1 completes under the final membership. Once this instance is chosen, the leader knows all earlier instances.
 	last           Instance // newest proposal
 	peers          []peer
 	raising        bool     // phase 1 is running for a higher ballot; no new proposals
 	barrier        Instance // instance of a membership entry that is proposed but not yet chosen, or 0
 	pendingMembers *Members // to be proposed once all earlier entries are chosen
-	baseMembers    *Members // the membership that pendingMembers was derived from, or nil
+	baseMembers    *Members // the membership from which pendingMembers was derived, or nil
 	lease          Time     // end of the lease
 	lapsed         Time     // when the lease was found expired; 0 while it is valid
 }
@@ -88,9 +89,9 @@ func (l *leadership) setPeers() {
 	}
 }
 
-// adopt makes the leader use the ballot that it won in phase 1, and proposes again the values that
-// phase 1 found. It stops after the first membership entry, because the instances after that entry
-// need another phase 1.
+// adopt switches the leader to the ballot that won phase 1, and re-proposes the values that phase 1
+// found. It stops after the first membership entry, because the instances after that entry need
+// another phase 1.
 func (l *leadership) adopt(try *attempt) {
 	l.acceptor.lead(try.ballot)
 	l.restart(try.positions)
@@ -166,8 +167,8 @@ func (l *leadership) propose(data []byte) {
 	l.append(Normal, data)
 }
 
-// append assigns the next instance to a value and accepts it locally. replicate sends it in
-// parallel with the local disk write.
+// append assigns the next instance to a value and accepts the value locally. The replicate method
+// sends the value to the other members, in parallel with the local disk write.
 func (l *leadership) append(k EntryKind, data []byte) {
 	l.last++
 	l.acceptor.acceptOwn(Entry{Instance: l.last, Ballot: l.acceptor.ballot, Kind: k, Data: data})
@@ -177,7 +178,7 @@ func (l *leadership) append(k EntryKind, data []byte) {
 }
 
 // requestMembers schedules the membership ms to be proposed once all earlier proposals are chosen.
-// The argument was is the membership from which ms was derived; the request is dropped if that
+// The second argument is the membership from which ms was derived. The request is dropped if that
 // membership is no longer current.
 func (l *leadership) requestMembers(ms, was *Members) {
 	if l.active() && ms.Check() == nil && l.stillValid(was) {
@@ -197,9 +198,9 @@ func (l *leadership) proposeMembers() {
 	}
 }
 
-// stillValid reports whether the membership from which a change was derived is still current. It
-// also returns true for nil. A change derived from an outdated membership would undo an intervening
-// change.
+// stillValid reports whether a change is based on the current membership. The argument is the
+// membership from which the change was derived; nil always counts as current. A change based on an
+// outdated membership would undo an intervening change.
 func (l *leadership) stillValid(was *Members) bool {
 	return was == nil || slices.Equal(was.List, l.log.members.List)
 }
@@ -263,7 +264,8 @@ func (l *leadership) sendAccept(p *peer, es []Entry) {
 	p.chosenSent, p.lastSend = l.log.chosen, l.env.now
 }
 
-// fetched resumes replication to a member after the shell has sent it chosen entries from the log.
+// fetched resumes replication to a member after the Core's caller has served a Fetch for that
+// member.
 func (l *leadership) fetched(to NodeID, through Instance) {
 	p := l.peer(to)
 	if p == nil || !p.fetching {
@@ -337,8 +339,8 @@ func (l *leadership) passBarrier() bool {
 	return true
 }
 
-// tick sends a heartbeat to each member that has been sent no message for a heartbeat interval, or
-// that has not yet been told the latest chosen instance.
+// tick sends the heartbeats that are due. A member is due for a heartbeat if nothing was sent to it
+// for a heartbeat interval, or if it has not been told the latest chosen instance.
 func (l *leadership) tick() {
 	for i := range l.peers {
 		p := &l.peers[i]
@@ -377,8 +379,8 @@ func (l *leadership) deadline() Time {
 	return at
 }
 
-// Room reports whether a proposal would be accepted now. It is false unless this member leads, and
-// while a membership change or a limit blocks proposals.
+// Room reports whether a proposal would be accepted now. It returns true only if this member leads,
+// and neither a membership change nor a limit blocks proposals.
 func (c *Core) Room() bool { return c.lead.canPropose() }
 
 // LastProposed is the instance of the newest proposal of this leader.

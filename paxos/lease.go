@@ -17,7 +17,7 @@ import (
 // kept only in memory, but an upper bound on their duration is on disk (RecordLease), and a
 // restarted member waits that long.
 
-// MaxLease is the longest lease. A message or record with a longer one is malformed.
+// MaxLease is the maximum lease duration. A message or record with a longer duration is malformed.
 const MaxLease = time.Hour
 
 // minHeartbeats is the minimum lease duration in heartbeats. One lost message must not cause a
@@ -42,8 +42,8 @@ type grants struct {
 	barred Time   // no promises are made before this time, because a lease granted before the restart may still be valid
 	to     Ballot // newest ballot of the member that holds the current lease
 	end    Time
-	// earlierTo and earlierEnd describe a lease that was still valid when this member granted a
-	// lease to another leader; see grant.
+	// earlierTo and earlierEnd are the holder's ballot and the expiry of an earlier lease. That
+	// lease was still valid when this member granted a lease to another leader; see grant.
 	earlierTo  Ballot // zero if there are several holders
 	earlierEnd Time
 	renounced  Ballot // the holder renounced its leases up to and including this ballot
@@ -52,20 +52,20 @@ type grants struct {
 	// bound is the duration in the newest RecordLease, or 0 if there is no such record yet. It is
 	// an upper bound on the duration of every lease that may still be valid.
 	bound time.Duration
-	// durableBound is the lowest bound that a restart could find on disk, regardless of which
-	// unsynced records survive. A response that is sent without waiting for a sync must not grant a
-	// longer lease.
+	// durableBound is the lowest lease bound (see RecordLease) that could be on disk after a crash,
+	// whichever unsynced records survive. A response that is sent without waiting for a sync must
+	// not grant a lease longer than durableBound.
 	durableBound time.Duration
 	records      uint64 // sequence number of the newest RecordLease since the start
-	// longUntil is the time by which all longer leases have expired: leases granted before the
-	// duration was reduced, and leases granted before the restart.
+	// longUntil is when the last lease that may exceed the current duration expires. Such a lease
+	// was granted before the duration was reduced, or before the restart.
 	longUntil Time
 }
 
 func newGrants(e *env, st State) grants {
 	g := grants{env: e, length: e.cfg.Lease, bound: st.Lease, durableBound: st.Lease}
-	// A restarted member does not remember its grants, and may have granted a lease just before
-	// now.
+	// After a restart, make no promises for one lease duration. The member does not remember its
+	// grants, and may have granted a lease just before it stopped.
 	if !st.Promised.IsZero() {
 		g.barred = e.now.Add(max(e.cfg.Lease, st.Lease))
 	}
@@ -107,8 +107,8 @@ func (g *grants) persistBound() {
 	}
 }
 
-// relaxBound records a shorter bound once all longer leases have expired. Until that record is
-// durable, a restarted member waits longer than necessary.
+// relaxBound writes a RecordLease with a shorter duration, once all longer leases have expired.
+// Until that record is durable, a restarted member waits longer than necessary.
 func (g *grants) relaxBound() {
 	if d := g.longest(); g.bound > d && g.env.now >= g.longUntil {
 		g.recordBound(d)
@@ -153,8 +153,8 @@ func (g *grants) grant(m *Message) time.Duration {
 }
 
 // keepEarlier remembers the current lease before a new lease is granted to another member. If
-// several members hold earlier leases, all candidates are blocked until the last of those leases
-// expires.
+// several members hold earlier leases, this member rejects all candidates until the last of those
+// leases expires.
 func (g *grants) keepEarlier() {
 	if g.env.now >= g.end || isRenounced(g.to, g.renounced) {
 		return
@@ -170,7 +170,8 @@ func (g *grants) keepEarlier() {
 func (g *grants) valid() bool { return g.env.now < g.end }
 
 // blocks reports whether a valid lease forbids a promise to the candidate that sent m. A lease does
-// not block the member that holds it, or a candidate in whose favor it was renounced.
+// not block its own holder. It also does not block a successor for whom the holder has renounced
+// the lease.
 func (g *grants) blocks(m *Message) bool {
 	return g.env.now < g.end && leaseBlocks(g.to, m) || g.env.now < g.earlierEnd && leaseBlocks(g.earlierTo, m)
 }
@@ -179,8 +180,9 @@ func leaseBlocks(lease Ballot, m *Message) bool {
 	return lease.Node != m.From && !isRenounced(lease, m.Consent)
 }
 
-// isRenounced reports whether a lease has been renounced. The argument consent is the renounced
-// ballot, which covers the same leader's leases up to and including that ballot.
+// isRenounced reports whether the lease granted under the first ballot has been renounced. The
+// second ballot is the one that a leader renounced. A renunciation covers all leases of that leader
+// up to and including the renounced ballot.
 func isRenounced(lease, consent Ballot) bool {
 	return consent.Node != 0 && consent.Node == lease.Node && !consent.Less(lease)
 }
@@ -244,9 +246,9 @@ func (l *leadership) safeDuration(length time.Duration) time.Duration {
 	return time.Duration(float64(length) * (1 - l.env.cfg.ClockError) / (1 + l.env.cfg.ClockError))
 }
 
-// countGrants computes the lease expiry: the latest time that the grants of a majority all cover.
-// The leader counts its own grant as a full lease starting now, because it makes no promise to
-// others while its lease is valid.
+// countGrants computes when the leader's lease expires: the latest time at which a majority of the
+// grants is still valid. The leader counts its own grant as a full lease starting now, because it
+// makes no promise to other members while its lease is valid.
 func (l *leadership) countGrants() {
 	var buf [MaxMembers]Time
 	n := 0

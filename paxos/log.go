@@ -8,7 +8,7 @@ type log struct {
 	chosen   Instance // everything through chosen is chosen and stored here
 	recorded Instance // instance in the newest RecordChosen
 	members  Members  // the membership in effect after the chosen prefix
-	lacking  Instance // oldest instance that another member still has, if that member has trimmed entries needed here
+	lacking  Instance // after another member has trimmed entries that this member needs: the oldest instance that it still has
 	asked    Time     // when this member last asked the other members for the trimmed entries
 }
 
@@ -89,8 +89,8 @@ func (l *log) evict(bytes int64) {
 	l.win.drop(cut)
 }
 
-// trim drops the oldest chosen entries from memory, down to KeepBytes. It does so in batches, only
-// when they take twice that much.
+// trim drops the oldest chosen entries from memory, down to KeepBytes. To work in batches, it waits
+// until the entries occupy twice KeepBytes.
 func (l *log) trim() {
 	if l.kept() > 2*l.env.cfg.KeepBytes {
 		l.evict(l.env.cfg.KeepBytes)
@@ -109,7 +109,8 @@ func (l *log) sendChosen(to NodeID, first Instance) {
 	l.fetch(to, first)
 }
 
-// fetch asks the shell to send chosen entries that are no longer in memory from the log on disk.
+// fetch asks the Core's caller to read chosen entries from disk and send them to a member. It is
+// used for entries that are no longer in memory.
 func (l *log) fetch(to NodeID, first Instance) {
 	l.env.fetch(Fetch{To: to, First: first, Through: min(l.chosen, l.win.base), Limit: l.env.cfg.MaxMessage})
 }
@@ -128,8 +129,8 @@ func (l *log) askAll(except NodeID) {
 }
 
 // onAsk responds to a MsgAsk with chosen entries. If the sender is ahead of this member, onAsk
-// requests entries from the sender instead, because a new voter may not yet know which members to
-// ask.
+// instead requests entries from the sender. This helps a new voter, which may not yet know any
+// other member to ask.
 func (l *log) onAsk(m *Message) {
 	if m.First > l.chosen+1 {
 		l.ask(m.From)
@@ -178,13 +179,13 @@ func (c *Core) Accepted(i Instance) (Entry, bool) {
 	return e, e.Kind != 0
 }
 
-// Members returns the current membership, which is blank until the first one is known.
+// Members returns the current membership. The result is empty until this member has learned the
+// first membership.
 func (c *Core) Members() Members { return c.log.members }
 
-// Lacking reports that entries which this member needs have been trimmed by another member. It
-// returns the oldest instance that the other member can still send, or 0 if there is no such gap.
-// If the result stays nonzero, this member needs an application snapshot through Lacking-1 or
-// later.
+// Lacking detects that another member has trimmed entries which this member needs. It returns the
+// oldest instance that the other member can still send, or 0 if there is no such gap. If the result
+// stays nonzero, this member needs an application snapshot through instance Lacking-1 or later.
 func (c *Core) Lacking() Instance {
 	if c.log.lacking <= c.log.chosen+1 {
 		return 0

@@ -27,8 +27,8 @@ type Member struct {
 	Addr string `json:"addr,omitempty"`
 	// Name is a human-readable label.
 	Name string `json:"name,omitempty"`
-	// Moves counts the changes of Addr. It distinguishes the member from an outdated copy of its
-	// disk that runs at an earlier address.
+	// Moves counts how often Addr has changed. If an outdated copy of the member's disk runs at an
+	// earlier address, this count distinguishes the copy from the real member.
 	Moves uint64 `json:"moves,omitempty"`
 	// Recovery is the token of the member's latest request to resume voting after it lost its
 	// state; see EventAbstain.

@@ -18,10 +18,10 @@ const (
 	MsgPrepare     MessageKind = 3 // phase 1a: promise Ballot, for all instances from First
 	MsgPromise     MessageKind = 4 // phase 1b: Entries accepted from First on; Reject is set on rejection
 	MsgAccept      MessageKind = 5 // phase 2a: carries Entries, contiguous from First; also serves as a heartbeat and announces Chosen
-	MsgAccepted    MessageKind = 6 // phase 2b: everything through Through is durable here under Ballot
-	MsgHandover    MessageKind = 7 // leadership transfer: the leader renounces Ballot and all its earlier ballots in favor of To
+	MsgAccepted    MessageKind = 6 // phase 2b: all entries up to the instance in Through are durable on the sender under Ballot
+	MsgHandover    MessageKind = 7 // leadership transfer: the leader renounces Ballot and all its earlier ballots in favor of the receiver
 	MsgLearn       MessageKind = 8 // carries chosen Entries, contiguous from First, and needs no ballot; without Entries, the requested range was trimmed and First is the oldest instance kept
-	MsgAsk         MessageKind = 9 // asks any member for a MsgLearn from First on
+	MsgAsk         MessageKind = 9 // asks any member to send the chosen entries from instance First on, in a MsgLearn
 	// MsgRenew and its response renew the lease and carry no log state, so they may overtake
 	// entries queued on a busy connection.
 	MsgRenew   MessageKind = 10 // the leader of Ballot requests a lease renewal; Sent is the leader's current time
@@ -42,8 +42,8 @@ const (
 	MsgOpinion = MsgPreVoteResp
 )
 
-// carriesLease reports whether messages of this kind may carry a lease duration. It is encoded in
-// the consent field, which these kinds do not use.
+// carriesLease reports whether messages of this kind may carry a lease duration. The duration is
+// encoded in the bytes of the Consent field, which these kinds do not use.
 func (k MessageKind) carriesLease() bool {
 	return k == MsgAccept || k == MsgAccepted || k == MsgRenew || k == MsgRenewed
 }
@@ -89,17 +89,17 @@ func (r Reject) String() string {
 type Message struct {
 	Kind     MessageKind
 	Reject   Reject
-	Able     bool // Accepted, PreVoteResp: the sender could lead (its application is healthy)
+	Able     bool // in MsgAccepted and MsgPreVoteResp: the sender could lead, because its application is healthy
 	Guarded  bool // the sender supports MsgHistory, and answers such messages
 	From, To NodeID
 	Ballot   Ballot   // the ballot that the message refers to
-	Promised Ballot   // rejections: the sender's promised ballot
-	Consent  Ballot   // in PreVote and Prepare, the ballot that a leader renounced with MsgHandover; leases granted under it are ignored
+	Promised Ballot   // in a rejection: the ballot that the sender has promised
+	Consent  Ballot   // in MsgPreVote and MsgPrepare: the ballot that a leader renounced with MsgHandover; leases granted under that ballot are ignored
 	First    Instance // in Prepare, Promise, Learn and Ask, the start of the range; in Accept, the instance of Entries[0], or the next instance to send; in Accepted, the leader's next instance to send
-	Through  Instance // in Accepted, everything through this instance is durable under Ballot
-	Received Instance // in Accepted, everything through this instance was received under Ballot, but may not be durable
+	Through  Instance // in MsgAccepted: all entries up to this instance are durable under Ballot
+	Received Instance // in MsgAccepted: all entries up to this instance were received under Ballot, but may not be durable
 	Chosen   Instance // everything through Chosen is chosen, as far as the sender knows
-	Sent     Time     // in Accept, the leader's time of sending, which Accepted echoes; in ReadIndex and ReadAt, a token
+	Sent     Time     // in MsgAccept: the leader's send time, which MsgAccepted echoes; in MsgReadIndex and MsgReadAt: a token
 	// Lease is a lease duration. In Accepted and Renewed, it is the duration that the sender
 	// grants, measured on the sender's clock from when it received the request. In Accept and
 	// Renew, a nonzero value signals that the leader honors the durations stated in grants. An

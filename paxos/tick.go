@@ -13,7 +13,7 @@ func (c *Core) tick() {
 		c.stepDown()
 	case !c.lead.raising:
 		c.lead.tick()
-	case c.env.now >= c.candidate.try.sentAt.Add(2*c.env.cfg.Heartbeat): // resend the Prepare, because promises or requests were lost
+	case c.env.now >= c.candidate.try.sentAt.Add(2*c.env.cfg.Heartbeat): // resend the Prepare, because a request or a promise may have been lost
 		if !c.candidate.resendPrepare() {
 			c.prepare(true)
 		}
@@ -33,9 +33,8 @@ func (c *Core) tickFollower() {
 			c.prepare(false)
 		}
 	default:
-		// This member hears from no leader. The members that could lead may have been removed by a
-		// membership entry that this member has not learned yet, so ask the others for chosen
-		// entries.
+		// This member hears from no leader, so ask the other members for chosen entries. It may
+		// have missed a membership change that removed all the possible leaders that it knows.
 		c.candidate.postpone(now.Add(c.grants.grace()))
 		c.log.askAll(0)
 	}

@@ -77,9 +77,9 @@ type Entry struct {
 
 func (e Entry) size() int { return len(e.Data) + entryOverhead }
 
-// entryOverhead is the size that is added to each entry's data when the entry counts against a
-// memory or message limit. It ensures that, with the default Config.MaxInflight, a promise has at
-// most MaxMessageEntries entries, however small they are.
+// entryOverhead is the number of bytes added to each entry's size for memory and message limits.
+// With the default Config.MaxInflight, this keeps a promise within MaxMessageEntries entries, even
+// if the entries are tiny.
 const entryOverhead = 64
 
 // RecordKind is the type of a Record.
@@ -120,11 +120,11 @@ type Record struct {
 type State struct {
 	Promised Ballot
 	Chosen   Instance
-	// Lease is the longest lease that the node may have granted before the restart, or 0 if there
-	// is no such record. Releases without RecordLease granted Config.Lease.
+	// Lease is the longest lease that the node may have granted before the restart, or 0 if the log
+	// has no RecordLease. Older releases wrote no RecordLease, and always granted Config.Lease.
 	Lease time.Duration
-	// Members is the newest membership at or below Chosen; empty on a node
-	// that has never learned one.
+	// Members is the newest membership at or before the instance Chosen. It is empty if the node
+	// has never learned a membership.
 	Members Members
 	// Entries are the accepted entries above Chosen, ascending; holes are
 	// allowed.

@@ -1,13 +1,13 @@
 package paxos
 
-// window keeps the accepted entries after the instance base in memory. It holds all entries that
-// are not known to be chosen, and also the newest chosen entries, for members that lag slightly. An
-// entry of kind zero is a hole.
+// window is the in-memory part of the log: the accepted entries after window.base. It holds all
+// entries that are not known to be chosen. It also holds the newest chosen entries, for members
+// that lag slightly. An entry of kind zero is a hole.
 type window struct {
 	base Instance
 	ents []Entry
 	ends []int64 // ends[i] is the cumulative size in bytes of all entries through ents[i]
-	head int64   // cumulative size at base
+	head int64   // cumulative size in bytes of all entries through window.base
 }
 
 func (w *window) last() Instance { return w.base + Instance(len(w.ents)) }
@@ -20,8 +20,8 @@ func (w *window) get(i Instance) Entry {
 	return w.ents[i-w.base-1]
 }
 
-// put stores an entry above base, overwriting any existing one. Instances between the last entry
-// and the new one become holes.
+// put stores an entry whose instance is above w.base, overwriting any existing entry. Any instances
+// between the last stored entry and the new entry become holes.
 func (w *window) put(e Entry) {
 	if e.Instance <= w.base {
 		panic("paxos: put below the window")
