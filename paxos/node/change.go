@@ -13,8 +13,9 @@ import (
 // This file implements membership changes. They run on the leader, one at a time. Unless forced, a
 // change is rejected if it would leave the group without a working majority.
 
-// maxBehind is how many instances a member may lag and still count as caught up when a membership
-// change is checked for a working majority. A member can close such a gap almost immediately.
+// maxBehind is how many instances a member may lag and still count as caught up. It applies to the
+// majority check before a membership change. A member can close a gap of this size almost
+// immediately.
 const maxBehind = 10_000
 
 // AddMember adds a member to a group, or changes the role and address of an existing member, and
@@ -26,9 +27,9 @@ func (n *Node) AddMember(ctx context.Context, id paxos.Group, m paxos.Member) er
 	return n.addMember(ctx, id, m, false)
 }
 
-// AddMemberEvenIfNoMajorityIsLeft is like AddMember, but skips the majority check. Afterward the
-// group may be unable to choose anything, even the reverse change, until a majority of the voters
-// is up.
+// AddMemberEvenIfNoMajorityIsLeft is like AddMember, but skips the majority check. Afterward, the
+// group may be unable to choose any value until a majority of the voters is up. Even undoing the
+// change is then impossible.
 func (n *Node) AddMemberEvenIfNoMajorityIsLeft(ctx context.Context, id paxos.Group, m paxos.Member) error {
 	return n.addMember(ctx, id, m, true)
 }
@@ -96,9 +97,9 @@ func (n *Node) removeMember(ctx context.Context, id paxos.Group, member paxos.No
 	return nil
 }
 
-// ReplaceMember removes the member old and gives its role to the member successor, in one change.
-// Add successor as a Learner first, and wait until it has caught up. In other respects it works
-// like RemoveMember.
+// ReplaceMember removes the old member and gives its role to the successor, in one membership
+// change. Add the successor as a Learner first, and wait until it has caught up. In other respects,
+// ReplaceMember works like RemoveMember.
 func (n *Node) ReplaceMember(ctx context.Context, id paxos.Group, old, successor paxos.NodeID) error {
 	return n.replaceMember(ctx, id, old, successor, false)
 }
@@ -216,8 +217,8 @@ func (g *group) change(ctx context.Context, force bool, edit func(*paxos.Members
 	}
 }
 
-// checkChange rejects changes that would stall the group. If the leader would not be a voter
-// afterward, it transfers leadership and returns ErrNotLeader.
+// checkChange rejects membership changes that would stall the group. If the leader would no longer
+// be a voter after the change, checkChange transfers leadership and returns ErrNotLeader.
 func (g *group) checkChange(ctx context.Context, was, want paxos.Members, force bool) error {
 	if err := want.Check(); err != nil {
 		return fmt.Errorf("%w: %w", ErrChange, err)
@@ -273,8 +274,9 @@ const (
 // and the field unknown counts the members that have not yet reported their progress to the leader.
 type liveCount struct{ ready, unknown int }
 
-// awaitLiveQuorum counts the live members and returns the last count. While a quorum depends on
-// members whose progress is still unknown, it counts again, for at most progressTimeout.
+// awaitLiveQuorum counts the live members and returns the final count. If a quorum can be reached
+// only with members whose progress is still unknown, it repeats the count for up to
+// progressTimeout.
 func awaitLiveQuorum(ctx context.Context, quorum int, count func() (liveCount, error)) (liveCount, error) {
 	for until := time.Now().Add(progressTimeout); ; {
 		c, err := count()
@@ -291,8 +293,8 @@ func awaitLiveQuorum(ctx context.Context, quorum int, count func() (liveCount, e
 	}
 }
 
-// count asks each of the given members whether it is up, and counts the live members by their
-// progress.
+// count asks each of the given members whether it is up. It returns how many of the live members
+// have caught up, and how many have unknown progress.
 func (g *group) count(ctx context.Context, ids []paxos.NodeID) (liveCount, error) {
 	known, err := g.behind(ctx)
 	if err != nil {

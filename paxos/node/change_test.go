@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// onLeader retries a change on the current leader until the result is not a leadership error.
-// Leadership may move on a busy machine.
+// onLeader runs a membership change on the current leader. It retries after a leadership error,
+// because the leader may change on a busy machine.
 func (c *cluster) onLeader(change func(*Node) error) (err error) {
 	c.t.Helper()
 	testenv.Eventually(c.t, "answer of a leader", func() bool {

@@ -125,8 +125,8 @@ func (g *group) assemble(e paxos.Entry, through paxos.Instance) (value []byte, o
 	return value, true, nil
 }
 
-// proposeChunks proposes a value in chunks. While this member leads, no other value is interleaved
-// with them. Until the last chunk is queued, the value counts as not proposed.
+// proposeChunks proposes a value in chunks. While this member leads, no other value comes between
+// the chunks. The value counts as proposed only once its last chunk is queued.
 func (g *group) proposeChunks(ctx context.Context, value []byte, count uint32) outcome {
 	if !g.leads() {
 		return outcome{err: ErrNotLeader}
@@ -166,8 +166,8 @@ chunks:
 	return o
 }
 
-// proposeChunk queues a chunk other than the last. The channel lost receives the first error of any
-// chunk of the value.
+// proposeChunk queues one chunk of a value; it is not used for the last chunk. If any chunk of the
+// value fails, the first error is sent to the given channel.
 func (g *group) proposeChunk(ctx context.Context, p *chunk, lost chan error) error {
 	size := int64(len(p.data)) + callSize
 	if err := g.window.Acquire(ctx, size); err != nil {
@@ -189,5 +189,5 @@ func (g *group) proposeChunk(ctx context.Context, p *chunk, lost chan error) err
 }
 
 // errVoid reports that a chunked value is void because other values came between its chunks. It
-// wraps ErrNotLeader, because a void value is equivalent to a value that was never proposed.
+// wraps ErrNotLeader, because that error tells the caller that the value has had no effect.
 var errVoid = fmt.Errorf("another leader's values came between its chunks: %w", ErrNotLeader)

@@ -26,7 +26,7 @@ var (
 	ErrClosed = host.ErrClosed
 	// ErrNoGroup means that this node runs no such group.
 	ErrNoGroup = errors.New("no such group on this node")
-	// ErrNoLease means that this member does not lead, or has no valid lease.
+	// ErrNoLease means that this member is not the leader, or has no valid lease.
 	ErrNoLease = errors.New("no valid lease")
 	// ErrLease is returned for a lease duration that is out of range.
 	ErrLease = paxos.ErrLease
@@ -35,9 +35,9 @@ var (
 	// ErrWrongLog means that a member's log differs from the log with which it joined the group,
 	// for example because its disk was replaced.
 	ErrWrongLog = errors.New("not the log that the member joined with")
-	// ErrNoMajority is returned for a membership change after which fewer than a majority of the
-	// voters would be up and caught up, so that the group could not choose anything. The error also
-	// wraps ErrChange.
+	// ErrNoMajority is returned for a membership change that would stall the group: afterward,
+	// fewer than a majority of the voters would be up and caught up. The error also wraps
+	// ErrChange.
 	ErrNoMajority = errors.New("no majority of the voters would be up")
 	// ErrChange means that a membership change was refused.
 	ErrChange = errors.New("membership change refused")

@@ -31,7 +31,7 @@ type call struct {
 // The states of a call.
 const (
 	pending        int32 = iota
-	applyRequested       // the caller was asked to apply the chosen values
+	applyRequested       // the proposer was asked to apply the chosen values itself
 	canceled             // the caller's context has ended
 )
 
@@ -39,7 +39,7 @@ type outcome struct {
 	instance paxos.Instance
 	result   any
 	err      error
-	apply    bool // if set, this is not a result: the proposer must apply the chosen values, then wait again
+	apply    bool // marks a request instead of a result: the proposer must apply the chosen values, then wait again
 }
 
 var calls = sync.Pool{New: func() any { return &call{done: make(chan outcome, 1)} }}
@@ -77,7 +77,7 @@ type group struct {
 
 	ended           atomic.Bool // lock-free copy of applierDone
 	applied         atomic.Uint64
-	machineAt       atomic.Uint64    // instance of the last value passed to the state machine; applied may be higher
+	machineAt       atomic.Uint64    // instance of the last value passed to the state machine; group.applied may be higher
 	saved           atomic.Uint64    // instance of the newest checkpoint
 	appliedAdvanced notify.Broadcast // signaled when the applied instance has advanced
 
@@ -91,8 +91,8 @@ type candidacy struct {
 	delay time.Duration
 }
 
-// applyCandidacy passes this member's candidacy settings to the host's group. It must be called
-// again after Bootstrap and Install, which reset those settings.
+// applyCandidacy passes this member's candidacy settings to the underlying replicated log. It must
+// be called again after Bootstrap and Install, which reset those settings.
 func (g *group) applyCandidacy() {
 	c := g.candidacy.Load()
 	g.log.SetCandidacy(c.able, c.delay)
@@ -172,9 +172,10 @@ func (g *group) propose(ctx context.Context, value []byte) outcome {
 	return g.proposeOne(ctx, value, 1)
 }
 
-// proposeOne proposes a value that fits into one instance. The caller must have acquired the
-// semaphore g.gate with the weight width; proposeOne releases that weight once the value is queued.
-// Always acquire g.gate before g.space, so that a holder of g.space never waits for g.gate.
+// proposeOne proposes a value that fits into one instance. The caller must already hold the
+// semaphore g.gate, and passes the weight that it holds as the last argument. proposeOne releases
+// that weight once the value is queued. Always acquire g.gate before g.space, so that a holder of
+// g.space never waits for g.gate.
 func (g *group) proposeOne(ctx context.Context, value []byte, width int64) outcome {
 	size := int64(len(value)) + callSize
 	if err := g.space.Acquire(ctx, size); err != nil {
@@ -288,7 +289,8 @@ func (g *group) applyChosen() {
 	g.applyWaiting()
 }
 
-// applyWaiting is like applyChosen, but the caller must already hold applyMu.
+// applyWaiting applies all chosen values and answers their proposers. Unlike applyChosen, it
+// requires the caller to hold applyMu.
 func (g *group) applyWaiting() {
 	g.mu.Lock()
 	g.batch, g.queue = g.queue, g.batch[:0]

@@ -7,8 +7,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// history records the memberships of a group since its state machine was opened or restored. A
-// snapshot needs the membership in effect at its instance.
+// history records the memberships that a group has had since its state machine was opened or
+// restored. It is kept because a snapshot must include the membership that was in effect at the
+// snapshot's instance.
 type history struct {
 	base   paxos.Instance // the state machine's applied instance when the history began
 	known  paxos.Instance // the log's last chosen instance when the history began
@@ -26,16 +27,17 @@ type membership struct {
 // kept memberships, a new checkpoint is taken.
 const maxHistory = 16
 
-// begin resets the history. The parameter at is the state machine's applied instance, chosen is the
-// log's last chosen instance, and ms is the membership in effect at that chosen instance.
+// begin resets the history. Its arguments are the state machine's applied instance, the log's last
+// chosen instance, and the membership in effect at that chosen instance.
 func (h *history) begin(at, chosen paxos.Instance, ms paxos.Members) {
 	h.base, h.known, h.unread = at, chosen, chosen+1
 	h.list = append(h.list[:0], membership{at, ms})
 }
 
-// readAhead finds the membership in effect at h.base, if the state machine was ahead of the log
-// when the history began. It reads the instances between the two positions from the log, because
-// the applier skips them and would miss a membership change among them.
+// readAhead finds the membership in effect at h.base. It is needed if the state machine was ahead
+// of the log when the history began. The applier then skips the instances that the state machine
+// already has, and would miss a membership change among them. readAhead therefore reads those
+// instances from the log.
 func (h *history) readAhead(read func(paxos.Instance) (paxos.Entry, error)) error {
 	for ; h.unread <= h.base; h.unread++ {
 		e, err := read(h.unread)
@@ -53,9 +55,9 @@ func (h *history) readAhead(read func(paxos.Instance) (paxos.Entry, error)) erro
 	return nil
 }
 
-// add records a membership change that was applied at instance i. If the change was already chosen
-// when the history began, then the history's initial membership was too new for h.base, and add
-// drops that initial membership.
+// add records a membership change that was applied at instance i. The change may already have been
+// chosen when the history began. In that case, the history's initial membership was not yet in
+// effect at h.base, so add drops it.
 func (h *history) add(i paxos.Instance, data []byte) {
 	ms, err := paxos.DecodeMembers(data)
 	if err != nil {

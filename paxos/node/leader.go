@@ -24,7 +24,7 @@ func (n *Node) LeaseValid(id paxos.Group) bool {
 	return g != nil && g.log.LeaseValid() && g.log.Leader().Ready
 }
 
-// LeaseRemaining returns the time until this node's lease expires, unless the lease is renewed.
+// LeaseRemaining returns how long this node's lease remains valid if it is not renewed.
 func (n *Node) LeaseRemaining(id paxos.Group) time.Duration {
 	if g := n.groups[id]; g != nil && n.LeaseValid(id) {
 		return g.log.LeaseRemaining()
@@ -70,17 +70,17 @@ func (n *Node) WaitLeader(ctx context.Context, id paxos.Group) (paxos.NodeID, er
 	}
 }
 
-// Barrier waits until the local state machine has applied everything acknowledged to any proposer
-// of the group before the call, so that a subsequent read is linearizable. It works only on the
-// leader. On other nodes, or if the lease expires meanwhile, it fails with ErrNoLease.
+// Barrier makes a subsequent read of the local state machine linearizable. It waits until the state
+// machine has applied every value that was acknowledged to a proposer before the call. It works
+// only on the leader. On other nodes, or if the lease expires meanwhile, it fails with ErrNoLease.
 func (n *Node) Barrier(ctx context.Context, id paxos.Group) error {
 	g, err := n.group(id)
 	if err != nil {
 		return fmt.Errorf("barrier: %w", err)
 	}
-	// No message is needed while the lease is valid. Every acknowledged value was either
-	// acknowledged by this leader, or chosen before its term. The leader has known the earlier
-	// values since it became Ready.
+	// While the lease is valid, the leader need not contact other members, because it knows every
+	// acknowledged value. Either this leader acknowledged the value, or the value was chosen before
+	// this leader's term and learned before the leader became Ready.
 	term := g.log.Leader().Term
 	if !n.LeaseValid(id) {
 		return fmt.Errorf("barrier of group %d: %w", id, ErrNoLease)

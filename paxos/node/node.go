@@ -106,9 +106,9 @@ func (n *Node) listen() (err error) {
 	return err
 }
 
-// keepBytes limits the memory in which all groups together cache their newest chosen values, for
-// the applier and for members that lag slightly. Older values are read from the log, mostly from
-// the page cache.
+// keepBytes limits the total memory that all groups use to cache their newest chosen values. The
+// cache serves the applier, and members that lag slightly. Older values are read from the log,
+// mostly from the page cache.
 const keepBytes = 6 << 20
 
 // HandleMessages implements the handler of the transport. Programs do not call it.

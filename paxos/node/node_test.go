@@ -354,11 +354,11 @@ func TestCheckpointsTrimOnlyEntriesThatAllMembersHave(t *testing.T) {
 	}
 	c.propose(0, next, 30)
 	got, err := lead.Trim(0, st.Chosen+25)
-	has := lead.durable.of(down, 0) // the stopped node's last announcement may have only just arrived
+	has := lead.durable.of(down, 0) // allow for the stopped node's last announcement, which may have only just arrived
 	if err != nil || got > has {
 		t.Fatalf("trimmed through %d (%v), the stopped node has %d", got, err, has)
 	}
-	// A state machine that needs trimmed entries fails with ErrTrimmed.
+	// Open must fail with ErrTrimmed if the state machine needs entries that were trimmed.
 	if _, err := Open(c.options(down, listen(t, "127.0.0.1:0"))); !errors.Is(err, ErrTrimmed) {
 		t.Fatalf("open with an empty state machine: %v", err)
 	}

@@ -66,8 +66,8 @@ type Group struct {
 	// Delay is how long this member waits for other candidates when there is no leader.
 	// Different delays act as priorities.
 	Delay time.Duration
-	// Never keeps this member from becoming the leader, until SetCandidacy allows it. The member
-	// still votes.
+	// Never, if true, prevents this member from becoming the leader until SetCandidacy allows it.
+	// The member still votes.
 	Never bool
 }
 

@@ -14,7 +14,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// peers decides which other nodes may connect to this one and which ones it connects to.
+// peers manages this node's connections: it decides which nodes may connect, and which nodes to
+// dial.
 type peers struct {
 	opt    *Options
 	groups iter.Seq2[paxos.Group, paxos.Members] // yields each group of this node with its membership
@@ -57,7 +58,7 @@ func (p *peers) admit(h transport.Hello) error {
 	return nil
 }
 
-// connect gives the transport the addresses of all nodes that this one must reach.
+// connect gives the transport the addresses of all peers that this node must reach.
 func (p *peers) connect() {
 	addr := map[paxos.NodeID]string{}
 	blank := false

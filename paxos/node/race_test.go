@@ -2,5 +2,5 @@
 
 package node
 
-// raced is true if the race detector is on, which makes tests with large values slow.
+// raced is true if the race detector is on. The detector slows down tests with large values.
 const raced = true

@@ -7,11 +7,11 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// ReadBarrier waits until the local state machine has applied everything acknowledged to any
-// proposer or reader of the group before the call, so that a subsequent read is linearizable. It
-// works on any member. A leader with a valid lease needs no message; other members need one round
-// trip to the leader, plus the time to apply their backlog. While there is no such leader, it waits
-// until ctx is done.
+// ReadBarrier makes a subsequent read of the local state machine linearizable. It waits until the
+// state machine has applied every value that was acknowledged to a proposer or reader before the
+// call. It works on any member. A leader with a valid lease needs no message. Other members need
+// one round trip to the leader, plus the time to apply their backlog. If no leader has a valid
+// lease, ReadBarrier keeps waiting until ctx is done.
 func (n *Node) ReadBarrier(ctx context.Context, id paxos.Group) error {
 	g, err := n.group(id)
 	if err != nil {

@@ -17,21 +17,22 @@ import (
 // MaxReference is the maximum size of a snapshot reference, in bytes.
 const MaxReference = 1 << 20
 
-// Snapshotter is a Checkpointer whose state can be copied to a member that needs trimmed parts of
-// the log. This package sends that member only a reference to the snapshot, followed by the log
-// entries after the snapshot. The application transfers the snapshot's data.
+// Snapshotter is a Checkpointer whose state can be copied to another member. A member needs this
+// copy when the log entries that it lacks have been trimmed. This package sends that member only a
+// reference to the snapshot, followed by the log entries after the snapshot. The application
+// transfers the snapshot's data.
 type Snapshotter interface {
 	Checkpointer
-	// Snapshot returns the last instance that a snapshot of the state includes, and a reference to
-	// that snapshot of at most MaxReference bytes. It must return quickly, so it should refer to
-	// the newest checkpoint. A snapshot is unusable if it is older than the instance that Applied
-	// returned at Open, or older than the log's trim point.
+	// Snapshot identifies a snapshot of the state. It returns the last instance that the snapshot
+	// includes, and a reference of at most MaxReference bytes. It must return quickly, so it should
+	// refer to the newest checkpoint. A snapshot is unusable if it is older than the instance that
+	// Applied returned at Open, or older than the log's trim point.
 	Snapshot() (through paxos.Instance, reference []byte, err error)
-	// Restore replaces the state with the snapshot that another member's reference identifies, and
-	// makes the new state durable. Afterward, Applied must return the instance passed as through.
-	// If Restore fails or the process ends during it, the complete old state or the complete new
-	// state must remain. A failed Restore is retried with a new reference, possibly from another
-	// member.
+	// Restore replaces the state with another member's snapshot, which the reference identifies,
+	// and makes the new state durable. Afterward, Applied must return the given instance. If
+	// Restore fails or the process exits during the call, either the complete old state or the
+	// complete new state must remain. A failed Restore is retried with a new reference, possibly
+	// from another member.
 	Restore(ctx context.Context, through paxos.Instance, reference []byte) error
 }
 
@@ -117,7 +118,7 @@ func (g *group) describeSnapshot(s Snapshotter) (offer, error) {
 // the other members have trimmed.
 func (g *group) restoreWhenStuck(s Snapshotter) {
 	n := g.node
-	var stuck paxos.Instance // first missing instance (Chosen+1) if the last check found that needed entries were trimmed; otherwise 0
+	var stuck paxos.Instance // first missing instance, if the previous check found it trimmed on other members; otherwise 0
 	for range retry.Every(n.ctx, announceEvery) {
 		st, err := g.log.Status(n.ctx)
 		switch {
@@ -135,7 +136,8 @@ func (g *group) restoreWhenStuck(s Snapshotter) {
 	}
 }
 
-// restoreFromAny restores a snapshot of the leader or, if that fails, of another member.
+// restoreFromAny restores the leader's snapshot. If that fails, it tries the snapshots of the other
+// members.
 func (g *group) restoreFromAny(s Snapshotter, leader paxos.NodeID, chosen paxos.Instance) error {
 	n := g.node
 	var sources []paxos.NodeID

@@ -19,7 +19,7 @@ type snapshotStore struct {
 	mu           sync.Mutex
 	copies       map[paxos.NodeID]savedState
 	restored     int
-	failRestores int // number of restores that are to fail
+	failRestores int // number of upcoming Restore calls that will fail
 }
 
 type savedState struct {
@@ -99,8 +99,8 @@ func (c *cluster) proposeUntilTrimmed(next *uint64, i paxos.Instance) {
 	})
 }
 
-// TestLaggingMemberRestoresSnapshot stops a member while the others change the membership and trim
-// the entries that it needs.
+// TestLaggingMemberRestoresSnapshot stops one member. Meanwhile, the other members change the
+// membership and trim the entries that the stopped member needs.
 func TestLaggingMemberRestoresSnapshot(t *testing.T) {
 	testenv.NotShort(t)
 	t.Parallel()
@@ -138,8 +138,8 @@ func TestLaggingMemberRestoresSnapshot(t *testing.T) {
 	c.wantValues(0, c.propose(0, next+3, 30), seq(0, next+33))
 }
 
-// TestMemberRecoversFromInterruptedRestore starts a member whose state machine has the snapshot but
-// whose log does not.
+// TestMemberRecoversFromInterruptedRestore starts a member whose restore was interrupted: the
+// snapshot is installed in the state machine, but not yet in the log.
 func TestMemberRecoversFromInterruptedRestore(t *testing.T) {
 	testenv.NotShort(t)
 	t.Parallel()

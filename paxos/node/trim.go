@@ -23,7 +23,8 @@ type announcement struct {
 
 const announceEvery = time.Second
 
-// announce sends announcements, which tell other nodes how far they may trim.
+// announce periodically tells the other nodes up to which instance this node's log is durable, so
+// that they know how far they may trim.
 func (n *Node) announce() {
 	for range retry.Every(n.ctx, announceEvery) {
 		d := positions{}
@@ -42,7 +43,7 @@ func (n *Node) announce() {
 			panic(fmt.Sprintf("node: encode announcement: %v", err)) // only numbers: cannot fail
 		}
 		for _, p := range n.net.Status().Peers {
-			_ = n.net.SendApp(p.ID, b) // if it is lost, the next one follows in a second
+			_ = n.net.SendApp(p.ID, b) // a lost announcement is harmless, because the next follows in a second
 		}
 	}
 }
@@ -70,7 +71,8 @@ func (d *durable) set(id paxos.NodeID, p positions) {
 	d.through[id] = p
 }
 
-// of returns a node's announced position in a group, or 0 if there is none.
+// of returns the instance that a node last announced for a group, or 0 if the node has announced
+// nothing.
 func (d *durable) of(id paxos.NodeID, g paxos.Group) paxos.Instance {
 	d.mu.Lock()
 	defer d.mu.Unlock()
