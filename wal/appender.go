@@ -17,7 +17,7 @@ type appender struct {
 	waiting  int64 // total bytes of the pending batches
 	cleanEnd bool  // nothing was appended since a close marker was found or written
 
-	indexing bool   // copy of Options.Index
+	indexing bool   // whether to write index files; copied from Options.Index
 	indexed  uint64 // segments up to this number need no further index file
 }
 
@@ -25,7 +25,8 @@ func (a *appender) active() *segment { return a.segments[len(a.segments)-1] }
 
 func (a *appender) setIdentity(id identity) { a.id = id }
 
-// addSegment makes a segment the active one. If it has no file yet, Sync creates one.
+// addSegment adds a segment and makes it the active segment. If the segment has no file yet, Sync
+// creates the file.
 func (a *appender) addSegment(seg *segment) {
 	seg.capacity = a.size
 	if a.indexing {
@@ -114,7 +115,7 @@ func (a *appender) seal() {
 	}
 	b.sealed = true
 	h := batchHead{seq: b.seq, length: b.size() - batchHeader, count: b.count, flags: b.flags | flagBlanks}
-	h.put(b.buf, b.seg.seeds, b.off) // blanks counts the header, too, which is never blank
+	h.put(b.buf, b.seg.seeds, b.off) // the count of blank sectors includes the header, which is never all zeros
 	h.flags |= min(b.blanks(), maxBlanks) << blankShift
 	h.put(b.buf, b.seg.seeds, b.off)
 }
@@ -129,7 +130,7 @@ func (a *appender) roll() *segment {
 	return seg
 }
 
-// written notes that the first pending batch is durable.
+// written records that the first pending batch has become durable.
 func (a *appender) written(b *batch) {
 	a.durable = max(a.durable, b.last)
 	a.waiting -= b.size()
@@ -198,8 +199,8 @@ func (a *appender) takeOldest() *segment {
 	return seg
 }
 
-// resume prepares to append to the existing log that Open found. The parameter active is the index
-// of the segment with the last batch, and next is the next batch's sequence number, or 0 if
+// resume prepares to append to the existing log that Open found. The first argument is the index of
+// the segment with the last batch. The second argument is the next batch's sequence number, or 0 if
 // unknown. resume returns the unused segments that follow the active segment.
 func (a *appender) resume(active int, next uint64) (rest []*segment) {
 	rest = a.segments[active+1:]

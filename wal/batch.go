@@ -95,16 +95,16 @@ func (b *batch) each(f func(piece []byte)) {
 	f(b.buf[from:])
 }
 
-// blanks counts the blank sectors of the batch: the file sectors in which all of the batch's bytes
-// are zero.
+// blanks counts the batch's blank sectors. A file sector is blank if the batch writes only zeros to
+// it.
 func (b *batch) blanks() uint32 {
 	c := blankCounter{off: b.off}
 	b.each(c.add)
 	return c.total()
 }
 
-// blankCounter counts the blank sectors of a byte range: the file sectors in which all bytes of the
-// range are zero.
+// blankCounter counts the blank sectors of a byte range. A file sector is blank if the part of the
+// range within that sector is all zeros.
 type blankCounter struct {
 	off    int64 // file offset of the next byte
 	filled bool  // a nonzero byte has been seen in the current sector
@@ -140,10 +140,10 @@ func (c *blankCounter) total() uint32 {
 // cachePage is the unit in which the system caches files: 4 KiB, or up to 64 KiB on arm64.
 var cachePage = int64(os.Getpagesize())
 
-// padding returns how many zeros to write after the batch to fill its last page, if the batch is
-// the first to write to that page. Without padding, the kernel would read the uncached page from
-// disk before the partial write, which would delay the commit. The padding changes nothing, because
-// the file already contains zeros there.
+// padding returns how many zeros to write after the batch, to fill the batch's last page. It
+// returns 0 if an earlier batch has already written to that page. Without padding, the kernel would
+// read the uncached page from disk before the partial write, which would delay the commit. The
+// padding does not change the file, which already contains zeros there.
 func (b *batch) padding() int64 {
 	if page := (b.end() - 1) / cachePage * cachePage; page >= b.off {
 		return min(page+cachePage, b.seg.size) - b.end()

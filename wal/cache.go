@@ -13,8 +13,8 @@ import "sync/atomic"
 // being read; newer segments stay cached until the reader has passed them. While syncs are small,
 // nothing is dropped, because the log then fills memory slowly.
 type pageCache struct {
-	decided   uint64        // segments up to this number were either dropped or kept for good; used by only one goroutine
-	lastReads uint64        // value of the reads counter when the field decided last advanced
+	decided   uint64        // for segments up to this number, the decision to drop or keep is final; used by only one goroutine
+	lastReads uint64        // value of pageCache.reads when pageCache.decided last advanced
 	reads     atomic.Uint64 // number of reads from old segments, as counted by noteRead
 }
 
@@ -45,6 +45,6 @@ func (c *pageCache) dropRange(newest uint64, bulk bool) (from, through uint64) {
 	return from, through
 }
 
-// keep prevents the segments up to the given number from being dropped from the page cache. It is
-// used for the segments that existed before Open.
+// keep prevents the segments up to the given number from being dropped from the page cache. Open
+// uses it for the segments that already existed.
 func (c *pageCache) keep(through uint64) { c.decided = through }

@@ -125,9 +125,8 @@ func TestSmallSyncsKeepThePageCache(t *testing.T) {
 	l.wantDropped(3)
 }
 
-// TestSegmentsReadByOpenStayCached checks that segments that existed before Open are not dropped
-// from the page cache. Keeping them is useful because they may be read soon, and safe because their
-// number does not grow.
+// TestSegmentsReadByOpenStayCached checks that segments from before Open stay in the page cache.
+// They may be read again soon, and they cannot fill the memory, because their number does not grow.
 func TestSegmentsReadByOpenStayCached(t *testing.T) {
 	l := newCacheLog(t, true)
 	l.fill(4)

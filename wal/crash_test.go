@@ -139,7 +139,7 @@ func (w *world) open() {
 	for {
 		l, err := wal.Open(wal.Options{
 			FS: &vfs.Faulty{FS: w.mem, Inject: w.inject}, Dir: "/log", SegmentSize: 8 << 10, Inline: true,
-			Index: w.rng.IntN(4) > 0, // as after a downgrade, some runs ignore the index files
+			Index: w.rng.IntN(4) > 0, // some runs ignore the index files, as an older release would after a downgrade
 			Rand:  bytes.NewReader(fmt.Appendf(nil, "%016d", w.rng.Uint64()%1e16)),
 		})
 		if errors.Is(err, errPowerCut) {
@@ -189,8 +189,8 @@ func (w *world) crash() {
 	w.opsLeft = -1
 }
 
-// die simulates the exit of a process whose disk has failed. In half of the cases the machine stays
-// up, so unsynced writes are readable but not durable.
+// die simulates the exit of a process whose disk has failed. In half of the cases, the simulated
+// machine stays up, so unsynced writes remain readable although they are not durable.
 func (w *world) die() {
 	if w.rng.IntN(2) == 0 {
 		w.crash()
@@ -249,7 +249,7 @@ func (w *world) trim() {
 	index := first + w.rng.Uint64N(last-first+3)
 	if index > w.base.trims[g] {
 		w.log.TrimBelow(g, index)
-		// A trim that changes nothing is not appended.
+		// Stop here if the trim changed nothing, because the log then appends no record.
 		if lsn, err := w.log.Append(); err != nil || int(lsn) == len(w.done) {
 			return
 		}

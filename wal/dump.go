@@ -13,8 +13,8 @@ type Raw struct {
 	File   string
 	Offset int64  // file offset of the record header, in bytes
 	Batch  uint64 // sequence number; 0 if the batch header is damaged
-	// Head reports that the batch is the first of a segment, which begins with copies of all states
-	// and trims.
+	// Head reports that the record is in the first batch of a segment. That batch begins with
+	// copies of all state and trim records.
 	Head   bool
 	Record Record
 	// Damage is set if the record is damaged. Record then holds the fields that could be recovered,

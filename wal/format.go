@@ -44,8 +44,8 @@ type Record struct {
 	Kind  Kind
 	Key   uint8  // key of a state record
 	Index uint64 // index of an entry, starting at 1; in a trim record, the first index that is kept
-	// Head is an optional prefix of the payload. It saves a copy for callers that have the payload
-	// in two parts. Reads return both parts in Payload.
+	// Head is an optional prefix of the payload. A caller that has the payload in two parts can use
+	// Head to avoid concatenating them. Reads return both parts in Payload.
 	Head    []byte
 	Payload []byte
 }
@@ -103,8 +103,8 @@ const (
 
 	// MaxPayload is the largest payload of an entry in bytes.
 	MaxPayload = 64 << 20
-	// MaxState is the maximum payload size of a state, in bytes. It is small because all states are
-	// copied into every new segment.
+	// MaxState is the maximum payload size of a state record, in bytes. It is small because all
+	// state records are copied into every new segment.
 	MaxState = 64 << 10
 
 	// flagClosed marks the empty batch that Close writes.

@@ -10,7 +10,7 @@ type groups struct {
 	byID       map[Group]*groupIndex
 	order      []Group // the keys of byID, ascending
 	stateBytes int64
-	call       uint64 // identifies the current validation; incremented for each call of admit, and for each entry validated by Open
+	call       uint64 // ID of the current validation pass; incremented by each call of admit, and for each entry that Open validates
 }
 
 // get returns the index of a group, or nil.
@@ -98,8 +98,8 @@ func (x *groups) dropState(id Group, key uint8) {
 	}
 }
 
-// copies calls f with a record for each current trim and state. Every new segment begins with these
-// records.
+// copies calls f with the current trim record and state records of each group. Every new segment
+// begins with these records.
 func (x *groups) copies(f func(*Record)) {
 	for _, id := range x.order {
 		g := x.byID[id]

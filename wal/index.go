@@ -24,7 +24,7 @@ const (
 	pageSize = 1 << pageBits
 
 	// maxGap limits the distance between a new entry's index and the indexes that its group already
-	// holds. A larger gap is surely a mistake, and the in-memory index would grow with the gap.
+	// holds. A larger gap indicates a bug in the caller, and would inflate the in-memory index.
 	maxGap = 1 << 20
 	// recoverGap replaces maxGap during Open. It is larger because the entries in a gap may have
 	// been trimmed.
@@ -65,8 +65,9 @@ type groupIndex struct {
 	states      []stateSlot
 	trimLSN     LSN // LSN of the latest trim record
 
-	// While an Append call is being validated, these fields identify the call and hold the first
-	// and last index that the group would have after it.
+	// These fields are scratch space for validating an Append call. planCall identifies the call.
+	// planFirst and planLast are the first and last entry index that the group would have after the
+	// call.
 	planCall            uint64
 	planFirst, planLast uint64
 }
@@ -81,8 +82,8 @@ func newGroupIndex() *groupIndex { return &groupIndex{first: 1} }
 
 func (g *groupIndex) empty() bool { return g.first > g.last }
 
-// plan checks whether an entry with the given index may be added. It takes into account the entries
-// that it has already accepted for the same Append call.
+// plan checks whether an entry with the given index may be added to the group. The check takes into
+// account the earlier entries of the same Append call.
 func (g *groupIndex) plan(call, index, gap uint64) error {
 	if g.planCall != call {
 		g.planCall, g.planFirst, g.planLast = call, g.first, g.last
@@ -113,7 +114,8 @@ func (g *groupIndex) get(index uint64) (location, bool) {
 	return at, at != location{}
 }
 
-// set sets the location of an entry that plan has accepted.
+// set stores the location of an entry. The plan method must already have accepted the entry's
+// index.
 func (g *groupIndex) set(index uint64, at location) {
 	n := index >> pageBits
 	if len(g.pages) == 0 {

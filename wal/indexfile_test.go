@@ -92,8 +92,8 @@ func TestDamagedIndexIsReplaced(t *testing.T) {
 	}
 }
 
-// TestDamageInIndexedSegmentIsNeverServed corrupts bytes throughout an indexed segment. Each entry
-// must either be correct, or be reported as damaged and be repairable.
+// TestDamageInIndexedSegmentIsNeverServed corrupts bytes throughout an indexed segment. Reading an
+// entry must either return the correct data or report damage. A damaged entry must be repairable.
 func TestDamageInIndexedSegmentIsNeverServed(t *testing.T) {
 	reported := 0
 	for off := int64(4096); off < 8<<10; off += 29 {
@@ -127,8 +127,9 @@ func TestDamagedSegmentGetsNoIndex(t *testing.T) {
 	}
 }
 
-// TestLossOfLastSegmentIsReported checks that Open reports a lost last segment, instead of treating
-// the log as shorter. With index files, Open reads the states only from the last segment.
+// TestLossOfLastSegmentIsReported checks that Open reports the loss of the last segment, instead of
+// treating the log as shorter. The loss matters because, with index files, Open reads the state
+// records only from the last segment.
 func TestLossOfLastSegmentIsReported(t *testing.T) {
 	for name, lose := range map[string]func(*vfs.Mem, string){
 		"removed": func(fs *vfs.Mem, file string) { fs.Remove(file) },

@@ -10,9 +10,9 @@ import (
 	"github.com/phxsql/phxsql/vfs"
 )
 
-// LSN is a log sequence number. It numbers the records appended since Open, starting at 1. Records
-// up to the LSN that Log.Durable returns are durable. Records that Open found are durable and have
-// LSN 0.
+// LSN is a log sequence number. The records appended since Open are numbered consecutively from 1.
+// Log.Durable returns the LSN of the last durable record. Records that existed before Open are
+// durable and have LSN 0.
 type LSN uint64
 
 // Options configure a log. FS and Dir are required.
@@ -31,8 +31,8 @@ type Options struct {
 	// file instead of the segment, and most entry locations need not stay in memory. Damage to the
 	// entries in an indexed segment is reported by Read, not by Open.
 	Index bool
-	// Inline keeps the log from starting a background goroutine, which simulators require. Sync
-	// itself then creates and removes segments, and segments are not filled with zeros in advance.
+	// Inline makes the log run without a background goroutine, as simulators require. Sync then
+	// creates and removes segments itself, and segments are not filled with zeros in advance.
 	Inline bool
 	// Rand is the source for the identity of a new log; default crypto/rand.
 	Rand io.Reader
@@ -136,7 +136,7 @@ func (l *Log) Bounds(group Group) (first, last uint64) {
 }
 
 // Trimmed returns a group's trim point: the lowest index that TrimBelow has not removed, or 0 if
-// nothing was trimmed. If the group's first entry is above the trim point, entries have been lost.
+// nothing was trimmed. A first entry above the trim point indicates that entries have been lost.
 func (l *Log) Trimmed(group Group) uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

@@ -92,7 +92,7 @@ func TestLongPayloads(t *testing.T) {
 			check()
 			appendSync(t, l, entry(1, 9, "more"))
 			check()
-			want[2] = long("z", 30_000) // same index slot, and a reused buffer
+			want[2] = long("z", 30_000) // overwrites an existing entry, and reuses a batch buffer
 			appendSync(t, l, entry(1, 2, want[2]), state(1, 2, "x"))
 			check()
 			if err := l.Close(); err != nil {

@@ -81,8 +81,8 @@ func (l *Log) open() error {
 	if len(numbers) == 0 {
 		return l.create()
 	}
-	// The directory entries of new segments may not be durable if the previous process was killed
-	// before it synced the directory.
+	// Sync the directory. If the previous process was killed before doing so, the directory entries
+	// of its newest segments may not be durable.
 	if err := l.fs.SyncDir(dir); err != nil {
 		return fmt.Errorf("sync directory: %w", err)
 	}
@@ -189,8 +189,8 @@ func ReadIdentity(fs vfs.FS, dir string) (string, error) {
 	return "", fmt.Errorf("read log identity: %w", first)
 }
 
-// openSegment opens a segment and checks its header. With a damaged header it
-// returns the file and a *CorruptError.
+// openSegment opens a segment and checks its header. If the header is damaged, it returns the open
+// file together with a *CorruptError.
 func openSegment(fs vfs.FS, dir string, number uint64, write bool) (vfs.File, identity, error) {
 	name := segmentName(dir, number)
 	open := fs.Open

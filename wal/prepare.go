@@ -45,8 +45,8 @@ type files struct {
 	fail        func(error) error // marks the log as permanently failed
 }
 
-// bulkSync is the number of bytes per sync from which filling new segments with zeros in advance no
-// longer pays off.
+// bulkSync is the threshold for large syncs, in bytes per sync. At or above it, filling new
+// segments with zeros in advance no longer pays off.
 const bulkSync = 48 << 10
 
 // take returns the file for the segment with the given number. It uses the spare file if that file
@@ -106,7 +106,7 @@ func createSegment(fs vfs.FS, id identity, name string, number uint64, size int6
 	defer func() {
 		if err != nil {
 			f.Close()
-			_ = fs.Remove(temp) // best effort: it is also removed at the next attempt
+			_ = fs.Remove(temp) // best effort: the next attempt also removes the temporary file
 			f, err = nil, fmt.Errorf("create segment %d: %w", number, err)
 		}
 	}()
@@ -122,7 +122,7 @@ func createSegment(fs vfs.FS, id identity, name string, number uint64, size int6
 	return f, fs.Rename(temp, name)
 }
 
-// synced records that the log was synced up to the byte position end. It wakes the preparer's
+// synced records that the log was synced up to the given byte position. It wakes the preparer's
 // goroutine if enough work has accumulated, or if atOnce is set. The caller holds Log.syncMu.
 func (p *preparer) synced(end int64, atOnce bool) {
 	p.syncs++
@@ -137,8 +137,8 @@ func (p *preparer) synced(end int64, atOnce bool) {
 	}
 }
 
-// start starts the goroutine that prepares segments. The callback next returns the number of the
-// next segment, and how full the preceding segment is. The callback after runs at the end of each
+// start starts the goroutine that prepares segments. The first callback returns the number of the
+// next segment, and how full the preceding segment is. The second callback runs at the end of each
 // round of preparation.
 func (p *preparer) start(position int64, next func() (uint64, float64), after func()) {
 	p.seen = position
@@ -164,7 +164,7 @@ func (p *preparer) start(position int64, next func() (uint64, float64), after fu
 	}()
 }
 
-// end ends the goroutine and closes the spare segment.
+// end stops the preparer's goroutine and closes the spare segment.
 func (p *preparer) end() {
 	p.once.Do(func() {
 		if p.stop != nil {
@@ -186,7 +186,7 @@ func (p *preparer) step(next func() (uint64, float64)) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	number, filled := next()
-	number = max(number, p.taken+1) // skip a segment whose file was already taken, but is not yet attached to the segment
+	number = max(number, p.taken+1) // never recreate a file that take has already handed out, even if the log does not use it yet
 	var err error
 	switch {
 	case p.file == nil || p.number != number:
@@ -207,7 +207,7 @@ func (p *preparer) step(next func() (uint64, float64)) bool {
 	return err == nil
 }
 
-// zero fills the next chunk with zeros. After an error the file is still valid.
+// zero fills the next chunk of the spare segment with zeros. The file remains valid after an error.
 func (p *preparer) zero() error {
 	n := min(zeroChunk, p.size-p.zeroed)
 	if _, err := p.file.WriteAt(zeros[:n], p.zeroed); err != nil {

@@ -6,8 +6,8 @@ import (
 	"github.com/phxsql/phxsql/vfs"
 )
 
-// TestSmallFirstSyncAfterOpenIsNotCountedAsLarge guards against a misclassification that would
-// disable zero-filling of new segments.
+// TestSmallFirstSyncAfterOpenIsNotCountedAsLarge checks how the first sync after Open is
+// classified. Counting a small sync as large would disable zero-filling of new segments.
 func TestSmallFirstSyncAfterOpenIsNotCountedAsLarge(t *testing.T) {
 	fs := vfs.NewMem()
 	for run, size := range []int{100, 100, 2 * zeroChunk} {

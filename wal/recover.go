@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// Damage is a damaged range of a log that was opened with Options.Salvage. Each Open reports it
-// again until the entry or state is rewritten or trimmed.
+// Damage is a damaged range of a log that was opened with Options.Salvage. Every Open reports the
+// range again, until the affected entry or state is rewritten or trimmed.
 type Damage struct {
 	CorruptError
 	Length int64 // length of the damaged range, in bytes
@@ -20,7 +20,8 @@ type Damage struct {
 	Record Record
 }
 
-// Damages returns the damage that Open has found, with Options.Salvage.
+// Damages returns the damaged ranges that Open found. It applies to logs opened with
+// Options.Salvage.
 func (l *Log) Damages() []Damage {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -38,8 +39,8 @@ type recovery struct {
 	bytes    int64  // bytes read so far, for progress messages
 	indexed  uint64 // number of the last segment that was recovered from its index file; 0 if there is no such segment
 
-	// The most recently read batch, which is not applied yet. If a valid batch follows it, its
-	// flaws are damage; otherwise they may be a torn write.
+	// last is the most recently read batch, which is not applied yet. If a valid batch follows, any
+	// flaws in this batch are damage. Otherwise the flaws may come from a torn write.
 	last    *foundBatch
 	lastSeg *segment
 	// The start and end offsets, in lastSeg, of the newest applied batch.
@@ -67,8 +68,8 @@ func (r *recovery) scanner(seg *segment) (*scanner, error) {
 // progressStep is the number of bytes between two progress messages of Open.
 const progressStep = 1 << 30
 
-// recover reads an existing log. It returns the damage that later records have not replaced or
-// trimmed.
+// recover reads an existing log. It returns the damaged ranges, except for damaged records that
+// were later rewritten or trimmed.
 func (r *recovery) recover(numbers []uint64) ([]Damage, error) {
 	if err := r.openSegments(numbers); err != nil {
 		return nil, err
@@ -174,8 +175,8 @@ func (r *recovery) segment(seg *segment) error {
 	return nil
 }
 
-// batch processes the next batch. The existence of this batch proves that the previous batch was
-// synced.
+// batch processes the next batch that the scan has found. Finding it proves that the previous batch
+// was synced.
 func (r *recovery) batch(seg *segment, b *foundBatch) error {
 	if err := r.accept(); err != nil {
 		return err
@@ -230,8 +231,9 @@ func (r *recovery) accept() error {
 	return nil
 }
 
-// applyDamaged applies a record whose payload is damaged. An entry is indexed, so that Read reports
-// the damage. A state is removed, so that an older version of it is not used.
+// applyDamaged applies a record whose payload is damaged. A damaged entry is added to the index, so
+// that Read reports the damage. A damaged state is removed, so that no older version of that state
+// is used.
 func (r *recovery) applyDamaged(seg *segment, f flaw) {
 	if !f.known {
 		return
@@ -334,8 +336,9 @@ func (r *recovery) classifyLastBatch() error {
 	return r.accept()
 }
 
-// classifyTail checks any nonzero bytes after the last valid batch. A torn write would have left a
-// sector unwritten. If no sector is unwritten, the bytes are therefore a damaged batch.
+// classifyTail decides whether nonzero bytes after the last valid batch are a torn write or damage.
+// A torn write leaves at least one sector unwritten. If every sector was written, the bytes are a
+// damaged batch.
 func (r *recovery) classifyTail() error {
 	for _, seg := range r.appender.segments {
 		if seg.number < r.lastNumber() || seg.size-seg.end < batchHeader {
@@ -465,7 +468,8 @@ func (r *recovery) useSpare(rest []*segment) error {
 	return nil
 }
 
-// unresolvedDamage returns the damage that later records have not replaced or trimmed.
+// unresolvedDamage returns the damaged ranges, except for damaged records that were later rewritten
+// or trimmed.
 func (r *recovery) unresolvedDamage() []Damage {
 	var list []Damage
 	for _, d := range r.damages {

@@ -7,7 +7,8 @@ import (
 
 // This file frees what the log no longer needs: disk space, and memory of the page cache.
 
-// afterSync starts the maintenance that need not delay Sync. The caller holds syncMu.
+// afterSync starts the maintenance work that follows a Sync but can run in the background. The
+// caller holds syncMu.
 func (l *Log) afterSync() {
 	if l.opt.Inline {
 		l.removeOld()

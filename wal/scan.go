@@ -28,8 +28,8 @@ type flaw struct {
 	err      error      // the I/O error, if any
 }
 
-// foundBatch is a batch that the scanner found. If its header is damaged, the field headless is
-// set, and the foundBatch covers the range up to the next valid batch.
+// foundBatch is a batch that the scanner found. If the batch header is damaged, the headless field
+// is set, and the batch is assumed to extend to the next valid batch.
 type foundBatch struct {
 	off, end int64
 	head     batchHead
@@ -157,8 +157,8 @@ func (s *scanner) batch(off int64) (b foundBatch, ok bool, err error) {
 	return b, true, err
 }
 
-// salvage collects the valid records of a batch whose header is damaged. It searches the offsets
-// from off to end.
+// salvage collects the valid records of a batch whose header is damaged. It searches the given
+// range of file offsets.
 func (s *scanner) salvage(off, end int64) (foundBatch, error) {
 	b := foundBatch{off: off, end: end, headless: true}
 	b.flaws = append(b.flaws, flaw{off: off, end: off + batchHeader, cause: "batch header does not match its checksum", err: s.unreadable})
@@ -170,7 +170,7 @@ func (s *scanner) salvage(off, end int64) (foundBatch, error) {
 	return b, err
 }
 
-// records reads records from off to the end of b.
+// records reads the records of batch b, from the given file offset to the end of the batch.
 func (s *scanner) records(b *foundBatch, off int64) error {
 	for off < b.end {
 		h, ok, err := s.record(off, b.end)
@@ -264,8 +264,8 @@ func (s *scanner) findBatch(off int64) (int64, error) {
 	return -1, nil
 }
 
-// findRecord returns the offset of the first valid record that lies entirely between the offsets
-// off and end. If there is no such record, it returns the offset end.
+// findRecord returns the offset of the first valid record that lies entirely within the given range
+// of offsets. If there is no such record, it returns the end of the range.
 func (s *scanner) findRecord(off, end int64) (int64, error) {
 	for ; off+recordHeader <= end; off += align {
 		if _, ok, err := s.record(off, end); err != nil || ok {
@@ -306,9 +306,8 @@ func (s *scanner) torn(b *foundBatch) (bool, error) {
 	return c.total() > blanks, nil
 }
 
-// lostSector reports whether any sector between the offsets off and end reads as zeros, as it would
-// if an unfinished write had not reached it. Only bytes within the batch, which spans the offsets
-// lo to hi, are checked.
+// lostSector reports whether any sector in the range [off, end) reads as zeros, which suggests an
+// unfinished write. It checks only bytes that belong to the batch, whose range is [lo, hi).
 func (s *scanner) lostSector(off, end, lo, hi int64) (bool, error) {
 	for sector := off / vfs.SectorSize; sector*vfs.SectorSize < min(end, hi); sector++ {
 		a, z := max(sector*vfs.SectorSize, lo), min((sector+1)*vfs.SectorSize, hi)
@@ -323,8 +322,8 @@ func (s *scanner) lostSector(off, end, lo, hi int64) (bool, error) {
 	return false, nil
 }
 
-// dirtyEnd searches the file for nonzero bytes, starting at offset off. It returns an offset after
-// which the file has only zeros, which is off itself if no nonzero byte is found.
+// dirtyEnd searches the file for nonzero bytes, starting at the given offset. It returns an offset
+// after which the file has only zeros. If there is no nonzero byte, it returns the starting offset.
 func (s *scanner) dirtyEnd(off int64) (int64, error) {
 	end := off
 	for off < s.size {

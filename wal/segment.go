@@ -16,7 +16,7 @@ type segment struct {
 	number   uint64
 	seeds    seeds
 	capacity int64 // records may be added up to this offset
-	end      int64 // offset of the next batch, after all batches that are still in memory
+	end      int64 // offset at which the next batch will start, counting batches that are still in memory
 	used     bool  // the segment has records besides its initial copies of states and trims
 	newest   map[Group]uint64
 	index    *segmentIndex // nil if no index file is to be written

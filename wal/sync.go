@@ -104,7 +104,7 @@ func (l *Log) fail(err error) error {
 	return l.failed
 }
 
-// written notes that the first pending batch is durable.
+// written records that the first pending batch has become durable.
 func (l *Log) written(b *batch) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
