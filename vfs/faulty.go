@@ -17,7 +17,7 @@ const (
 	OpSync
 	OpPreallocate
 	OpTruncate
-	OpDropCache // cannot fail
+	OpDropCache // Inject is called, but this operation cannot fail
 )
 
 // Op describes a file system operation that is about to run.
@@ -35,7 +35,7 @@ type Fault struct {
 	// Short is the number of bytes that a failing OpWrite still writes.
 	Short int
 	// Drop makes a failing OpSync mark the unsynced bytes as clean, as Linux does: reads still see
-	// them, but no later sync writes them. It requires a file of a Mem.
+	// them, but no later sync writes them. Drop works only if the underlying file system is a Mem.
 	Drop bool
 	// Flip lists the bits to invert in the data that a successful OpRead returns. Bits are numbered
 	// from the first byte read, and bits out of range are ignored.

@@ -17,7 +17,7 @@ import (
 type Mem struct {
 	mu         sync.Mutex
 	names      map[string]*memNode // the names visible to the program
-	durable    map[string]*memNode // the names that remain after a crash that loses all unsynced directory changes
+	durable    map[string]*memNode // the names that survive a crash if all unsynced directory changes are lost
 	ops        []dirOp             // directory changes since SyncDir, in order
 	locks      map[string]*memLock
 	generation int   // counts crashes; handles of an earlier generation are invalid
@@ -46,16 +46,16 @@ type memNode struct {
 	phantom  bool       // reads see bytes that a failed sync has dropped
 }
 
-// memWrite is a write that has not been synced. If n is negative, it is a change of the file size
-// instead.
+// memWrite is an unsynced write. If its field n is negative, it represents a change of the file
+// size instead.
 type memWrite struct {
 	off   int64 // file offset of the write; for a size change, the new size
 	start int   // offset of the written data in memNode.arena
 	n     int
 }
 
-// dirOp is a directory change that has not been synced. The field from is empty if a file was
-// created, and the field to is empty if a file was removed.
+// dirOp is a directory change that has not been synced. For a created file, dirOp.from is empty.
+// For a removed file, dirOp.to is empty.
 type dirOp struct {
 	dir, from, to string
 	node          *memNode
@@ -98,8 +98,8 @@ func (m *Mem) Rot(name string, bit int64) {
 	}
 }
 
-// Spoil overwrites the sector that contains offset off on disk, with garbage or, if blank is set,
-// with zeros. Like Rot, it does not affect bytes that were never written.
+// Spoil overwrites the on-disk sector that contains the given offset. It writes zeros if blank is
+// set, and garbage otherwise. Like Rot, it does not affect bytes that were never written.
 func (m *Mem) Spoil(name string, off int64, blank bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -82,8 +82,8 @@ func (n *memNode) clone() *memNode {
 	}
 }
 
-// crash decides the outcome of each unsynced write, and leaves the node in the state of a newly
-// opened file. Its cost is proportional to the unsynced bytes.
+// crash decides the outcome of each unsynced write, and leaves the file as it would be found after
+// a reboot. Its cost is proportional to the number of unsynced bytes.
 func (n *memNode) crash(rng *rand.Rand) {
 	if len(n.writes) == 0 && !n.phantom {
 		return

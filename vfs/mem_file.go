@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// memFile is a handle of a file of a Mem.
+// memFile is an open file in a Mem file system.
 type memFile struct {
 	m          *Mem
 	n          *memNode
@@ -173,7 +173,8 @@ func (f *memFile) Close() error {
 	return err
 }
 
-// smallFile is the largest preallocated file whose memory is allocated all at once.
+// smallFile is a size limit in bytes. A preallocated file up to this size gets all its memory in
+// one allocation.
 const smallFile = 256 << 10
 
 // put writes p at offset off of b, growing b as needed. size is the file size.

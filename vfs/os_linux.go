@@ -17,8 +17,8 @@ func (f *osFile) Sync() error {
 	return nil
 }
 
-// SyncData makes the content of a file durable, as File.Sync does. Other goroutines run meanwhile,
-// also on a single processor.
+// SyncData makes the content of a file durable, as File.Sync does. Other goroutines can run during
+// the sync, even if the process has only one processor.
 func SyncData(f *os.File) error {
 	for {
 		switch err := fdatasync(f.Fd()); err {
@@ -73,8 +73,8 @@ func (f *osFile) DropCache() {
 	_ = unix.Fadvise(int(f.f.Fd()), 0, 0, unix.FADV_DONTNEED) // a failure only wastes memory
 }
 
-// Preallocate implements File with fallocate, or by setting the size where the
-// file system cannot do that.
+// Preallocate implements File with fallocate. If the file system does not support fallocate, it
+// sets the file size instead.
 func (f *osFile) Preallocate(size int64) error {
 	old, err := f.Size()
 	if err != nil || old >= size {

@@ -132,8 +132,8 @@ func contract(t *testing.T, fsys vfs.FS, dir string) {
 	}
 }
 
-// TestCrashPreservesSyncedData runs many crashes. Each sector of an unsynced write must be entirely
-// old or entirely new, and all other data must be as synced.
+// TestCrashPreservesSyncedData simulates many crashes. Each sector of an unsynced write must be
+// entirely old or entirely new. All other bytes must keep their last synced value.
 func TestCrashPreservesSyncedData(t *testing.T) {
 	const size = 4 * vfs.SectorSize
 	seen := map[string]int{}
