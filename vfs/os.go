@@ -102,7 +102,7 @@ func (OS) FreeSpace(dir string) (int64, error) {
 	if err := retryEINTR(func() error { return unix.Statfs(dir, &st) }); err != nil {
 		return 0, fmt.Errorf("stat file system of %s: %w", dir, err)
 	}
-	return int64(st.Bavail) * int64(st.Bsize), nil //nolint:unconvert // other systems have other types here
+	return int64(st.Bavail) * int64(st.Bsize), nil //nolint:unconvert // these fields have different types on other systems
 }
 
 type osFile struct{ f *os.File }
