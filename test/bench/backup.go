@@ -50,8 +50,8 @@ func runBackups(ctx context.Context, e *environment) error {
 	b := &backups{environment: e, times: map[string]*toolResult{phxsqlTool: {}, dumpTool: {}, mydumperTool: {}}}
 	ctx, cancel := context.WithTimeout(ctx, backupTimeout)
 	defer cancel()
-	// These steps use a single node, which loads the data three times as fast as a cluster and has
-	// the same amount to back up.
+	// Run these steps on a single node. It loads the data three times as fast as a cluster, and its
+	// backup has the same size.
 	if err := b.runSteps(ctx, "alone", size, b.backUp, b.restore, b.dump, b.runMydumper); err != nil {
 		return err
 	}
@@ -267,7 +267,7 @@ func measure(cmd *exec.Cmd, into *time.Duration) error {
 	return nil
 }
 
-// withEmptyServer starts a new, empty server, passes it to the function load, and then removes the
+// withEmptyServer starts a new, empty server, passes it to the given function, and then removes the
 // server.
 func (b *backups) withEmptyServer(ctx context.Context, load func(sys system) error) error {
 	sys, err := b.start(ctx, "standalone")

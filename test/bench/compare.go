@@ -16,8 +16,8 @@ import (
 
 const tpccTest = "tpcc"
 
-// cell identifies one cell of the result table: a group of measurements that differ only in their
-// round.
+// cell identifies one cell of the result table. A cell combines the repetitions of one measurement
+// over all rounds.
 type cell struct {
 	test    string
 	threads int
@@ -44,8 +44,8 @@ type sample struct {
 
 func (s sample) totalCPU() float64 { return sum(slices.Concat(s.cpu...)) }
 
-// busiestCPU returns the CPU time per transaction of the busiest node. That node would limit the
-// throughput if each node had its own machine.
+// busiestCPU returns the CPU time per transaction of the busiest node. If each node had its own
+// machine, the busiest node would limit the throughput.
 func (s sample) busiestCPU() (most float64) {
 	for _, node := range s.cpu {
 		most = max(most, sum(node))

@@ -30,7 +30,8 @@ type engine interface {
 
 type mysqlEngine struct{ install install.Install }
 
-// initialize creates a data directory that a PhxSQL node accepts too.
+// initialize creates a data directory that is usable both by a standalone server and by a PhxSQL
+// node.
 func (m mysqlEngine) initialize(ctx context.Context, dir string) error {
 	return mysqltest.Template{Engine: m.install}.Seed(ctx, dir)
 }
@@ -92,8 +93,8 @@ func (e *environment) dataSet(ctx context.Context, name string, engine engine) (
 	return dir, os.Rename(filepath.Join(unfinished, "data"), dir)
 }
 
-// populate creates dir/data with the benchmark's account and database, without any GTIDs, and shuts its
-// server down cleanly.
+// populate creates the data directory dir/data, with the benchmark's account and database but
+// without any GTIDs. It then shuts the server down cleanly.
 func populate(ctx context.Context, dir string, engine engine, loads []func(*servers) error) error {
 	initFile := filepath.Join(dir, "init.sql")
 	statements := fmt.Sprintf("CREATE DATABASE %s;\nCREATE USER '%s'@'%%' IDENTIFIED BY '%s';\nGRANT ALL ON *.* TO '%[2]s'@'%%';\n", database, account, secret)
@@ -126,8 +127,8 @@ func populate(ctx context.Context, dir string, engine engine, loads []func(*serv
 	return os.RemoveAll(filepath.Join(dir, "data", "auto.cnf")) // each copy generates its own server UUID
 }
 
-// copyData copies a data directory, and evicts the copy from the page cache. Cached pages would be
-// charged to this process, and so would escape the server's memory limit.
+// copyData copies a data directory, and evicts the copy from the page cache. Otherwise the cached
+// pages would count toward this process's memory, and not toward the server's memory limit.
 func copyData(to, from string) error {
 	if err := os.CopyFS(to, os.DirFS(from)); err != nil {
 		return fmt.Errorf("copy data set: %w", err)

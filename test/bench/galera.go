@@ -73,8 +73,8 @@ func (e *environment) startGalera(ctx context.Context, label, dir string) (syste
 	return s, nil
 }
 
-// startAll starts all members. The first member starts on a copy of the data set, and the other
-// members get their data from the first.
+// startAll starts all Galera members. The first member starts on a copy of the data set, and the
+// other members get their data from the first member.
 func (s *galera) startAll(ctx context.Context, e *environment, dir string) error {
 	ports, err := netlab.FreePorts(loopback, 3*replicas)
 	if err != nil {
@@ -103,8 +103,8 @@ func (s *galera) startAll(ctx context.Context, e *environment, dir string) error
 	return nil
 }
 
-// emptyData creates an empty data directory that rsync can write to. This needs care under root,
-// because the rsync daemon then runs as the user nobody.
+// emptyData creates an empty data directory that rsync can write to. If the benchmark runs as root,
+// the rsync daemon runs as the user "nobody", so that user becomes the directory's owner.
 func emptyData(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil || os.Geteuid() != 0 {
 		return err

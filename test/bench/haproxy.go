@@ -22,7 +22,7 @@ import (
 	"github.com/phxsql/phxsql/internal/lab/netlab"
 )
 
-// haproxy is a system behind HAProxy.
+// haproxy is a benchmarked system together with an HAProxy in front of it.
 type haproxy struct {
 	system
 	port int
@@ -91,9 +91,10 @@ listen mysql
     server s1 %s
 `
 
-// startHAProxies starts one HAProxy that forwards TCP to a server, and one that terminates TLS.
-// MySQL clients negotiate TLS within the MySQL protocol, which HAProxy does not support. A third
-// HAProxy, whose CPU time is not counted, therefore wraps sysbench's traffic in TLS.
+// startHAProxies starts two HAProxy instances in front of a server: one forwards plain TCP, and the
+// other terminates TLS. MySQL clients negotiate TLS within the MySQL protocol, which HAProxy does
+// not support. A third instance therefore wraps sysbench's traffic in TLS. Its CPU time is not
+// counted.
 func (b *bench) startHAProxies(ctx context.Context, path, dir string, backend *servers) (routes []route, stop func(), err error) {
 	var all []*exec.Cmd
 	stop = func() {

@@ -17,9 +17,9 @@ import (
 	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
-// memoryOptions returns the mysqld options that determine how a server caches data. Under a memory
-// limit, all systems use the page cache, as PhxSQL does. With O_DIRECT, they would leave part of
-// their memory unused.
+// memoryOptions returns the mysqld options that determine how a server caches data. If memory is
+// limited, all systems use the page cache, as PhxSQL does. With O_DIRECT, a server would leave part
+// of its memory allowance unused.
 func (e *environment) memoryOptions() string {
 	options := fmt.Sprintf("innodb_buffer_pool_size=%d\n", int64(e.bufferPool))
 	if e.memory > 0 {

@@ -34,8 +34,8 @@ var variants = map[string]variant{
 	"unbatched": {Options: drill.Options{Nodes: 3, Extra: "[replication]\nbatched_apply = false\n"}},
 	"pfs-off":   {Options: drill.Options{Nodes: 3, Extra: "performance_schema = false\n"}},
 	"pfs-full":  {Options: drill.Options{Nodes: 3, Extra: "performance_schema = true\n"}},
-	// Traffic shaping costs CPU time even without a delay. The variant "near" has that cost, but
-	// almost no delay.
+	// The variant "near" isolates the CPU cost of simulating network delay: it uses traffic
+	// shaping, but with almost no delay.
 	"near": {Options: drill.Options{Nodes: 3, Namespaces: true}, delay: time.Nanosecond},
 	"far":  {Options: drill.Options{Nodes: 3, Namespaces: true}, delay: 1500 * time.Microsecond},
 }
@@ -109,8 +109,8 @@ func (s *phxsql) start(ctx context.Context, data string, v variant) error {
 			}
 		}
 	}
-	// Disable consistency checks. A check reads all rows, so it would distort whichever
-	// measurements it overlaps.
+	// Disable consistency checks. A check reads all rows, so it would distort any measurement that
+	// runs at the same time.
 	if _, err := s.c.Run(ctx, "config", "set", "audit.enabled", "false"); err != nil {
 		return err
 	}
@@ -197,8 +197,9 @@ func (s *phxsql) pids() ([][]int, error) {
 	return all, nil
 }
 
-// drain waits until the followers have applied everything. It queries the MySQL servers directly,
-// as the other systems do, because the agents' status can be a second old.
+// drain waits until the followers have applied all transactions. As for the other systems, it
+// queries the MySQL servers directly. The agents' status is not used, because it can be a second
+// old.
 func (s *phxsql) drain(ctx context.Context) error {
 	if self, err := s.master.Self(ctx); err != nil || !self.Master {
 		return errors.Join(fmt.Errorf("node %d is no longer the master:\n%s", s.master.ID, s.master.LogTail()), err)

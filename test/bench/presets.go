@@ -13,7 +13,7 @@ const presetHelp = `a set of flags, which other flags override:
   quota      half a core for each node, as on separate machines
   backlog    the rate at which a follower catches up`
 
-// presets are the conditions under which the published figures are measured.
+// presets are named sets of flag values. The published figures are measured with these presets.
 var presets = map[string]string{
 	"local":     "tests=oltp_insert,oltp_write_only threads=1,16,64",
 	"slow-disk": "tests=oltp_insert,oltp_write_only threads=1,64 sync-delay=1ms",

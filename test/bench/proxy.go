@@ -12,8 +12,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
-// proxyTest is the workload for both proxies. It needs little work in the server, so the proxy's
-// overhead stands out.
+// proxyTest is the workload for comparing the agent's proxy with HAProxy. It needs little work in
+// the server, so the proxy's overhead stands out.
 const proxyTest = "oltp_point_select"
 
 // route is a path from clients to a server through a proxy. The benchmark measures the CPU time of

@@ -10,9 +10,10 @@ import (
 	"github.com/phxsql/phxsql/internal/lab/netlab"
 )
 
-// semisync is lossless semi-synchronous replication: a commit waits for one replica. If the field
-// durable is set, the commit waits until the replica has the transaction on disk. Otherwise the
-// replica has the transaction only in memory, which is the common configuration.
+// semisync is lossless semi-synchronous replication: a commit waits for one replica. If
+// semisync.durable is set, the commit waits until the replica has the transaction on disk.
+// Otherwise it waits only until the replica has the transaction in memory, which is the common
+// configuration.
 type semisync struct{ durable bool }
 
 const (

@@ -17,8 +17,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 )
 
-// servers is a system without PhxSQL: either a standalone server, or three replicating servers.
-// Clients use the first server.
+// servers is a benchmarked system that does not use PhxSQL: either a standalone server, or three
+// replicating servers. Clients use the first server.
 type servers struct {
 	label string
 	dir   string      // directory that close removes; may be ""
@@ -35,7 +35,8 @@ const (
 	replicas        = 3
 )
 
-// common holds the mysqld options that the compared MySQL systems share with a PhxSQL node.
+// common holds the mysqld options that are the same for the compared MySQL systems and for a PhxSQL
+// node.
 const common = `innodb_max_dirty_pages_pct_lwm=0
 binlog_transaction_dependency_history_size=25000
 performance_schema=ON
@@ -90,8 +91,8 @@ func (s *servers) startAll(ctx context.Context, e *environment, dir string, r re
 	return r.join(ctx, s)
 }
 
-// separate gives each server its own network namespace. The links between them have the same delay
-// as the links of a PhxSQL cluster.
+// separate gives each server its own network namespace. The links between the namespaces have the
+// same delay as the links of a PhxSQL cluster.
 func (s *servers) separate(roundTrip time.Duration) (err error) {
 	if roundTrip == 0 {
 		return nil

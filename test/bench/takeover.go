@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// takeoverTest is the workload of the takeover benchmark. It only reads, so replication does
-	// not load its pages into the followers' memory.
+	// takeoverTest is the workload of the takeover benchmark. It is read-only, so replication does
+	// not warm up the followers' caches.
 	takeoverTest = "oltp_point_select"
 	// takeoverLead is how long the first master serves the load before the switchover. At the disk
 	// speed that the Makefile sets, three servers need 35 s to read the workload's pages.
@@ -88,8 +88,8 @@ func (e *environment) takeOver(ctx context.Context, name string) error {
 	return measure("restart", first)
 }
 
-// refill replaces the cloned rows with concurrently inserted rows, so that each server stores them
-// on different pages. It then restarts the cluster with empty caches.
+// refill makes each server store the rows on different pages, by replacing the cloned rows with
+// concurrently inserted rows. It then restarts the cluster with empty caches.
 func (e *environment) refill(ctx context.Context, s *phxsql) error {
 	const clients, batch = 16, 50
 	for table := 1; table <= e.tables; table++ {

@@ -85,8 +85,8 @@ func settle(ctx context.Context, pids [][]int) (usage, error) {
 	return last, err
 }
 
-// perTransaction returns the CPU time, in microseconds, and the bytes read per transaction, between
-// an earlier usage sample and u.
+// perTransaction returns two costs per transaction: the CPU time in microseconds, and the bytes
+// read. Both cover the period from an earlier usage sample to u.
 func (u usage) perTransaction(earlier usage, transactions float64) (cpu [][]float64, read float64) {
 	cpu = make([][]float64, len(u.cpu))
 	for n, node := range u.cpu {
