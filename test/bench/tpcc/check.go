@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// condition is a consistency condition of clause 3.3.2. It must be true for every row of a join;
-// NULL is a violation.
+// condition is a consistency condition from clause 3.3.2 of the TPC-C specification. It is an SQL
+// expression that must be true for every row of a join; NULL counts as a violation.
 type condition struct {
 	number int
 	holds  string
@@ -35,8 +35,8 @@ func (s Scale) joins() map[string][]condition {
 			{3, "waiting IS NULL OR last_new - first_new + 1 = waiting"},
 			{4, "ordered = line_count"},
 			{9, "d_ytd = paid"},
-			// Condition 11, as the specification states it, holds only until the first delivery.
-			// This version adds the number of deliveries.
+			// As the specification states it, condition 11 holds only until the first delivery.
+			// This version adds the number of deliveries, so that it always holds.
 			{11, fmt.Sprintf("placed - COALESCE(waiting, 0) = %d + deliveries", s.delivered())},
 		},
 		`orders

@@ -29,9 +29,9 @@ type Result struct {
 	Latencies []time.Duration
 }
 
-// Run executes the transaction mix of clause 5.2.3 on several connections, until the callback more
-// returns false. Each connection calls the callback before each transaction, so it must be safe for
-// concurrent use. No transaction is interrupted, so all outcomes are known.
+// Run executes the transaction mix of clause 5.2.3 on several connections, until the given callback
+// returns false. Every connection calls the callback before each transaction, so the callback must
+// be safe for concurrent use. No transaction is interrupted, so all outcomes are known.
 func Run(ctx context.Context, db *sql.DB, scale Scale, terminals int, seed uint64, more func() bool) (Result, error) {
 	results, errs := make([]Result, terminals), make([]error, terminals)
 	var wg sync.WaitGroup
@@ -127,8 +127,8 @@ func (t *terminal) exec(ctx context.Context, query string, args ...any) {
 }
 
 // each runs a query, and returns the number of rows. It scans every row into dest, and then calls
-// the callback row if that is not nil. Columns beyond dest are discarded, because TPC-C uses them
-// only for the terminal's display.
+// the given callback, unless the callback is nil. If the result has more columns than dest has
+// elements, the extra columns are discarded; TPC-C only displays them on the terminal.
 func (t *terminal) each(ctx context.Context, query string, args, dest []any, row func()) (n int) {
 	if t.err != nil {
 		return 0

@@ -39,7 +39,7 @@ func TestConsistencyConditions(t *testing.T) {
 		t.Error("a lost order was not found")
 	}
 
-	db.SetMaxOpenConns(1) // Check must see the uncommitted corruption
+	db.SetMaxOpenConns(1) // use a single connection, so that Check sees the uncommitted corruption
 	db.SetMaxIdleConns(1)
 	for damage, violated := range map[string][]int{
 		"UPDATE warehouse SET w_ytd = w_ytd + 1 LIMIT 1":                   {1, 8},

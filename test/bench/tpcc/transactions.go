@@ -29,7 +29,7 @@ func (t *terminal) otherWarehouse(w int) int {
 }
 
 // findCustomer returns the ID of a random customer. It either picks an ID directly, or picks a last
-// name and takes the middle customer among all customers with that name.
+// name. In the second case, it returns the middle entry in the list of customers with that name.
 func (t *terminal) findCustomer(ctx context.Context, w, d int) int {
 	if t.percent(40) {
 		return t.customerID()
@@ -45,8 +45,9 @@ func (t *terminal) findCustomer(ctx context.Context, w, d int) int {
 	return ids[(len(ids)-1)/2]
 }
 
-// newOrder implements clause 2.4. It uses one statement to read all items, and one to insert all
-// order lines. It locks stock rows in key order, which avoids deadlocks.
+// newOrder implements the New-Order transaction (clause 2.4). It uses one statement to read all
+// items, and one to insert all order lines. It locks stock rows in key order, which avoids
+// deadlocks.
 func (t *terminal) newOrder(ctx context.Context, w int) {
 	d, c := t.district(), t.customerID()
 	items, suppliers := t.chooseItems(w)
@@ -116,7 +117,7 @@ func (t *terminal) lockStock(ctx context.Context, supplier, d int, items []any) 
 	return list
 }
 
-// payment implements clause 2.5.
+// payment implements the Payment transaction (clause 2.5).
 func (t *terminal) payment(ctx context.Context, w int) {
 	d, amount := t.district(), fmt.Sprintf("%.2f", t.decimal(100, 500_000, 100))
 	cw, cd := w, d
@@ -139,7 +140,7 @@ func (t *terminal) payment(ctx context.Context, w int) {
 	t.exec(ctx, "INSERT INTO history VALUES (NULL, ?, ?, ?, ?, ?, NOW(), ?, ?)", cw, cd, c, w, d, amount, warehouse+"    "+district)
 }
 
-// orderStatus implements clause 2.6.
+// orderStatus implements the Order-Status transaction (clause 2.6).
 func (t *terminal) orderStatus(ctx context.Context, w int) {
 	d := t.district()
 	c := t.findCustomer(ctx, w, d)
@@ -150,8 +151,8 @@ func (t *terminal) orderStatus(ctx context.Context, w int) {
 	t.each(ctx, "SELECT ol_i_id, ol_supply_w_id, ol_quantity, ol_amount, ol_delivery_d FROM order_line"+ofLines, []any{w, d, o}, nil, nil)
 }
 
-// delivery implements clause 2.7. It uses only locking reads, because the snapshot of a plain read
-// could be older than the order that is being delivered.
+// delivery implements the Delivery transaction (clause 2.7). It uses only locking reads, because
+// the snapshot of a plain read could be older than the order that is being delivered.
 func (t *terminal) delivery(ctx context.Context, w int) {
 	carrier := t.between(1, 10)
 	for d := 1; d <= districts; d++ {
@@ -170,7 +171,7 @@ func (t *terminal) delivery(ctx context.Context, w int) {
 	}
 }
 
-// stockLevel implements clause 2.8.
+// stockLevel implements the Stock-Level transaction (clause 2.8).
 func (t *terminal) stockLevel(ctx context.Context, w int) {
 	d := t.district()
 	var next int
