@@ -112,8 +112,8 @@ func TestAbandonedLockWaitDoesNotBlockFollower(t *testing.T) {
 	fixture.RequireConverged(t, c)
 }
 
-// awaitRows queries a port until a table has at least one row. The parameter rows is the query's
-// FROM clause, and the parameter none is the error message for an empty result.
+// awaitRows queries a port until a table has at least one row. The last two arguments are the
+// query's FROM clause, and the error message for an empty result.
 func awaitRows(t *testing.T, ctx context.Context, c *drill.Cluster, addr, rows, none string) {
 	t.Helper()
 	if err := drill.Eventually(ctx, func() error {
@@ -163,8 +163,8 @@ func withTimeout(t *testing.T, ctx context.Context, d time.Duration) context.Con
 	return ctx
 }
 
-// TestFailoverWhenMysqldHangs suspends the master's mysqld, which has the effect of a hung disk:
-// the process exists and its agent is healthy, but it does not respond.
+// TestFailoverWhenMysqldHangs suspends the master's mysqld to simulate a hung disk. The mysqld
+// process exists and its agent is healthy, but mysqld does not respond.
 func TestFailoverWhenMysqldHangs(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{})

@@ -156,8 +156,8 @@ func binlogReaders(t *testing.T, c *drill.Cluster, o *externalReplica, r *logRea
 	retainLogForReader(t, c, o) // runs last, because it purges the log
 }
 
-// retainLogForReader checks that all nodes retain the log for a disconnected reader until it has
-// reconnected to another node.
+// retainLogForReader disconnects an external replica. It checks that all nodes retain the log for
+// that replica until the replica has reconnected to another node.
 func retainLogForReader(t *testing.T, c *drill.Cluster, o *externalReplica) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 3*time.Minute)
@@ -172,7 +172,7 @@ func retainLogForReader(t *testing.T, c *drill.Cluster, o *externalReplica) {
 		if err := drill.Eventually(ctx, func() error {
 			for _, n := range c.Nodes {
 				if m, err := n.Self(ctx); err != nil || !ok(m) {
-					return fmt.Errorf("%s: node %d: %+v, %v", what, n.ID, m.Log, err) //nolint:errorlint // it may be nil
+					return fmt.Errorf("%s: node %d: %+v, %v", what, n.ID, m.Log, err) //nolint:errorlint // err may be nil
 				}
 			}
 			return nil
@@ -210,8 +210,8 @@ func largeInserts(n int) (inserts []string) {
 	return inserts
 }
 
-// readByMysqlbinlog checks that all nodes serve identical files, which contain each transaction
-// once. It returns the GTIDs in log order.
+// readByMysqlbinlog reads the binary log of every node with mysqlbinlog. All nodes must serve
+// identical files, which contain each transaction once. It returns the GTIDs in log order.
 func readByMysqlbinlog(t *testing.T, ctx context.Context, c *drill.Cluster) (all []string) {
 	t.Helper()
 	gtids := regexp.MustCompile(`(?m)^SET @@SESSION.GTID_NEXT= '([^']+:\d+)'`)

@@ -33,8 +33,8 @@ func TestFailoverTimeIsReported(t *testing.T) {
 		awaitStatus(t, c, "waits for a row lock: UPDATE of 1000 rows (table big.keyed, 25% done", "estimated failover time: ")
 	})
 	s.Run("rewritten row transaction", func(t *testing.T, c *drill.Cluster) {
-		// The lock covers the end of the index. Followers therefore delete all old rows, but block
-		// when they insert the updated rows.
+		// The lock covers the gap at the end of the index. Followers can therefore delete all old
+		// rows, but block when they insert the updated rows.
 		blockFollowers(t, c, "SELECT k FROM big.keyless WHERE k > 1000000 FOR SHARE", "UPDATE big.keyless SET k = 2000000 + id")
 		awaitStatus(t, c, "UPDATE of 15000 rows (table big.keyless, 50% done")
 	})
@@ -50,7 +50,8 @@ func TestFailoverTimeIsReported(t *testing.T) {
 	s.Run("outage with two elections", outageWithTwoElections)
 }
 
-// blockFollowers calls lockFollowers and then runs a statement.
+// blockFollowers takes a lock on each follower, and then runs a statement that the lock keeps the
+// followers from applying.
 func blockFollowers(t *testing.T, c *drill.Cluster, lock, statement string) {
 	lockFollowers(t, c, lock)
 	if err := c.Exec(fixture.Timeout(t, time.Minute), statement); err != nil {
@@ -107,9 +108,9 @@ func awaitStatus(t *testing.T, c *drill.Cluster, want ...string) (text string) {
 	return text
 }
 
-// concurrentAlterIsShown blocks the master's commit of an ALTER TABLE that the followers have
-// finished. After the master commits, readers block the followers' commits. The status must show
-// both states.
+// concurrentAlterIsShown checks that the status shows two states of a concurrent ALTER TABLE. In
+// the first, the followers have finished the statement, and a lock blocks the master's commit. In
+// the second, the master has committed, and readers block the followers' commits.
 func concurrentAlterIsShown(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, 3*time.Minute)
 	const read = "SELECT COUNT(*) FROM big.keyed"
@@ -142,7 +143,7 @@ func outageWithTwoElections(t *testing.T, c *drill.Cluster) {
 	err := drill.Eventually(ctx, func() error {
 		asked := time.Now()
 		st, err := c.Status(ctx)
-		if err != nil || st.Outage == nil { // the promotion ends the blocking lock, so a slow poll can miss the outage
+		if err != nil || st.Outage == nil { // a slow poll can miss the outage, because the promotion ends the session that holds the lock
 			return errors.Join(err, c.MasterBesides(ctx, old))
 		}
 		lasted = asked.Sub(killed)

@@ -80,8 +80,8 @@ func changeRoles(ctx context.Context, t *testing.T, c *drill.Cluster, w *drill.W
 	}
 }
 
-// awaitLease waits until the master's remaining lease is between low and high, and all members have
-// applied the latest settings.
+// awaitLease waits until the master's remaining lease time is within the given bounds, and all
+// members have applied the latest settings.
 func awaitLease(t *testing.T, c *drill.Cluster, low, high time.Duration) {
 	t.Helper()
 	err := drill.Eventually(fixture.Timeout(t, time.Minute), func() error {

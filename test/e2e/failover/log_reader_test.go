@@ -25,7 +25,7 @@ type logReader struct {
 	stop  context.CancelFunc
 	ended chan struct{}
 
-	// Only the reader's goroutine may access these fields until it has ended.
+	// While the reader's goroutine runs, no other goroutine may access these fields.
 	file       string
 	position   string
 	openGTID   string // the GTID of the transaction that is not yet complete

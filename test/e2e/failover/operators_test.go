@@ -77,7 +77,7 @@ func stopAll(t *testing.T, c *drill.Cluster) {
 				t.Fatal(err)
 			}
 		}
-		if round == 0 { // the next stop must hit servers that are still starting
+		if round == 0 { // wait only until mysqld is launched, so that the next round stops servers that are still starting
 			if err := drill.Eventually(ctx, func() error { _, err := c.Nodes[0].ServerPID(); return err }); err != nil {
 				t.Fatal(err)
 			}

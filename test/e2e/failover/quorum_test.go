@@ -9,9 +9,9 @@ import (
 )
 
 // TestNoAcknowledgementWithoutQuorum kills both followers, and checks that a commit waits until a
-// follower returns. By default, semi-synchronous replication falls back to asynchronous after ten
-// seconds. The test uses a lease longer than that, so that only the missing quorum keeps the commit
-// waiting.
+// follower returns. The commit must wait even beyond ten seconds, after which MySQL by default
+// falls back to asynchronous replication. The test uses a lease longer than ten seconds, so that
+// only the missing quorum keeps the commit waiting.
 func TestNoAcknowledgementWithoutQuorum(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})

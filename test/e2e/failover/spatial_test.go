@@ -14,8 +14,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// spatialTables are the index definitions of tables without a primary key. For the first tables in
-// the list, MySQL's applier would use the SPATIAL index to find rows.
+// spatialTables are the index definitions of test tables that have no primary key. In the tables at
+// the start of the list, MySQL's applier would use the SPATIAL index to find rows.
 var spatialTables = []string{
 	"SPATIAL (g)",
 	"h POINT NOT NULL SRID 0 DEFAULT (POINT(1, 1)), SPATIAL (h), SPATIAL (g), KEY (n)",
@@ -27,7 +27,8 @@ var spatialTables = []string{
 	"SPATIAL (g) INVISIBLE",
 }
 
-// changeSpatialTables changes rows that differ only in their geometry, in each kind of transaction.
+// changeSpatialTables runs each kind of transaction on rows that differ only in their geometry
+// column.
 func changeSpatialTables(t *testing.T, c *drill.Cluster) {
 	t.Helper()
 	const points = "WITH RECURSIVE s (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s WHERE i < 100) SELECT POINT(i DIV 2, 0)"
@@ -114,7 +115,7 @@ func TestSpatialIndexWithoutKeySurvivesFaults(t *testing.T) {
 		}
 	}
 	t.Run("readers", func(t *testing.T) {
-		if err := c.Exec(ctx, "CREATE DATABASE big"); err != nil { // the readers' default schema
+		if err := c.Exec(ctx, "CREATE DATABASE big"); err != nil { // the reading sessions use this database as their default schema
 			t.Fatal(err)
 		}
 		blockFollowers(t, c, "SELECT COUNT(*) FROM gis.t0", update)
@@ -124,7 +125,7 @@ func TestSpatialIndexWithoutKeySurvivesFaults(t *testing.T) {
 	if n := replicationStops(t, c); n > 0 {
 		t.Errorf("replication has stopped %d times", n)
 	}
-	if err := c.Exec(ctx, update); err != nil { // this update follows any full backup, so the restore must replay it from the log
+	if err := c.Exec(ctx, update); err != nil { // no full backup includes this update, so the restore must replay it from the log
 		t.Fatal(err)
 	}
 	s.RecordPoint(t)

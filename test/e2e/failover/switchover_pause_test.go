@@ -123,8 +123,8 @@ func insertThreeRows(db *sql.DB) error {
 }
 
 // awaitTimeZones waits until a new cluster has filled its time zone tables. Otherwise each
-// switchover would interrupt the transaction that fills them, and each new master would restart it
-// during the measurement.
+// switchover would interrupt the transaction that fills those tables, and each new master would
+// rerun that transaction during the measurement.
 func awaitTimeZones(t *testing.T, c *drill.Cluster) {
 	t.Helper()
 	db, err := c.Open(c.Nodes[0].RW, "")
@@ -178,8 +178,8 @@ func TestSwitchoverPause(t *testing.T) {
 			w.lap()
 			_, err = c.Run(ctx, "switchover", "--to", strconv.Itoa(fixture.OtherNode(c, master).ID))
 			if err != nil && strings.Contains(err.Error(), "has not executed enough") && refused < times/5 {
-				// On a busy machine the followers fall behind the clients' writes, so refusing the
-				// switchover is correct.
+				// Tolerate a refused switchover. On a busy machine, the followers fall behind the
+				// clients' writes, so the refusal is correct.
 				refused++
 				stop()
 				fixture.RequireConverged(t, c)

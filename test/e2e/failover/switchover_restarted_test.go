@@ -12,7 +12,8 @@ import (
 )
 
 // A member cannot be elected for one lease duration after it restarts. A switchover to that member
-// waits for this period to end, or is refused if the lease is too long. No other member takes over.
+// must wait for this period to end, or be refused if the lease is too long to wait for. In neither
+// case may another member become the master.
 func TestSwitchoverToARestartedMember(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})

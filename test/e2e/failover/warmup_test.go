@@ -13,7 +13,8 @@ import (
 )
 
 // warmFollowers waits until each server's buffer pool dump lists the pages of a new table. A
-// follower's mysqld writes no dump of its own, so its dump must have come from the master.
+// follower's mysqld never writes a dump itself, so a follower's dump must have come from the
+// master.
 func warmFollowers(t *testing.T, c *drill.Cluster) {
 	fillTable(t, c, "cached", "id INT PRIMARY KEY, k INT, c VARCHAR(200)", 2000)
 	ctx := fixture.Timeout(t, 3*time.Minute)

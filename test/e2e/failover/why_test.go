@@ -97,8 +97,8 @@ func TestWhy(t *testing.T) {
 	}
 }
 
-// awaitFailoverReport waits until the function want accepts every node's report of the last
-// failover away from the old master. It returns the last node's report.
+// awaitFailoverReport waits until every node reports the failover from the old master, and the
+// given check accepts each report. It returns the last node's report.
 func awaitFailoverReport(t *testing.T, c *drill.Cluster, old *drill.Node, want func(events.FailoverReport) error) events.FailoverReport {
 	t.Helper()
 	ctx := fixture.Timeout(t, 3*time.Minute)
@@ -129,7 +129,7 @@ func awaitFailoverReport(t *testing.T, c *drill.Cluster, old *drill.Node, want f
 	return found
 }
 
-// readEvidence reads the saved rolled-back transaction with mysqlbinlog.
+// readEvidence uses mysqlbinlog to read the file in which a node saved a rolled-back transaction.
 func readEvidence(t *testing.T, dir string) {
 	t.Helper()
 	out, err := fixture.Engine.Command(t.Context(), "mysqlbinlog", "--verbose", "--base64-output=decode-rows", filepath.Join(dir, "tail.binlog")).Output()
