@@ -54,7 +54,7 @@ func autoNodes(t *testing.T) ([]*autoNode, []string) {
 	var hosts []string
 	for i := range 3 {
 		ip := net.ParseIP(own).To4()
-		ip[1] += byte(63 * i) // netlab.Loopback never returns addresses in these ranges
+		ip[1] += byte(63 * i) // use address ranges that netlab.Loopback never returns, to avoid conflicts
 		hosts = append(hosts, ip.String())
 	}
 	var nodes []*autoNode
@@ -71,9 +71,9 @@ func autoNodes(t *testing.T) ([]*autoNode, []string) {
 	return nodes, hosts
 }
 
-// startBlank starts the node without a node ID. Except in the long suite, the node starts with an
-// initialized MySQL data directory, to save CPU time. That is the state in which a crash just
-// before creating a cluster would leave it.
+// startBlank starts the node without a node ID. To save CPU time, the node gets an initialized
+// MySQL data directory, except in the long suite. A real node is in the same state if it crashes
+// just before it creates a cluster.
 func (n *autoNode) startBlank() {
 	fixture.NoError(n.t, os.RemoveAll(n.dir))
 	if !testenv.Long() {
@@ -129,7 +129,8 @@ func (n *autoNode) query(q string) (count int) {
 	return count
 }
 
-// awaitVoters waits until the nodes are ready and are the only members, and returns the cluster ID.
+// awaitVoters waits until the given nodes are ready and the cluster has no other members. It
+// returns the cluster ID.
 func awaitVoters(t *testing.T, nodes []*autoNode, want ...paxos.NodeID) string {
 	t.Helper()
 	for _, n := range nodes {
@@ -162,8 +163,8 @@ func TestNodesFormAndRepairTheirCluster(t *testing.T) {
 	cluster := awaitVoters(t, nodes, 1, 2, 3)
 	b.query("CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY); INSERT INTO d.t VALUES (1); SELECT 1")
 
-	// Start two hosts with empty disks. They must not form a cluster, whether the third host is
-	// down or up.
+	// Start two of the three hosts with empty disks. They must not form a new cluster, whether the
+	// third host is down or up.
 	for _, n := range nodes {
 		n.kill()
 	}
@@ -177,8 +178,8 @@ func TestNodesFormAndRepairTheirCluster(t *testing.T) {
 	b.await("/readyz", "no_leader")
 	c.await("/readyz", `"ok":false`)
 
-	// Restore one of the two disks, which gives the cluster a quorum again. The node whose disk is
-	// still lost then replaces its own former member.
+	// Restore one of the two lost disks, which gives the cluster a quorum again. The node whose
+	// disk is still lost then joins as a new member, and replaces its own former membership.
 	a.kill()
 	b.kill()
 	fixture.NoError(t, os.RemoveAll(b.dir))

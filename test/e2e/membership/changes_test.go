@@ -36,8 +36,8 @@ func TestMembershipChangesUnderLoad(t *testing.T) {
 	w := fixture.Load(t, c)
 	ctx := fixture.Timeout(t, 5*time.Minute)
 	fixture.FillAndPurgeLog(t, c, 8)
-	// Restart the node to clear its in-memory log cache. New nodes can then get the data neither
-	// from the purged log nor from that cache.
+	// Restart the node to clear its in-memory log cache. The log on disk is purged, so new nodes
+	// must then clone the data.
 	if err := w.AtFullSpeed(ctx, c.Nodes[0].KillAll); err != nil {
 		t.Fatal(err)
 	}
@@ -89,8 +89,9 @@ func TestMembershipChangesUnderLoad(t *testing.T) {
 	fixture.VerifyWorkload(t, c, w)
 }
 
-// replaceAtSameAddress checks that a join with a conflicting address is refused immediately and
-// leaves the token valid, and that a dead member can be replaced at its own address.
+// replaceAtSameAddress checks two cases. A join with an address that is already in use must be
+// refused immediately, and must leave the token valid. A new node must be able to replace a dead
+// member at that member's address.
 func replaceAtSameAddress(t *testing.T, c *drill.Cluster, dead *drill.Node) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 2*time.Minute)
@@ -262,7 +263,7 @@ func TestTwoDataNodesAndWitness(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	witness.Env = []string{"XDG_CACHE_HOME=" + t.TempDir()} // it restarts without a MySQL installation
+	witness.Env = []string{"XDG_CACHE_HOME=" + t.TempDir()} // the witness must be able to restart without a MySQL installation
 	for _, n := range []*drill.Node{master, witness, fixture.OtherNode(c, master, witness)} {
 		began := time.Now()
 		if err := w.AtFullSpeed(ctx, n.KillAll); err != nil {

@@ -77,7 +77,7 @@ func (s *latencyProbe) lap() (p50, p99 time.Duration, n int) {
 type copyCost struct {
 	rounds, megabytes int
 	rate              string
-	quiet             time.Duration // the length of a measurement without a clone
+	quiet             time.Duration // duration of each baseline measurement, during which no clone runs
 }
 
 func copyCostOf(t *testing.T) copyCost {
@@ -136,7 +136,7 @@ func medianLap(ls []lap) lap {
 	}
 }
 
-// ratios formats each figure of lap l as a multiple of the same figure of lap o.
+// ratios formats each figure of the receiver as a multiple of the same figure in another lap.
 func (l lap) ratios(o lap) string {
 	return fmt.Sprintf("p50 x%.2f, p99 x%.2f, commits/s x%.2f", float64(l.p50)/float64(o.p50), float64(l.p99)/float64(o.p99), l.rate/o.rate)
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// slowCopy throttles clones, so that a test has time to interrupt one.
+// slowCopy is a configuration that throttles cloning, so that a test has time to interrupt a clone.
 const slowCopy = fixture.SmallLog + "[copy]\nrate = \"16MiB\"\n"
 
 // awaitDonor waits until a node has cloned at least 1 MiB from a donor that is not excluded, and
@@ -48,9 +48,9 @@ func awaitDonor(t *testing.T, c *drill.Cluster, n *drill.Node, excluded ...*dril
 	return donor
 }
 
-// TestInterruptedCloneRestarts kills the donor's mysqld, then the donor's mysqld and agent, and
-// then the recipient. The clone restarts automatically each time. If no other follower is
-// available, the master is the donor.
+// TestInterruptedCloneRestarts interrupts a clone three times. It kills the donor's mysqld, then
+// the donor's mysqld and agent, and then the recipient. The clone must restart automatically each
+// time. If no other follower is available, the master becomes the donor.
 func TestInterruptedCloneRestarts(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := fixture.Start(t, drill.Options{Extra: slowCopy})

@@ -91,7 +91,7 @@ func TestCopiedDisksAreForkedOrMoved(t *testing.T) {
 	}
 	original := awaitVoters(t, nodes, 1, 2, 3)
 	nodes[0].query("CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY); INSERT INTO d.t VALUES (1); SELECT 1")
-	nodes[0].awaitStatus(target) // a member has begun to send backups
+	nodes[0].awaitStatus(target) // wait until a member has begun to write backups
 	for _, args := range [][]string{{"member", "set", strings.Join(hosts, ",")}, {"backup", "now"}} {
 		_, err := nodes[0].run(args...)
 		fixture.NoError(t, err)
@@ -146,7 +146,8 @@ func TestCopiedDisksAreForkedOrMoved(t *testing.T) {
 		t.Fatal("the cluster has changed")
 	}
 
-	// First lose the disk of a host whose bootstrap list names only that host. Then lose all disks.
+	// Test the loss of disks. First, one host loses its disk while its bootstrap member list names
+	// only itself. Afterward, all hosts lose their disks.
 	stopNodes(t, moved[:1])
 	moved[0].env = append(moved[0].env, "PHXSQL_BOOTSTRAP_MEMBERS="+newHosts[0], "PHXSQL_BACKUP_TARGET=", "PHXSQL_BACKUP_PUBLIC_KEY=")
 	moved[0].start()
@@ -167,9 +168,9 @@ func TestCopiedDisksAreForkedOrMoved(t *testing.T) {
 	moved[0].await("/readyz", "creation_refused")
 }
 
-// A member's disk is reverted to a snapshot, and no running member can detect that. The cluster
-// therefore begins a second, conflicting history. When the member with the first history returns,
-// it must be fenced.
+// A member's disk is reverted to a snapshot, and no running member can detect the reversion. The
+// cluster therefore writes a second history that conflicts with the original history. When the
+// member with the original history returns, it must be fenced.
 func TestConflictingHistoryIsFenced(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
@@ -191,7 +192,7 @@ func TestConflictingHistoryIsFenced(t *testing.T) {
 	unaware := first.Dir() + ".snapshot"
 	fixture.NoError(t, drill.SaveDisk(ctx, first, unaware))
 	for round := range 3 {
-		if round == 1 { // by now the other members refuse this node, so it cannot compare the histories itself
+		if round == 1 { // make the node forget that it is fenced; the other members now refuse it, so it cannot compare the histories itself
 			fixture.NoError(t, drill.RevertDisk(ctx, first, unaware))
 		}
 		fixture.NoError(t, first.Start())

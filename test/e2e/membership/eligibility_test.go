@@ -18,8 +18,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// slowChecks slows down consistency checks, so that comparing the table that fillItems creates
-// takes several rounds.
+// slowChecks is a configuration that slows down consistency checks. A check then needs several
+// rounds to compare the table that fillItems creates.
 const slowChecks = "[audit]\nrate = 1000\nprove_rate = 1000\n"
 
 const sumOfItems = "SELECT SUM(v) FROM shop.items"
@@ -79,8 +79,8 @@ func latestEvent(t *testing.T, c *drill.Cluster, ctx context.Context, n *drill.N
 	return found
 }
 
-// savedRows counts the rows with the given value that repairs on a node saved before overwriting
-// them.
+// savedRows counts the rows that a repair on the node saved before overwriting them. It counts only
+// rows with the given value.
 func savedRows(t *testing.T, n *drill.Node, value int) int {
 	t.Helper()
 	files, _ := filepath.Glob(filepath.Join(n.Dir(), "repaired", "*.sql"))
@@ -117,8 +117,9 @@ func killDuringRepair(t *testing.T, c *drill.Cluster, ctx context.Context, m *dr
 	<-done
 }
 
-// The master is lost while a follower is partly repaired. The other follower must take over,
-// although it was down and has the shorter log. It then finishes the repair automatically.
+// The master is lost while one follower is partly repaired. The other follower must become the
+// master, although it was down and has the shorter log. The new master must then finish the repair
+// automatically.
 func TestRepairContinuesAfterFailover(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease + slowChecks})

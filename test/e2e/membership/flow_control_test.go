@@ -69,8 +69,8 @@ func TestFlowControlThrottlesCommits(t *testing.T) {
 	fixture.VerifyWorkload(t, c, w)
 }
 
-// throttleProcesses alternately suspends and resumes processes, until the channel end is closed. In
-// each cycle, the processes are suspended for the duration rest, and resumed for the duration run.
+// throttleProcesses alternately suspends and resumes processes, until the given channel is closed.
+// The two durations are how long the processes run and how long they are suspended in each cycle.
 func throttleProcesses(pids func() []int, run, rest time.Duration, end <-chan struct{}) {
 	for {
 		now := pids()
@@ -93,16 +93,16 @@ func throttleProcesses(pids func() []int, run, rest time.Duration, end <-chan st
 	}
 }
 
-// TestFlowControlLetsNewNodeCatchUp joins a node under a continuous load that exceeds what its
-// throttled mysqld can apply. The node receives the data, is verified and becomes a voter, while
-// commits continue.
+// TestFlowControlLetsNewNodeCatchUp adds a node whose mysqld is throttled, under a continuous load
+// that this mysqld cannot keep up with. The node must receive the data, be verified and become a
+// voter, while commits continue.
 func TestFlowControlLetsNewNodeCatchUp(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := fixture.Start(t, drill.Options{Nodes: 1})
 	w := fixture.Load(t, c)
 	first := c.Nodes[0]
 	watch := startLatencyProbe(t, c, first, 64)
-	if err := w.WaitAck(fixture.Timeout(t, time.Minute), time.Now().Add(20*time.Second)); err != nil { // builds up a log to apply
+	if err := w.WaitAck(fixture.Timeout(t, time.Minute), time.Now().Add(20*time.Second)); err != nil { // let the load run, so that the new node has a backlog to apply
 		t.Fatal(err)
 	}
 	token, err := c.Run(fixture.Timeout(t, time.Minute), "token", "create")

@@ -125,8 +125,8 @@ func TestForeignNodesAreRejected(t *testing.T) {
 	if err != nil {
 		t.Error(err)
 	}
-	// The restart reopens all connections that the quorum needs, with certificates that were issued
-	// after the test began.
+	// Restart a node, so that the connections needed for a quorum are reopened. The new connections
+	// use certificates that were renewed during the test.
 	if err := c.Nodes[1].KillAll(); err != nil {
 		t.Fatal(err)
 	}
@@ -247,8 +247,8 @@ func duplicateNode(t *testing.T, c *drill.Cluster, n *drill.Node) {
 	if err := c.WaitServing(ctx); err != nil {
 		t.Fatal(err)
 	}
-	// Remove the address that is recorded in the copy. This simulates a second machine with the
-	// same host name, which the check of that address cannot detect.
+	// Remove the address that is recorded in the copied directory. This simulates a second machine
+	// with the same host name, a case that the address check cannot detect.
 	fixture.NoError(t, os.Remove(filepath.Join(dir, "address.json")))
 	s := newForeignNode(t, n.ID, dir, filepath.Join(filepath.Dir(n.Config()), "cluster.secret"))
 	end := s.run(t, "server")

@@ -63,7 +63,7 @@ func (f *formerMember) credentialsFor(t *testing.T, id paxos.NodeID, key func() 
 }
 
 // checkFormerMemberRejected checks that a remaining member rejects a former member on every port,
-// whichever identity it claims.
+// whichever identity the former member claims.
 func checkFormerMemberRejected(t *testing.T, c *drill.Cluster, n *drill.Node) {
 	t.Helper()
 	f := newFormerMember(t, n)
@@ -164,8 +164,8 @@ func (f *formerMember) checkForwardingRejected(t *testing.T, c *drill.Cluster, a
 	}
 }
 
-// checkJoinRequiresToken checks that the cluster secret alone no longer suffices to join, once a
-// removed member knows that secret. A new node then needs a join token.
+// checkJoinRequiresToken checks that a new node needs a join token after a member has been removed.
+// The cluster secret alone must no longer suffice, because the removed member knows it.
 func checkJoinRequiresToken(t *testing.T, c *drill.Cluster, id int, want string) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 2*time.Minute)

@@ -73,7 +73,7 @@ func TestDamagedMemberIsRebuilt(t *testing.T) {
 }
 
 // TestBothFollowersAreRebuilt makes both followers need a rebuild at the same time. Only the master
-// has good data, so neither follower may wait for the other as its donor.
+// has good data, so neither follower may wait to clone the other follower.
 func TestBothFollowersAreRebuilt(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})
@@ -110,8 +110,8 @@ func TestBothFollowersAreRebuilt(t *testing.T) {
 	fixture.RequireConverged(t, c)
 }
 
-// damagedAgain checks two more kinds of damage: damage that does not show in the GTID set, and a
-// data directory with missing files.
+// damagedAgain checks that members are rebuilt after two more kinds of damage: damage that does not
+// show in the GTID set, and missing files in the data directory.
 func damagedAgain(t *testing.T, ctx context.Context, c *drill.Cluster, a, b *drill.Node) {
 	t.Helper()
 	execBypassingAgent(t, a, "SET sql_log_bin = OFF", "DELETE FROM d.t WHERE id = 1")

@@ -79,7 +79,7 @@ func (n *roamingWriters) write(ctx context.Context, k int64) {
 	}
 }
 
-// writeVia writes through one node until a write fails, at most 200 times.
+// writeVia writes through one node. It stops at the first failed write, or after 200 writes.
 func (n *roamingWriters) writeVia(ctx context.Context, addr string, k int64) error {
 	db, err := n.c.Open(addr, "nomads")
 	if err != nil {
@@ -334,7 +334,7 @@ func TestGrowReplaceAndShrinkCluster(t *testing.T) {
 	c := fixture.Start(t, drill.Options{Nodes: 1, Extra: slowCopy})
 	l := &lifecycle{t: t, c: c, w: startRoamingWriters(t, c), ctx: fixture.Timeout(t, 40*time.Minute), ids: []int{1}}
 	fixture.FillAndPurgeLog(t, c, 8)
-	killAndRestart(t, c.Nodes[0]) // clears the in-memory log cache, so that new nodes can get the data neither from it nor from the log
+	killAndRestart(t, c.Nodes[0]) // clear the in-memory log cache; the log on disk is purged, so new nodes must then clone
 	l.w.mark("1")
 	l.grow(map[string]func(*drill.Node){
 		"itself": l.killJoiner, "donor": l.killDonor, "leader": l.killLeader, "donor's server": l.killDonorsServer,

@@ -16,9 +16,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestCloneOfCorruptMemberIsRepaired changes a row on a follower, bypassing its agent, and lets
-// another node clone that follower. The clone is compared with the master before it serves reads,
-// and the row is repaired from the master. The consistency check that follows immediately repairs
+// TestCloneOfCorruptMemberIsRepaired changes a row on a follower, bypassing its agent, and lets a
+// new node clone that follower. Before the new node serves reads, it must be compared with the
+// master, and the row must be repaired. A consistency check follows immediately, and must repair
 // the donor too.
 func TestCloneOfCorruptMemberIsRepaired(t *testing.T) {
 	fixture.Parallel(t)
@@ -41,8 +41,8 @@ func TestCloneOfCorruptMemberIsRepaired(t *testing.T) {
 	for try := 1; ; try++ {
 		fixture.WipeData(t, recipient)
 		fixture.AwaitRebuilt(t, "data of a damaged member", recipient, try)
-		// On a very busy machine the follower may not respond in time, and the master then becomes
-		// the donor instead.
+		// Retry if the node cloned the master instead of the corrupt follower. That happens on a
+		// very busy machine, when the follower does not respond in time.
 		if b, err := os.ReadFile(recipient.Log()); err == nil && strings.Contains(string(b), "rows taken from the master") || try == 3 {
 			break
 		}
@@ -107,9 +107,10 @@ func watchReads(t *testing.T, c *drill.Cluster, n *drill.Node) func() int {
 	return func() int { cancel(); return <-seen }
 }
 
-// TestUnverifiedCloneWaitsForMaster kills the only other data node while a node's cloned data is
-// unverified. Although it has a quorum with the witness, the node serves no reads and reports the
-// reason. When the other node returns, it becomes the master again and the cloned data is verified.
+// TestUnverifiedCloneWaitsForMaster kills the master while the only other data node has cloned data
+// that is not yet verified. That node has a quorum with the witness, but must serve no reads and
+// must report the reason. When the killed node returns, it becomes the master again, and the cloned
+// data is verified.
 func TestUnverifiedCloneWaitsForMaster(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := fixture.Start(t, drill.Options{Nodes: 2, Extra: fixture.SmallLog + "[audit]\nprove_rate = 100\n"}) // verification takes about 40 seconds
