@@ -16,7 +16,7 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestDumpsAndToolAccounts covers tasks that users carry over from other MySQL servers: loading
+// TestDumpsAndToolAccounts tests routine tasks that users know from other MySQL servers: loading
 // dumps, creating the accounts that third-party tools require, and resetting lost passwords.
 func TestDumpsAndToolAccounts(t *testing.T) {
 	fixture.Parallel(t)
@@ -64,7 +64,8 @@ func dumpDefaults(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	}
 }
 
-// dumpEverything dumps all schemas and accounts of a cluster, and loads them into it again.
+// dumpEverything dumps all schemas and accounts of a cluster, and loads the dump into the same
+// cluster.
 func dumpEverything(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	fixture.MySQLClient(t, ctx, c, c.Nodes[0].RW, `CREATE DATABASE aaa; CREATE DATABASE zzz;
 		CREATE TABLE aaa.t (a INT PRIMARY KEY); CREATE TABLE zzz.t (a INT PRIMARY KEY); INSERT INTO zzz.t VALUES (7);
@@ -143,7 +144,7 @@ func toolAccounts(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	}
 }
 
-// As in MySQL, REVOKE ALL ON *.* leaves no privilege at any level.
+// revokeAll checks that REVOKE ALL ON *.* leaves no privilege at any level, as in MySQL.
 func revokeAll(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	fixture.MySQLClient(t, ctx, c, c.Nodes[0].RW, `CREATE PROCEDURE my_app.p() DO 1; GRANT EXECUTE ON PROCEDURE my_app.p TO cdc WITH GRANT OPTION;
 		GRANT INSERT, UPDATE (a) ON my_app.t TO cdc WITH GRANT OPTION; GRANT SELECT ON my_app.* TO cdc, dba WITH GRANT OPTION;`)
@@ -170,7 +171,7 @@ func revokeAll(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	}
 }
 
-// A lost password can be reset from any node, including followers.
+// lostPassword checks that a lost password can be reset from any node, including followers.
 func lostPassword(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	fixture.MySQLClient(t, ctx, c, c.Nodes[0].RW, "CREATE USER lost IDENTIFIED BY 'nobody knows'; ALTER USER lost ACCOUNT LOCK;")
 	for _, n := range c.Nodes {
@@ -191,7 +192,8 @@ func lostPassword(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	}
 }
 
-// Outside a dump, statements that would make members diverge are rejected rather than ignored.
+// noLocalStatements checks statements that would make members diverge. Unless they are part of a
+// dump, they must be rejected rather than ignored.
 func noLocalStatements(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	for _, ask := range []string{"SET sql_log_bin = 0; DROP DATABASE aaa", "SET GLOBAL gtid_purged = ''"} {
 		cmd := fixture.Engine.Command(ctx, "mysql", append(fixture.ClientArgs(t, c, c.Nodes[0].RW), tlsModes[0], "-e", ask)...)

@@ -17,9 +17,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// After a migration, the former source server replicates from the cluster, through normal work and
-// a failover. It stops at a statement that it cannot apply. Finally it takes over again, with the
-// same data as the cluster.
+// After a migration, the former source server replicates from the cluster, during a normal workload
+// and a failover. Its replication stops at a statement that it cannot apply. Finally, the source
+// server becomes the writable server again, with the same data as the cluster.
 func TestFailback(t *testing.T) {
 	fixture.Parallel(t)
 	for _, series := range []string{"5.7", "8.0", "8.4"} {
@@ -44,7 +44,7 @@ type failbackRun struct {
 }
 
 func newFailbackRun(t *testing.T, series string, gtids bool) *failbackRun {
-	// The server ID 1 is the same as the server ID of a cluster member.
+	// Deliberately use server ID 1, which a cluster member also has.
 	args := []string{"--server-id=1", "--log-bin=old", "--binlog-format=ROW", "--event-scheduler=ON"}
 	if gtids {
 		args = append(args, "--gtid-mode=ON", "--enforce-gtid-consistency=ON")
@@ -99,7 +99,7 @@ func (r *failbackRun) run() {
 		r.source.Exec(t, "SET GLOBAL super_read_only = ON")
 	}
 	r.write("INSERT INTO shop.t (id) VALUES (5)")
-	testenv.EventuallyNil(t, "the failback", func() error { // refused until the source has reconnected
+	testenv.EventuallyNil(t, "the failback", func() error { // retry, because the failback is refused until the source server has reconnected
 		out, err := r.cluster.Run(r.ctx, "failback", "finish", "--to", to)
 		if err != nil {
 			return fmt.Errorf("%w: %s", err, out)
@@ -109,8 +109,8 @@ func (r *failbackRun) run() {
 	r.verify()
 }
 
-// failbackWork holds typical statements of applications and administrators, which run in the
-// cluster.
+// failbackWork holds typical statements of applications and administrators. The test runs them on
+// the cluster.
 var failbackWork = []string{
 	`CREATE TABLE shop.parent (id INT PRIMARY KEY, note VARCHAR(20), j JSON, d DECIMAL(10, 2), f FLOAT, g GEOMETRY, b LONGBLOB, e ENUM('a', 'b'),
 		bits BIT(9), at DATETIME(6), ts TIMESTAMP(3) NULL, span TIME(2), y YEAR, v INT AS (id + 1)) CHARSET utf8mb4 COLLATE = utf8mb4_0900_ai_ci`,
@@ -140,9 +140,9 @@ func (r *failbackRun) write(statements ...string) {
 }
 
 // replicateManually sets up replication from the cluster to the source server, as the manual
-// describes. The cluster never sends its log from before the cut-over, which holds the initial
-// copy. It refuses a start position in that part of the log, and GTID auto-positioning skips that
-// part.
+// describes. The log from before the cut-over holds the initial copy, so the cluster must never
+// send it. The cluster refuses a start position in that part of the log, and GTID auto-positioning
+// skips that part.
 func (r *failbackRun) replicateManually() {
 	st, err := api.GetFollowStatus.Call(r.ctx, r.cluster.API())
 	if err != nil {

@@ -10,21 +10,21 @@ import (
 	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
-// faultProxy is a TCP proxy to a server that can simulate a network partition.
+// faultProxy is a TCP proxy in front of a server. It can simulate a network partition.
 type faultProxy struct {
 	to string
 
 	mu          sync.Mutex
 	cut         bool
-	remaining   int64         // bytes that the server must still send before done is closed; 0 if no trigger is set
+	remaining   int64         // bytes that the server must still send to fire the trigger; 0 if no trigger is set
 	cutWhenDone bool          // cut the connections when remaining reaches 0
 	done        chan struct{} // closed when remaining reaches 0
 	conns       map[net.Conn]bool
 	held        *heldRequest // the request to delay, set by the hold method
 }
 
-// newFaultProxy starts a proxy that listens in the network namespace of n, or of the test process
-// if n is nil.
+// newFaultProxy starts a proxy that listens in the network namespace of node n. If n is nil, the
+// proxy listens in the namespace of the test process.
 func newFaultProxy(t *testing.T, n *drill.Node, addr, to string) *faultProxy {
 	t.Helper()
 	ln, err := net.Listen("tcp", addr)

@@ -86,7 +86,8 @@ func (m *partitionedImport) importWithFault(cut bool, f func() error) {
 	}
 }
 
-// awaitOtherLeader waits until a member other than the given one replicates from the source server.
+// awaitOtherLeader waits until a different member has become the leader and replicates from the
+// source server. The argument is the previous leader.
 func (m *partitionedImport) awaitOtherLeader(than *drill.Node) {
 	m.t.Helper()
 	if err := drill.Eventually(m.ctx, func() error {
@@ -174,8 +175,8 @@ func (m *partitionedImport) checkImportRemoved() {
 	}
 }
 
-// cutOver finishes the import. As soon as the cut-over has made the source server read-only, the
-// leader is isolated, and all nodes are partitioned from the source server.
+// cutOver finishes the import, and injects faults as soon as the source server has become
+// read-only. It isolates the leader, and partitions all nodes from the source server.
 func (m *partitionedImport) cutOver(leader *drill.Node) {
 	m.t.Helper()
 	healed := make(chan error, 1)

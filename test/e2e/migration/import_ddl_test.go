@@ -14,8 +14,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// A table may be altered after a cut-over has run its checks, but before writes stop. The cut-over
-// must compare that table too.
+// A table may be altered after the cut-over has run its checks, but before writes on the source
+// server stop. The cut-over must also compare the rows of that altered table.
 func TestCutOverComparesLateDDL(t *testing.T) {
 	fixture.Parallel(t)
 	source := newSource(t, mysqltest.Template{Engine: mysqltest.Series(t, "5.7")}, "--skip-ssl")

@@ -93,8 +93,8 @@ func (m importFixture) sourceIsWritable() {
 
 const allRows = "SELECT GROUP_CONCAT(id, note ORDER BY id) FROM shop.t"
 
-// unloggedRow returns statements that make the source server log a change to a row that the cluster
-// does not have.
+// unloggedRow returns statements that create a row without logging it, and then change the row with
+// logging on. The cluster therefore receives a change to a row that it does not have.
 func unloggedRow(id int) []string {
 	return []string{
 		"SET sql_log_bin = 0", fmt.Sprintf("INSERT INTO shop.t VALUES (%d, '')", id), "SET sql_log_bin = 1",
@@ -103,8 +103,8 @@ func unloggedRow(id int) []string {
 }
 
 // A transaction that no member can apply pauses the import. The members stay healthy, even if the
-// leader is lost, and the later transactions are applied exactly once after the operator's
-// decision.
+// leader is lost. Once the operator has decided how to proceed, the later transactions are applied
+// exactly once.
 func TestImportPausesAndResumes(t *testing.T) {
 	if !fixture.Engine.Version.AtLeast(9, 6) { // the test needs a MySQL release that refuses MD5 in a generated column
 		testenv.RunBy(t, "test")
@@ -202,8 +202,8 @@ func TestImportPausesAndResumes(t *testing.T) {
 	}
 }
 
-// This test covers the peculiarities of MySQL 5.7 without GTIDs. It logs statements that later
-// releases do not log, and it accepts some clauses but ignores them.
+// This test covers the peculiarities of MySQL 5.7 without GTIDs. That release logs statements that
+// later releases do not log, and it accepts some clauses but ignores them.
 func TestImportFromMySQL57(t *testing.T) {
 	fixture.Parallel(t)
 	source := newSource(t, mysqltest.Template{Engine: mysqltest.Series(t, "5.7")})
@@ -280,8 +280,8 @@ func TestImportFromMySQL57(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// On a hosted service, the import's account is not allowed to set read_only, so the operator
-	// must set it.
+	// Simulate a hosted service, where the import's account is not allowed to set read_only. The
+	// operator must then set the variable.
 	source.exec("REVOKE SUPER ON *.* FROM mover", "INSERT INTO shop.t VALUES (5, 'e')")
 	m = startImport(t, c, source, "--accept", "not_innodb")
 	source.exec("CHANGE MASTER TO MASTER_HOST = 'unused'", "START SLAVE SQL_THREAD")

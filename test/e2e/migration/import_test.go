@@ -17,9 +17,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestImportWithOneCommand migrates a server as the manual describes, while an application writes
-// first to that server and then through the cluster's port. No acknowledged write is lost, and the
-// import's temporary account is removed.
+// TestImportWithOneCommand migrates a server as the manual describes. Meanwhile, an application
+// writes first to the source server, and later through the cluster's port. No acknowledged write
+// may be lost, and the import's temporary account must be removed.
 func TestImportWithOneCommand(t *testing.T) {
 	fixture.Parallel(t)
 	old := newSourceServer(t, "--gtid-mode=ON", "--enforce-gtid-consistency=ON")
@@ -98,7 +98,7 @@ func TestImportWithOneCommand(t *testing.T) {
 }
 
 // awaitSourceComparison waits until all rows have been compared with the source server, and the
-// reported differences equal want.
+// import reports the expected differences.
 func awaitSourceComparison(t *testing.T, ctx context.Context, c *drill.Cluster, want string) {
 	t.Helper()
 	if err := drill.Eventually(ctx, func() error {

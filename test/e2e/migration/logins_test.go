@@ -14,8 +14,8 @@ import (
 )
 
 // TestLoginsAndEventsOfAnImport changes accounts and scheduled events on MySQL 5.7 during two
-// imports. The first import is aborted. The second ends with a cut-over that completes although no
-// command is waiting for it.
+// imports. The first import is aborted. The second import ends with a cut-over, which must complete
+// even though no command is waiting for its result.
 func TestLoginsAndEventsOfAnImport(t *testing.T) {
 	if !fixture.Engine.Version.AtLeast(9, 0) { // the test needs a MySQL release that rejects mysql_native_password logins
 		testenv.RunBy(t, "test")

@@ -49,8 +49,8 @@ func TestMigrateApplications(t *testing.T) {
 			}
 			m.ledger.write(m.from.addr)
 			phase("before the import")
-			// The import's check reports this MyISAM table, which every edit changes. Convert the
-			// table to InnoDB, as the check advises.
+			// The import's check objects to this MyISAM table, because every wiki edit changes it.
+			// Convert the table to InnoDB, as the check advises.
 			m.from.server.Exec(t, "ALTER TABLE mediawiki.searchindex ENGINE = InnoDB")
 			m.check()
 			m.copy()

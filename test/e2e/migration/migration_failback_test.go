@@ -20,8 +20,8 @@ var afterCutOver = []string{
 }
 
 // failBack makes the source server a replica of the cluster, writes on the cluster, and then makes
-// the source server the writable side again. The parameter events holds the source server's
-// scheduled events from before the cut-over.
+// the source server writable again in place of the cluster. The argument lists the scheduled events
+// that the source server had before the cut-over.
 func (m *migration) failBack(events inventory.Inventory) {
 	for _, statement := range afterCutOver[:2] {
 		m.execOnCluster(statement)
@@ -51,10 +51,10 @@ func (m *migration) failBack(events inventory.Inventory) {
 	m.ledger.verify(m.from.own, events["event scheduler"] == "ON", 2)
 }
 
-// startFailback starts the failback, and uses --force if it is refused because the source server
-// has committed transactions since the cut-over. Even a read-only server logs FLUSH statements, and
-// logs the emptying of its MEMORY table after a restart. The comparison after the failback finds
-// any other change.
+// startFailback starts the failback. If the failback is refused because the source server has
+// committed transactions since the cut-over, startFailback retries with --force. These transactions
+// are expected: even a read-only server logs FLUSH statements, and logs the emptying of its MEMORY
+// table after a restart. The comparison after the failback finds any other change.
 func (m *migration) startFailback() {
 	args := []string{"failback", "start", "--to", authorUser + "@" + m.from.addr}
 	out, err := m.to.Run(m.ctx, args...)

@@ -25,7 +25,7 @@ type writeLedger struct {
 	t *testing.T
 	// onSource is an SQL condition that is true on the source server.
 	onSource string
-	ctx      context.Context //nolint:containedctx // ends the writers
+	ctx      context.Context //nolint:containedctx // canceling it stops the writers
 	stop     func()
 	writers  sync.WaitGroup
 	hurried  atomic.Bool
@@ -128,7 +128,8 @@ func (l *writeLedger) has(db *sql.DB, id int64) func() error {
 
 // verify checks that the writable server has every acknowledged write. It also checks that client
 // writes and scheduled events moved between the source server and the cluster exactly the given
-// number of times. Any additional move would mean that both were active at once.
+// number of times. An additional move would mean that the source server and the cluster were active
+// at the same time.
 func (l *writeLedger) verify(db *sql.DB, schedulerOn bool, handovers int) {
 	l.t.Helper()
 	acknowledged := l.acknowledgedSoFar()
@@ -152,8 +153,9 @@ func (l *writeLedger) verify(db *sql.DB, schedulerOn bool, handovers int) {
 	})
 }
 
-// read returns the IDs in a table. It also returns how often the writer of consecutive rows changes
-// between the source server and the cluster, starting with the source server.
+// read returns the IDs in a ledger table. It also counts the handovers, that is, how often one row
+// was written by the source server and the next by the cluster, or vice versa. The count assumes
+// that the source server writes first.
 func (l *writeLedger) read(db *sql.DB, table string) (ids map[string]bool, changes int) {
 	l.t.Helper()
 	rows, err := db.QueryContext(l.t.Context(), "SELECT id, on_source FROM "+table+" ORDER BY at")

@@ -39,9 +39,9 @@ var forMySQL57 = strings.NewReplacer(
 	"DEFAULT ENCRYPTION 'N'", "", // MySQL 5.7 can lose a table in crash recovery after a RENAME TABLE into a missing database
 )
 
-// sourceLoad runs generated statements on the source server. That server defines the expected
-// result: statements that it rejects have no effect, and all other statements must be replicated to
-// the cluster.
+// sourceLoad runs generated statements on the source server, which defines the expected result.
+// Statements that the source server rejects have no effect. All other statements must be replicated
+// to the cluster.
 type sourceLoad struct {
 	t      *testing.T
 	source *migrationSource
@@ -53,10 +53,11 @@ type sourceLoad struct {
 	number   int          // the number of the next session
 	drawn    uint64       // the number of tables generated so far
 	changes  []string     // statements that change the generated tables
-	// portable is like changes, but omits the tables that cannot be failed back: the tables in
-	// divided, and the tables that the import's check reports as failback_json.
+	// portable is the subset of sourceLoad.changes that is safe for a failback. It omits statements
+	// on the tables in sourceLoad.divided, and on the tables that the import's check reports as
+	// failback_json.
 	portable []string
-	divided  []string // tables that store the result of a division, which other releases compute with a different precision
+	divided  []string // tables that store the result of a division; its precision differs between MySQL releases
 
 	mu  sync.Mutex
 	log bytes.Buffer
@@ -95,7 +96,8 @@ func (l *sourceLoad) exclude(matching *regexp.Regexp) { l.excluded.Store(matchin
 // idle waits until all sessions that were started have ended.
 func (l *sourceLoad) idle() { l.clients.Wait() }
 
-// pause waits for the running sessions to end, and holds back new ones.
+// pause waits for the running sessions to end, and blocks new sessions until the returned function
+// is called.
 func (l *sourceLoad) pause() (resume func()) {
 	l.running.Lock()
 	return l.running.Unlock
@@ -127,7 +129,8 @@ func (l *sourceLoad) tables(n int) {
 	}
 }
 
-// changeRows changes the generated tables on a server, which may refuse some statements.
+// changeRows runs statements that change the generated tables on a server. The server may refuse
+// some of the statements.
 func (l *sourceLoad) changeRows(db *sql.DB, changes []string) {
 	l.executeOn(db, -2, steps(append([]string{tablegen.Settings}, changes...)...))
 }
@@ -167,7 +170,8 @@ func (l *sourceLoad) executeOn(db *sql.DB, client int, all []statements.Step) (f
 		if l.omits(step.Text) {
 			continue
 		}
-		// MySQL 8.4.2 prints a TIME of 32 hours or more in JSON incorrectly, so it cannot be compared.
+		// Avoid large TIME values. MySQL 8.4.2 prints a TIME of 32 hours or more incorrectly in
+		// JSON, so the values could not be compared.
 		step.Text = strings.ReplaceAll(step.Text, "TIME'-838:", "TIME'-31:")
 		if l.source.series == "5.7" {
 			step.Text = forMySQL57.Replace(step.Text)
@@ -206,7 +210,8 @@ func (l *sourceLoad) omits(text string) bool {
 	if strings.Contains(text, "SPATIAL KEY") && !strings.Contains(text, "PRIMARY KEY") { // MySQL's applier cannot find the rows of this kind of table
 		return true
 	}
-	// MySQL's own replication changes the names of these objects; see statements.Letters.
+	// Also omit statements whose object names MySQL's own replication would change; see
+	// statements.Letters.
 	return neverOnSource.MatchString(text) || !utf8.ValidString(text) && strings.Contains(text, statements.Letters+".`")
 }
 

@@ -22,7 +22,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// This file performs the operator's steps from the manual, and kills processes along the way.
+// This file performs the operator's migration steps from the manual, and kills processes during
+// those steps.
 
 // acceptedFindings are the findings of the import's check that the test accepts. Accepting
 // not_innodb is safe, because the load does not write to non-InnoDB tables during the copy.
@@ -38,13 +39,13 @@ func (m *migration) check() {
 	m.dropInvalidViews()
 	out, err := m.to.Run(m.ctx, m.importArgs("--check")...)
 	if err != nil && (len(m.load.divided) > 0 || strings.Contains(out, "."+statements.Evaluated)) {
-		out, err = m.to.Run(m.ctx, m.importArgs("--check", "--accept", "generated_values")...) // importAgain handles the rows that then differ
+		out, err = m.to.Run(m.ctx, m.importArgs("--check", "--accept", "generated_values")...) // if rows differ as a result, importAgain repeats the import
 	}
 	m.mustRun(out, err)
 }
 
-// dropInvalidViews drops the source server's views that refer to missing tables or columns, as the
-// import requires.
+// dropInvalidViews drops the source server's views that refer to missing tables or columns. The
+// import requires this cleanup.
 func (m *migration) dropInvalidViews() (dropped bool) {
 	var list sql.NullString
 	if err := m.from.db.QueryRowContext(m.ctx, "SELECT GROUP_CONCAT(table_name) FROM information_schema.views WHERE table_schema = ?",
@@ -81,8 +82,8 @@ func (m *migration) background(args ...string) *command {
 	return c
 }
 
-// await waits until cond returns true, and then for a random time of at most delay. It returns
-// early if the command ends.
+// await waits until cond returns true, and then waits for an additional random time, up to the
+// given delay. It returns early if the command ends.
 func (m *migration) await(c *command, cond func() bool, delay time.Duration) {
 	delay = time.Duration(m.random.Int64N(int64(delay)))
 	for !cond() {
@@ -139,7 +140,8 @@ func (m *migration) copy() {
 		if strings.Contains(c.err.Error(), "is already replicating") { // the killed attempt had succeeded
 			return
 		}
-		// Since the check, the load may have invalidated a view or prepared a transaction.
+		// Tolerate some failures: after the import's check, the load may have invalidated a view or
+		// prepared an XA transaction.
 		if m.load.idle(); !m.dropInvalidViews() && !killed && !strings.Contains(c.err.Error(), "nothing was copied: xa_prepared") {
 			m.t.Fatalf("the import fails: %s", lastError(c.err))
 		}
@@ -202,7 +204,7 @@ func (m *migration) leader() (leader *drill.Node) {
 func (m *migration) catchUp() {
 	arrived := m.ledger.has(fixture.OpenAs(m.t, m.to.Nodes[0].RO, m.to.User, m.to.Password), m.ledger.awaitWrite(m.from.addr))
 	for range retry.Every(fixture.Timeout(m.t, 3*time.Minute), 250*time.Millisecond) {
-		if st, _ := m.status(); st.Paused != nil { // a member may be restarting
+		if st, _ := m.status(); st.Paused != nil { // ignore status errors, because a member may be restarting
 			if !m.pausedAtComputedRows() {
 				break
 			}
@@ -217,8 +219,9 @@ func (m *migration) catchUp() {
 	m.t.Fatalf("the cluster does not catch up:\n%s", m.describe())
 }
 
-// pausedAtComputedRows reports whether the import has paused at a row that differs because each
-// server computed it separately, from settings that are not in the binary log.
+// pausedAtComputedRows reports whether the import has paused at a row that differs between the
+// source server and the cluster. It considers only rows that each server computes separately, from
+// settings that are not in the binary log.
 func (m *migration) pausedAtComputedRows() bool {
 	p := m.settledStatus().Paused
 	computed := func(table string) bool { return strings.Contains(string(p.Reason), "Can't find record in '"+table) }
@@ -247,8 +250,8 @@ func (m *migration) resetPasswords() {
 	}
 	passwords := map[string]string{}
 	for _, password := range append([]string{sourcePassword}, statements.Passwords...) {
-		once := sha1.Sum([]byte(password))                          //nolint:gosec // see the import
-		passwords[fmt.Sprintf("*%X", sha1.Sum(once[:]))] = password //nolint:gosec // see the import
+		once := sha1.Sum([]byte(password))                          //nolint:gosec // mysql_native_password uses SHA-1
+		passwords[fmt.Sprintf("*%X", sha1.Sum(once[:]))] = password //nolint:gosec // mysql_native_password uses SHA-1
 	}
 	rows, err := m.from.own.QueryContext(m.ctx,
 		"SELECT CONCAT(user, '@', host), authentication_string FROM mysql.user WHERE plugin = 'mysql_native_password' AND account_locked = 'N'")
@@ -316,7 +319,7 @@ func (m *migration) cutOver() {
 		if strings.Contains(err.Error(), "rows differ between") || m.pausedAtComputedRows() {
 			m.importAgain()
 		}
-		if m.from.cluster != nil { // the operator has stopped the writes
+		if m.from.cluster != nil { // with a cluster as the source, the operator has stopped the writes, so do not wait for a write
 			m.awaitConnected()
 			continue
 		}
@@ -327,8 +330,8 @@ func (m *migration) cutOver() {
 	m.from.fenced = m.source == "5.7"
 }
 
-// finish runs 'phxsql import finish' once. It kills the given victim during the cut-over, unless
-// the cut-over is refused at the outset.
+// finish runs 'phxsql import finish' once, and kills the given process during the cut-over. Nothing
+// is killed if the cut-over is refused at the outset.
 func (m *migration) finish(v victim) (killed bool, err error) {
 	defer m.ledger.hurry()()
 	if v == victimSource {
@@ -337,7 +340,7 @@ func (m *migration) finish(v victim) (killed bool, err error) {
 	c := m.background("import", "finish")
 	if v != noVictim {
 		m.await(c, func() bool {
-			st, _ := m.status() // a member may be restarting
+			st, _ := m.status() // ignore the error, because a member may be restarting
 			return st.State == api.FollowFinishing
 		}, 100*time.Millisecond)
 		killed = c.running() || c.err == nil

@@ -25,7 +25,7 @@ const (
 	sourcePassword = "Source-12345"
 )
 
-// migrationSource is a standalone server or a cluster of one member.
+// migrationSource is the source of a migration: a standalone server, or a cluster with one member.
 type migrationSource struct {
 	t      *testing.T
 	series string
@@ -107,9 +107,9 @@ func (s *migrationSource) kill() {
 	if err := s.own.QueryRow("SELECT @@event_scheduler").Scan(&s.scheduler); err != nil {
 		s.t.Fatal(err)
 	}
-	// Flush before the kill, so that the source server's crash recovery, which is not under test,
-	// has little to do. Open non-InnoDB tables do not survive a crash, and MySQL 8.0.33 can crash
-	// while it recovers from the binary log.
+	// Flush before the kill, to minimize the source server's crash recovery, which is not under
+	// test. Without the flush, open non-InnoDB tables would not survive, and MySQL 8.0.33 could
+	// crash while it recovers from the binary log.
 	s.server.Exec(s.t, "FLUSH LOCAL TABLES", "FLUSH LOCAL ENGINE LOGS, BINARY LOGS")
 	s.server.Kill()
 }

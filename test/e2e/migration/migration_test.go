@@ -77,7 +77,8 @@ const (
 
 const clusterSource = "cluster"
 
-// migrationPlan holds the parameters that a seed determines, apart from the statements.
+// migrationPlan holds the parameters of a test run that are derived from its seed. It does not
+// include the generated statements.
 type migrationPlan struct {
 	seed    uint64
 	source  string // a series of MySQL, or clusterSource
@@ -146,7 +147,7 @@ func newMigration(t *testing.T, plan migrationPlan) *migration {
 const (
 	sessionsBefore      = 8
 	sessionsInCopy      = 3
-	sessionsReplicating = 6 // this many run before the kill, and again after it
+	sessionsReplicating = 6 // number of sessions before the kill; the same number runs after the kill
 )
 
 func (m *migration) run() {

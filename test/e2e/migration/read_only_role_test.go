@@ -16,8 +16,8 @@ import (
 )
 
 // requireHiddenFromLook checks that the read-only API role "look" cannot see the given value. It
-// requests every route that this role may use, on every node. No response may contain the value,
-// but an administrator must see it in at least one response.
+// requests every route that this role may use, on every node. No response to that role may contain
+// the value. As a control, at least one response to an administrator must contain it.
 func requireHiddenFromLook(t *testing.T, c *drill.Cluster, value string) {
 	t.Helper()
 	var created api.TokenResult

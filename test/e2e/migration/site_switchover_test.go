@@ -78,7 +78,7 @@ func TestPlannedSiteSwitchover(t *testing.T) {
 			}
 		}
 		requireReadOnly(t, ctx, primary, "INSERT INTO shop.ticks VALUES ()")
-		testenv.EventuallyNil(t, "the promotion", func() error { // refused until the standby has reconnected
+		testenv.EventuallyNil(t, "the promotion", func() error { // retry, because the promotion is refused until the standby has reconnected
 			if out, err := standby.Run(ctx, "import", "finish"); err != nil {
 				return fmt.Errorf("%w: %s", err, out)
 			}

@@ -14,8 +14,8 @@ import (
 )
 
 // After its disk is reverted, a primary cluster reuses GTIDs that its standby has already applied.
-// The standby must stop replicating and keep its rows, whether or not the primary has already
-// passed the standby's position.
+// The standby must stop replicating and keep its rows. This must hold whether or not the reverted
+// primary has already written past the standby's position.
 func TestStandbyStopsReplicatingFromRevertedPrimary(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)

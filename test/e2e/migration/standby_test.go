@@ -73,8 +73,8 @@ func (o *sourceServer) isReadOnly(when string) {
 	}
 }
 
-// follow makes the server replicate from the cluster that has taken over from it. It handles the
-// different syntax of releases before 8.0.23. For MySQL 5.x, it does nothing and returns false.
+// follow makes the source server replicate from the cluster after the cut-over. It supports the
+// older syntax of releases before 8.0.23. For MySQL 5.x, it does nothing and returns false.
 func (o *sourceServer) follow(port string, from api.FollowResult) bool {
 	o.t.Helper()
 	var version string
@@ -360,8 +360,9 @@ func cutOverWithKills(t *testing.T, ctx context.Context, c *drill.Cluster, old *
 	return res
 }
 
-// The source server dies while the cluster replicates from it. A forced cut-over succeeds without
-// it, and reports the binary log position after which transactions may be missing.
+// The source server dies while the cluster replicates from it. A forced cut-over must succeed
+// without the source server, and report the binary log position after which transactions may be
+// missing.
 func TestForcedCutOverAfterSourceLoss(t *testing.T) {
 	fixture.Parallel(t)
 	old := newSourceServer(t, "--gtid-mode=OFF", "--enforce-gtid-consistency=OFF")
@@ -425,8 +426,8 @@ func importLeader(t *testing.T, c *drill.Cluster) *drill.Node {
 }
 
 // A standby cluster replicates from a primary cluster, and takes over when the primary is lost. The
-// former primary returns as the standby without a new copy, unless it has transactions that the
-// other cluster lacks.
+// former primary can return as the standby without copying the data again, unless it has
+// transactions that the new primary lacks.
 func TestStandbyClusterTakesOver(t *testing.T) {
 	fixture.Parallel(t)
 	first, second := fixture.Start(t, drill.Options{Nodes: 1}), fixture.Start(t, drill.Options{Nodes: 1})
@@ -528,7 +529,7 @@ func TestStandbyClusterTakesOver(t *testing.T) {
 	}
 	rows(first, 3)
 
-	// Now the second cluster is lost, while it has a row that the first cluster never received.
+	// Now kill the second cluster while it has a row that the first cluster has not received.
 	if err := first.Nodes[0].KillAll(); err != nil {
 		t.Fatal(err)
 	}
