@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// alterCase is a generated ALTER TABLE with its table and its session.
+// alterCase is a generated ALTER TABLE statement, together with the table and the session settings
+// that it needs.
 type alterCase struct {
 	inPlace  bool
 	table    string   // quoted name of the table, which is in the schema alt
@@ -14,7 +15,7 @@ type alterCase struct {
 	session  []string // statements that run in the session before the ALTER TABLE
 	text     string
 	tag      string // text that appears in the table's definition if and only if the ALTER TABLE has succeeded; may be empty
-	commutes bool   // followers can finish before the master despite concurrent writes to the table
+	commutes bool   // followers can finish the ALTER TABLE before the master does, even with concurrent writes to the table
 	fails    bool
 }
 

@@ -50,7 +50,7 @@ type alterRig struct {
 	c      *drill.Cluster
 	random *rand.Rand
 	round  int
-	rows   int // number of rows at which an in-place ALTER runs long enough to be announced to the followers
+	rows   int // table size, in rows, at which an in-place ALTER runs long enough for the master to announce it to the followers
 	joined int // the highest node ID
 }
 
@@ -63,7 +63,7 @@ type alterRound struct {
 	client           uint64        // ID of the connection that runs the statement
 	done             chan struct{} // closed when the statement has returned and the field err is set
 	err              error
-	concurrent       int      // number of concurrent ALTER TABLE statements that the follower had committed before this round
+	concurrent       int      // number of concurrent ALTER TABLE statements that the follower committed in earlier rounds
 	after            []func() // checks to run once the cluster is healthy again
 }
 
@@ -106,8 +106,8 @@ func newAlterRig(t *testing.T, c *drill.Cluster, seed uint64) *alterRig {
 	return &alterRig{T: t, c: c, random: rand.New(rand.NewPCG(seed, 0)), rows: 4000, joined: len(c.Nodes)}
 }
 
-// Followers execute a long ALTER TABLE concurrently with the master, and end up with the master's
-// table regardless of faults.
+// Followers execute a long ALTER TABLE concurrently with the master. Whatever faults occur, they
+// must end up with the same table as the master.
 func TestConcurrentAlter(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})
@@ -118,8 +118,9 @@ func TestConcurrentAlter(t *testing.T) {
 		variants = append(variants, variant{false, false, true}, variant{false, true, false}, variant{true, false, false})
 	}
 	for _, v := range variants {
-		// If a follower finishes the ALTER TABLE before the master, and must then apply a write
-		// that precedes it in the log, the follower has to restart the ALTER TABLE.
+		// A follower may finish the ALTER TABLE before the master, and then receive a write that
+		// comes before the ALTER TABLE in the log. In that case, the follower has to restart the
+		// ALTER TABLE.
 		r := rig.until(v.inPlace, func(a alterCase) bool { return a.commutes == v.commutes && !a.fails }, v.writes, phaseHeld, nil)
 		blocked := v.writes && (v.inPlace || strings.Contains(strings.Join(r.create, ""), "FOREIGN"))
 		if got, want := r.committedConcurrently(), v.commutes || !blocked; got != want {
@@ -131,8 +132,8 @@ func TestConcurrentAlter(t *testing.T) {
 	rig.until(false, succeeds, false, phaseCommitted, alterFaults["kill follower"])
 	rig.until(false, succeeds, false, phaseHeld, alterFaults["kill master"])
 
-	// MySQL changes the session's sql_mode while it copies a table with an AUTO_INCREMENT column.
-	// This case makes the copy take seconds.
+	// Test a copying ALTER TABLE that takes seconds, on a table with an AUTO_INCREMENT column.
+	// MySQL changes the session's sql_mode while it copies this kind of table.
 	slow := generateAlter(rig.random, 1, false, 200)
 	slow.session = []string{"USE alt"}
 	slow.text = "ALTER TABLE " + slow.table + " ADD " + slow.tag + " CHAR(128) AS (SHA2(REPEAT(c, 3000), 512)) STORED"
@@ -153,7 +154,8 @@ func TestConcurrentAlter(t *testing.T) {
 	rig.checkNoRepairs()
 }
 
-// TestAlterFaults injects random faults in all phases of generated statements, under writes.
+// TestAlterFaults injects random faults in all phases of generated ALTER TABLE statements, while
+// clients write.
 func TestAlterFaults(t *testing.T) {
 	count := *alterFaultCount
 	if count == 0 {
@@ -193,8 +195,9 @@ func (g *alterRig) until(inPlace bool, accept func(alterCase) bool, writes bool,
 			rows = g.rows
 		}
 		a := generateAlter(g.random, g.round+1, inPlace, rows)
-		// Inject faults only on table t. If an ALTER is interrupted while it renames the files of a
-		// table whose file name needs encoding, MySQL 9.7 loses that table until the next restart.
+		// Inject faults only if the table is named t. The other table names need encoding in file
+		// names. If an ALTER is interrupted while it renames those files, MySQL 9.7 loses the table
+		// until the next restart.
 		if !accept(a) || fault != nil && a.table != "t" {
 			continue
 		}
@@ -213,7 +216,8 @@ func (g *alterRig) until(inPlace bool, accept func(alterCase) bool, writes bool,
 	return nil
 }
 
-// run executes one statement, injects the fault if it reaches the phase, and checks the outcome.
+// run executes one ALTER TABLE and checks the outcome. If the statement reaches the given phase,
+// run injects the fault at that point.
 func (g *alterRig) run(a alterCase, writes bool, phase alterPhase, fault func(*alterRound) error) (r *alterRound, reached bool) {
 	g.Helper()
 	g.round++
@@ -230,9 +234,9 @@ func (g *alterRig) run(a alterCase, writes bool, phase alterPhase, fault func(*a
 	r.must(client.QueryRowContext(ctx, "SELECT CONNECTION_ID()").Scan(&r.client))
 	r.concurrent = r.concurrentCommits()
 
-	// An open transaction keeps the master from committing the ALTER until a follower has reached
-	// the phase. The transaction's write precedes the ALTER in the log, but arrives at the follower
-	// only after the follower has reached the phase.
+	// Keep a transaction open, so that the master cannot commit the ALTER until a follower has
+	// reached the target phase. The transaction's write precedes the ALTER in the log, but arrives
+	// at the follower only after the follower has reached that phase.
 	first := "SELECT 1 FROM alt." + a.table + " LIMIT 0"
 	switch {
 	case writes && a.inPlace && !strings.Contains(fmt.Sprint(a.text, a.session), "SHARED"):
@@ -282,7 +286,7 @@ func (r *alterRound) reach(phase alterPhase, holder *alterSession) (reached bool
 	if reached = r.await(r.follower, alterChannel); !reached || phase == phaseRunning {
 		return reached, end
 	}
-	if r.inPlace { // first wait for the actual work, because the follower also waits before it; the work can be too short to observe
+	if r.inPlace { // the follower also waits before it alters the table, so first let that work start; it may be too brief to observe
 		r.awaitFor(10*time.Second, r.follower, alterChannel+" AND (PROCESSLIST_STATE = 'altering table' OR PROCESSLIST_STATE LIKE 'alter table (%')")
 	}
 	if phase == phaseReleased {
@@ -310,8 +314,8 @@ func (r *alterRound) reach(phase alterPhase, holder *alterSession) (reached bool
 	return true, end
 }
 
-// await waits until a thread of a node's mysqld meets an SQL condition, and reports whether that
-// happened. It gives up when the ALTER TABLE returns, or when a follower has not started the
+// await waits until a thread of a node's mysqld matches an SQL condition, and reports whether a
+// thread matched. It gives up when the ALTER TABLE returns, or when a follower has not started the
 // statement within startTimeout.
 func (r *alterRound) await(n *drill.Node, condition string) bool {
 	return r.awaitFor(time.Minute, n, condition)
@@ -339,8 +343,8 @@ func (r *alterRound) awaitFor(longest time.Duration, n *drill.Node, condition st
 	return false
 }
 
-// startTimeout returns how long a follower may take to start the statement. The follower may never
-// start an in-place ALTER, because the master announces it only if it runs long enough.
+// startTimeout returns how long a follower may take to start the ALTER TABLE. The follower may
+// never start an in-place ALTER, because the master announces only statements that run long enough.
 func (r *alterRound) startTimeout() time.Duration {
 	if r.inPlace {
 		return 4 * time.Second
@@ -462,15 +466,15 @@ func (r *alterRound) join() error {
 		fixture.AwaitEqualData(r.T, r.c, r.ctx)
 		_, err := r.c.Run(r.ctx, "member", "remove", fmt.Sprint(n.ID))
 		r.must(errors.Join(err, r.c.Forget(n), os.RemoveAll(n.Dir())))
-		// A donor starts no concurrent ALTER TABLE while it may be cloned. Restart the members to
-		// end that state.
+		// Restart the members, so that the clone's donor runs concurrent ALTER TABLE statements
+		// again. A member starts no such statement while it may be cloned.
 		_, err = r.c.Run(r.ctx, "rolling-restart")
 		r.must(err)
 	})
 	return nil
 }
 
-// alterSession is one connection.
+// alterSession is a client connection that is used in one round of the test.
 type alterSession struct {
 	*sql.Conn
 	r   *alterRound

@@ -32,7 +32,7 @@ func TestAuditWithDDL(t *testing.T) {
 
 	m := fixture.Master(t, c, ctx)
 	ddl := weekSession(t, ctx, c, m)
-	go c.Run(ctx, "audit", "now") //nolint:errcheck // it ends with the switchover
+	go c.Run(ctx, "audit", "now") //nolint:errcheck // the switchover interrupts this command
 	testenv.Eventually(t, "the check reads a table", func() bool {
 		return queryIsTrue(ctx, ddl, `SELECT COUNT(*) FROM performance_schema.events_statements_summary_by_digest WHERE digest_text LIKE '%BIT\\_XOR%'`)
 	})
@@ -84,7 +84,8 @@ func TestAuditWithDDL(t *testing.T) {
 	}
 }
 
-// weekSession returns a session in which WEEK() returns a different result than on followers.
+// weekSession returns a session whose settings make WEEK() return a different result on the master
+// than on the followers.
 func weekSession(t *testing.T, ctx context.Context, c *drill.Cluster, n *drill.Node) *sql.Conn {
 	t.Helper()
 	db, err := c.Open(n.RW, "")

@@ -18,9 +18,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// A consistency check repairs tables that have a descending key or only a secondary key. A
-// difference in a large table without any key causes a rebuild of the member. The verification
-// after that rebuild must cover the keyless table too.
+// A consistency check must repair tables that have a descending key or only a secondary key. If a
+// large table without any key differs, the member must be rebuilt. The verification after that
+// rebuild must cover the keyless table too.
 func TestAuditCoversEveryTable(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
@@ -44,8 +44,8 @@ func TestAuditCoversEveryTable(t *testing.T) {
 	requireCleanAudit(t, c, ctx)
 }
 
-// If a consistency check loses its only follower, the event history records the check as
-// interrupted. After the check resumes, the history records its result.
+// If the only follower is lost during a consistency check, the event history must record the check
+// as interrupted. After the check resumes, the history must record its result.
 func TestInterruptedAuditIsRecorded(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)

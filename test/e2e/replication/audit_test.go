@@ -109,8 +109,9 @@ func requireCleanAudit(t *testing.T, c *drill.Cluster, ctx context.Context) {
 }
 
 // awaitDifferences runs consistency checks until the event history reports differences on the given
-// number of nodes. It reads the history because the cluster checks new tables automatically and may
-// find them first. A node may be too busy to take part in the first check.
+// number of nodes. It reads the history, and not the result of its own checks, because the
+// cluster's automatic check of new tables may find the differences first. Several checks may be
+// needed, because a node may be too busy to take part.
 func awaitDifferences(t *testing.T, c *drill.Cluster, ctx context.Context, m *drill.Node, nodes int) (found map[paxos.NodeID]events.Event, advice []string) {
 	t.Helper()
 	found = map[paxos.NodeID]events.Event{}

@@ -18,7 +18,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// computation is a script whose result depends on something that MySQL does not log.
+// computation is an SQL script whose result depends on an input that MySQL does not write to the
+// binary log.
 type computation struct {
 	name       string
 	statements []string // a statement that begins with "?" runs as a prepared statement
@@ -111,7 +112,8 @@ var computations = []computation{
 
 func multiStatements(c *mysql.Config) { c.MultiStatements = true }
 
-// sessionOn returns a session in a new schema, which is closed at the end of the test.
+// sessionOn creates a schema and returns a session that uses it. The session is closed at the end
+// of the test.
 func sessionOn(t *testing.T, ctx context.Context, db *sql.DB, err error, schema string) *sql.Conn {
 	t.Helper()
 	if err != nil {
@@ -197,8 +199,8 @@ func checkResultOnMembers(t *testing.T, ctx context.Context, c *drill.Cluster, s
 	}
 }
 
-// Every member immediately computes the same values as a single server. Consistency checks are off,
-// so no repair can hide a difference.
+// Every member must compute the same values as a single server, without needing a repair.
+// Consistency checks are off, so no repair can hide a difference.
 func TestMembersComputeLikeOneServer(t *testing.T) {
 	fixture.Parallel(t)
 	stock := mysqltest.Start(t, mysqltest.Options{Template: mysqltest.Template{Engine: fixture.Engine}})
@@ -264,8 +266,8 @@ func membersAgree(t *testing.T, ctx context.Context, c *drill.Cluster, db *sql.D
 	checkResultOnMembers(t, ctx, c, schema, query, want)
 }
 
-// autoIncrementUnderWrites covers overlapping transactions that insert rows in a different order
-// than they commit.
+// autoIncrementUnderWrites tests overlapping transactions whose commit order differs from the order
+// in which they inserted their rows.
 func autoIncrementUnderWrites(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, 2*time.Minute)
 	db, err := c.Open(c.Nodes[1].RW, "")
@@ -371,7 +373,8 @@ func refusedComputations(t *testing.T, c *drill.Cluster) {
 	refused("SET time_zone = '+08:00'", "commit first")
 	execAll(t, ctx, conn, "COMMIT")
 
-	// The proxy cannot recognize this statement, so it is rolled back when it commits.
+	// Hide the statement in a hexadecimal literal, so that the proxy cannot recognize it. The
+	// statement must then be rolled back at commit time.
 	m := fixture.Master(t, c, ctx)
 	execAll(t, ctx, conn, fmt.Sprintf("SET @s = CONVERT(X'%x' USING utf8mb4)", addKey), "PREPARE s FROM @s")
 	refused("EXECUTE s", "as a separate statement")

@@ -56,7 +56,8 @@ func (r *followerRound) write(n *drill.Node) {
 	})
 }
 
-// catchUp waits until each member's own server shows a new write on its read-only port.
+// catchUp commits a write, and waits until every member returns that write from its own mysqld,
+// through its read-only port.
 func (r *followerRound) catchUp() {
 	r.write(r.followers[1])
 	for _, n := range r.Nodes {

@@ -13,9 +13,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// longestBacklog limits how long a reader's lock may block a follower. The lock ends after this
-// time even if the master has not been removed yet, because a statement on the master may be
-// waiting for the followers.
+// longestBacklog limits how long a reader's lock may block a follower. The lock is released after
+// this time even if the test has not yet failed the master over, because a statement on the master
+// may be waiting for the followers.
 const longestBacklog = 4 * time.Second
 
 // delayFollowers makes followers lag, as the round's plan specifies. It returns a function that
@@ -55,7 +55,8 @@ func (r *followerRound) delayFollowers() (release func()) {
 	}
 }
 
-// removeMaster injects the plan's fault, and returns the function that restores the node.
+// removeMaster takes the master out of service with the fault that the round's plan specifies. It
+// returns a function that brings the node back.
 func (r *followerRound) removeMaster() (restore func()) {
 	n := r.old
 	restart := func() {
@@ -64,7 +65,7 @@ func (r *followerRound) removeMaster() (restore func()) {
 		r.crashed[n] = false
 	}
 	switch fault := r.plan.Fault; {
-	case fault == failoverdiff.KillServer && !r.crashed[n]: // only once per agent, because an agent delays the restart after a second crash
+	case fault == failoverdiff.KillServer && !r.crashed[n]: // kill mysqld only once per agent process, because the agent delays the restart after a second crash
 		r.crashed[n] = true
 		r.must(n.KillServer())
 		return func() {}
@@ -79,9 +80,9 @@ func (r *followerRound) removeMaster() (restore func()) {
 	return restart
 }
 
-// beginRepair corrupts a follower and starts a consistency check. It returns as soon as the damage
-// is visibly detected: the follower has repaired a row, or no longer serves reads. Until then, a
-// failover would have no reason to avoid the damaged follower.
+// beginRepair corrupts a follower and starts a consistency check. It returns once the check has
+// visibly detected the damage: the follower has repaired a row, or no longer serves reads. It must
+// wait that long, because a failover avoids the damaged follower only after the damage is known.
 func (r *followerRound) beginRepair() {
 	r.catchUp()
 	r.findRoles()

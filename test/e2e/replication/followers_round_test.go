@@ -25,7 +25,7 @@ type followerRound struct {
 	run  *failoverdiff.Run
 
 	old       *drill.Node // the master that is removed
-	followers drill.Nodes // the follower that the plan selects comes first
+	followers drill.Nodes // the followers, starting with the follower that the round's plan selects
 	damaged   *drill.Node // the member that the round corrupts on purpose, or nil
 	outlined  map[string]bool
 	reindexed int // the number of FULLTEXT warnings that have been handled
@@ -78,8 +78,8 @@ func runFollowerRound(t *testing.T, c *followerCluster, p *failoverdiff.Plan, to
 	r.execute("DROP DATABASE IF EXISTS " + p.Schema)
 }
 
-// note counts a failover and logs its duration. If the round has keyless tables, it also logs the
-// time allowed for such a failover.
+// note counts a failover and logs its duration. If the round uses tables without a key, it also
+// logs the failover's time budget.
 func (s *followerTotals) note(r *followerRound, took, onMaster time.Duration) {
 	next := fixture.Master(r.t, r.Cluster, r.ctx)
 	if next == r.old {
@@ -101,8 +101,8 @@ func (s *followerTotals) note(r *followerRound, took, onMaster time.Duration) {
 	r.t.Log(text)
 }
 
-// reindex rebuilds the tables for which a node has warned that InnoDB omitted rows from a FULLTEXT
-// index.
+// reindex rebuilds the tables whose FULLTEXT index is incomplete. It finds them through the
+// warnings that nodes log when InnoDB omits rows from an index.
 func (r *followerRound) reindex() {
 	var tables []string
 	for _, n := range r.Nodes {

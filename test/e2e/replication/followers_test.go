@@ -30,10 +30,10 @@ var (
 // of generated workload (scene), and a repair.
 var followerSeeds = []uint64{20, 21, 22, 27}
 
-// TestFollowersMatchMaster removes the master under generated concurrent workloads. The new master
-// must have every acknowledged write, and return the same query results as the old master. All
-// members must then agree without a repair. Each seed is one round; after a failed round, the next
-// round gets a new cluster.
+// TestFollowersMatchMaster takes the master out of service under generated concurrent workloads.
+// The new master must have every acknowledged write, and return the same query results as the old
+// master. All members must then have the same data without a repair. Each seed is one round; after
+// a failed round, the next round gets a new cluster.
 func TestFollowersMatchMaster(t *testing.T) {
 	fixture.Parallel(t)
 	extra := fmt.Sprintf("[consensus]\nlease = %q\n", *followerLease)
@@ -70,9 +70,9 @@ func TestFollowersMatchMaster(t *testing.T) {
 		totals.rounds, time.Since(began).Round(time.Second), totals.failovers, totals.repairs, totals.slow, totals.keyless, len(totals.failed), totals.failed)
 }
 
-// followerRounds yields the seed of each round. It yields either the fixed followerSeeds or, if a
-// number of failovers is requested, consecutive seeds until that number is reached. A round does
-// not count as a failover if the same node is master again afterward.
+// followerRounds yields the seed of each round. By default, it yields the fixed followerSeeds. If a
+// number of failovers is requested, it yields consecutive seeds until that many failovers have
+// occurred. A round does not count as a failover if the same node is master again afterward.
 func followerRounds(t *testing.T, totals *followerTotals) iter.Seq[uint64] {
 	want := cmp.Or(*followerFailovers, fixture.Size(0, 40))
 	if want == 0 {

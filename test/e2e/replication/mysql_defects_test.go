@@ -19,7 +19,7 @@ import (
 func deadlocksInCascades(t *testing.T, c *drill.Cluster) {
 	for _, test := range []struct {
 		name, statement string
-		restarts        bool // after the deadlock, MySQL goes on to change further rows, which only a restart rolls back
+		restarts        bool // MySQL changes more rows after the deadlock, and only a restart rolls them back
 	}{
 		{"delete", "DELETE FROM parent WHERE k < 3", false},
 		{"update", "UPDATE parent SET k = 9 WHERE k = 2", false},

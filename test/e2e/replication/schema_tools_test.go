@@ -49,7 +49,7 @@ type schemaTool struct {
 	program, version string
 	args             []string // the documented arguments, followed by arguments that slow down the copy and keep the tool's files private
 	proof            string   // output that proves that the tool finished with its safety checks enabled
-	inProgress       string   // a query that returns a positive number once the tool is far enough for the test to change the master
+	inProgress       string   // a query that returns a positive number once the tool has progressed far enough for the master to be changed
 	survives         string   // a fault that the tool must survive without being started again
 	cleanUp          []string // SQL statements to run before the second attempt
 	resume           []string // additional arguments for the second attempt
@@ -77,9 +77,9 @@ var toolsUnderTest = []schemaTool{{
 	},
 }}
 
-// Each tool changes a table under writes and continuous consistency checks, both without a fault
-// and across a change of master. If the tool fails, it is started again as documented. No
-// acknowledged write may be lost.
+// Each schema change tool alters a table while clients write and consistency checks run
+// continuously. Each tool runs both without a fault and across a change of master. If the tool
+// fails, it is started again as documented. No acknowledged write may be lost.
 func TestSchemaChangeTools(t *testing.T) {
 	if !*schemaTools {
 		testenv.RunBy(t, "schema-tools")
@@ -133,7 +133,7 @@ func (tool schemaTool) migrate(t *testing.T, c *drill.Cluster, table, fault stri
 		}
 		changeMaster(t, ctx, c, old, fault)
 	}
-	if !run.wait(dir, fault != "failover") { // in the failover case, postpone gh-ost's cut-over, or it would finish before it fails
+	if !run.wait(dir, fault != "failover") { // in the failover case, postpone gh-ost's cut-over, so that gh-ost cannot finish before the failover affects it
 		if fault == "none" || fault == tool.survives {
 			t.Fatal("the tool has failed")
 		}
@@ -220,7 +220,7 @@ func changeMaster(t *testing.T, ctx context.Context, c *drill.Cluster, old *dril
 	}
 }
 
-// absent is the value of a row that does not exist.
+// absent is the marker value that stands for a row that does not exist.
 const absent = -1
 
 // writeRecord holds the possible values of each row, according to the writers' results. A row has
