@@ -16,7 +16,7 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// After it is killed and restarted, a node reads only the end of a long log, and continues with the
+// A node that is killed and restarted must read only the end of a long log, and must still have the
 // same data.
 func TestStartSkipsMostOfALongLog(t *testing.T) {
 	testenv.OnlyLong(t)

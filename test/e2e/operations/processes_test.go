@@ -18,7 +18,7 @@ const sampleEvery = 200 * time.Millisecond
 
 // usage is the resource usage of the descendants of the test process.
 type usage struct {
-	cpu       time.Duration // CPU time; for a process that has exited, the time after its last sample is missing
+	cpu       time.Duration // total CPU time; omits the time that an exited process used after its last sample
 	agentPeak int64         // the peak resident bytes of any phxsql process since its start
 }
 

@@ -20,8 +20,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// onSmallVolume starts a single node on a volume of 1 GiB, and creates the table that overwrite
-// updates.
+// onSmallVolume starts a single node on a volume of 1 GiB, and creates the table shop.cache for the
+// test's updates.
 func onSmallVolume(t *testing.T) (context.Context, *drill.Cluster) {
 	testenv.OnlyLong(t)
 	if os.Geteuid() != 0 {
@@ -46,7 +46,7 @@ func onSmallVolume(t *testing.T) (context.Context, *drill.Cluster) {
 const overwrite = "UPDATE shop.cache SET v = REPEAT(RANDOM_BYTES(64), 65536) WHERE id = 1"
 
 // A prepared XA transaction keeps the log from being purged. Writes must be refused before the
-// volume is full, and the transaction must still be able to commit, even after a restart.
+// volume is full. The XA transaction must still be able to commit, even after a restart.
 func TestRetainedLogStopsWrites(t *testing.T) {
 	ctx, c := onSmallVolume(t)
 	node := c.Nodes[0]
@@ -70,8 +70,8 @@ func TestRetainedLogStopsWrites(t *testing.T) {
 		fixture.NoError(t, drill.Eventually(ctx, func() error {
 			ps, _ := fixture.ProblemsOf(node)(ctx)
 			reported := slices.ContainsFunc(ps, func(p api.Problem) bool { return p.Name == "writes_refused" })
-			// Once free space is below the reserve, write again only after the node has reported
-			// the problem. The result then does not depend on the write rate.
+			// Once free space is below the reserve, pause the writes until the node has reported
+			// the problem. This makes the result independent of the write rate.
 			if _, free := datadir.Volume(node.Dir()); (reported || free >= 192<<20) && refused() && reported {
 				return nil
 			}
