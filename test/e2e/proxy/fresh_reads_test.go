@@ -28,8 +28,8 @@ func TestFreshReads(t *testing.T) {
 	noStaleAnswer(fixture.Timeout(t, 5*time.Minute), t, c)
 }
 
-// freshReads requests fresh reads as drivers do, with a variable that is set on each connection. It
-// kills the master the given number of times.
+// freshReads checks fresh reads while it kills the master the given number of times. It requests
+// fresh reads as drivers do, by setting a variable on each connection.
 func freshReads(t *testing.T, c *drill.Cluster, kills int) {
 	t.Helper()
 	ctx := fixture.Timeout(t, time.Duration(kills+3)*time.Minute)
@@ -156,7 +156,7 @@ func noStaleAnswer(ctx context.Context, t *testing.T, c *drill.Cluster) {
 	if _, err := conn.ExecContext(ctx, "SET @phxsql_reads = 'fresh'"); err != nil {
 		t.Fatal(err)
 	}
-	if err := one(); err != nil { // after this read, the node knows how stale its data is
+	if err := one(); err != nil { // a successful fresh read tells the node when its data was last current
 		t.Fatal(err)
 	}
 	for _, n := range lost {
@@ -171,7 +171,7 @@ func noStaleAnswer(ctx context.Context, t *testing.T, c *drill.Cluster) {
 		if _, err := conn.ExecContext(ctx, fmt.Sprintf("SET @phxsql_reads = '%s'", x.mode)); err != nil {
 			t.Errorf("%s: %v", x.mode, err)
 		}
-		if err := drill.Eventually(ctx, func() error { // a master responds until its lease expires
+		if err := drill.Eventually(ctx, func() error { // retry, because a master keeps responding until its lease expires
 			if err := one(); (err == nil) != x.ok || err != nil && !strings.Contains(err.Error(), "fresh data") {
 				return fmt.Errorf("without a quorum, a read in mode %q: %w", x.mode, err)
 			}

@@ -24,8 +24,7 @@ type grantServer struct {
 	open  func(with drill.Setting) *sql.DB
 }
 
-// revokeRoutes are the different ways in which a client can send a statement to the server, by
-// name.
+// revokeRoutes maps a name to each way in which a client can send a statement to the server.
 var revokeRoutes = map[string]func(ctx context.Context, s grantServer, q string) error{
 	"text": func(ctx context.Context, s grantServer, q string) error { return inOneSession(ctx, s.admin, q) },
 	"protocol": func(ctx context.Context, s grantServer, q string) error {
@@ -100,9 +99,9 @@ func TestGrantsMatchStockServer(t *testing.T) {
 	t.Run("SHOW GRANTS", func(t *testing.T) { showGrants(t, ctx, cluster, stock) })
 }
 
-// accessAfter runs a script, and sends its last statement in the way that the given key of
-// revokeRoutes selects. It returns the queries that a new session of the test account is allowed to
-// run immediately afterward.
+// accessAfter runs a script of account statements, and returns the queries that a new session of
+// the test account may run immediately afterward. The last argument is a key of revokeRoutes, which
+// selects how the script's last statement is sent.
 func (s grantServer) accessAfter(ctx context.Context, script, route string) (allowed []string, err error) {
 	statements := strings.Split("DROP USER IF EXISTS u; CREATE USER u; "+script, "; ")
 	last := len(statements) - 1
@@ -145,8 +144,8 @@ func revokePatterns(t *testing.T, ctx context.Context, cluster, stock grantServe
 			}
 		}
 	}
-	// For a schema name with an escaped underscore, the server does not find the grant under the
-	// name that GRANT used. REVOKE must then either fail or really remove the access.
+	// If a schema name has an escaped underscore, the server does not find the grant under the name
+	// that GRANT used. REVOKE must then either fail or actually remove the access.
 	for _, verb := range []string{"REVOKE", "REVOKE IF EXISTS"} {
 		script := "GRANT SELECT ON `app\\_a`.* TO u; " + verb + " SELECT ON `app\\_a`.* FROM u"
 		for route := range revokeRoutes {

@@ -25,13 +25,15 @@ func TestOutcomesAreKnown(t *testing.T) {
 	knownOutcomes(t, fixture.Start(t, drill.Options{}), fixture.Size(2, 20))
 }
 
-// Errors with a definite outcome: the transaction was rolled back, or the client got no connection.
+// These errors tell the client that its write had no effect: the transaction was rolled back, or
+// the client got no connection.
 const (
 	errDeadlock = 1213
 	errNoServer = 1040
 )
 
-// raiseConnectTimeout lets clients wait longer than a failover takes on a busy machine.
+// raiseConnectTimeout increases the connect timeout, so that clients wait out a failover even on a
+// busy machine.
 func raiseConnectTimeout(ctx context.Context, t *testing.T, c *drill.Cluster) {
 	t.Helper()
 	if out, err := c.Run(ctx, "config", "set", "proxy.connect_timeout", "1m"); err != nil {
@@ -137,8 +139,8 @@ type idleSession struct {
 	cancel *sql.DB // a pool on another node, for canceling statements
 }
 
-// beginIdle opens a session with a dedicated account. The account is needed because, if two
-// sessions of one user have the same connection ID, KILL with that ID affects neither session.
+// beginIdle opens a session with a dedicated account. If two sessions of one account had the same
+// connection ID, a KILL with that ID would affect neither session.
 func beginIdle(ctx context.Context, t *testing.T, c *drill.Cluster, user string, at, cancel *drill.Node, with drill.Setting) *idleSession {
 	t.Helper()
 	if err := c.Exec(ctx, fmt.Sprintf("CREATE USER IF NOT EXISTS %s IDENTIFIED BY '%s'", user, c.Password)); err != nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// onFollowers are statements that monitoring, reporting tools and users commonly run on replicas.
-// MySQL writes each of them to the replica's own binary log.
+// onFollowers are statements that monitoring tools, reporting tools and users commonly run on
+// replicas. MySQL writes each of these statements to the replica's own binary log.
 var onFollowers = []string{
 	"FLUSH STATUS", "FLUSH TABLES", "FLUSH LOCAL TABLES", "FLUSH PRIVILEGES", "FLUSH BINARY LOGS", "FLUSH OPTIMIZER_COSTS",
 	"REPAIR TABLE ro.t", "ANALYZE TABLE ro.t UPDATE HISTOGRAM ON v", "CALL ro.flush()", "PREPARE s FROM 'FLUSH STATUS'; EXECUTE s",
@@ -89,8 +89,8 @@ func flushFollowers(t *testing.T, ctx context.Context, c *drill.Cluster, master 
 	}
 }
 
-// awaitEqualGTIDs waits until all servers have the same gtid_executed, so that a client can wait on
-// one server for any GTID that another has executed.
+// awaitEqualGTIDs waits until all servers have the same gtid_executed. Equal sets matter because a
+// client may wait on one server for a GTID that it got from another server.
 func awaitEqualGTIDs(t *testing.T, c *drill.Cluster) {
 	t.Helper()
 	ctx := fixture.Timeout(t, time.Minute)
