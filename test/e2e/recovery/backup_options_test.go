@@ -14,8 +14,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// The member that backup.member selects takes a full backup, and verifies it in its staging
-// directory. That backup can be restored by its ID, without replaying the later log.
+// The setting backup.member selects a member. That member must take a full backup, and verify it in
+// the staging directory. The backup must be restorable by its ID, without replaying the later log.
 func TestBackupMemberAndStaging(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
@@ -33,7 +33,7 @@ func TestBackupMemberAndStaging(t *testing.T) {
 	ctx := fixture.Timeout(t, 10*time.Minute)
 	master, err := c.Master(ctx)
 	check(err)
-	member := c.Nodes[2] // not the default choice, which is the follower with the lower ID
+	member := c.Nodes[2] // differs from the default, which is the follower with the lower ID
 	if member == master {
 		member = c.Nodes[1]
 	}

@@ -22,8 +22,8 @@ import (
 // s3Server selects a real S3 server program for TestPointInTimeRecoveryFromS3.
 var s3Server = flag.String("s3", "", "the `program` versitygw; 'make s3' builds it")
 
-// attachAsStandby makes the restored cluster replicate from the old one, without copying the data
-// again.
+// attachAsStandby makes the restored cluster replicate from the original cluster, without copying
+// the data again.
 func attachAsStandby(t *testing.T, s *fixture.Backup, n *drill.Node) {
 	t.Helper()
 	ctx := fixture.Timeout(t, time.Minute)
@@ -105,8 +105,8 @@ func awaitTestRestore(t *testing.T, s *fixture.Backup, since time.Time) api.Back
 	return trial
 }
 
-// verifyCorruptBackup corrupts one byte of the newest full backup. A test restore detects that, and
-// the next full backup passes its test restore.
+// verifyCorruptBackup corrupts one byte of the newest full backup. A test restore must detect the
+// corruption, and the next full backup must pass its test restore.
 func verifyCorruptBackup(t *testing.T, s *fixture.Backup) {
 	t.Helper()
 	if out, err := s.Cluster.Run(fixture.Timeout(t, 5*time.Minute), "backup", "verify", "--wait"); err != nil {

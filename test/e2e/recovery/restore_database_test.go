@@ -13,8 +13,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// After DROP DATABASE, an account that has privileges only on that database can restore it, on all
-// members.
+// After DROP DATABASE, an account whose privileges are limited to that database must be able to
+// restore it. The restored database must appear on all members.
 func TestRestoreDroppedDatabase(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})

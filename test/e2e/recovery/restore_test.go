@@ -22,9 +22,10 @@ func awaitValue(t *testing.T, c *drill.Cluster, n *drill.Node, query, want strin
 	}
 }
 
-// The archive was written by commit a22f06f with MySQL 9.7. Its full backup holds row 1 of shop.t. Its
-// log adds row 2, row 3 in a committed XA transaction, row 4 in the prepared XA transaction 'open',
-// and an event that deletes row 100 every second.
+// This test restores an archive that commit a22f06f wrote with MySQL 9.7. The archive's full backup
+// holds row 1 of shop.t. The archive's log adds row 2, row 3 in a committed XA transaction, and row
+// 4 in the prepared XA transaction 'open'. It also adds a scheduled event that deletes row 100
+// every second.
 func TestArchiveOfEarlierReleaseRestores(t *testing.T) {
 	fixture.Parallel(t)
 	if !fixture.Engine.Version.AtLeast(9, 7) {
@@ -59,9 +60,9 @@ func TestArchiveOfEarlierReleaseRestores(t *testing.T) {
 	awaitValue(t, c, node, rows, "1,2,3,4")
 }
 
-// restoreRepaired checks that a repair starts a new full backup. It also checks that a restore
-// reproduces two special cases: DDL that depends on session variables that MySQL does not log, and
-// a prepared XA transaction that spans several chunks.
+// restoreRepaired checks that repairing a member's rows triggers a new full backup. It also checks
+// that a restore reproduces two special cases. The first is DDL that depends on session variables
+// which MySQL does not log. The second is a prepared XA transaction that spans several chunks.
 func restoreRepaired(t *testing.T, s *fixture.Backup) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 5*time.Minute)
@@ -106,9 +107,9 @@ func restoreRepaired(t *testing.T, s *fixture.Backup) {
 	}
 }
 
-// Prepared XA transactions are stored differently on the master that prepared them than on a
-// follower. They must survive a full backup and a restore, and reach a member that joins the
-// restored cluster.
+// A prepared XA transaction is stored differently on the master than on a follower. Prepared
+// transactions must nevertheless survive a full backup and a restore, and must reach a member that
+// joins the restored cluster.
 func TestPreparedXASurvivesRestoreAndJoin(t *testing.T) {
 	testenv.OnlyLong(t)
 	old, ctx := fixture.Start(t, drill.Options{Nodes: 1, Extra: fixture.LongLease}), fixture.Timeout(t, 10*time.Minute)
