@@ -1,5 +1,5 @@
-// Package rejoin tests that a node that failed with work in flight returns with the same data as
-// the other members.
+// Package rejoin tests nodes that fail while work is in flight. After a node rejoins, it must have
+// the same data as the other members.
 package rejoin
 
 import (

@@ -14,9 +14,10 @@ import (
 // does only what an init system would do.
 type failureMode struct {
 	name string
-	// isolates means that the node is partitioned before any statement is sent.
+	// isolates, if true, means that the node is partitioned before any statement is sent.
 	isolates bool
-	// returns means that the node recovers immediately by itself, so the test does not restart it.
+	// returns, if true, means that the node recovers immediately by itself, so the test does not
+	// restart it.
 	returns bool
 	inject  func(ctx context.Context, c *drill.Cluster, n *drill.Node) error
 	revive  func(ctx context.Context, n *drill.Node) error

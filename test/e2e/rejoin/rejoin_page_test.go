@@ -12,7 +12,8 @@ import (
 	"testing"
 )
 
-// flush is a setting of engine.strict_flush, which controls how mysqld flushes its own log.
+// flush is a named value of the setting engine.strict_flush, which controls how mysqld flushes its
+// own log.
 type flush struct{ name, config string }
 
 var flushes = []flush{
@@ -106,8 +107,8 @@ func (m *matrix) page() string {
 	return b.String() + pageTail
 }
 
-// slowest formats the recovery time of a cell. Of the flush settings, it uses the setting that
-// recovered more slowly.
+// slowest formats the recovery time of a cell. Each cell runs with every flush setting, and slowest
+// reports the longest of those times.
 func (m *matrix) slowest(role string, fl inFlightWork, d failureMode) string {
 	back, copied, done := 0.0, "", false
 	for _, f := range flushes {

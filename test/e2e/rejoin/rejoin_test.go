@@ -111,8 +111,8 @@ func TestRejoinMatrix(t *testing.T) {
 // cellLimit is the timeout of one cell, with a margin for a busy machine.
 const cellLimit = 6 * time.Minute
 
-// rejoin makes a node fail and recover, and verifies the resulting data. The parameter number makes
-// the cell's schema names unique.
+// rejoin makes a node fail and recover, and verifies the resulting data. The last argument is a
+// number that makes the cell's schema names unique.
 func rejoin(t *testing.T, c *drill.Cluster, x cell, number int) outcome {
 	ctx := fixture.Timeout(t, cellLimit)
 	if err := c.WaitHealthy(ctx); err != nil {
@@ -128,7 +128,8 @@ func rejoin(t *testing.T, c *drill.Cluster, x cell, number int) outcome {
 		if a.begin() {
 			break
 		}
-		// None of the work is chosen, so the node rejoins unchanged and the attempt is repeated.
+		// Abandon this attempt and try again. None of the work was chosen, so the node rejoins
+		// unchanged.
 		a.abandon()
 	}
 	began := a.revive()
@@ -176,8 +177,8 @@ type attempt struct {
 	close   func()
 }
 
-// begin puts the work in flight and injects the failure. It returns false if not all work was in
-// flight.
+// begin starts the cell's work and injects the failure. It returns false if some of the work was
+// not in flight at the time of the failure.
 func (a *attempt) begin() bool {
 	t, ctx := a.t, a.ctx
 	t.Helper()
@@ -259,7 +260,7 @@ func (a *attempt) launch() bool {
 }
 
 // awaitChosen waits until the given number of log entries (at least one) have been chosen after the
-// instance from. It also returns when all sessions have ended.
+// given instance. It also returns when all sessions have ended.
 func (a *attempt) awaitChosen(from, more paxos.Instance) {
 	a.t.Helper()
 	err := drill.Eventually(a.ctx, func() error {
@@ -302,7 +303,8 @@ func (a *attempt) revive() time.Time {
 	switch {
 	case a.unreplicated() || a.cell.role == asMaster && !a.cell.failure.returns:
 		// Wait until another node is the master before healing the partition. The kernel still
-		// buffers data that the dead process sent, and would deliver that data afterward.
+		// buffers data that the dead process sent, and delivers that data once the partition is
+		// healed.
 		if err := drill.Eventually(ctx, func() error { return a.c.MasterBesides(ctx, a.node) }); err != nil {
 			t.Fatal(err)
 		}

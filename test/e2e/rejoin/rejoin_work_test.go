@@ -18,7 +18,7 @@ type session struct {
 }
 
 // inFlightWork is the work that is in flight when a node fails. If the master fails, no other node
-// has this work, unless the field chosen is set. If a follower fails, the master and the other
+// has this work, unless inFlightWork.chosen is set. If a follower fails, the master and the other
 // follower complete the work.
 type inFlightWork struct {
 	name     string
@@ -26,7 +26,7 @@ type inFlightWork struct {
 	sessions func(schema string) []session
 	clean    func(schema string) []string
 	load     bool           // a verified background workload runs throughout
-	chosen   bool           // the other nodes may have the work
+	chosen   bool           // the work may already have been replicated to the other nodes
 	oneWaits bool           // on a master, only one of the sessions can be waiting in its commit at a time
 	after    paxos.Instance // how many of the work's log entries are chosen before the node fails
 	// prepared returns the XA transactions that must be in the prepared state at the end, in order.
@@ -168,7 +168,7 @@ var (
 	allWork = []inFlightWork{noWork, workload, tableDDL, objectDDL, accountDDL, xaWork, manyGroups, largeWork}
 )
 
-// largeRows is the number of rows of 1 MiB in the large transaction.
+// largeRows is the number of rows in the large transaction. Each row has 1 MiB.
 const largeRows = 200
 
 // connect opens the sessions through the master's read-write port, and runs their preparatory

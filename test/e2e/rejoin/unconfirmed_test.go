@@ -9,9 +9,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestUnconfirmedDDLIsUndone kills a master while it waits for a quorum for DDL that no other node
-// has. MySQL has already executed the statement. When the node rejoins as a follower, the DDL must
-// be fully rolled back, without a clone.
+// TestUnconfirmedDDLIsUndone kills a master while a DDL statement waits for a quorum. The master's
+// mysqld has already executed the statement, but no other node has received it. When the node
+// rejoins as a follower, the DDL must be fully rolled back, without a clone.
 func TestUnconfirmedDDLIsUndone(t *testing.T) {
 	fixture.Parallel(t)
 	s := fixture.Share(t, drill.Options{Namespaces: true})
@@ -46,7 +46,7 @@ func checkRolledBack(t *testing.T, c *drill.Cluster, ddl string) {
 	before := describeData(t, ctx, c, c.Nodes[0])
 	m := fixture.KillWithPendingCommit(t, c, ddl)
 	// Wait until another node is the master before healing the partition. The kernel still buffers
-	// data that the dead process sent, and would deliver that data afterward.
+	// data that the dead process sent, and delivers that data once the partition is healed.
 	if err := drill.Eventually(ctx, func() error { return c.MasterBesides(ctx, m) }); err != nil {
 		t.Fatal(err)
 	}

@@ -68,9 +68,11 @@ func TestPreparedTransactionsSurvive(t *testing.T) {
 }
 
 // preparedLocksDoNotBlockFollowers prepares XA transactions whose locks would block followers but
-// not the master. It covers three cases: a transaction without changes that stays prepared on a
-// former master, a locked row that a follower's table scan must pass, and a locked table whose
-// SPATIAL index a follower must make invisible.
+// not the master. It covers three cases:
+//
+//   - A transaction without changes stays prepared on a former master.
+//   - A follower's table scan has to pass a locked row.
+//   - A follower has to make the SPATIAL index of a locked table invisible.
 func preparedLocksDoNotBlockFollowers(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	t.Helper()
 	run := func(prepared int, statements ...string) {
@@ -95,7 +97,7 @@ func preparedLocksDoNotBlockFollowers(t *testing.T, ctx context.Context, c *dril
 		"XA START 'table'", "INSERT INTO xa.places VALUES (POINT(3, 3))", "XA END 'table'",
 		"XA PREPARE 'table'", "UPDATE xa.places SET g = POINT(4, 4) WHERE ST_X(g) = 1",
 		"XA COMMIT 'row'", "XA COMMIT 'table'")
-	for _, statements := range [][]string{ // the last XA PREPARE of each list must be refused, because no follower could then be promoted
+	for _, statements := range [][]string{ // the last XA PREPARE of each list must be refused, because its locks would keep any follower from being promoted
 		{"XA START 'a'", "DELETE FROM xa.places", "XA END 'a'", "XA PREPARE 'a'"},
 		{
 			"SET transaction_isolation = 'READ-COMMITTED'", "XA START 'b'", "INSERT INTO xa.keyless VALUES (5)", "XA END 'b'", "XA PREPARE 'b'",
