@@ -25,8 +25,8 @@ import (
 const sessionFaultCycle = "switchover,kill-committed,switchover+switchover,mysqld-unread," +
 	"switchover,kill,switchover,mysqld-committed,switchover,switchover+kill-unread,switchover,mysqld+switchover"
 
-// sessionRegressions are the seeds of sessions that have found bugs, by fault. These sessions are
-// added to every batch that begins with that fault.
+// sessionRegressions maps a fault to the seeds of the sessions that have found bugs under that
+// fault. These sessions are added to every batch that begins with the fault.
 var sessionRegressions = map[string][]uint64{
 	"switchover": {108675, 112054, 146521, 154881, 166037, 172003, 174553, 178522, 183942, 184305, 198224, 4591459,
 		4591687, 4593075, 1144893904, 1946651783, 2000002186, 3000206663, 3002101074, 3006201708, 4001406533},
@@ -34,9 +34,9 @@ var sessionRegressions = map[string][]uint64{
 	"mysqld-unread": {103904, 103960, 139164},
 }
 
-// sessionLimits is a configuration with generous time limits. It prevents timeouts and unplanned
-// failovers when a thousand sessions log in at once on a busy machine. The format arguments are the
-// lease and switchover.drain.
+// sessionLimits is a configuration template with generous time limits. It prevents timeouts and
+// unplanned failovers when a thousand sessions log in at once on a busy machine. Its format
+// arguments are the values of consensus.lease and switchover.drain.
 const sessionLimits = `[consensus]
 lease = %q
 [health]
@@ -206,10 +206,11 @@ func sessionFault(c *drill.Cluster, name string) sessiondiff.Fault {
 	}}
 }
 
-// killDuringCommands kills the master's agent (name "kill") or only its mysqld (name "mysqld")
-// while commands are in flight. With the suffix "-unread", mysqld has not read the commands yet.
-// With the suffix "-committed", their transactions have been sent to the followers but not
-// acknowledged. The delays only make these states likely; no assertion depends on them.
+// killDuringCommands kills the master while commands are in flight. The fault name "kill" selects
+// the master's agent, and "mysqld" selects only its mysqld. With the suffix "-unread", mysqld has
+// not read the commands yet. With the suffix "-committed", the commands' transactions have been
+// sent to the followers but not acknowledged. The function uses delays to make these states likely,
+// but no assertion depends on the timing.
 func killDuringCommands(nodes drill.Nodes, name string, release func(time.Duration)) (err error) {
 	master := nodes[0]
 	victim, moment, _ := strings.Cut(name, "-")
