@@ -45,7 +45,7 @@ func TestAuditDuringUpgrade(t *testing.T) {
 	upgrade(first)
 	fixture.ExecUnlogged(t, ctx, first, "UPDATE shop.t SET n = 5 WHERE id = 1")
 	fixture.RequireAudit(t, c, 1)
-	fixture.RequireAudit(t, c, 0) // a master on the older release does not wait until the follower is back in service
+	fixture.RequireAudit(t, c, 0) // check again, because a master on the older release does not wait for the repaired follower to return to service
 	if _, err := c.Run(ctx, "switchover", "--to", fmt.Sprint(first.ID)); err != nil {
 		t.Fatal(err)
 	}

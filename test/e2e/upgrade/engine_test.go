@@ -98,8 +98,8 @@ func refusedUpgrade(t *testing.T, c *drill.Cluster, why string) {
 	}
 }
 
-// masterStaysOld checks that a switchover does not select a follower that is the only member on a
-// later MySQL series.
+// masterStaysOld checks the case in which only one follower runs a later MySQL series. A switchover
+// must not select that follower.
 func masterStaysOld(t *testing.T, c *drill.Cluster, first *drill.Node) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 2*time.Minute)
@@ -111,8 +111,8 @@ func masterStaysOld(t *testing.T, c *drill.Cluster, first *drill.Node) {
 	}
 }
 
-// awaitEngines waits until all nodes serve clients and run the given MySQL release. The map other
-// overrides the expected release for individual nodes, by node ID.
+// awaitEngines waits until all nodes serve clients and run the given MySQL release. The map
+// argument overrides the expected release for individual nodes, by node ID.
 func awaitEngines(t *testing.T, c *drill.Cluster, other map[int]string, release string) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 5*time.Minute)
@@ -131,7 +131,7 @@ func checkEngines(ctx context.Context, c *drill.Cluster, other map[int]string, r
 			want = o
 		}
 		if m, err := n.Self(ctx); err != nil || m.Engine.Version != want {
-			return fmt.Errorf("node %d has MySQL %s, want %s, %v", n.ID, m.Engine.Version, want, err) //nolint:errorlint // it may be nil
+			return fmt.Errorf("node %d has MySQL %s, want %s, %v", n.ID, m.Engine.Version, want, err) //nolint:errorlint // err may be nil
 		}
 	}
 	return nil
