@@ -17,7 +17,7 @@ func cpuTime() time.Duration {
 	dirs, _ := filepath.Glob("/proc/[0-9]*") // the pattern is valid
 	for _, path := range dirs {
 		pid, _ := strconv.Atoi(filepath.Base(path))
-		if s, err := proc.StatOf(pid); err == nil { // otherwise the process has exited
+		if s, err := proc.StatOf(pid); err == nil { // an error means that the process has exited
 			all[pid] = s
 		}
 	}

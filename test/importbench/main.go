@@ -29,8 +29,8 @@ import (
 	"github.com/phxsql/phxsql/test/mysqlsuite"
 )
 
-// bufferPool is the buffer pool size of the source server and of each member. If it were much
-// smaller than the data, the benchmark would measure the disk.
+// bufferPool is the buffer pool size of the source server and of each member. It must not be much
+// smaller than the data, or disk speed would dominate the results.
 const bufferPool = "1G"
 
 type bench struct {
@@ -213,7 +213,8 @@ func (b *bench) readOnlyPorts() []string {
 	return all
 }
 
-// compare checks the table checksums, so that no method appears faster by copying less.
+// compare checks that the copied tables have the same checksums as the source tables, so that no
+// method can appear faster by copying less.
 func (b *bench) compare(ctx context.Context, addr string) error {
 	to, err := b.cluster.Open(addr, "")
 	if err != nil {

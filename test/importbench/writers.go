@@ -90,7 +90,7 @@ func transaction(ctx context.Context, rows int, db *sql.DB) error {
 	if err != nil {
 		return err
 	}
-	defer tx.Rollback() //nolint:errcheck // it was committed, or does not matter
+	defer tx.Rollback() //nolint:errcheck // the rollback is only cleanup
 	table := fmt.Sprintf("shop.orders%d", rand.IntN(tables))
 	for _, q := range []string{
 		"UPDATE " + table + " SET amount = amount + 1 WHERE id = ?", "DELETE FROM " + table + " WHERE id = ?",
@@ -103,8 +103,8 @@ func transaction(ctx context.Context, rows int, db *sql.DB) error {
 	return tx.Commit()
 }
 
-// end waits for the writers and prints their statistics. If cutOver is set, it lets them finish
-// with a write to the cluster; otherwise it stops them.
+// end waits for the writers and prints their statistics. If cutOver is set, each writer finishes
+// with a write to the cluster. Otherwise the writers are stopped.
 func (w *writers) end(cutOver bool) error {
 	took := time.Since(w.began)
 	if !cutOver {
