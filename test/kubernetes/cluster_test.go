@@ -30,7 +30,8 @@ const (
 	podNamed    = "statefulset.kubernetes.io/pod-name="
 )
 
-// prepareNode imports the image, enforces the restricted pod standard and provides volumes.
+// prepareNode prepares the Kubernetes node: it imports the container image, enforces the
+// "restricted" Pod Security Standard, and provides volumes.
 func prepareNode(t *testing.T, image string) {
 	run(t, "ctr", "-n", "k8s.io", "images", "import", image)
 	run(t, "kubectl", "label", "namespace", "default", "pod-security.kubernetes.io/enforce=restricted")
@@ -86,7 +87,7 @@ func tryHelm(values ...string) error {
 	return err
 }
 
-// refused checks that an installation or upgrade fails with a message.
+// refused checks that a Helm installation or upgrade fails with the given message.
 func refused(t *testing.T, message string, values ...string) {
 	t.Helper()
 	if err := tryHelm(values...); err == nil || !strings.Contains(err.Error(), message) {

@@ -16,7 +16,8 @@ const (
 	writeEvery = 50 * time.Millisecond
 )
 
-// load inserts numbered rows through a connection pool, and records which were acknowledged.
+// load inserts numbered rows through a connection pool, and records which inserts were
+// acknowledged.
 type load struct {
 	db   *sql.DB
 	stop func()
