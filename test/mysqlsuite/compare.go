@@ -14,9 +14,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
-// Compare runs tests on a cluster and on a single server, and passes each result to report until
-// report returns false. The outputs of tests that differ are kept in dir, as TEST.cluster and
-// TEST.single.
+// Compare runs tests on a cluster and on a single server. It passes each result to the report
+// callback, and stops when the callback returns false. If a test's two outputs differ, they are
+// kept in dir, as TEST.cluster and TEST.single.
 func Compare(ctx context.Context, suite install.Regression, cluster, single Server, tests []Test, dir string, report func(Result) bool) error {
 	var sessions [2]*session
 	for i, s := range []Server{cluster, single} {
@@ -44,8 +44,8 @@ func Compare(ctx context.Context, suite install.Regression, cluster, single Serv
 			break
 		}
 	}
-	// Clean up, because the last test may have left an anonymous account. Later logins of other
-	// users would match that account.
+	// Clean up, because the last test may have left an anonymous account. MySQL would match later
+	// logins of other users to that account.
 	return errors.Join(sessions[0].clean(ctx), sessions[1].clean(ctx))
 }
 

@@ -14,11 +14,12 @@ var differences string
 //go:embed few.txt
 var few string
 
-// Few returns the names of a sample of quick tests from all areas of SQL. None of them is known to
-// differ.
+// Few returns the names of a sample of quick tests from all areas of SQL. All of these tests are
+// expected to give the same output on a cluster and on a single server.
 func Few() []string { return strings.Fields(few) }
 
-// Known returns the tests that are known to differ, with their reasons.
+// Known returns the tests whose output is known to differ between a cluster and a single server,
+// with the reason for each.
 func Known() map[string]string {
 	known := map[string]string{}
 	reason := ""

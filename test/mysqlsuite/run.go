@@ -14,7 +14,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
-// testTimeout bounds one test. A test that takes longer on the single server is skipped.
+// testTimeout limits the duration of one test. A test that exceeds this limit on the single server
+// is skipped.
 const testTimeout = 3 * time.Minute
 
 // skipped is the exit status of mysqltest for a test whose requirements the server does not meet.
@@ -23,7 +24,7 @@ const skipped = 62
 // outcome is the result of one run of a test, as the client saw it.
 type outcome struct {
 	output string
-	ended  string // why the test did not complete; empty if it did
+	ended  string // why the test did not complete; empty if it completed
 	skip   bool   // the test skipped itself
 }
 

@@ -33,7 +33,8 @@ func (s Server) network() string {
 type session struct {
 	Server
 	db *sql.DB
-	// Tests expect their server at this socket, and at this port of 127.0.0.1.
+	// socket and port are the Unix socket and the port on 127.0.0.1 at which the tests connect to
+	// the server.
 	socket, port string
 	listeners    []net.Listener
 	relays       sync.WaitGroup

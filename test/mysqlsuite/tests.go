@@ -70,11 +70,12 @@ var requirements = []requirement{
 	{regexp.MustCompile(`big_test\.inc`), "takes long by its own account"},
 }
 
-// options are the suffixes of the option and script files that can accompany a test. Any such file
-// makes mysql-test-run start a dedicated server for the test.
+// options are the suffixes of the option and script files that can accompany a test. If a test has
+// one of these files, mysql-test-run starts a dedicated server for the test.
 var options = []string{"-master.opt", "-slave.opt", "-client.opt", "-master.sh", "-slave.sh", ".cnf"}
 
-// LeftOut returns the reason why a test cannot run on an already running server, or "" if it can.
+// LeftOut returns the reason why a test cannot run on an already running server, or "" if the test
+// can run there.
 func (t Test) LeftOut() (string, error) {
 	for _, ending := range options {
 		if _, err := os.Stat(strings.TrimSuffix(t.file, ".test") + ending); err == nil {
@@ -94,7 +95,8 @@ type scripts struct {
 	read map[string]script
 }
 
-// script describes one parsed test file: its own first requirement, and the files that it includes.
+// script describes one parsed test file: the first requirement that the file itself has, and the
+// files that it includes.
 type script struct {
 	need     int // index into requirements, or len(requirements) if the file has no requirement
 	includes []string
@@ -105,8 +107,8 @@ var (
 	comments = regexp.MustCompile(`(?m)^\s*#.*$`)
 )
 
-// onFailure lists scripts that include other files only after a failure. The search for
-// requirements skips them.
+// onFailure lists helper scripts that include other files only when a test fails. The search for a
+// test's requirements skips these scripts.
 var onFailure = []string{
 	"wait_condition.inc", "wait_condition_or_abort.inc", "wait_until_disconnected.inc", "wait_until_connected_again.inc", "assert.inc",
 	"disable_hypergraph.inc",
