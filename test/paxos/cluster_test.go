@@ -108,14 +108,14 @@ func (p *process) start() {
 	}
 	p.cmd, p.exited = cmd, make(chan struct{})
 	go func(done chan struct{}) {
-		_ = cmd.Wait() // it was killed
+		_ = cmd.Wait() // the process ends by being killed, so an error is expected
 		close(done)
 	}(p.exited)
 }
 
 // kill kills the process, which simulates a crash.
 func (p *process) kill() {
-	_ = p.cmd.Process.Kill() // it may have exited already; its log has the reason
+	_ = p.cmd.Process.Kill() // the process may have exited already; in that case, its log has the reason
 	<-p.exited
 	p.cmd = nil
 }

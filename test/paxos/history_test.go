@@ -45,9 +45,9 @@ type history struct {
 
 func (h *history) now() int64 { return int64(time.Since(h.begun)) }
 
-// add records a client's operation; the parameter call is its start time. An operation with an
-// unknown outcome may take effect at any later time, or never. It is therefore recorded as ending
-// after all other operations, under a client ID of its own.
+// add records a client's operation, given its start time. An operation with an unknown outcome may
+// take effect at any later time, or never. It is therefore recorded as ending after all other
+// operations, under a client ID of its own.
 func (h *history) add(client int, call int64, o op, a response) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -23,7 +23,7 @@ const (
 	opTimeout      = 2 * time.Second       // an operation that takes longer has an unknown outcome
 	maxThinkTime   = 30 * time.Millisecond // the longest delay between two operations of a client
 	maxRedirects   = 4                     // the number of redirects that a client follows
-	padding        = 16 << 10              // bytes appended to the value of every put, so that entries soon leave the in-memory log cache
+	padding        = 16 << 10              // bytes appended to every put value, so that entries are evicted from the in-memory log cache sooner
 )
 
 var pad = strings.Repeat(".", padding)
@@ -103,7 +103,7 @@ func (c *client) run(ctx context.Context) {
 	}
 }
 
-// do executes an operation. ok is false if it had no effect and returned no result.
+// do executes an operation. ok is false if the operation had no effect and returned no result.
 func (c *client) do(o op) (a response, ok bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), opTimeout)
 	defer cancel()

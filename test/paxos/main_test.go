@@ -50,7 +50,7 @@ type fault struct {
 	inject func(c *cluster, lead *process)
 	heal   func(c *cluster, lead *process)
 	hold   time.Duration // the minimum time between injecting and healing the fault
-	served time.Duration // how long the fault must last after a write has been acknowledged
+	served time.Duration // how long the fault continues once writes are acknowledged again
 	outage bool          // no write is acknowledged until the fault is healed
 }
 
@@ -68,7 +68,8 @@ var (
 		inject: func(c *cluster, lead *process) { c.other(lead, 1).kill() },
 		heal:   func(c *cluster, lead *process) { c.other(lead, 1).start() },
 	}
-	// The other nodes purge the log entries that the follower lacks, so it needs a snapshot.
+	// This fault keeps a follower down until the other nodes have purged the log entries that it
+	// lacks. The follower then needs a snapshot.
 	killFollowerForLong = fault{
 		name: "kill a follower for long", hold: 3 * time.Second,
 		inject: killFollower.inject,
@@ -174,8 +175,9 @@ func TestHistoriesOfFiveProcessesAreLinearizable(t *testing.T) {
 	checkUnderFaults(t, 5, killAndIsolate, isolateTwo, pauseAndKill, killFollowerForLong)
 }
 
-// TestCheckerDetectsStaleReads checks that the linearizability checker rejects reads that skip the
-// freshness check. Otherwise the tests above would prove nothing.
+// TestCheckerDetectsStaleReads runs reads that may return stale data, and expects the
+// linearizability checker to reject the history. A checker that missed stale reads would make the
+// other tests meaningless.
 func TestCheckerDetectsStaleReads(t *testing.T) {
 	t.Parallel()
 	long := isolateLeader
