@@ -93,7 +93,7 @@ func (m *machine) start(t *testing.T, args []string, within func(func() error) e
 	for _, dir := range cgroups(t, m.name) {
 		script += "echo $$ >'" + dir + "/cgroup.procs'; "
 	}
-	cmd := exec.Command("sh", append([]string{"-ec", script + `exec "$@"`, "sh"}, args...)...) //nolint:noctx // the cleanup shuts it down
+	cmd := exec.Command("sh", append([]string{"-ec", script + `exec "$@"`, "sh"}, args...)...) //nolint:noctx // the test's cleanup stops the container
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}                         // stops the container even if a test timeout skips the cleanup
 	var console bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &console, &console
@@ -119,7 +119,7 @@ func (m *machine) start(t *testing.T, args []string, within func(func() error) e
 }
 
 // cgroups creates a child of this process's control group, in each hierarchy that systemd manages.
-// With these groups, the host itself does not need to run systemd.
+// The container uses these groups, so the host itself does not need to run systemd.
 func cgroups(t *testing.T, name string) []string {
 	t.Helper()
 	own, err := os.ReadFile("/proc/self/cgroup")

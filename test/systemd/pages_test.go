@@ -1,5 +1,6 @@
-// Package systemd installs the deb package in systemd-nspawn containers, and runs the commands of
-// the manual's installation, membership and upgrade pages there. See 'make test-systemd'.
+// Package systemd installs the deb package in systemd-nspawn containers. In those containers, it
+// runs the commands from the manual's installation, membership and upgrade pages. See 'make
+// test-systemd'.
 package systemd
 
 import (
@@ -22,7 +23,8 @@ var deb = flag.String("deb", "", "the package to install; see 'make test-systemd
 var shellBlock = regexp.MustCompile("(?s)```sh\n(.*?)\n```")
 
 // blocks returns the shell code blocks in a section of the manual, such as "members.md#Add a
-// machine". It gives the setup command a small buffer pool, because all nodes share one host.
+// machine". It adds a small buffer pool size to the setup command, because all nodes share one
+// host.
 func blocks(t *testing.T, section string) []string {
 	t.Helper()
 	page, heading, _ := strings.Cut(section, "#")
@@ -39,7 +41,7 @@ func blocks(t *testing.T, section string) []string {
 	return list
 }
 
-// cluster is the state that the steps share. db1 stays a member throughout.
+// cluster is the state that the steps of the test share. The machine db1 stays a member throughout.
 type cluster struct {
 	db1, db2, db3, db4 *machine
 	later              install.Version // the MySQL series after 8.4
@@ -115,7 +117,7 @@ func (c *cluster) install(t *testing.T) {
 	for _, m := range []*machine{c.db1, c.db2, c.db3, c.db4} {
 		m.run(t, blocks(t, "setting-up.md#1. Install the package")[0])
 	}
-	c.db1.refuse(t, blocks(t, "setting-up.md#Choosing the MySQL series")[0], "sha256sum -c") // this block of the manual installs micromamba
+	c.db1.refuse(t, blocks(t, "setting-up.md#Choosing the MySQL series")[0], "sha256sum -c") // this block installs micromamba, so it must fail without Internet access
 	download(t, "8.4", c.db1, c.db2, c.db4)
 	setup := blocks(t, "setting-up.md#2. Set up the nodes")
 	c.db1.run(t, setup[0])
@@ -126,7 +128,7 @@ func (c *cluster) install(t *testing.T) {
 	c.sql(t, c.db2, "CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY); INSERT INTO shop.t VALUES (7)")
 	c.healthy(t, 3, "8.4")
 	c.db1.run(t, "phxsql engine path | grep "+downloads)
-	c.db1.run(t, "runuser -u phxsql -- phxsql status | grep 'PhxSQL version: .* on node1, node2, node3'") // that user cannot access /root
+	c.db1.run(t, "runuser -u phxsql -- phxsql status | grep 'PhxSQL version: .* on node1, node2, node3'") // the command must work although the user phxsql cannot access the working directory, /root
 }
 
 // master returns the master's machine. It works only while the members are nodes 1 to 3.
@@ -193,9 +195,9 @@ func (c *cluster) addAndRemove(t *testing.T) {
 	c.healthy(t, 3, "8.4")
 }
 
-// upgradeSeries upgrades the cluster to the later MySQL series. It upgrades db2 with the procedure
-// for a node whose old series is gone, as after a package upgrade. It upgrades the other members
-// online.
+// upgradeSeries upgrades the cluster to the later MySQL series. For db2, it follows the procedure
+// for a node whose old MySQL installation has been removed, as after a package upgrade. It upgrades
+// the other members online.
 func (c *cluster) upgradeSeries(t *testing.T) {
 	if c.master(t) != c.db1 {
 		c.db1.run(t, "phxsql switchover --to db1")
