@@ -115,7 +115,7 @@ func run(ctx context.Context, opt options) (err error) {
 	return errors.Join(violation, b.phase(ctx, "kill", opt.kills, c.Nodes[:1], b.kill))
 }
 
-// bench is a cluster with clients.
+// bench is a test cluster together with the driver clients that run against it.
 type bench struct {
 	options
 	cluster       *drill.Cluster
@@ -158,7 +158,7 @@ func (b *bench) phase(ctx context.Context, name string, times int, at drill.Node
 			sessions, _ := b.cluster.Run(ctx, "sessions")
 			return fmt.Errorf("after %d rounds: %w\n%s", i, err, sessions)
 		}
-		time.Sleep(rand.N(200 * time.Millisecond)) // hit the clients at a random point
+		time.Sleep(rand.N(200 * time.Millisecond)) // make the switchover or kill occur at a random point of the clients' work
 		if err := do(ctx); err != nil {
 			return fmt.Errorf("%s %d: %w", name, i+1, err)
 		}

@@ -24,9 +24,9 @@ type pool struct {
 	name   string
 	client string // the client's ID in the test tables
 	cmd    *exec.Cmd
-	errs   string // the file that receives its standard error
+	errs   string // the file that receives the process's standard error
 	ended  chan struct{}
-	result error // the result of the process; valid once the channel ended is closed
+	result error // the exit error of the process; valid once the channel pool.ended is closed
 
 	mu     sync.Mutex
 	done   map[int64]bool
@@ -134,8 +134,8 @@ func (p *pool) readResults(out io.Reader) error {
 	return lines.Err()
 }
 
-// awaitProgress waits until each client has completed five more operations. There are five types of
-// operation.
+// awaitProgress waits until each client has completed five more operations, as many as there are
+// operation types.
 func awaitProgress(ctx context.Context, pools []*pool) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
@@ -174,8 +174,8 @@ func (p *pool) exitError() error {
 	return fmt.Errorf("%s has ended: %w\n%s", p.name, p.result, text)
 }
 
-// verify waits for the clients to exit, and checks their results against the stored rows. Errors
-// are allowed only after kills, and only if they state the outcome of the statement.
+// verify waits for the clients to exit, and checks their results against the stored rows. Clients
+// may get errors only after kills, and each error must state the outcome of its statement.
 func (b *bench) verify(ctx context.Context, pools []*pool, killed bool) error {
 	db, err := b.cluster.Open(b.cluster.Nodes[0].RW, "drivers")
 	if err != nil {
@@ -222,8 +222,9 @@ func (b *bench) verify(ctx context.Context, pools []*pool, killed bool) error {
 	return nil
 }
 
-// rows returns the part numbers of the stored rows, by operation ID. An operation inserts up to two
-// rows, which are its parts. Key 0 holds the client's counter.
+// rows reads the rows that the client has stored. An operation inserts up to two rows, each with a
+// part number. The result maps each operation ID to its list of part numbers. Key 0 holds the
+// client's counter.
 func (p *pool) rows(ctx context.Context, db *sql.DB) (map[int64]string, error) {
 	rows, err := db.QueryContext(ctx,
 		"SELECT id, GROUP_CONCAT(part ORDER BY part) FROM entries WHERE client = ? GROUP BY id UNION ALL SELECT 0, n FROM counters WHERE client = ?", p.client, p.client)

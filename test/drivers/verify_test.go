@@ -16,7 +16,7 @@ func TestVerifyComparesResultsWithStoredRows(t *testing.T) {
 	for _, x := range []struct {
 		id            int64
 		result        string
-		stored, valid []string // the stored part lists to try, and the subset of them that verify must accept
+		stored, valid []string // lists of stored part numbers to try, and the lists among them that verify must accept
 	}{
 		{5, "", []string{"", "1", "1,1"}, []string{"1"}},
 		{5, carriedOut, []string{"", "1", "1,1"}, []string{"1"}},
