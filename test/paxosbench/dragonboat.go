@@ -47,7 +47,7 @@ func startDragonboat(s nodeSpec) (propose, error) {
 	var sessions []*client.Session
 	for g := range s.groups {
 		rc := config.Config{ReplicaID: uint64(s.index + 1), ShardID: uint64(g + 1), ElectionRTT: 50, HeartbeatRTT: 10, CheckQuorum: true, PreVote: true}
-		if s.index != 0 { // lets node 0 win the election
+		if s.index != 0 { // the other nodes use a longer election timeout, so that node 0 wins
 			rc.ElectionRTT = 300
 		}
 		if err := nh.StartReplica(members, false, func(uint64, uint64) statemachine.IStateMachine { return nopStateMachine{} }, rc); err != nil {

@@ -22,7 +22,7 @@ type job struct {
 	Size      int           `json:"size"`
 	Warm      time.Duration `json:"warm"`
 	Time      time.Duration `json:"time"`
-	Profile   string        `json:"profile,omitempty"` // write a CPU profile here
+	Profile   string        `json:"profile,omitempty"` // file to which a CPU profile is written
 }
 
 // result holds the leader's measurements for one job.

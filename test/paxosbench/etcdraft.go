@@ -120,7 +120,7 @@ func newEtcdGroup(s nodeSpec, index int, out []chan etcdFrame) (*etcdGroup, erro
 	}
 	mem := raft.NewMemoryStorage()
 	election := 10
-	if s.index != 0 { // lets node 0 win the election
+	if s.index != 0 { // the other nodes use a longer election timeout, so that node 0 wins
 		election = 50
 	}
 	node, err := raft.NewRawNode(&raft.Config{
@@ -246,7 +246,7 @@ func (g *etcdGroup) apply(e *raftpb.Entry) {
 	}
 }
 
-// compact limits the size of the in-memory storage, in bytes.
+// compact discards old entries, to keep the in-memory Raft storage within a size limit.
 func (g *etcdGroup) compact(es []*raftpb.Entry) {
 	if len(es) == 0 {
 		return
@@ -283,7 +283,7 @@ func etcdWrite(c net.Conn, frames chan etcdFrame) error {
 		binary.LittleEndian.PutUint32(head[:], uint32(len(buf)))
 		binary.LittleEndian.PutUint32(head[4:], uint32(f.group))
 		w.Write(head[:])
-		w.Write(buf) // the writer keeps errors, and Flush returns them
+		w.Write(buf) // the writer remembers any error, and Flush returns it
 		if len(frames) == 0 {
 			if err := w.Flush(); err != nil {
 				return err

@@ -67,7 +67,7 @@ func hashiGroup(s nodeSpec, g int) (*raft.Raft, error) {
 	c := raft.DefaultConfig()
 	c.LocalID, c.Logger = raft.ServerID(fmt.Sprint(s.index)), silent
 	c.SnapshotInterval, c.SnapshotThreshold = time.Hour, 1<<40
-	if s.index != 0 { // lets node 0 win the election
+	if s.index != 0 { // the other nodes use a longer election timeout, so that node 0 wins
 		c.HeartbeatTimeout, c.ElectionTimeout = 6*time.Second, 6*time.Second
 	}
 	var members raft.Configuration

@@ -176,8 +176,8 @@ func (p *plan) floors(r *report) {
 // its leaders.
 const settle = 500 * time.Millisecond
 
-// session starts a new cluster of one system, and measures it with one value size and each number
-// of proposers.
+// session starts a new cluster of one system, and measures it once for each configured number of
+// proposers. All measurements use the same value size.
 func (p *plan) session(r *report, sys string, groups, size, port int) error {
 	c, err := startCluster(filepath.Join(p.dir, fmt.Sprintf("%s-%d", sys, port)), sys, groups, port)
 	if err != nil {
@@ -185,7 +185,7 @@ func (p *plan) session(r *report, sys string, groups, size, port int) error {
 	}
 	defer func() {
 		c.end()
-		syscall.Sync() // keeps one system's pending writes from disturbing the next
+		syscall.Sync() // flush this system's pending disk writes, so that they do not disturb the next system
 	}()
 	time.Sleep(settle)
 	proposers := p.proposers

@@ -117,8 +117,8 @@ func TestReportComparesResultsWithGoals(t *testing.T) {
 	}
 }
 
-// TestFloorsAreMeasuredAndFilesRemoved checks that every floor yields a plausible result, and that
-// no file remains.
+// TestFloorsAreMeasuredAndFilesRemoved checks that every disk baseline (floor) yields a plausible
+// result, and that no file remains.
 func TestFloorsAreMeasuredAndFilesRemoved(t *testing.T) {
 	dir := t.TempDir()
 	p := plan{dir: dir}

@@ -20,8 +20,8 @@ type member struct {
 	cmd   *exec.Cmd
 	in    *json.Encoder
 	close func() error
-	lines chan string // its standard output; closed when it exits
-	errs  string      // the file that receives its standard error
+	lines chan string // lines of the process's standard output; closed when the process exits
+	errs  string      // the file that receives the process's standard error
 }
 
 const (
@@ -65,7 +65,8 @@ func startMember(sys string, s nodeSpec) (*member, error) {
 	return m, nil
 }
 
-// expect waits for a line that begins with a word and returns the rest.
+// expect waits for an output line that begins with the given word, and returns the rest of that
+// line.
 func (m *member) expect(word string, limit time.Duration) (string, error) {
 	timeout := time.After(limit)
 	for {

@@ -61,8 +61,9 @@ func cpuPerCommit(s sample) float64 {
 // memory returns the peak memory of the largest node, in MB.
 func memory(s sample) float64 { return float64(s.Memory) / 1e6 }
 
-// ratioToBestPeer returns the first system's commit rate divided by the rate of the fastest other
-// library, and that library's name. The ratio is 0 if either system has no samples.
+// ratioToBestPeer compares paxos/node, which is the first system, with the fastest other library.
+// It returns the ratio of their commit rates, and the other library's name. The ratio is 0 if
+// either system has no samples.
 func (r *report) ratioToBestPeer(c cell) (float64, string) {
 	ours := median(r.samples[c][r.systems[0]], rate)
 	best, name := 0.0, ""
@@ -192,7 +193,7 @@ func (r *report) printGoals(w io.Writer) {
 	goal("Most MB of memory of a node", "%.0f", goalMemory, func(c cell) bool { return c == where }, ours(memory))
 }
 
-// list formats items after a colon, or returns "" if there are none.
+// list formats the items as a list that begins with a colon. It returns "" if there are no items.
 func list(items []string) string {
 	if len(items) == 0 {
 		return ""

@@ -11,7 +11,7 @@ import (
 // nodeSpec describes one node process of a cluster.
 type nodeSpec struct {
 	index  int // node 0 is the leader
-	port   int // the base port; node i uses port + i, plus 3*g if the system needs a port for each group g
+	port   int // the base port; node i listens on port+i, or on port+i+3*g if the system needs a port for each group g
 	groups int
 	dir    string
 }
