@@ -33,8 +33,8 @@ var suites = []suite{
 	{"readers of the binary log, go-mysql's canal", canal},
 }
 
-// expected lists the acceptable differences with their reasons. The key is the name of the check,
-// up to the first slash.
+// expected lists the acceptable differences between the cluster and the single server, with their
+// reasons. Each key is the part of a check's name before the first slash.
 var expected = map[string]string{
 	"TestLoadData": "LOAD DATA LOCAL is allowed in a cluster, since its servers read no files",
 	"TestTLS":      "it asks the server for the cipher, but TLS ends at the node",

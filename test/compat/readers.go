@@ -16,8 +16,7 @@ import (
 )
 
 // readerStatements are the statements that third-party binary log readers send before they begin to
-// read. They are in the order in which each reader sends them when it starts with an initial
-// snapshot.
+// read. Each list is in the order that the reader uses when it starts with an initial snapshot.
 var readerStatements = map[string][]string{
 	"Debezium": {
 		"SHOW GRANTS FOR CURRENT_USER", "SHOW VARIABLES", "SHOW VARIABLES WHERE Variable_name IN ('character_set_server','collation_server')",
@@ -121,7 +120,7 @@ var zongjiScript []byte
 
 const zongjiVersion = "@vlasky/zongji@0.9.0"
 
-// zongji reads the binary log with the Node.js package of that name.
+// zongji reads the binary log with the Node.js package zongji.
 func zongji(ctx context.Context, dir string, t target) (map[string]string, error) {
 	t, err := prepareReaders(ctx, t)
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/phxsql/phxsql/test/mysqlsuite"
 )
 
-// startServers starts a cluster and a single server. The returned function end stops whichever of
-// the two has started.
+// startServers starts a cluster and a single server. The returned function stops them, even if only
+// one of them was started.
 func startServers(ctx context.Context, dir string) (both []target, end func(), err error) {
 	end = func() {}
 	program := filepath.Join(dir, "phxsql")
