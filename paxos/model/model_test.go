@@ -16,7 +16,8 @@ import (
 
 var full = flag.Bool("full", false, "check the large sizes, which take minutes")
 
-// limit is the timeout that stops a search if it is too large for the machine.
+// limit is the timeout of one model-checking run. It stops a search that is too large for the
+// machine.
 const limit = 20 * time.Minute
 
 // run describes one model-checking run: a model and its parameters. If the parameters inject a
@@ -28,7 +29,7 @@ type run struct {
 	fault  string
 	depth  string // maximum search depth; the first hundred or so steps start the processes
 	large  bool
-	medium bool // the search takes seconds, so optimizing the verifier pays off
+	medium bool // the search takes seconds, so it is worth compiling the verifier with optimization
 }
 
 var runs = []run{
