@@ -59,7 +59,7 @@ func main() {
 	}
 }
 
-// echoLines replicates the lines read from in until EOF.
+// echoLines reads lines from the input until EOF, and replicates each line.
 func echoLines(ctx context.Context, f run.Flags, in io.Reader, w io.Writer) error {
 	out := &lockedWriter{w: w}
 	c, err := run.Start(f, "echo", func(id paxos.NodeID, _ string) (node.Group, error) {
@@ -68,7 +68,7 @@ func echoLines(ctx context.Context, f run.Flags, in io.Reader, w io.Writer) erro
 	if err != nil {
 		return err
 	}
-	defer c.Close() //nolint:errcheck // the process ends
+	defer c.Close() //nolint:errcheck // the process is about to exit
 	fmt.Fprintln(out, "type lines; end with Ctrl-D")
 	lines := make(chan string)
 	go func() { // this goroutine ends at the end of the input, or when the process exits

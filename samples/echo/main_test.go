@@ -49,7 +49,7 @@ func TestSeparatelyStartedNodesEchoLines(t *testing.T) {
 			}
 		})
 	}
-	for _, w := range stdins { // the leader accepts the line; the others report the leader
+	for _, w := range stdins { // the leader accepts the line; the other nodes reject it and name the leader
 		fmt.Fprintln(w, "hello")
 	}
 	out.Wait(t, "agreed on", "leads, type it there", "node 1, instance", "node 2, instance", "node 3, instance")
