@@ -41,7 +41,7 @@ func elect(ctx context.Context, f run.Flags, every time.Duration, out io.Writer)
 	if err != nil {
 		return err
 	}
-	defer c.Close() //nolint:errcheck // the process ends
+	defer c.Close() //nolint:errcheck // the process is about to exit
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
