@@ -20,14 +20,15 @@ type change struct {
 	Key    string `json:"key"`
 	Value  string `json:"value,omitempty"`
 	Delete bool   `json:"delete,omitempty"`
-	// If is the value that the key must have for the change to apply; "" means no value.
+	// If holds the value that the key must have for the change to apply. An empty string means that
+	// the key must not exist.
 	If *string `json:"if,omitempty"`
 }
 
-// changed is what Apply returns to the proposer.
+// changed is the result of a change, which Apply returns to the proposer.
 type changed struct {
 	before string // the key's previous value
-	done   bool   // the If condition held
+	done   bool   // the change was applied, because its condition was met
 }
 
 // maxSnapshot limits the size of a snapshot fetched from another node.
@@ -83,7 +84,7 @@ func (s *store) load(snap snapshot) {
 // Applied implements node.StateMachine.
 func (s *store) Applied() paxos.Instance { return s.at }
 
-// Apply implements node.StateMachine. Its result has the type changed.
+// Apply implements node.StateMachine. It returns a value of type "changed".
 func (s *store) Apply(i paxos.Instance, value []byte) any {
 	var c change
 	err := json.Unmarshal(value, &c)
@@ -91,7 +92,7 @@ func (s *store) Apply(i paxos.Instance, value []byte) any {
 	defer s.mu.Unlock()
 	s.at = i
 	if err != nil {
-		return changed{} // invalid values are never proposed, and all members would ignore them alike
+		return changed{} // invalid values are never proposed, and every member would ignore them in the same way
 	}
 	before := s.data[c.Key]
 	switch {
@@ -130,8 +131,8 @@ func (s *store) Snapshot() (paxos.Instance, []byte, error) {
 	return s.saved, []byte(s.url), nil
 }
 
-// Restore implements node.Snapshotter by fetching another node's snapshot file. That node may have
-// replaced the file with a newer snapshot since it returned the reference.
+// Restore implements node.Snapshotter by fetching another node's snapshot file. The file may be
+// newer than the reference, because that node may have taken another snapshot meanwhile.
 func (s *store) Restore(ctx context.Context, through paxos.Instance, reference []byte) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, string(reference), nil)
 	if err != nil {
