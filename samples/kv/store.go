@@ -131,8 +131,8 @@ func (s *store) Snapshot() (paxos.Instance, []byte, error) {
 	return s.saved, []byte(s.url), nil
 }
 
-// Restore implements node.Snapshotter by fetching another node's snapshot file. The file may be
-// newer than the reference, because that node may have taken another snapshot meanwhile.
+// Restore implements node.Snapshotter by fetching another node's snapshot file. It fails if that
+// node has replaced the file with a newer snapshot since it returned the reference.
 func (s *store) Restore(ctx context.Context, through paxos.Instance, reference []byte) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, string(reference), nil)
 	if err != nil {
