@@ -7,8 +7,8 @@ type acceptor struct {
 	log          *log
 	promised     Ballot
 	ballot       Ballot   // ballot of the leader whose entries are accepted; that leader may be this member
-	held         Instance // every entry through this instance is chosen, or accepted under the current ballot
-	leaderChosen Instance // everything through leaderChosen is chosen, as announced by leaders
+	held         Instance // every entry up to this instance is either chosen, or accepted under the current ballot
+	leaderChosen Instance // highest instance that a leader has announced as chosen
 	durable      Instance // last accepted instance that is on disk; valid only while durableAt == ballot
 	durableAt    Ballot
 	acked        Instance // highest instance acknowledged under the current ballot; the acknowledgment may still await a sync
@@ -45,8 +45,8 @@ func (a *acceptor) unchosenEntries(first Instance) []Entry {
 	return out
 }
 
-// follow switches to a leader's ballot. Entries accepted under another ballot remain valid only if
-// they are chosen.
+// follow switches the acceptor to a leader's ballot. Entries accepted under another ballot remain
+// valid only if they are chosen.
 func (a *acceptor) follow(b Ballot) {
 	if a.ballot != b {
 		a.lead(b)
@@ -55,7 +55,7 @@ func (a *acceptor) follow(b Ballot) {
 	a.promise(b)
 }
 
-// lead switches to this member's own ballot.
+// lead switches the acceptor to this member's own ballot, when the member becomes the leader.
 func (a *acceptor) lead(b Ballot) { a.ballot, a.held = b, a.log.chosen }
 
 // accept stores the entries of m that come after instance a.held. The result named gap is true if

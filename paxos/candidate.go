@@ -13,7 +13,7 @@ type candidate struct {
 	log         *log
 	grants      *grants
 	able        bool          // this member may lead
-	abstains    bool          // this member neither leads nor votes
+	abstains    bool          // this member neither leads nor votes; see EventAbstain
 	delay       time.Duration // extra delay that lets better candidates campaign first
 	at          Time          // time of the next campaign
 	timeout     time.Duration // how long the next attempt waits for responses; 0 means the minimum
@@ -60,7 +60,7 @@ func (d *candidate) abstain() { d.abstains, d.try = true, attempt{} }
 
 func (d *candidate) resume() { d.abstains = false }
 
-// mayLead reports whether this member is able to lead and its role allows it.
+// mayLead reports whether this member is able to lead, and has a role that allows leading.
 func (d *candidate) mayLead() bool {
 	me, ok := d.log.members.Find(d.env.cfg.Self)
 	return ok && me.Role == Voter && d.able && !d.abstains
@@ -235,7 +235,7 @@ func (d *candidate) merge(es []Entry) {
 	}
 }
 
-// finish ends an attempt that succeeded, and returns it.
+// finish ends a successful election attempt, and returns the attempt's state.
 func (d *candidate) finish() attempt {
 	try := d.try
 	d.try = attempt{}

@@ -105,7 +105,7 @@ func TestLeaseEncodingIsBackwardCompatible(t *testing.T) {
 		m.Lease = 0
 		without := m.AppendTo(nil)
 		with[2] &^= flagLease
-		copy(with[56:72], without[56:72]) // the bytes of the Consent field, which these message kinds do not use
+		copy(with[56:72], without[56:72]) // ignore the bytes of the Consent field, which these message kinds use only for the lease duration
 		if !bytes.Equal(with, without) {
 			t.Errorf("%v differs by more than the flag and the consent:\n%x\n%x", m.Kind, with, without)
 		}
@@ -167,7 +167,8 @@ func FuzzDecodeMessage(f *testing.F) {
 			}
 			return
 		}
-		// Unknown flags and padding are dropped, everything else is kept.
+		// Check the round trip: re-encoding drops unknown flags and padding, and keeps everything
+		// else.
 		again, err := DecodeMessage(m.AppendTo(nil))
 		if err != nil {
 			t.Fatal(err)

@@ -215,7 +215,7 @@ func (c *Core) receive(m *Message) {
 	switch m.Kind {
 	case MsgPreVote, MsgPrepare, MsgAccept:
 		if m.Ballot.Node != m.From {
-			return // only the member that owns a ballot may use it
+			return // drop the message: only the member that owns a ballot may use that ballot
 		}
 	}
 	if c.candidate.abstains && m.Kind != MsgLearn && m.Kind != MsgAsk && m.From != c.env.cfg.Self {
@@ -320,7 +320,7 @@ func (c *Core) onPreVote(m *Message) {
 
 func (c *Core) onPrepare(m *Message) {
 	c.env.sawRound(m.Ballot)
-	c.grants.renounce(m.Consent) // record that the old leader renounced its lease, even if this request is rejected
+	c.grants.renounce(m.Consent) // record that the old leader renounced its lease; this holds even if the request is rejected
 	if r := c.rejectReason(m); r != RejectNone {
 		c.env.send(Message{Kind: MsgPromise, To: m.From, Ballot: m.Ballot, Reject: r, Promised: c.acceptor.promised, Chosen: c.log.chosen})
 		if r == RejectBehind {
@@ -467,7 +467,7 @@ func (c *Core) onLearn(m *Message) {
 	if c.log.chosen < m.Chosen && (c.leader == 0 || !c.grants.valid()) {
 		c.log.ask(m.From)
 	}
-	if c.candidate.try.behind != 0 { // this member's campaign was rejected because it lacked entries; retry now that it has learned more
+	if c.candidate.try.behind != 0 { // a campaign failed because this member lacked entries; retry now that it has learned more entries
 		c.candidate.abandon()
 		c.candidate.campaignNow()
 	}

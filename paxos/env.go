@@ -35,10 +35,10 @@ func (e *env) sendAfterSync(m Message) {
 
 func (e *env) record(r Record) { e.eff.Records = append(e.eff.Records, r) }
 
-// choose adds a chosen entry to the effects. Entries are added in log order.
+// choose adds a chosen entry to the pending Effects. Entries are added in log order.
 func (e *env) choose(x Entry) { e.eff.Chosen = append(e.eff.Chosen, x) }
 
-// changeMembers reports the membership that has taken effect.
+// changeMembers records in the pending Effects that a new membership has taken effect.
 func (e *env) changeMembers(ms *Members) { e.eff.Members = ms }
 
 func (e *env) fetch(f Fetch) { e.eff.Fetches = append(e.eff.Fetches, f) }
@@ -64,7 +64,8 @@ func (e *Effects) reset() Effects {
 // maxReused limits the capacity of a reused slice, so that a burst does not pin memory.
 const maxReused = 1024
 
-// reuse clears s and returns it as an empty slice, so that its memory can be used again.
+// reuse clears s and returns it as an empty slice, so that its memory can be used again. It returns
+// nil if the capacity exceeds maxReused.
 func reuse[E any](s []E) []E {
 	clear(s)
 	if cap(s) > maxReused {

@@ -16,7 +16,7 @@ type peer struct {
 	fetching   bool     // a Fetch is reading entries from disk for this member
 	match      Instance // last instance that is durable on the member under the leader's ballot
 	next       Instance // next instance to send
-	chosenSent Instance // highest Chosen that was sent to the member
+	chosenSent Instance // highest chosen instance that was announced to the member
 	shipped    Instance // last instance that was read from disk and sent; the next disk read waits for its acknowledgment
 	sentAt     Time     // send time of the newest MsgAccept that the member has answered
 	granted    Time     // send time of the newest message for which the member granted the lease
@@ -50,7 +50,7 @@ type term struct {
 	pendingMembers *Members // to be proposed once all earlier entries are chosen
 	baseMembers    *Members // the membership from which pendingMembers was derived, or nil
 	lease          Time     // end of the lease
-	lapsed         Time     // when the lease was found expired; 0 while it is valid
+	lapsed         Time     // when the leader noticed that its lease had expired; 0 while the lease is valid
 }
 
 // active reports whether this member leads.
@@ -209,7 +209,7 @@ func (l *leadership) stillValid(was *Members) bool {
 // if there are no entries to send.
 func (l *leadership) replicate(force bool) {
 	if l.raising {
-		return // the old ballot is abandoned and the new one is not yet won
+		return // send nothing: the old ballot is abandoned, and the new ballot is not yet won
 	}
 	for i := range l.peers {
 		p := &l.peers[i]
@@ -352,7 +352,7 @@ func (l *leadership) tick() {
 		}
 		if l.env.now >= p.lastSend.Add(l.env.cfg.Heartbeat) || p.chosenSent < l.log.chosen && !p.probing {
 			l.sendAccept(p, nil)
-			if p.match == l.last { // no entries are in flight that could delay this message
+			if p.match == l.last { // no entries are in flight that could delay this heartbeat
 				p.asked = l.env.now
 			}
 		}

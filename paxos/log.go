@@ -5,8 +5,8 @@ package paxos
 type log struct {
 	env      *env
 	win      window
-	chosen   Instance // everything through chosen is chosen and stored here
-	recorded Instance // instance in the newest RecordChosen
+	chosen   Instance // all entries up to this instance are chosen and stored on this member
+	recorded Instance // instance that the newest RecordChosen stores
 	members  Members  // the membership in effect after the chosen prefix
 	lacking  Instance // after another member has trimmed entries that this member needs: the oldest instance that it still has
 	asked    Time     // when this member last asked the other members for the trimmed entries
@@ -68,7 +68,7 @@ func (l *log) learn(i Instance) (newMembers bool) {
 	return false
 }
 
-// recordChosen emits a RecordChosen if chosen has advanced.
+// recordChosen emits a RecordChosen if the chosen prefix has grown since the last such record.
 func (l *log) recordChosen() {
 	if l.chosen > l.recorded {
 		l.recorded = l.chosen
@@ -118,8 +118,8 @@ func (l *log) fetch(to NodeID, first Instance) {
 // ask asks a member for the chosen entries after l.chosen.
 func (l *log) ask(to NodeID) { l.env.send(Message{Kind: MsgAsk, To: to, First: l.chosen + 1}) }
 
-// askAll asks the other members for the chosen entries that this member lacks. It skips the member
-// given as the argument, unless that is 0.
+// askAll asks the other members for the chosen entries that this member lacks. The argument names
+// one member to skip, or is 0 to ask all members.
 func (l *log) askAll(except NodeID) {
 	for _, m := range l.members.List {
 		if m.ID != l.env.cfg.Self && m.ID != except {

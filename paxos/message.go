@@ -95,10 +95,10 @@ type Message struct {
 	Ballot   Ballot   // the ballot that the message refers to
 	Promised Ballot   // in a rejection: the ballot that the sender has promised
 	Consent  Ballot   // in MsgPreVote and MsgPrepare: the ballot that a leader renounced with MsgHandover; leases granted under that ballot are ignored
-	First    Instance // in Prepare, Promise, Learn and Ask, the start of the range; in Accept, the instance of Entries[0], or the next instance to send; in Accepted, the leader's next instance to send
+	First    Instance // in MsgPrepare, MsgPromise, MsgLearn and MsgAsk: the start of the range; in MsgAccept: the instance of Entries[0], or the next instance to send; in MsgAccepted: the leader's next instance to send
 	Through  Instance // in MsgAccepted: all entries up to this instance are durable under Ballot
 	Received Instance // in MsgAccepted: all entries up to this instance were received under Ballot, but may not be durable
-	Chosen   Instance // everything through Chosen is chosen, as far as the sender knows
+	Chosen   Instance // all entries up to this instance are chosen, as far as the sender knows
 	Sent     Time     // in MsgAccept: the leader's send time, which MsgAccepted echoes; in MsgReadIndex and MsgReadAt: a token
 	// Lease is a lease duration. In Accepted and Renewed, it is the duration that the sender
 	// grants, measured on the sender's clock from when it received the request. In Accept and

@@ -10,8 +10,8 @@ package paxos
 // arrives, because it refers to the time of the query. Queries and responses change no state and
 // may be lost; the requester retries.
 
-// ReadIndex is the result of an EventReadIndex. State that includes everything through Instance
-// reflects all operations acknowledged before the event.
+// ReadIndex is the result of an EventReadIndex. Once a state machine has applied the log up to
+// ReadIndex.Instance, it reflects all operations acknowledged before the event.
 type ReadIndex struct {
 	Token    uint64
 	Instance Instance

@@ -87,8 +87,8 @@ type RecordKind uint8
 
 // The kinds of records.
 const (
-	// RecordPromise stores the promised ballot. It has its own durable slot, whose value never
-	// decreases.
+	// RecordPromise stores the promised ballot. The ballot is stored separately from the entries,
+	// and never decreases.
 	RecordPromise RecordKind = 1
 	// RecordAccept stores an accepted entry.
 	RecordAccept RecordKind = 2
