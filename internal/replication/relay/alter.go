@@ -17,7 +17,8 @@ import (
 // replica has executed or has been sent. Arguments are valid only during a call, and only Applied
 // may block.
 type Alters interface {
-	// Notice delivers a notice of kind entry.Alter.
+	// Notice delivers a notice of kind entry.Alter, which is a log entry about a concurrent ALTER
+	// TABLE.
 	Notice(at paxos.Instance, text []byte, given *gtid.Set)
 	// NewEpoch reports that a new epoch has begun, so no more statements from an earlier master
 	// will arrive.

@@ -58,7 +58,7 @@ func (t *Tail) attach(ctx context.Context) (connected bool, err error) {
 	return t.follow(ctx, c)
 }
 
-// follow reads events and sends acknowledgements until either fails.
+// follow reads binary log events and sends acknowledgements, until reading or sending fails.
 func (t *Tail) follow(ctx context.Context, c *client.Conn) (attached bool, err error) {
 	s := newStream(ctx, t, c.NetConn(), c.Reader())
 	if err := s.first(); err != nil {

@@ -44,8 +44,8 @@ type batcher struct {
 	stream batch.Stream
 	window batch.Window
 	sent   int // batches since the last renewal
-	// due measures the load. It is the time at which the transactions sent so far would have
-	// arrived at a rate of one per idleSpacing.
+	// due is used to measure the load. It is the time by which the transactions sent so far would
+	// have been sent at a rate of one per idleSpacing.
 	due time.Time
 }
 

@@ -138,7 +138,7 @@ func (b *batchRig) write(transactions int) {
 func (b *batchRig) interrupt(fault func()) {
 	const backlog = 400
 	release := b.restartReplication
-	if b.rng.IntN(4) == 0 { // the backlog is in the relay log
+	if b.rng.IntN(4) == 0 { // in one of four cases, the backlog is already in the follower's relay log
 		release = b.lock("LOCK TABLES b.marks READ")
 	} else {
 		must(b.t, b.follower.Replica.Stop(b.ctx, false))

@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// batchTables cover every table property that could make a replica treat merged statements
-// differently from separate statements.
+// batchTables are the test tables. They cover every table property that could make a replica treat
+// merged statements differently from separate statements.
 var batchTables = []struct{ name, definition string }{
 	{"marks", "(id BIGINT PRIMARY KEY AUTO_INCREMENT)"},
 	{"plain", "(id INT PRIMARY KEY, k INT, v VARCHAR(200), KEY (k))"},
@@ -48,7 +48,7 @@ type batchWriter struct {
 	rng     *rand.Rand
 	id      int
 	steps   int
-	uniform bool // all its transactions can be part of a batch
+	uniform bool // all transactions of this session are eligible for batching
 }
 
 func (w *batchWriter) exec(ctx context.Context, statements ...string) error {

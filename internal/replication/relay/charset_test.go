@@ -52,7 +52,7 @@ func clientCharacterSets(t *testing.T, r *rig, follower *server) {
 	}
 	do("SET sql_generate_invisible_primary_key = ON")
 	do("SET NAMES latin1")
-	for _, c := range []string{"\xe9", "é"} { // the second is UTF-8 from a client that declares the wrong character set
+	for _, c := range []string{"\xe9", "é"} { // the second value is UTF-8 text from a client that declares the wrong character set
 		for _, q := range nonUTF8Statements {
 			do(strings.ReplaceAll(q, "@", c))
 		}

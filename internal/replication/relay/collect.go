@@ -117,7 +117,7 @@ func (s *stream) readChunks(n int) error {
 			if err := s.amendChunk(false); err != nil {
 				return err
 			}
-			if s.bl.Len() == 0 { // the amendment has buffered the entire chunk
+			if s.bl.Len() == 0 { // the chunk is empty, because the amendment has held back all of its bytes
 				continue
 			}
 			size := s.bl.Len()

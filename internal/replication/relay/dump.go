@@ -26,7 +26,7 @@ const sendBuffer = 128 << 10
 // transaction boundary. It keeps positions within the 32 bits that all replica versions support.
 const maxFilePos = 1 << 30
 
-// dump is one replica's stream of transactions.
+// dump is the state of one binary log dump, which streams transactions to one replica.
 type dump struct {
 	s        *Source
 	ctx      context.Context
@@ -43,7 +43,7 @@ type dump struct {
 	given    *gtid.Set // transactions that the replica has executed or has been sent
 
 	serial  rowevent.SerialDetector
-	keyless *rowevent.KeylessRewriter // writes to omitter, which in turn writes to out
+	keyless *rowevent.KeylessRewriter // rewrites row events of tables without a key; writes to dump.omitter, which writes to dump.out
 	omitter *rowevent.ColumnOmitter
 	defined *gtid.Set // snapshot of dump.given, taken after the most recent statement or XA transaction
 	defines bool      // the current transaction is a statement or XA transaction
@@ -159,7 +159,7 @@ func (d *dump) begin() error {
 		return err
 	}
 	o := &d.s.o
-	// The creation time is zero, because a nonzero time makes the replica drop its temporary
+	// Send a creation time of zero, because a nonzero time makes the replica drop its temporary
 	// tables.
 	b := binlog.AppendFormatDescription(nil, o.ServerVersion, o.ServerID, time.Now(), time.Time{}, 0, 0)
 	if err := d.out.write(b); err != nil {

@@ -34,7 +34,7 @@ func (d *dump) shouldSendEmpty(t *entry.Txn, r io.Reader, first []byte) (bool, e
 		return true, nil
 	}
 	if kind != queryevent.XAPrepared {
-		return false, fmt.Errorf("%w: %v", ErrSkipped, t.GTID) // CheckOrder has already rejected such a replica
+		return false, fmt.Errorf("%w: %v", ErrSkipped, t.GTID) // not expected, because CheckOrder rejects a replica that has skipped row changes
 	}
 	if d.lost == nil {
 		if d.lost, err = d.cursor.Undecided(); err != nil {

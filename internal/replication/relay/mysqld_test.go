@@ -88,7 +88,7 @@ func TestRelayWithRealServers(t *testing.T) {
 	}
 }
 
-// use makes the rig and the servers report failures to t.
+// use makes the rig and the given servers report failures to the subtest t.
 func (r *rig) use(t *testing.T, servers ...*server) {
 	r.t = t
 	for _, s := range append(servers, r.master) {

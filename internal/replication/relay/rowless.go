@@ -17,7 +17,7 @@ import (
 // the goroutine of Tail.Run uses this type.
 type rowlessXA struct {
 	reader    queryevent.XAReader
-	undecided map[string]bool    // by XID
+	undecided map[string]bool    // XIDs of the rowless XA transactions that are not yet committed or rolled back
 	omitted   map[gtid.GTID]bool // whether to replace each unproposed transaction; cached because the server resends transactions after a reconnect
 }
 
@@ -32,7 +32,7 @@ func (s *stream) omitXAWithoutRows() error {
 	if err != nil || !omit {
 		return err
 	}
-	first, _, _ := binlog.Cut(events) // already validated
+	first, _, _ := binlog.Cut(events) // ignore the error, because the events were already validated
 	empty, err := queryevent.EmptyReplacement(first, time.Unix(int64(first.Header().Timestamp), 0))
 	if err != nil {
 		return fmt.Errorf("read dump: %w: %w", ErrUnfit, err)

@@ -60,7 +60,7 @@ type SourceOptions struct {
 	BatchedApply func() bool
 
 	// CaughtUp returns the instance that the journal must reach before a replica can be declared
-	// diverged, or false if that instance is not known yet.
+	// diverged. The second result is false if that instance is not known yet.
 	CaughtUp func() (paxos.Instance, bool)
 	// Errant, if set, identifies the errant transactions that the replica is allowed to have.
 	Errant ErrantFunc

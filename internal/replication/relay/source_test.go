@@ -154,7 +154,7 @@ func TestSourceSendsOnlyMissingTransactions(t *testing.T) {
 	for i := range all[:len(all)-1] {
 		l.Add(&all[i])
 	}
-	l.Add(memlog.Transactions(9, 10, 77)) // void
+	l.Add(memlog.Transactions(9, 10, 77)) // this value is void, so it must not be sent
 	w := dialReplica(t, s)
 	if err := w.Exec("SET @source_heartbeat_period = 20000000"); err != nil {
 		t.Fatal(err)

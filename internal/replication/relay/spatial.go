@@ -19,7 +19,7 @@ type SpatialIndexes interface {
 	Hide(ctx context.Context, executed string, tables []table.Name) error
 	// Show makes all hidden indexes visible again.
 	Show(ctx context.Context, executed string) error
-	// Hidden reports whether Show has anything to do.
+	// Hidden reports whether any index is currently hidden.
 	Hidden() bool
 }
 
@@ -115,8 +115,8 @@ func (d *dump) showIndexes() error {
 	return failed
 }
 
-// whileIdle calls the change function, and sends heartbeats while it runs. The first result is the
-// function's error. The second result is an error that ends the dump.
+// whileIdle runs the given function, and sends heartbeats to the replica meanwhile. The first
+// result is the function's error. The second result is an error that ends the dump.
 func (d *dump) whileIdle(change func(ctx context.Context, executed string) error) (failed, err error) {
 	ctx, cancel := context.WithCancel(d.spatial.ctx)
 	defer cancel()

@@ -169,7 +169,7 @@ func (s *stream) header() (binlog.Header, error) {
 	return h, nil
 }
 
-// notAnEvent reads the packet that ends a dump.
+// notAnEvent reads a packet that is not a binary log event. A packet of this kind ends the dump.
 func (s *stream) notAnEvent(n int) error {
 	b := make([]byte, wire.HeaderSize+min(n, 1024))
 	if _, err := io.ReadFull(s.br, b); err != nil {
