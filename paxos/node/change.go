@@ -270,8 +270,9 @@ const (
 	progressPoll    = 50 * time.Millisecond
 )
 
-// liveCount counts the members that are up. The field ready counts the members that have caught up,
-// and the field unknown counts the members that have not yet reported their progress to the leader.
+// liveCount counts the members that are up. liveCount.ready is the number of members that have
+// caught up. liveCount.unknown is the number of members that have not yet reported their progress
+// to the leader.
 type liveCount struct{ ready, unknown int }
 
 // awaitLiveQuorum counts the live members and returns the final count. If a quorum can be reached

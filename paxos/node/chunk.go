@@ -84,9 +84,9 @@ func decodeChunk(b []byte) (p chunk, isChunk bool) {
 	return p, true
 }
 
-// assemble returns the application's value for a chosen entry, joining the chunks if the entry is
-// the last chunk of a large value. ok is false if the entry is an earlier chunk, or if the value is
-// void. The search for chunks stops at the instance given by the parameter through: that instance
+// assemble returns the application's value for a chosen entry. If the entry is the last chunk of a
+// large value, assemble joins the chunks. ok is false if the entry is an earlier chunk, or if the
+// value is void. The backward search for chunks stops at the given instance, because that instance
 // and all earlier instances belong to other values.
 func (g *group) assemble(e paxos.Entry, through paxos.Instance) (value []byte, ok bool, err error) {
 	p, isChunk := decodeChunk(e.Data)
@@ -157,7 +157,7 @@ chunks:
 		}
 	}
 	o := g.proposeOne(ctx, p.encode(), gateWidth)
-	if o.err == nil && g.opt.Machine == nil { // without a state machine, the applier has not checked that the chunks form a value
+	if o.err == nil && g.opt.Machine == nil { // without a state machine, the applier does not check that the chunks form a complete value, so check here
 		e, err := g.log.Read(o.instance)
 		if _, ok, werr := g.assemble(e, 0); err == nil && werr == nil && !ok {
 			o.err = errVoid

@@ -44,7 +44,7 @@ func Open(opt Options) (*Node, error) {
 	n.durable = durable{through: map[paxos.NodeID]positions{}}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	if err := n.build(); err != nil {
-		_ = n.Close() // the error from setting up the node is the one to report
+		_ = n.Close() // ignore the error from Close, because the setup error is more useful
 		return nil, fmt.Errorf("open node %d: %w", opt.ID, err)
 	}
 	return n, nil

@@ -46,7 +46,7 @@ type snapshotRequest struct {
 // offer is the response to methodSnapshot.
 type offer struct {
 	Through   paxos.Instance `json:"through"`
-	First     paxos.Instance `json:"first"` // where the log of the offering member begins
+	First     paxos.Instance `json:"first"` // first instance in the log of the member that offers the snapshot
 	Members   paxos.Members  `json:"members"`
 	Reference []byte         `json:"reference"`
 }
