@@ -18,7 +18,7 @@ type appender struct {
 	cleanEnd bool  // nothing was appended since a close marker was found or written
 
 	indexing bool   // whether to write index files; copied from Options.Index
-	indexed  uint64 // segments up to this number need no further index file
+	indexed  uint64 // segments up to this number already have an index file, or will not get one
 }
 
 func (a *appender) active() *segment { return a.segments[len(a.segments)-1] }

@@ -149,8 +149,8 @@ func TestSegmentsReadByOpenStayCached(t *testing.T) {
 // explicit call.
 func TestPreparerDropsPageCache(t *testing.T) {
 	l := newCacheLog(t, false)
-	l.prep.bulk.Store(true) // set up front: the first check may run before large syncs are detected
-	l.fill(8)               // the segments are so small that not every segment triggers a check
+	l.prep.bulk.Store(true) // report large syncs from the start, because the first check may run before they are detected
+	l.fill(8)               // write many segments: they are so small that some do not trigger a check
 	for n := uint64(1); n <= 4; n++ {
 		select {
 		case got := <-l.dropped:

@@ -70,8 +70,9 @@ func (x *segmentIndex) encode(seg *segment) []byte {
 	return b
 }
 
-// decodeIndex returns the contents of an index file and the end of the last batch. It returns nil
-// if the file is damaged, belongs to another segment, or describes more than the segment holds.
+// decodeIndex returns the contents of an index file, and the offset at which the segment's last
+// batch ends. It returns nil if the file is damaged, belongs to another segment, or describes more
+// data than the segment holds.
 func decodeIndex(b []byte, seg *segment) (x *segmentIndex, end int64) {
 	if len(b) < indexHeader || string(b[4:8]) != indexMagic || le.Uint32(b) != crc32.Update(seg.seeds.record, castagnoli, b[4:]) ||
 		le.Uint64(b[24:]) > uint64(seg.size) {
@@ -99,7 +100,7 @@ func (x *segmentIndex) each(f func(foundRecord)) error {
 		if field[0]&1 != 0 {
 			r.head.kind = KindTrim
 		}
-		r.head.index += field[1]>>1 ^ -(field[1] & 1) // as in binary.Varint
+		r.head.index += field[1]>>1 ^ -(field[1] & 1) // zigzag decoding, as in binary.Varint
 		r.off += int64(field[2]) * align
 		f(r)
 	}

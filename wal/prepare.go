@@ -35,7 +35,7 @@ type preparer struct {
 	warned bool
 }
 
-// files holds what is needed to create a segment.
+// files holds the settings that are needed to create a segment file.
 type files struct {
 	fs          vfs.FS
 	dir         string

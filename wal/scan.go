@@ -202,8 +202,8 @@ func (s *scanner) records(b *foundBatch, off int64) error {
 	return nil
 }
 
-// record reads the record header at offset off. ok is false if there is no valid header, or if the
-// record would extend past the offset end.
+// record reads the record header at the given offset. ok is false if there is no valid header, or
+// if the record would extend past the given end offset.
 func (s *scanner) record(off, end int64) (h recordHead, ok bool, err error) {
 	if end-off < recordHeader {
 		return h, false, nil
@@ -275,10 +275,10 @@ func (s *scanner) findRecord(off, end int64) (int64, error) {
 	return end, nil
 }
 
-// torn reports whether an incomplete write explains the flaws of the last batch. An incomplete
-// write misses whole sectors, which still hold zeros, so the batch has more blank (all-zero)
-// sectors than its header states. If the batch was written completely and damaged later, the number
-// of blank sectors matches the header.
+// torn reports whether the flaws of the last batch come from an incomplete write. An incomplete
+// write leaves whole sectors unwritten, and those sectors still hold zeros. A torn batch therefore
+// has more blank (all-zero) sectors than its header states. If the batch was written completely and
+// damaged later, the number of blank sectors matches the header.
 func (s *scanner) torn(b *foundBatch) (bool, error) {
 	blanks, counted := b.head.blanks()
 	for _, f := range b.flaws {
