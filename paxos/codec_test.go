@@ -272,8 +272,8 @@ func TestMembersRoundTrip(t *testing.T) {
 	})
 }
 
-// TestWindowAgainstModel compares the window with a map.
-func TestWindowAgainstModel(t *testing.T) {
+// TestEntryWindowBehavesLikeMap compares the window with a map.
+func TestEntryWindowBehavesLikeMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var w window
 		model := map[Instance]Entry{}

@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// TestGrantLimitedToDurableLeaseBound raises, lowers and raises the lease duration, and syncs only
+// TestLeaseGrantNeverExceedsPersistedDuration raises, lowers and raises the lease duration, and syncs only
 // the first of the three records. A crash could leave the second, shorter duration on disk, so
 // grants must not exceed that duration.
-func TestGrantLimitedToDurableLeaseBound(t *testing.T) {
+func TestLeaseGrantNeverExceedsPersistedDuration(t *testing.T) {
 	const short, long = time.Second, 10 * time.Second
 	now := Time(time.Minute)
 	cfg := Defaults(1, func(int64) int64 { return 0 })

@@ -251,7 +251,7 @@ func TestFreeSpaceLimitIsEnforced(t *testing.T) {
 	}
 }
 
-func TestFaultyInjectsFaults(t *testing.T) {
+func TestFaultyFileSystemInjectsErrors(t *testing.T) {
 	var at vfs.OpKind
 	fault := vfs.Fault{Err: syscall.EIO, Short: 2}
 	y := &vfs.Faulty{FS: vfs.NewMem(), Inject: func(op vfs.Op) vfs.Fault {
@@ -290,9 +290,9 @@ func TestFaultyInjectsFaults(t *testing.T) {
 	}
 }
 
-// TestWritePiecesAtConcatenatesBuffers writes many buffers, some empty, and checks that the file
+// TestVectoredWriteConcatenatesBuffers writes many buffers, some empty, and checks that the file
 // contains them in order.
-func TestWritePiecesAtConcatenatesBuffers(t *testing.T) {
+func TestVectoredWriteConcatenatesBuffers(t *testing.T) {
 	var pieces [][]byte
 	for i := range 2500 { // more than IOV_MAX
 		pieces = append(pieces, bytes.Repeat([]byte{byte('a' + i%26)}, i%4))
@@ -344,8 +344,8 @@ func TestDropCachePreservesContent(t *testing.T) {
 	}
 }
 
-// TestFaultyTreatsVectoredWriteAsOneOp injects a short write that ends in the middle of a buffer.
-func TestFaultyTreatsVectoredWriteAsOneOp(t *testing.T) {
+// TestFaultInjectionTreatsVectoredWriteAsOneOperation injects a short write that ends in the middle of a buffer.
+func TestFaultInjectionTreatsVectoredWriteAsOneOperation(t *testing.T) {
 	ops := 0
 	y := &vfs.Faulty{FS: vfs.NewMem(), Inject: func(op vfs.Op) vfs.Fault {
 		if op.Kind != vfs.OpWrite {
@@ -401,7 +401,7 @@ func TestDroppedWritesAreVisibleButNotDurable(t *testing.T) {
 	}
 }
 
-func TestSpoilOverwritesOneSector(t *testing.T) {
+func TestSimulatedCorruptionOverwritesOneSector(t *testing.T) {
 	m := vfs.NewMem()
 	f, err := m.Create("/f")
 	must(t, err)

@@ -113,9 +113,9 @@ func TestLaggingReaderKeepsSegmentsCached(t *testing.T) {
 	l.wantDropped(7)
 }
 
-// TestSmallSyncsKeepThePageCache checks that segments written with small syncs are not dropped,
+// TestSegmentsWrittenWithSmallSyncsStayCached checks that segments written with small syncs are not dropped,
 // even after syncs become large.
-func TestSmallSyncsKeepThePageCache(t *testing.T) {
+func TestSegmentsWrittenWithSmallSyncsStayCached(t *testing.T) {
 	l := newCacheLog(t, true)
 	l.fill(4)
 	l.wantDropped()
@@ -125,9 +125,9 @@ func TestSmallSyncsKeepThePageCache(t *testing.T) {
 	l.wantDropped(3)
 }
 
-// TestSegmentsReadByOpenStayCached checks that segments from before Open stay in the page cache.
+// TestPreexistingSegmentsStayCached checks that segments from before Open stay in the page cache.
 // They may be read again soon, and they cannot fill the memory, because their number does not grow.
-func TestSegmentsReadByOpenStayCached(t *testing.T) {
+func TestPreexistingSegmentsStayCached(t *testing.T) {
 	l := newCacheLog(t, true)
 	l.fill(4)
 	if err := l.Close(); err != nil {
@@ -145,9 +145,9 @@ func TestSegmentsReadByOpenStayCached(t *testing.T) {
 	l.wantDropped(4)
 }
 
-// TestPreparerDropsPageCache checks that the background goroutine drops segments without an
+// TestSegmentsAreDroppedFromPageCacheInBackground checks that the background goroutine drops segments without an
 // explicit call.
-func TestPreparerDropsPageCache(t *testing.T) {
+func TestSegmentsAreDroppedFromPageCacheInBackground(t *testing.T) {
 	l := newCacheLog(t, false)
 	l.prep.bulk.Store(true) // report large syncs from the start, because the first check may run before they are detected
 	l.fill(8)               // write many segments: they are so small that some do not trigger a check

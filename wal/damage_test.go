@@ -158,9 +158,9 @@ func TestTornTailIsTruncated(t *testing.T) {
 	}
 }
 
-// TestZerosAreNoTornWrite covers values full of zeros, which look like unwritten sectors. A flipped
+// TestCorruptZeroFilledValueIsNotMistakenForTornWrite covers values full of zeros, which look like unwritten sectors. A flipped
 // bit in a synced batch with such a value must be reported as damage, not as a torn write.
-func TestZerosAreNoTornWrite(t *testing.T) {
+func TestCorruptZeroFilledValueIsNotMistakenForTornWrite(t *testing.T) {
 	value := strings.Repeat("a", 1000) + strings.Repeat("\x00", 4000) + strings.Repeat("b", 1000)
 	for _, test := range []struct {
 		name string
@@ -201,10 +201,10 @@ func TestZerosAreNoTornWrite(t *testing.T) {
 	}
 }
 
-// TestDamagedRecordHidesOlderVersionInSameBatch writes several versions of a state and of an entry
+// TestDamagedRecordDoesNotFallBackToOlderVersion writes several versions of a state and of an entry
 // in one batch. If the newest version is damaged, the log must not fall back to the previous
 // version.
-func TestDamagedRecordHidesOlderVersionInSameBatch(t *testing.T) {
+func TestDamagedRecordDoesNotFallBackToOlderVersion(t *testing.T) {
 	fs := vfs.NewMem()
 	opt := wal.Options{FS: fs, Inline: true, SegmentSize: 16 << 10, Dir: "/data/log", Salvage: true}
 	l := open(t, opt)

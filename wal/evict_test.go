@@ -91,7 +91,7 @@ func (m *modelLog) residentPages() (resident, all int) {
 	return resident, all
 }
 
-func TestEvictedEntriesMatchModel(t *testing.T) {
+func TestReadsStayCorrectAfterIndexEviction(t *testing.T) {
 	r := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
 	m, evicted := newModelLog(t), 0
 	for step := range 300 {
@@ -141,7 +141,7 @@ func TestIndexOfCompleteSegmentsIsEvicted(t *testing.T) {
 	}
 }
 
-func TestSupersededEntryIsNotReadAfterIndexFileIsLost(t *testing.T) {
+func TestIndexFileLossNeverExposesSupersededEntry(t *testing.T) {
 	for _, damaged := range []int{0, -recordHeader} { // damage either the payload or the header
 		m := newModelLog(t)
 		m.extend(0, 1000)

@@ -74,7 +74,7 @@ func TestFileFormatMatchesGoldenFile(t *testing.T) {
 	}
 }
 
-func TestHeadersAreValidOnlyAtTheirLocation(t *testing.T) {
+func TestMisplacedHeadersAreRejected(t *testing.T) {
 	id := identity{1, 2, 3}
 	s := makeSeeds(id, 7)
 	var b, r [32]byte
@@ -193,7 +193,7 @@ func TestGroupIndexStoresAndTrimsLocations(t *testing.T) {
 	}
 }
 
-func TestRecordsIncludesDamagedAndSuperseded(t *testing.T) {
+func TestIterationIncludesDamagedAndSupersededRecords(t *testing.T) {
 	fs := vfs.NewMem()
 	file, _ := fs.Create("/log/000000000001.wal")
 	b := goldenLog(t)

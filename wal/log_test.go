@@ -163,7 +163,7 @@ func TestRecordsAreReadableBeforeSync(t *testing.T) {
 	}
 }
 
-func TestStatesSurviveRemovalOfTrimmedSegments(t *testing.T) {
+func TestStateRecordsSurviveRemovalOfTrimmedSegments(t *testing.T) {
 	fs := vfs.NewMem()
 	opt := wal.Options{FS: fs, Inline: true, SegmentSize: 8 << 10}
 	l := open(t, opt)

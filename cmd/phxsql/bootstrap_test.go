@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 )
 
-func TestOriginChecksPreconditionsOfNewCluster(t *testing.T) {
+func TestBootstrapChecksPreconditionsOfNewCluster(t *testing.T) {
 	cfg := config.Default()
 	cfg.Bootstrap.PasswordFile, cfg.Backup.Target = filepath.Join(t.TempDir(), "password"), t.TempDir()
 	check := func(want string) {

@@ -65,7 +65,7 @@ func TestLogFindCommand(t *testing.T) {
 	}
 }
 
-func TestChangeLineIsNotTruncated(t *testing.T) {
+func TestLogFindDoesNotTruncateLongStatements(t *testing.T) {
 	text := "DROP TABLE " + strings.Repeat("other, ", 20) + "orders"
 	for _, kind := range []string{api.LogNote, api.LogStatement} {
 		if got := changeLine(api.LogChange{Kind: kind, Text: text + "\x1b\n"}); !strings.HasSuffix(got, text) {

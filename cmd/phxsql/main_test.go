@@ -480,7 +480,7 @@ func TestClusterSettingsCommands(t *testing.T) {
 
 // The configuration check before a restart must run the executable that is now on disk, because the
 // restart will start that executable.
-func TestRestartCheckRunsExecutableOnDisk(t *testing.T) {
+func TestConfigCheckBeforeRestartRunsInstalledExecutable(t *testing.T) {
 	dir := t.TempDir()
 	s := self{program: filepath.Join(dir, "phxsql"), config: filepath.Join(dir, "node.toml")}
 	if err := s.check(t.Context()); err == nil {
@@ -498,7 +498,7 @@ func TestRestartCheckRunsExecutableOnDisk(t *testing.T) {
 	}
 }
 
-func TestSettingPairsAreParsed(t *testing.T) {
+func TestParseSettingKeyValuePairs(t *testing.T) {
 	for args, want := range map[string]string{
 		"a.b 1": "map[a.b:1]", "a.b 1 c.d 2": "map[a.b:1 c.d:2]", "a.b=1": "map[a.b:1]", "a.b=1 c.d=2": "map[a.b:1 c.d:2]", "a.b x=y": "map[a.b:x=y]",
 		"": "", "a.b": "", "a.b=1 c.d": "", "a.b=1 a.b=2": "", "a.b 1 a.b 2": "",

@@ -31,7 +31,7 @@ func (readNode) ForgetReader(_ context.Context, req api.ReaderRequest) (api.Kept
 	return api.KeptReader{Name: req.Name, Seen: time.Now().Add(-time.Hour)}, nil
 }
 
-func TestReadersCommandsListKeepAndForget(t *testing.T) {
+func TestBinlogReaderCommands(t *testing.T) {
 	var n readNode
 	cfg := node(t, &fakeNode{}, apiserver.HandleResource(api.ListReaders, n.Readers),
 		apiserver.Handle(api.KeepReader, n.KeepReader), apiserver.Handle(api.ForgetReader, n.ForgetReader))

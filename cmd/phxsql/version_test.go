@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestRecordedVersion(t *testing.T) {
+func TestVersionIsDerivedFromBuildInfo(t *testing.T) {
 	commit := []debug.BuildSetting{{Key: "vcs.revision", Value: "0123456789abcdef"}, {Key: "vcs.modified", Value: "true"}}
 	for want, bi := range map[string]debug.BuildInfo{
 		"1.2.3":                             {Main: debug.Module{Version: "v1.2.3"}},

@@ -9,7 +9,7 @@ import (
 )
 
 // If several members ask for a new binary log file, only one file must be started.
-func TestBeginFileDeduplicatesRequests(t *testing.T) {
+func TestDuplicateRequestsStartOnlyOneBinlogFile(t *testing.T) {
 	now := &journal.Settings{Values: map[string]journal.Setting{}}
 	change := changeSettings(func(_ context.Context, f func(*journal.Settings) (entry.Change, error)) (*journal.Settings, error) {
 		c, err := f(now)

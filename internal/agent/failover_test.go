@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-func TestNoMasterProblemExplainsOutage(t *testing.T) {
+func TestNoMasterMessageExplainsOutage(t *testing.T) {
 	alter := &api.Backlog{Transactions: 2, Operation: &api.Operation{Kind: "ALTER TABLE", Table: "d.t", Progress: new(0.4)}}
 	for want, leader := range map[string]api.MemberStatus{
 		"no member has been elected yet":                        {ID: 3},

@@ -111,9 +111,9 @@ func (n *node) waitMaster(t *testing.T, beyond uint64) api.MemberStatus {
 	}
 }
 
-// TestNode runs one node with a real server. It initializes the cluster, writes to it, kills
+// TestSingleNodeLifecycle runs one node with a real server. It initializes the cluster, writes to it, kills
 // mysqld, stops the node, and restarts it with another secret.
-func TestNode(t *testing.T) {
+func TestSingleNodeLifecycle(t *testing.T) {
 	t.Parallel()
 	cfg := realConfig(t)
 	n := startNode(t, cfg)

@@ -19,7 +19,7 @@ import (
 
 // When a server starts to replicate, the node completes any DROP of a routine that was interrupted
 // in an earlier run.
-func TestReplicaFinishesInterruptedDrops(t *testing.T) {
+func TestReplicaCompletesInterruptedDropOfStoredRoutine(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 4*realTimeout)
 	defer cancel()

@@ -6,7 +6,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-func TestMixedVendorsAreReported(t *testing.T) {
+func TestMixedMySQLVendorsAreReported(t *testing.T) {
 	member := func(role, vendor string) api.MemberStatus {
 		return api.MemberStatus{Role: role, Engine: api.Engine{Vendor: vendor}}
 	}

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestWaitingForGTIDsDoesNotSuspendBatches(t *testing.T) {
+func TestGTIDWaitQueryDoesNotSuspendBatchedApply(t *testing.T) {
 	var settled, hurried atomic.Int32
 	done := make(chan struct{}, 2)
 	n, server := masterNode(t, func(opt *Options) {

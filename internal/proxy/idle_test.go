@@ -15,7 +15,7 @@ import (
 
 // 5,000 idle sessions fit into 100 MB. The other ends of the connections are kept as bare file
 // descriptors, so that they do not add to the measurement.
-func TestIdleSessionsAreSmall(t *testing.T) {
+func TestIdleSessionsUseLittleMemory(t *testing.T) {
 	const (
 		sessions = 200
 		limit    = 100e6 / 5000

@@ -74,7 +74,7 @@ func TestInterceptorRespondsInPlaceOfServer(t *testing.T) {
 
 // A streamed response ends when its client disconnects. A drain also ends the stream instead of
 // waiting for it.
-func TestStreamEndsOnDisconnectOrDrain(t *testing.T) {
+func TestStreamedResponseEndsOnDisconnectOrDrain(t *testing.T) {
 	h := helpInterceptor{streams: make(chan error, 1)}
 	n, f := fakeMaster(t, func(o *Options) { o.Interceptor = h })
 	for _, end := range []string{"client", "drain"} {

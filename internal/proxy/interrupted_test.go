@@ -190,7 +190,7 @@ func TestOutcomeOfInterruptedCommandComesFromLog(t *testing.T) {
 
 // The master is lost while another node is draining its own sessions. The clients of that node must
 // get the outcome of their commands, not a lost connection.
-func TestOutcomeIsReportedDuringDrainAll(t *testing.T) {
+func TestCommandOutcomeIsReportedDuringShutdownDrain(t *testing.T) {
 	for _, c := range []struct {
 		found int64
 		want  string

@@ -27,7 +27,7 @@ func connectionID(t *testing.T, conn *sql.Conn) (id uint32) {
 
 // Drivers can cancel a statement through any node with the connection ID from the login, even after
 // the session has migrated.
-func TestKillAcceptsLoginConnectionIDAfterMigration(t *testing.T) {
+func TestKillAcceptsOriginalConnectionIDAfterSessionMigration(t *testing.T) {
 	n := startNodes(t)
 	var login []uint32
 	var clients []*sql.Conn
@@ -87,7 +87,7 @@ func (s *realServer) running(t *testing.T, text string) (id uint32) {
 
 // A session never gets a connection ID that another connected client received at login. This holds
 // both when the session logs in and when it migrates.
-func TestLoginConnectionIDsAreNotReused(t *testing.T) {
+func TestConnectionIDsHeldByClientsAreNotReused(t *testing.T) {
 	n := startNodes(t)
 	first, err := openDB(t, n.all[0].rw, "sha2", nil).Conn(t.Context())
 	if err != nil {
@@ -152,7 +152,7 @@ func TestResolveKillTarget(t *testing.T) {
 	}
 }
 
-func TestKillerInterceptsOnlyKillWithLiteralID(t *testing.T) {
+func TestOnlyKillStatementsWithLiteralIDAreIntercepted(t *testing.T) {
 	k := &Killer{}
 	for text, want := range map[string]bool{"KILL 1": true, "  /* x */ kill query 1": true, "KILL @a": false, "SELECT 1": false, "": false} {
 		if got := k.Takes(wire.ComQuery, []byte(text)); got != want {

@@ -340,7 +340,7 @@ func TestPreparedStatementsKeepTheirSchema(t *testing.T) {
 	}
 }
 
-func TestPreparedStatementsKeepTheirWeekFormat(t *testing.T) {
+func TestPreparedStatementsKeepWeekFormatAfterSwitchover(t *testing.T) {
 	n := startNodes(t)
 	conn, err := openDB(t, n.all[0].rw, "sha2", nil).Conn(t.Context())
 	if err != nil {

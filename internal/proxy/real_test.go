@@ -75,8 +75,8 @@ func mysqlClient(t *testing.T, s *realServer, addr, user string, args ...string)
 	return strings.TrimSpace(string(out)), err
 }
 
-// TestLoginsOfTheRealClient is like TestLoginsOfGoDriver, with the mysql client.
-func TestLoginsOfTheRealClient(t *testing.T) {
+// TestLoginsOfMySQLCommandLineClient is like TestLoginsOfGoDriver, with the mysql client.
+func TestLoginsOfMySQLCommandLineClient(t *testing.T) {
 	master, s := masterNode(t, nil)
 	other := startNode(t, testOptions(s.socket))
 	other.SetRoute(Remote(master.rw))
@@ -101,9 +101,9 @@ func TestLoginsOfTheRealClient(t *testing.T) {
 	}
 }
 
-// TestRealClientShowsErrorSentInPlaceOfGreeting checks that the mysql client displays an error
+// TestMySQLClientDisplaysConnectionRefusalReason checks that the mysql client displays an error
 // packet that the proxy sends instead of the server greeting.
-func TestRealClientShowsErrorSentInPlaceOfGreeting(t *testing.T) {
+func TestMySQLClientDisplaysConnectionRefusalReason(t *testing.T) {
 	s := realMysqld(t)
 	n := startNode(t, testOptions(s.socket))
 	n.SetLocal(false, "it is being rebuilt")
@@ -175,7 +175,7 @@ func TestKilledSessionReceivesServerError(t *testing.T) {
 
 // After Cut, a driver that is waiting for a response gets an error that reports the lost
 // connection. Its pool then continues with a new connection.
-func TestCutSendsErrorToWaitingClient(t *testing.T) {
+func TestForcedDisconnectSendsErrorToWaitingClient(t *testing.T) {
 	master, s := masterNode(t, nil)
 	db := openDB(t, master.rw, "sha2", nil)
 	before := master.Stats().RW.FromClient

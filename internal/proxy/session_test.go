@@ -64,7 +64,7 @@ func TestClosedGateDoesNotAffectReadOnlyPort(t *testing.T) {
 }
 
 // A response that has been partially sent cannot be replaced by an error.
-func TestCutSendsNoErrorInsidePartialResult(t *testing.T) {
+func TestForcedDisconnectSendsNoErrorInsidePartialResult(t *testing.T) {
 	n, f := fakeMaster(t, nil)
 	client, server := f.logIn(t, n.rw)
 	write(t, client, command(wire.ComQuery, "SELECT"))
@@ -81,7 +81,7 @@ func TestCutSendsNoErrorInsidePartialResult(t *testing.T) {
 }
 
 // An idle client gets no unsolicited packet.
-func TestCutSendsNoPacketToIdleClient(t *testing.T) {
+func TestForcedDisconnectSendsNoPacketToIdleClient(t *testing.T) {
 	n, f := fakeMaster(t, nil)
 	client, server := f.logIn(t, n.rw)
 	n.Cut("test")
@@ -91,7 +91,7 @@ func TestCutSendsNoPacketToIdleClient(t *testing.T) {
 }
 
 // A client that does not read does not block Cut.
-func TestCutIsNotBlockedBySlowReader(t *testing.T) {
+func TestForcedDisconnectIsNotBlockedBySlowClient(t *testing.T) {
 	n, f := fakeMaster(t, nil)
 	client, server := f.logIn(t, n.rw)
 	write(t, client, command(wire.ComQuery, "SELECT"))
@@ -140,7 +140,7 @@ func TestWaitForRouteTimesOut(t *testing.T) {
 }
 
 // An attempt to connect to a hung master is aborted when another master is known.
-func TestNewMasterAbortsConnectAttemptToOldMaster(t *testing.T) {
+func TestMasterChangeAbortsDialToOldMaster(t *testing.T) {
 	f := newFakeServer(t)
 	hung := listen(t, "tcp", "127.0.0.1:0") // never sends a greeting
 	n := startNode(t, testOptions(f.socket))
@@ -194,7 +194,7 @@ func TestForwardedConnectionIsNotForwardedAgain(t *testing.T) {
 
 // A forwarded connection waits for the new master, which may open its gate slightly after other
 // members route to it.
-func TestForwardedConnectionWaitsForNewMasterGate(t *testing.T) {
+func TestForwardedConnectionWaitsUntilNewMasterAdmitsClients(t *testing.T) {
 	master := newFakeServer(t)
 	a, b := startNode(t, testOptions("/nowhere")), startNode(t, testOptions(master.socket))
 	a.SetRoute(Remote(b.rw))

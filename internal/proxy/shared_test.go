@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-func TestSharedQueryNeverReturnsResultOfEarlierQuery(t *testing.T) {
+func TestCoalescedQueriesNeverReturnStaleResults(t *testing.T) {
 	var q sharedQueries[int, [2]int64]
 	var version, running atomic.Int64
 	var callers sync.WaitGroup
@@ -35,7 +35,7 @@ func TestSharedQueryNeverReturnsResultOfEarlierQuery(t *testing.T) {
 	}
 }
 
-func TestConcurrentCallersShareWaitingQuery(t *testing.T) {
+func TestConcurrentIdenticalQueriesAreCoalesced(t *testing.T) {
 	var q sharedQueries[string, int]
 	q.running.Lock() // simulates an earlier query that is still running
 	first := make(chan int)

@@ -181,7 +181,7 @@ func TestPlaintextClientIsRefusedWhenTLSIsRequired(t *testing.T) {
 
 // Some clients never send their password without TLS. Once another client has completed full
 // authentication, they can log in even if the server's password cache is empty.
-func TestPlaintextLoginWithColdServerCache(t *testing.T) {
+func TestPlaintextLoginSucceedsWithEmptyServerPasswordCache(t *testing.T) {
 	master, other, s := tlsNodes(t)
 	plain := []string{"--ssl-mode=DISABLED", "-e", "SELECT 1"}
 	s.flushAuthCache(t)
@@ -212,7 +212,7 @@ func TestPlaintextLoginWithColdServerCache(t *testing.T) {
 
 // The proxy of a forwarded session must detect the close of a TLS connection together with the last
 // response, just as it does for a plaintext connection.
-func TestTLSCloseIsDetectedWithLastResponse(t *testing.T) {
+func TestTLSCloseIsDetectedTogetherWithFinalResponse(t *testing.T) {
 	ports, err := pki.New(pki.Options{Derive: derive, Cluster: "test"})
 	if err != nil {
 		t.Fatal(err)

@@ -18,7 +18,7 @@ func (c *testClient) expectOK(count int, code byte, argument string) {
 	}
 }
 
-func TestDisablingSchemaTrackerNeverRestoresWrongSchema(t *testing.T) {
+func TestFailoverNeverRestoresWrongSchemaWithTrackingDisabled(t *testing.T) {
 	n := startNodes(t)
 	failOver := func() { // changes the master without a drain
 		n.master = 2 - n.master

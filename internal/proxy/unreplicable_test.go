@@ -95,7 +95,7 @@ func TestUnreplicableStatementsAreRefused(t *testing.T) {
 	}
 }
 
-func TestPreparedDDLIsRefusedAfterItsSettingsChange(t *testing.T) {
+func TestPreparedDDLIsRefusedAfterSessionVariablesChange(t *testing.T) {
 	n, s := masterNode(t, func(opt *Options) { realMysqld(t).withTracking(t, opt) })
 	db := openDB(t, n.rw, "sha2", func(c *mysql.Config) { c.MultiStatements = true })
 	db.SetMaxIdleConns(0)

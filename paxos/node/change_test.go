@@ -190,9 +190,9 @@ func TestRemoveLeader(t *testing.T) {
 	}
 }
 
-// TestSetLeaseSurvivesBootstrap changes the lease duration while the group is still bootstrapping,
+// TestLeaseDurationChangeSurvivesBootstrap changes the lease duration while the group is still bootstrapping,
 // and checks that the change is kept.
-func TestSetLeaseSurvivesBootstrap(t *testing.T) {
+func TestLeaseDurationChangeSurvivesBootstrap(t *testing.T) {
 	testenv.NotShort(t)
 	t.Parallel()
 	c := newCluster(t, nil)

@@ -434,10 +434,10 @@ func TestProposalsWithoutAMajorityHaveAnUnknownOutcome(t *testing.T) {
 	testenv.Eventually(t, "end of the lease", func() bool { return !lead.LeaseValid(0) })
 }
 
-// TestOptionsReportAllFaultsAtOnce checks that Open reports all invalid options in one error. The
+// TestOpenReportsAllInvalidOptionsAtOnce checks that Open reports all invalid options in one error. The
 // options include a lease that is too long to encode. Open must reject that lease before persisting
 // it; otherwise the node could never be opened again.
-func TestOptionsReportAllFaultsAtOnce(t *testing.T) {
+func TestOpenReportsAllInvalidOptionsAtOnce(t *testing.T) {
 	_, err := Open(Options{Groups: []Group{{ID: 1}, {ID: 1}}, Lease: 2 * paxos.MaxLease})
 	if !errors.Is(err, ErrLease) {
 		t.Fatalf("a lease above the limit: %v", err)

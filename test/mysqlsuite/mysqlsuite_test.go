@@ -23,7 +23,7 @@ func TestEveryKnownDifferenceHasAReason(t *testing.T) {
 	}
 }
 
-func TestJudgeReportsUnlistedAndOutdatedDifferences(t *testing.T) {
+func TestNewAndResolvedDifferencesAreReported(t *testing.T) {
 	listed := ""
 	for listed = range Known() {
 		break

@@ -78,7 +78,7 @@ func TestUnknownSystemsAreRefused(t *testing.T) {
 	}
 }
 
-func TestCellWithoutOtherLibrariesHasNoRatio(t *testing.T) {
+func TestReportOmitsRatioWithoutOtherLibraries(t *testing.T) {
 	r := &report{systems: []string{"ours", "b"}, samples: map[cell]map[string][]sample{}}
 	r.add(cell{1, 100, 1}, "ours", sample{result: result{Commits: 10, Time: time.Second}})
 	var b strings.Builder
@@ -117,9 +117,9 @@ func TestReportComparesResultsWithGoals(t *testing.T) {
 	}
 }
 
-// TestFloorsAreMeasuredAndFilesRemoved checks that every disk baseline (floor) yields a plausible
+// TestDiskBaselinesAreMeasuredWithoutLeavingFiles checks that every disk baseline (floor) yields a plausible
 // result, and that no file remains.
-func TestFloorsAreMeasuredAndFilesRemoved(t *testing.T) {
+func TestDiskBaselinesAreMeasuredWithoutLeavingFiles(t *testing.T) {
 	dir := t.TempDir()
 	p := plan{dir: dir}
 	r := &report{systems: []string{"ours"}, floors: map[string][]result{}}

@@ -48,7 +48,7 @@ type cluster struct {
 	password           string
 }
 
-func TestManualUnderSystemd(t *testing.T) {
+func TestDocumentedProceduresWorkUnderSystemd(t *testing.T) {
 	if *deb == "" {
 		testenv.RunBy(t, "test-systemd")
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func TestDescribeConvertsLogEntries(t *testing.T) {
+func TestLogEntriesAreConvertedToAPITypes(t *testing.T) {
 	uuid, at := gtid.UUID{0xaa}, time.Date(2026, 12, 18, 10, 42, 7, 1000, time.UTC)
 	const name = "aa000000-0000-0000-0000-000000000000"
 	txns := func(epoch uint64) []byte {

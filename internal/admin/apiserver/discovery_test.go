@@ -20,7 +20,7 @@ func askWithCertificate(s *Server, path string) *httptest.ResponseRecorder {
 	return w
 }
 
-func TestDiscoveryRequiresClusterSecretButNoMemberKey(t *testing.T) {
+func TestDiscoveryRequiresOnlyClusterSecret(t *testing.T) {
 	s := newServer(&fakeNode{}, Options{VerifyCertificate: func(*tls.ConnectionState) error { return errors.New("no member's key") }})
 	if w := askWithCertificate(s, api.Discover.Path); w.Code != http.StatusOK {
 		t.Errorf("with a certificate: %d %s", w.Code, w.Body)

@@ -175,7 +175,7 @@ func TestStatusRoundTrip(t *testing.T) {
 	}
 }
 
-func TestErrorsKeepNameHintAndCode(t *testing.T) {
+func TestErrorResponsesPreserveNameHintAndStatusCode(t *testing.T) {
 	for _, c := range []struct {
 		err  error
 		want api.Problem
@@ -397,7 +397,7 @@ func TestHandlerDeadlineComesFromRouteTimeout(t *testing.T) {
 	}
 }
 
-func TestOnlyAuditAcceptsAnEmptyBody(t *testing.T) {
+func TestOnlyAuditRouteAcceptsEmptyRequestBody(t *testing.T) {
 	s := newServer(&fakeNode{}, Options{Handlers: []Handler{respondWith(api.RunAudit, api.AuditResult{})}})
 	for route, want := range map[*api.Route]int{api.RunAudit.Route: http.StatusOK, api.Switchover.Route: http.StatusBadRequest} {
 		if w := requestWithToken(s, route.Pattern(), "operate", true); w.Code != want {

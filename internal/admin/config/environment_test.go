@@ -33,7 +33,7 @@ func TestEveryKeyCanComeFromTheEnvironment(t *testing.T) {
 	}
 }
 
-func TestEnvironmentOverridesFileAndUnrelatedVariablesAreIgnored(t *testing.T) {
+func TestEnvironmentVariablesOverrideConfigFile(t *testing.T) {
 	c, err := parse(Default(), []byte("node.id = 1\nnode.name = \"db\""), []string{
 		"PHXSQL_NODE_ID=2", "PHXSQL_NODE_NAME=", "NODE_ID=3", "PHXSQL_CONFIG=x", "PHXSQL_ENGINE=/opt/mysql", "PHXSQL_IMPORT_PASSWORD=x",
 		"PHXSQL_PORT=tcp://10.0.0.1:3306", "PHXSQL_SERVICE_HOST=10.0.0.1", "PHXSQL_ADMIN_PORT=tcp://10.0.0.1:3309", "PHXSQL_ADMIN_SERVICE_HOST=10.0.0.1",
@@ -74,7 +74,7 @@ func TestBufferPoolSizeIsDerivedFromMemoryLimit(t *testing.T) {
 	}
 }
 
-func TestNodeFindsItsHostInBootstrapMembers(t *testing.T) {
+func TestNodeFindsOwnHostInBootstrapMemberList(t *testing.T) {
 	machine, err := os.Hostname()
 	if err != nil {
 		t.Fatal(err)
@@ -86,7 +86,7 @@ func TestNodeFindsItsHostInBootstrapMembers(t *testing.T) {
 	}
 }
 
-func TestNodeAdvertisesListedNameInsteadOfListenAddress(t *testing.T) {
+func TestNodeAdvertisesHostFromBootstrapMemberList(t *testing.T) {
 	for members, want := range map[string]string{"db1,db2": "db1", "10.0.0.1,10.0.0.2": "10.0.0.1", "": "10.0.0.1"} {
 		c := Config{Listen: Addresses{RO: "127.0.0.1:2", Peer: "10.0.0.1:3", Admin: "10.0.0.1:4"},
 			Advertise: Advertise{Host: "db1"}, Bootstrap: Bootstrap{Members: members}}

@@ -58,7 +58,7 @@ func TestCheckMachinePassesWithoutSideEffects(t *testing.T) {
 
 // The check before a restart must detect an invalid second cluster secret, because the node would
 // not start with that secret.
-func TestCheckFilesRejectsShortSecondSecret(t *testing.T) {
+func TestTooShortSecondClusterSecretIsRejected(t *testing.T) {
 	c, _ := machine(t)
 	if err := os.WriteFile(c.Cluster.SecretFile+identity.SecondSuffix, []byte("short"), 0o600); err != nil {
 		t.Fatal(err)
@@ -68,7 +68,7 @@ func TestCheckFilesRejectsShortSecondSecret(t *testing.T) {
 	}
 }
 
-func TestCheckMachineReportsAllFaults(t *testing.T) {
+func TestCheckMachineReportsAllProblems(t *testing.T) {
 	c, dir := machine(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -103,7 +103,7 @@ func TestCheckMachineReportsAllFaults(t *testing.T) {
 	}
 }
 
-func TestSecretFault(t *testing.T) {
+func TestInvalidSecretFilesAreReported(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name string, n int, mode os.FileMode) string {
 		p := filepath.Join(dir, name)
@@ -127,7 +127,7 @@ func TestSecretFault(t *testing.T) {
 	}
 }
 
-func TestPortFaultOnNonLocalAddress(t *testing.T) {
+func TestNonLocalListenAddressIsReported(t *testing.T) {
 	why, _ := PortFault("203.0.113.9:80")
 	if !strings.Contains(why, "cannot listen on 203.0.113.9:80") {
 		t.Errorf("got %q", why)

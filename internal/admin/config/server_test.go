@@ -13,7 +13,7 @@ import (
 
 // A running node is detected by its lock file. The configuration check needs to know this, because
 // it must not expect the ports of a running node to be free.
-func TestRunningDetectsLock(t *testing.T) {
+func TestRunningNodeIsDetectedByLockFile(t *testing.T) {
 	c := Default()
 	c.Node.DataDir = t.TempDir()
 	if c.Running() {

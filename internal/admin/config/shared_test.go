@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestOverlayAppliesClusterWideValues(t *testing.T) {
+func TestClusterSettingsOverrideConfigFile(t *testing.T) {
 	file := Default()
 	file.Log.Keep = 64 << 20
 	got, err := file.Overlay(map[string]string{"log.limit": "1GiB", "proxy.max_connections": "7", "switchover.drain": "1s", "audit.enabled": "false"})
@@ -32,7 +32,7 @@ func TestOverlayAppliesClusterWideValues(t *testing.T) {
 }
 
 // All faults are reported at once, with hints.
-func TestOverlayReportsAllFaults(t *testing.T) {
+func TestAllInvalidClusterSettingsAreReported(t *testing.T) {
 	file := Default()
 	_, err := file.Overlay(map[string]string{
 		"log.keep": "2GiB", "log.limit": "3GiB", "proxy.max_connections": "-1", "switchover.limit": "soon",
@@ -70,7 +70,7 @@ func TestOverlayReportsAllFaults(t *testing.T) {
 // The cluster's values of the common options override the values in the file, however the file
 // spells the option names. Other options keep their local values, as do common options that are
 // fixed when the data directory is initialized.
-func TestCommonOptionsOverrideTheFile(t *testing.T) {
+func TestClusterWideMySQLOptionsOverrideConfigFile(t *testing.T) {
 	file := Default()
 	file.Engine.Options = map[string]string{"SQL-mode": "ANSI", "long_query_time": "1", "lower_case_table_names": "1"}
 	common := Common{ZoneOption: "Asia/Tokyo", "sql_mode": "", "div_precision_increment": "6", "lower_case_table_names": "0"}

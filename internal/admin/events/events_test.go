@@ -22,7 +22,7 @@ var noon = time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC)
 //	accounts     prints the failover reports and the remaining events
 //
 // The time of an event is at=SECONDS after noon.
-func TestStories(t *testing.T) {
+func TestFailoverReportScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		var book Buffer
 		next := paxos.Instance(1)

@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestNextStepDecisionKeepsInvariants(t *testing.T) {
+func TestAlterStateMachineKeepsInvariants(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		flag := func(name string) bool { return rapid.Bool().Draw(t, name) }
 		span := func(name string) time.Duration {

@@ -14,7 +14,7 @@ func gtidOf(n int) gtid.GTID {
 
 // In this test, every third statement is allowed to commit but does not commit. The agent restarts
 // after each statement.
-func TestMarkersSurviveRestartsAndAreReusedSafely(t *testing.T) {
+func TestMarkerGTIDsAreReusedSafelyAcrossRestarts(t *testing.T) {
 	dir, executed := t.TempDir(), &gtid.Set{}
 	var last gtid.GTID // the newest statement that has committed
 	for n := 1; n <= 5*keptMarkers; n++ {

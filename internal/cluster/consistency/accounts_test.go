@@ -71,7 +71,7 @@ func TestAccountsChunkEncoding(t *testing.T) {
 }
 
 // For any input, the function differing must return exactly the names whose checksums differ.
-func TestDifferingReturnsExactlyTheChangedNames(t *testing.T) {
+func TestChecksumComparisonReturnsOnlyDifferingNames(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		draw := func(what string) map[string]uint64 {
 			return rapid.MapOf(rapid.SampledFrom([]string{"a", "b", "c", "d"}), rapid.Uint64Range(1, 3)).Draw(t, what)

@@ -90,7 +90,7 @@ func alteredTablesAreFound(t *testing.T, h testDatabase) {
 	}
 }
 
-func TestAlteredTablesFollowRenames(t *testing.T) {
+func TestAlteredTablesAreTrackedAcrossRenames(t *testing.T) {
 	const risky = " ADD w INT DEFAULT (WEEK(d))"
 	for want, statements := range map[string][]string{
 		"s.t": {"ALTER TABLE _t_gho" + risky, "RENAME /* gh-ost */ TABLE `s`.`t` TO s._t_del, _t_gho TO t"},
@@ -121,7 +121,7 @@ func TestAlteredTablesFollowRenames(t *testing.T) {
 	}
 }
 
-func TestAlteredTableBlocksSwitchoverOnlyToUnverifiedMembers(t *testing.T) {
+func TestAlteredTableIsVerifiedPerMember(t *testing.T) {
 	list, now := newAlteredTables(), time.Now()
 	list.retry([]Table{{"s", "t"}}, now)
 	first := list.due(now.Add(alteredAfter))[0]

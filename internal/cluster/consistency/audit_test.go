@@ -18,7 +18,7 @@ import (
 //	judge master=N     one line per member, NODE SUM...: the checksums of the chunks; ? is
 //	                   unknown, - is a missing table
 //	confirm master=N   the same, with the second comparison after a line "again"
-func TestStories(t *testing.T) {
+func TestChecksumComparisonScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata/stories", func(t *testing.T, path string) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			var master int
@@ -72,7 +72,7 @@ func parseResults(t *testing.T, text string) (chunks []Chunk, results []Result) 
 // Three properties hold for any checksums and any absent members. The master is never judged wrong.
 // A member is judged wrong exactly if its checksum differs from the master's. No member is judged
 // wrong if the master's checksum is unknown.
-func TestMasterIsNeverJudgedWrong(t *testing.T) {
+func TestChecksumMismatchIsNeverAttributedToMaster(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(1, 7).Draw(t, "members")
 		master := paxos.NodeID(rapid.IntRange(1, n).Draw(t, "master"))
@@ -113,7 +113,7 @@ func ints(vs ...string) []table.KeyValue {
 	return out
 }
 
-func TestRoundEncodeDecode(t *testing.T) {
+func TestChecksumRoundEncoding(t *testing.T) {
 	name := "böse'\"\\\n"
 	r := Round{ID: "x", Pass: 3, Executed: "aa:1-7", Rate: 5, Chunks: []Chunk{
 		{Table: Table{"s", "t"}, Range: table.Range{Key: []string{"a", "b"},

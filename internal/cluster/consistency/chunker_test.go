@@ -127,7 +127,7 @@ func eachChunk(tb testing.TB, conn *sql.Conn, of Table, extended bool, size int,
 	}
 }
 
-func TestChunksCoverEachRowOnceAtLinearCost(t *testing.T) {
+func TestChunkingCoversEachRowOnceAtLinearCost(t *testing.T) {
 	t.Parallel()
 	conn, _ := loggingServer(t)
 	const rows, size = 3000, 60

@@ -51,7 +51,7 @@ func (notNow) Repair(context.Context, func(*sql.Conn, func([]string) error) erro
 
 // A member that refuses or misses a repair is asked again later, and is not rebuilt. A member that
 // did not differ is not reported.
-func TestPostponedRepair(t *testing.T) {
+func TestRefusedOrMissedRepairIsPostponed(t *testing.T) {
 	a := &Auditor{o: Options{Self: 1, Server: notNow{}, Logger: slog.New(slog.DiscardHandler)}}
 	batch := []Chunk{{Table: Table{"s", "t"}}}
 	refused, err := a.repair(t.Context(), &Round{Chunks: batch}, new(gtid.Set))

@@ -10,7 +10,7 @@ import (
 
 // The remarks of a pass list any advisory differences. They also list the members whose accounts
 // could not be compared, once per member and reason.
-func TestPassRemarkListsSkippedAndAdvisory(t *testing.T) {
+func TestCheckReportsSkippedAccountsAndAdvisoryDifferences(t *testing.T) {
 	chunks := []Chunk{
 		{Table: Table{Schema: "mysql", Name: "user"}, Rule: "accounts/1"}, {Table: Table{Schema: "mysql", Name: "db"}, Rule: "accounts/1"},
 		{Table: Table{Schema: "shop", Name: "t"}},
@@ -41,7 +41,7 @@ func TestPassRemarkListsSkippedAndAdvisory(t *testing.T) {
 }
 
 // The row count of a pass excludes the chunks that compare accounts and object definitions.
-func TestRowCountExcludesRuleChunks(t *testing.T) {
+func TestRowCountExcludesAccountTables(t *testing.T) {
 	p := pass{a: &Auditor{o: Options{Self: 1}}}
 	p.count([]Chunk{{Rule: "accounts/1"}, {}}, []Result{
 		{Node: 1, Sums: []Sum{{Rows: 7}, {Rows: 30}}}, {Node: 2, Sums: []Sum{{Rows: 8}, {Rows: 31}}},
@@ -52,7 +52,7 @@ func TestRowCountExcludesRuleChunks(t *testing.T) {
 }
 
 // A pass resumes after a key, or at the next table if the cursor's table was dropped.
-func TestPassResumesAtCursor(t *testing.T) {
+func TestCheckResumesAtSavedCursor(t *testing.T) {
 	one := "1"
 	table := func(name string) Table { return Table{Schema: "s", Name: name} }
 	p := pass{tables: []Table{table("a"), table("c")}}
@@ -70,7 +70,7 @@ func TestPassResumesAtCursor(t *testing.T) {
 
 // Only chunks with an unknown checksum are retried, and checksums from different rounds are never
 // compared.
-func TestOnlyUnknownChunksAreRetried(t *testing.T) {
+func TestOnlyChunksWithUnknownChecksumAreRetried(t *testing.T) {
 	chunks := []Chunk{{Table: Table{Schema: "s", Name: "a"}}, {Table: Table{Schema: "s", Name: "b"}}}
 	known := Result{Node: 1, Sums: []Sum{{}, {}}}
 	if at := unknown(chunks, []Result{known}); at != nil {
@@ -94,7 +94,7 @@ func TestOnlyUnknownChunksAreRetried(t *testing.T) {
 }
 
 // A round starts only once, and fails if the log does not reach its position.
-func TestRoundFailsIfItsLogPositionIsNotReached(t *testing.T) {
+func TestChecksumRoundTimesOutWaitingForLogPosition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var m roundTracker
 		local := m.arm(t.Context(), request{ID: "x"})

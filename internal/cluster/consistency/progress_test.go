@@ -37,7 +37,7 @@ func TestSummaryListsUncomparedRowsFirst(t *testing.T) {
 	}
 }
 
-func TestInterruptedPassIsResumed(t *testing.T) {
+func TestInterruptedCheckIsResumed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := loopbackAuditor(t)
 		a.o.State, a.o.Settings = func() State { return State{Master: true} }, func() config.Audit { return config.Default().Audit }

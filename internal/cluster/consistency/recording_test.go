@@ -7,7 +7,7 @@ import (
 
 // A recording keeps the checksums of ordinary rounds, up to its size limit. It ignores second
 // comparisons and repairs.
-func TestRecordingIgnoresRepeatedComparisonsAndRepairs(t *testing.T) {
+func TestRecordedChecksumsExcludeRechecksAndRepairs(t *testing.T) {
 	r := &Recording{rounds: map[string]recorded{}}
 	chunks := []Chunk{{Table: Table{"shop", "orders"}}}
 	sums := []Sum{{Rows: 3}}
@@ -26,7 +26,7 @@ func TestRecordingIgnoresRepeatedComparisonsAndRepairs(t *testing.T) {
 
 // Differences are reported, except in advisory chunks and in chunks whose recorded checksum is
 // unknown.
-func TestRecordingReportsDifferences(t *testing.T) {
+func TestDifferencesFromRecordedChecksumsAreReported(t *testing.T) {
 	orders, users := Chunk{Table: Table{"shop", "orders"}}, Chunk{Table: Table{"shop", "users"}}
 	grants := Chunk{Table: Table{"mysql", "procs_priv"}, Rule: accountRule}
 	was := recorded{[]Chunk{grants, orders, users}, []Sum{{Rows: 9, Xor: 1}, {Unknown: "altered"}, {Rows: 4, Xor: 7}}}

@@ -14,7 +14,7 @@ import (
 // A repair saves the rows that it removes as SQL statements, which must restore exactly those rows.
 // That includes a row in another chunk that has a conflicting unique key. If a safeguard fails, the
 // repair must change nothing.
-func TestRepairSavesTheRowsThatItRemoves(t *testing.T) {
+func TestRepairSavesRemovedRows(t *testing.T) {
 	t.Parallel()
 	conn, other := server(t)
 	run(t, conn, "SET sql_mode = 'ALLOW_INVALID_DATES,NO_AUTO_VALUE_ON_ZERO', time_zone = '+00:00'")
@@ -83,7 +83,7 @@ func TestRepairSavesTheRowsThatItRemoves(t *testing.T) {
 	}
 }
 
-func TestOnlyExpiredFilesAreDeletedAtLimit(t *testing.T) {
+func TestSizeLimitEvictsOnlyExpiredSavedRows(t *testing.T) {
 	kept := overwritten{dir: t.TempDir(), limit: 3000}
 	rows := make([]byte, 2000)
 	if err := kept.keep(rows); err != nil {

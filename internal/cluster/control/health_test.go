@@ -30,7 +30,7 @@ func names(ps []decide.Problem) string {
 }
 
 // An unresponsive server is considered hung sooner if it is idle than if it uses CPU.
-func TestIdleServerIsHungSoonerThanBusyServer(t *testing.T) {
+func TestHangIsDetectedSoonerOnIdleServer(t *testing.T) {
 	for _, c := range []struct {
 		busy time.Duration // CPU time that the server uses between two health checks
 		want time.Duration
@@ -51,7 +51,7 @@ func TestIdleServerIsHungSoonerThanBusyServer(t *testing.T) {
 
 // A server that restarts during a promotion cannot respond. It counts as hung only if it makes no
 // progress.
-func TestRestartingServerIsNotHung(t *testing.T) {
+func TestRestartingServerIsNotReportedAsHung(t *testing.T) {
 	used, busy := 10*time.Second, 10*time.Millisecond
 	h, o := &healthState{}, &Options{Canaries: &canaries{}, Busy: func() (time.Duration, bool) { used += busy; return used, true }}
 	starting := true

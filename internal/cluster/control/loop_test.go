@@ -299,7 +299,7 @@ func expect(t *testing.T, w *world, want string) {
 
 // New data is compared with the master's once the server has applied its initial backlog, even if
 // the server always lacks the newest transactions. Data that is far behind is not compared.
-func TestNewDataIsComparedUnderLoad(t *testing.T) {
+func TestClonedMemberIsVerifiedUnderLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, l := newTestLoop(t)
 		w.setLead(paxos.Leadership{Leader: 2}, false)
@@ -352,7 +352,7 @@ func TestSoleVoterIsPromotedWithoutVerification(t *testing.T) {
 
 // The loop closes the gate as soon as a drain has finished. It must not wait for its next tick,
 // because clients are waiting.
-func TestLoopClosesADrainedGateAtOnce(t *testing.T) {
+func TestGateClosesImmediatelyAfterSessionsDrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, l := newTestLoop(t)
 		w.elect(1)

@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-func TestOutageBeginsWhenAMasterLastAcceptedWrites(t *testing.T) {
+func TestOutageStartsWhenLastMasterStopsAcceptingWrites(t *testing.T) {
 	at := time.Unix(100, 0)
 	var o outage
 	o.served(1, 4, at.Add(-tickSteady))
@@ -50,7 +50,7 @@ func TestEveryOutageIsRecorded(t *testing.T) {
 	}
 }
 
-func TestOutageIsMeasuredWhenMasterRestartsWithinItsLease(t *testing.T) {
+func TestOutageOfQuicklyRestartedMasterIsMeasured(t *testing.T) {
 	const lease = 3 * time.Second
 	opt := &Options{Self: 2, Peers: peers.NewTable(), Consensus: &world{}, Reporter: Reporter{Lease: func() time.Duration { return lease }}}
 	var o outage

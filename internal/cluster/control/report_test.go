@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func TestEndCauseExplainsWhyMasterSteppedDown(t *testing.T) {
+func TestMasterStepDownReasonIsReported(t *testing.T) {
 	serving := func() decide.View {
 		v := decide.View{Self: 1, Member: true, Role: paxos.Voter, Tail: decide.TailAttached}
 		v.Lead = decide.Lead{Leader: 1, Self: true, Lease: true}
@@ -39,7 +39,7 @@ func TestEndCauseExplainsWhyMasterSteppedDown(t *testing.T) {
 
 // If the old master stopped responding, the reported outage includes one lease period. If the old
 // master transferred leadership, the lease period is not included.
-func TestOutageIncludesLeaseOnlyWithoutTransfer(t *testing.T) {
+func TestOnlyUnplannedOutageIncludesLeaseDuration(t *testing.T) {
 	const lease, promotion = 900 * time.Millisecond, 50 * time.Millisecond
 	for given, want := range map[bool]time.Duration{true: promotion, false: lease + promotion} {
 		r := reports{time: timeline{log: slog.New(slog.DiscardHandler)}, to: Reporter{Lease: func() time.Duration { return lease }}}

@@ -29,7 +29,7 @@ type story struct {
 	answer chan error
 }
 
-// TestStories runs the data-driven tests in testdata. After each command, the loop has one second
+// TestControlLoopScenarios runs the data-driven tests in testdata. After each command, the loop has one second
 // to settle:
 //
 //	elect N              this node leads, in term N
@@ -57,7 +57,7 @@ type story struct {
 //	distrust             marks the data as that of a joining node
 //
 // The output lists the fast actions, then the slow actions, each in order, and the state.
-func TestStories(t *testing.T) {
+func TestControlLoopScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		synctest.Test(t, func(t *testing.T) {
 			w, l := newTestLoop(t)

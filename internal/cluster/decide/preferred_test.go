@@ -7,7 +7,7 @@ import (
 )
 
 // The operator's preference applies only among healthy members with little lag.
-func TestBestPrefersRankAmongHealthyMembers(t *testing.T) {
+func TestMasterPreferenceAppliesOnlyToHealthyMembers(t *testing.T) {
 	healthy := func(id paxos.NodeID, rank int, behind uint64) Peer {
 		return Peer{ID: id, Role: paxos.Voter, Alive: true, Able: true, Rank: rank, Behind: behind}
 	}

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestProbationDoublesAndResets(t *testing.T) {
+func TestProbationPeriodDoublesAndResets(t *testing.T) {
 	var p Probation
 	now := time.Minute
 	if left := p.Note(now, true); left != 0 {

@@ -196,7 +196,7 @@ func TestRandomScenarios(t *testing.T) {
 // A leader with a backlog may transfer leadership to a member with a smaller backlog. A chain of
 // these transfers ends after a few steps, for any apply rates and announcement delays. A leader
 // without a backlog never transfers leadership.
-func TestLeadershipTransfersForBacklogTerminate(t *testing.T) {
+func TestBacklogDoesNotCauseEndlessLeadershipTransfers(t *testing.T) {
 	const tick, most = 250 * time.Millisecond, 100_000
 	rapid.Check(t, func(t *rapid.T) {
 		backlog, announced, current := map[paxos.NodeID]uint64{}, map[paxos.NodeID]uint64{}, map[paxos.NodeID]bool{}

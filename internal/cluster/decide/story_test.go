@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 )
 
-// TestStories runs the data-driven tests in testdata. Commands:
+// TestFailoverDecisionScenarios runs the data-driven tests in testdata. Commands:
 //
 //	set KEY[=VALUE]...   change the view, then decide
 //	peer                 set the peers, one per line, then decide
@@ -17,7 +17,7 @@ import (
 //
 // The output lists the actions until no more are decided, with fast ones taking effect immediately,
 // followed by the names of the problems reported last.
-func TestStories(t *testing.T) {
+func TestFailoverDecisionScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		m := &model{v: View{Self: 1}}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {

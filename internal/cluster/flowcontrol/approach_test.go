@@ -91,7 +91,7 @@ func approached(t *testing.T, write, execute float64, limit time.Duration) (near
 
 // The next master catches up within a small multiple of its initial lag, even if the write rate far
 // exceeds its apply rate. Clients continue to write meanwhile.
-func TestApproachLetsNextMasterCatchUpUnderLoad(t *testing.T) {
+func TestSwitchoverTargetCatchesUpUnderLoad(t *testing.T) {
 	const execute = 1e6
 	for _, write := range []float64{0.5e6, 1.1e6, 1.5e6, 2.5e6} {
 		synctest.Test(t, func(t *testing.T) {
@@ -105,7 +105,7 @@ func TestApproachLetsNextMasterCatchUpUnderLoad(t *testing.T) {
 }
 
 // If Approach times out, it returns false only if the member has not applied its initial backlog.
-func TestApproachResultOnTimeout(t *testing.T) {
+func TestSwitchoverCatchUpTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		if near, took, _, _ := approached(t, 2e6, 1e6, time.Second); near || took != time.Second {
 			t.Errorf("near %v after %v", near, took)
@@ -120,7 +120,7 @@ func TestApproachResultOnTimeout(t *testing.T) {
 
 // A delayed transaction proceeds as soon as Approach returns. Later transactions are still subject
 // to the regular rate limit.
-func TestApproachReleasesDelayedValues(t *testing.T) {
+func TestDelayedCommitsResumeAfterSwitchoverCatchUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := &executor{speed: 1e6, at: time.Now()}
 		in := New(t.Context(), Options{Log: e, Peers: peers.NewTable(), Serves: func() bool { return true }})

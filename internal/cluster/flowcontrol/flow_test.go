@@ -98,7 +98,7 @@ func (r *flowRun) rate(d time.Duration) float64 {
 
 // A master that could write faster than its follower applies is throttled to the follower's rate,
 // and the lag stays within the limit.
-func TestFlowBoundsLagOfBestFollower(t *testing.T) {
+func TestThrottlingBoundsLagOfFastestFollower(t *testing.T) {
 	testenv.NotShort(t)
 	for _, limit := range []time.Duration{2 * time.Second, 5 * time.Second, 30 * time.Second} {
 		for _, times := range []float64{1.2, 3, 20} {
@@ -127,7 +127,7 @@ func TestFlowBoundsLagOfBestFollower(t *testing.T) {
 }
 
 // Nothing is delayed while a follower keeps up, whatever the write rate.
-func TestFlowDelaysNothingWhileFollowersKeepUp(t *testing.T) {
+func TestCommitsAreNotThrottledWhileFollowersKeepUp(t *testing.T) {
 	r := newFlowRun(5 * time.Second)
 	r.speed[2], r.speed[3] = 10e6, 2e6
 	r.demand = 9e6
@@ -143,7 +143,7 @@ func TestFlowDelaysNothingWhileFollowersKeepUp(t *testing.T) {
 }
 
 // The rate limit tracks a follower that slows down and speeds up, and is finally lifted.
-func TestFlowTracksFollowerRate(t *testing.T) {
+func TestWriteRateLimitTracksFollowerApplyRate(t *testing.T) {
 	r := newFlowRun(5 * time.Second)
 	r.speed[2], r.demand = 8e6, 20e6
 	r.run(time.Minute)
@@ -165,7 +165,7 @@ func TestFlowTracksFollowerRate(t *testing.T) {
 // Under sustained load, a member with new data catches up and stays caught up. It starts with the
 // lag that remains after a clone or a full replay of the log. The write rate never drops below the
 // guaranteed minimum.
-func TestFlowLetsNewDataCatchUp(t *testing.T) {
+func TestThrottlingLetsClonedMemberCatchUp(t *testing.T) {
 	testenv.NotShort(t)
 	for name, c := range map[string]struct {
 		follower, arriving, demand float64 // bytes per second
@@ -213,7 +213,7 @@ func TestFlowLetsNewDataCatchUp(t *testing.T) {
 // Commits are not delayed for a member with new data that makes no progress. Nor are they delayed
 // if the member is so slow that the write rate would have to drop below half of the best follower's
 // apply rate.
-func TestFlowDoesNotWaitForSlowNewData(t *testing.T) {
+func TestThrottlingIgnoresVerySlowClonedMember(t *testing.T) {
 	r := newFlowRun(5 * time.Second)
 	r.speed[2], r.demand = 6e6, 20e6
 	r.run(2 * time.Minute)
@@ -229,7 +229,7 @@ func TestFlowDoesNotWaitForSlowNewData(t *testing.T) {
 // The write rate stays at or above half of the best follower's capacity. This holds even if a
 // member with new data keeps slowing down, and even if stale announcements make the follower appear
 // saturated.
-func TestFlowKeepsMinimumRateWhenNewMemberSlowsDown(t *testing.T) {
+func TestThrottlingForClonedMemberKeepsMinimumWriteRate(t *testing.T) {
 	testenv.NotShort(t)
 	for _, late := range []time.Duration{0, 1200 * time.Millisecond} {
 		for _, demand := range []float64{5e6, 20e6} {
@@ -255,7 +255,7 @@ func TestFlowKeepsMinimumRateWhenNewMemberSlowsDown(t *testing.T) {
 // The master does not throttle writes for a follower that is dead, is stuck, or comes back far
 // behind, because slower commits would not help that follower. Throttling considers the follower
 // again once it has caught up.
-func TestFlowIgnoresDeadStuckAndDistantFollowers(t *testing.T) {
+func TestThrottlingIgnoresDeadStuckAndFarBehindFollowers(t *testing.T) {
 	r := newFlowRun(5 * time.Second)
 	r.speed[2], r.demand = 4e6, 10e6
 	r.run(time.Minute)
@@ -292,7 +292,7 @@ func TestFlowIgnoresDeadStuckAndDistantFollowers(t *testing.T) {
 
 // A burst of writes is not throttled for a follower that has never been saturated. That follower's
 // measured rate is low, but its real capacity is unknown.
-func TestFlowLetsABurstThrough(t *testing.T) {
+func TestShortWriteBurstIsNotThrottled(t *testing.T) {
 	r := newFlowRun(5 * time.Second)
 	r.speed[2] = 10e6
 	for _, trickle := range []float64{1e3, 1e5, 1e3} {
@@ -309,7 +309,7 @@ func TestFlowLetsABurstThrough(t *testing.T) {
 // Throttling ignores a follower that comes back far behind, even when this node is the master for a
 // second time. The follower does not count as caught up merely because it has applied the
 // transactions of this node's earlier term.
-func TestFlowIgnoresDistantFollowerInLaterTerm(t *testing.T) {
+func TestReelectedMasterIgnoresFarBehindFollower(t *testing.T) {
 	r := newFlowRun(5 * time.Second)
 	r.speed[2], r.demand = 10e6, 2e6
 	r.run(time.Minute)
@@ -324,7 +324,7 @@ func TestFlowIgnoresDistantFollowerInLaterTerm(t *testing.T) {
 }
 
 // Commits continue even while a follower applies almost nothing.
-func TestFlowNeverStopsCommits(t *testing.T) {
+func TestThrottlingNeverStopsCommits(t *testing.T) {
 	r := newFlowRun(2 * time.Second)
 	r.value = 8 << 20
 	r.speed[2], r.demand = 1e6, 1e9
@@ -340,7 +340,7 @@ func TestFlowNeverStopsCommits(t *testing.T) {
 
 // The master throttles writes for members that could be the next master. A member whose data is
 // still being verified is considered only if there is no other candidate.
-func TestProgressSelectsMasterCandidates(t *testing.T) {
+func TestFlowControlTracksMasterCandidates(t *testing.T) {
 	now := time.Unix(1000, 0)
 	list := []paxos.Member{{ID: 1, Role: paxos.Voter}, {ID: 2, Role: paxos.Voter},
 		{ID: 3, Role: paxos.Voter}, {ID: 4, Role: paxos.Learner}, {ID: 5, Role: paxos.Witness}}
@@ -380,7 +380,7 @@ func TestProgressSelectsMasterCandidates(t *testing.T) {
 }
 
 // A member that has new data or is waiting for its role is tracked, whatever its role.
-func TestProgressIncludesArrivingMembers(t *testing.T) {
+func TestFlowControlTracksClonedAndJoiningMembers(t *testing.T) {
 	now := time.Unix(1000, 0)
 	list := []paxos.Member{{ID: 1, Role: paxos.Voter}, {ID: 2, Role: paxos.Voter},
 		{ID: 3, Role: paxos.Voter}, {ID: 4, Role: paxos.Learner}, {ID: 5, Role: paxos.Learner}}
@@ -416,7 +416,7 @@ func (p *proposals) Propose(_ []byte, done func(paxos.Instance, error)) error {
 
 // Shut waits for the values that are in flight, but not for the new values that it blocks.
 // Otherwise a consistency check could never pause commits under sustained load.
-func TestShutWaitsForInFlightValues(t *testing.T) {
+func TestCommitPauseWaitsForInFlightProposals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := make(slowLog, 3)
 		in := New(t.Context(), Options{Log: l})
@@ -453,7 +453,7 @@ func (l slowLog) Propose(_ []byte, done func(paxos.Instance, error)) error {
 
 // Values are delayed before they enter the log, except while the master steps down or the node
 // stops.
-func TestProposalsAreDelayedExceptDuringStepDownOrStop(t *testing.T) {
+func TestStepDownAndShutdownBypassThrottling(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, end := context.WithCancel(t.Context())
 		open := true

@@ -13,7 +13,7 @@ import (
 
 // A server commits a group of transactions only when all of them are acknowledged. If a consistency
 // check shuts the intake in the middle of a group, commits must not stall.
-func TestShutDoesNotSplitCommitGroup(t *testing.T) {
+func TestCommitPauseDoesNotSplitCommitGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := New(t.Context(), Options{Log: new(proposals)})
 		var acknowledged atomic.Int32
@@ -52,7 +52,7 @@ func TestShutDoesNotSplitCommitGroup(t *testing.T) {
 
 // Commits resume if ShutSettled fails, which happens when the server never finishes committing the
 // admitted values.
-func TestShutSettledReopensAfterError(t *testing.T) {
+func TestCommitsResumeAfterFailedPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := New(t.Context(), Options{Log: new(proposals)})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)

@@ -19,7 +19,7 @@ func names(ps []decide.Problem) string {
 	return text
 }
 
-func TestCanariesReportStalls(t *testing.T) {
+func TestHealthProbesReportStalls(t *testing.T) {
 	c := &Canaries{limit: 3 * time.Second}
 	const turn = 200 * time.Millisecond
 	judge := func(n int) (last string) {
@@ -59,7 +59,7 @@ func TestCanariesReportStalls(t *testing.T) {
 }
 
 // Time during which this process was paused does not count as a stall.
-func TestCanariesIgnoreProcessPauses(t *testing.T) {
+func TestHealthProbesIgnoreProcessPauses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &Canaries{limit: 3 * time.Second}
 		defer c.log.begin()()
@@ -71,7 +71,7 @@ func TestCanariesIgnoreProcessPauses(t *testing.T) {
 	})
 }
 
-func TestCanariesProbeTheDisk(t *testing.T) {
+func TestHealthProbesCheckDisk(t *testing.T) {
 	dir := t.TempDir()
 	if p := probeFile(filepath.Join(dir, "canary")); p != nil {
 		t.Errorf("a healthy disk: %+v", p)

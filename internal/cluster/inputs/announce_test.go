@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 )
 
-func TestAnnouncedNamesAreUTF8(t *testing.T) {
+func TestAlteredTableNamesAreConvertedToUTF8(t *testing.T) {
 	const latin1 = 8
 	m := New(Options{})
 	m.announce(queryevent.Query{Schema: "s", Text: "ALTER TABLE `\xe9` ADD q INT AS (a / 3) STORED", Collation: latin1}, gtid.GTID{})

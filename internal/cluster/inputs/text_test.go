@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestConcernsSelectsCommandsThatNeedChecking(t *testing.T) {
+func TestStatementsThatMayHaveUnloggedInputsAreDetected(t *testing.T) {
 	var m Master
 	for text, want := range map[string]bool{
 		"SELECT created_at, serial FROM calls":          false,
@@ -28,7 +28,7 @@ func TestConcernsSelectsCommandsThatNeedChecking(t *testing.T) {
 	}
 }
 
-func TestReadScriptSummarizesCommandText(t *testing.T) {
+func TestParseMultiStatementCommand(t *testing.T) {
 	for text, want := range map[string]string{
 		"USE a; /*!40101 ALTER TABLE `t` ADD i SERIAL */; ALTER TABLE b.u CHANGE x y INT AUTO_INCREMENT": "a.t i b.u x ",
 		"ALTER TABLE t AUTO_INCREMENT = 5; CREATE TABLE u (i SERIAL)":                                    "",

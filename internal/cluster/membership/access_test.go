@@ -61,7 +61,7 @@ func TestAdminTokenIsValidUntilRevokedOrExpired(t *testing.T) {
 }
 
 // Malformed tokens and tokens of other clusters are rejected before they are looked up.
-func TestBearerRejectsMalformedAndForeignTokens(t *testing.T) {
+func TestMalformedAndForeignBearerTokensAreRejected(t *testing.T) {
 	secret, err := identity.NewSecret([]byte(strings.Repeat("x", identity.MinSecret)))
 	if err != nil {
 		t.Fatal(err)

@@ -62,7 +62,7 @@ func TestFormerMemberStaysRejectedAfterRestart(t *testing.T) {
 
 // A node that restarts during a rotation presents the same secret as before, because other nodes
 // may not accept the new secret yet.
-func TestRestartDuringRotationKeepsPresentedSecret(t *testing.T) {
+func TestRestartedNodePresentsSameSecretDuringRotation(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "secret")
 	write := func(first, second string) *identity.Secret {

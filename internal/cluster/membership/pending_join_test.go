@@ -11,7 +11,7 @@ import (
 )
 
 // A node may change its ID and join a cluster only if it has never made a Paxos promise.
-func TestBlankNodeMayChangeID(t *testing.T) {
+func TestOnlyUninitializedNodeMayChangeID(t *testing.T) {
 	var cfg config.Config
 	cfg.Node.ID, cfg.Node.DataDir = 3, t.TempDir()
 	if err := datadir.Claim(cfg.Node.DataDir, 3); err != nil {

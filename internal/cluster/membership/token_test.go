@@ -72,7 +72,7 @@ func (s *testSettings) use(t *testing.T, secret string, now time.Time) string {
 
 // A token can be used once, before it expires or is revoked. Other attempts are rejected with the
 // reason.
-func TestTokenIsUsedOnce(t *testing.T) {
+func TestJoinTokenIsSingleUse(t *testing.T) {
 	now := time.Now()
 	var s testSettings
 	s.add(t, "one", "voter", now)
@@ -102,7 +102,7 @@ func TestTokenIsUsedOnce(t *testing.T) {
 
 // Only a limited number of used, revoked and expired tokens are retained. They do not count toward
 // the limit on valid tokens.
-func TestTokensHaveLimits(t *testing.T) {
+func TestNumberOfStoredJoinTokensIsBounded(t *testing.T) {
 	var s testSettings
 	now := time.Now()
 	for i := range maxSpent + 10 {

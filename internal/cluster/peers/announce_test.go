@@ -31,7 +31,7 @@ func TestAnnouncementRoundTrip(t *testing.T) {
 
 // An announcement that arrives out of order is dropped. The sequence numbers start over with each
 // new process of the sender.
-func TestTableKeepsNewestAnnouncement(t *testing.T) {
+func TestPeerTableKeepsNewestAnnouncement(t *testing.T) {
 	p, now := NewTable(), time.Now()
 	for _, c := range []struct {
 		boot string

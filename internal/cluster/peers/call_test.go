@@ -33,7 +33,7 @@ func (s silent) Status() transport.Status {
 }
 
 // KILL and 'phxsql sessions' must not wait the whole AskLimit for a dead node.
-func TestAskOthersTimesOutEarlyForDisconnectedNodes(t *testing.T) {
+func TestRequestsToDisconnectedNodesTimeOutEarly(t *testing.T) {
 	for _, c := range []struct {
 		connected []paxos.NodeID
 		want      time.Duration

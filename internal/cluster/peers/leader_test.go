@@ -58,7 +58,7 @@ func TestRequestsWaitForALeader(t *testing.T) {
 
 // If the leader is lost during a call, the outcome is unknown. An error that the leader responded
 // with is returned unchanged.
-func TestLostLeaderMeansUnknownOutcome(t *testing.T) {
+func TestLeaderLossDuringRequestReturnsUnknownOutcome(t *testing.T) {
 	refused, failed := api.Refused("leads", "", ""), &transport.CallError{Peer: 2, Text: "disk full"}
 	for _, err := range []error{nil, refused, fmt.Errorf("ask: %w", failed)} {
 		if got := wrapUnknownOutcome(2, err); got != err {

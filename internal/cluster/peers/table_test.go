@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestElectionWaitAfterRestartIsAnnouncedOrEstimated(t *testing.T) {
+func TestElectionDelayOfRestartedPeer(t *testing.T) {
 	const lease = 10 * time.Second
 	table, now := NewTable(), time.Unix(0, 0)
 	for i, c := range []struct {

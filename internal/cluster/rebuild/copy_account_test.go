@@ -85,7 +85,7 @@ func TestCloneAccountIsLockedWhenIdle(t *testing.T) {
 
 // A donor ends a clone when all of the clone's connections are idle. The clone continues as long as
 // any connection carries data.
-func TestDonorEndsSilentClone(t *testing.T) {
+func TestDonorAbortsStalledClone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := account{server: &fakeAccount{}, keep: func() (func(), bool) { return func() {}, true }}
 		var forwarding sync.WaitGroup

@@ -12,7 +12,7 @@ import (
 )
 
 // A verification resumes at its cursor, but only for the same data generation.
-func TestVerificationResumes(t *testing.T) {
+func TestCloneVerificationResumesAtSavedCursor(t *testing.T) {
 	var p verifier
 	if p.begin(1, verification{}); p.cursor() != nil || p.status(nil) == nil {
 		t.Error("it does not begin at the beginning")
@@ -41,7 +41,7 @@ func TestVerificationResumes(t *testing.T) {
 }
 
 // A stored verification position is valid only for the data directory that was being verified.
-func TestStoredVerificationAppliesOnlyToSameData(t *testing.T) {
+func TestSavedVerificationProgressIsTiedToDataDirectory(t *testing.T) {
 	file := VerificationFile(filepath.Join(t.TempDir(), "verification.json"))
 	want := verification{Server: "a", From: &consistency.Cursor{Table: consistency.Table{Schema: "s", Name: "b"}}, Rows: 7}
 	if err := errors.Join(file.remove(), file.write(want)); err != nil {
@@ -56,7 +56,7 @@ func TestStoredVerificationAppliesOnlyToSameData(t *testing.T) {
 }
 
 // Repeated verification failures cause an exponential backoff with an upper bound.
-func TestRejectedClonesBackOff(t *testing.T) {
+func TestRepeatedCloneVerificationFailuresCauseBackoff(t *testing.T) {
 	var p verifier
 	now := time.Now()
 	for n, want := range []time.Duration{0, 0, rejectedBackoff, 2 * rejectedBackoff, 4 * rejectedBackoff} {

@@ -10,7 +10,7 @@ import (
 
 const mib, gib = 1 << 20, 1 << 30
 
-func TestBudgetFollowsConfigurationAndVolume(t *testing.T) {
+func TestLogSizeLimitsDependOnConfigAndDiskSize(t *testing.T) {
 	auto := config.Default().Log
 	for name, c := range map[string]struct {
 		log  config.Log
@@ -37,7 +37,7 @@ func TestBudgetFollowsConfigurationAndVolume(t *testing.T) {
 }
 
 // With any configuration, a log that grows to its limit still leaves free space on the volume.
-func TestLimitFitsVolume(t *testing.T) {
+func TestLogSizeLimitLeavesFreeDiskSpace(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		u := usage{size: rapid.Int64Range(gib, 1000*gib).Draw(t, "size")}
 		u.data = rapid.Int64Range(0, u.size-512*mib).Draw(t, "data")

@@ -9,7 +9,7 @@ import (
 
 // When the log exceeds its limit, an entry is trimmed only if it is durable on a majority of all
 // voters, on the local server, and on every member that is receiving a clone.
-func TestForcedTrimKeepsAMajorityOfCopies(t *testing.T) {
+func TestForcedTrimRemovesOnlyEntriesDurableOnMajority(t *testing.T) {
 	data := func(held paxos.Instance) memberPosition { return memberPosition{engine: true, held: held} }
 	unverified := func(held paxos.Instance) memberPosition {
 		return memberPosition{engine: true, unverified: true, held: held}
@@ -39,7 +39,7 @@ func TestForcedTrimKeepsAMajorityOfCopies(t *testing.T) {
 }
 
 // The alarm for a large log is raised before the log reaches its limit, and does not flap.
-func TestLargeLogAlarmIsEarlyAndStable(t *testing.T) {
+func TestLogSizeAlarmFiresEarlyWithoutFlapping(t *testing.T) {
 	for _, c := range []struct {
 		what      string
 		was       bool
@@ -62,7 +62,7 @@ func TestLargeLogAlarmIsEarlyAndStable(t *testing.T) {
 
 // A member or reader is listed as preventing a trim if it needs entries that could otherwise be
 // trimmed.
-func TestHeldByListsLaggingMembersAndReaders(t *testing.T) {
+func TestMembersAndReadersBlockingLogTrimAreListed(t *testing.T) {
 	by := heldBy([]memberPosition{{id: 1, held: 99}, {id: 2, held: 40}}, map[string]paxos.Instance{"late": 98, "near": 99, "away": 0}, 100)
 	if !slices.Equal(by.members, []paxos.NodeID{2}) || !slices.Equal(by.readers, []string{"away", "late"}) {
 		t.Errorf("%+v", by)

@@ -9,7 +9,7 @@ import (
 
 // A failover pause always expires, even if a clock is wrong or another release has stored the
 // pause.
-func TestPauseExpires(t *testing.T) {
+func TestFailoverPauseExpires(t *testing.T) {
 	now := time.Date(2026, 12, 22, 12, 0, 0, 0, time.UTC)
 	for text, want := range map[string]bool{
 		`{"master":1,"until":"2026-12-22T12:00:01Z"}`: true,

@@ -55,7 +55,7 @@ func TestSettingsChangeIsComputedFromRequest(t *testing.T) {
 
 // If a cluster setting conflicts with this node's file, the effective configuration is still
 // consistent.
-func TestConflictsWithFileAreReconciled(t *testing.T) {
+func TestConflictsBetweenClusterSettingsAndConfigFileAreResolved(t *testing.T) {
 	file := config.Default()
 	file.Log = config.Log{Keep: 4 << 30, Limit: 9 << 30}
 	c, err := file.Overlay(map[string]string{"log.limit": "2GiB"})

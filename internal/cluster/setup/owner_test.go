@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestServiceOwnerFindsUserThatRunsNode(t *testing.T) {
+func TestServiceUserIsDetected(t *testing.T) {
 	u, err := user.Lookup("daemon")
 	if err != nil || os.Geteuid() != 0 {
 		t.Skip("needs root, and the user daemon")

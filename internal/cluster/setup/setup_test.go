@@ -152,7 +152,7 @@ func TestSetupKeepsExistingConfiguration(t *testing.T) {
 
 // When PhxSQL is installed from a package, the data directory is also the service user's home
 // directory. The node must accept this directory even though setup has downloaded MySQL into it.
-func TestSetupClaimsTheDataDirectory(t *testing.T) {
+func TestSetupMarksDataDirectoryAsOwnedByNode(t *testing.T) {
 	for entry, ours := range map[string]bool{"": true, ".cache": true, "lost+found": true, "ibdata1": false} {
 		dir := t.TempDir()
 		data, path := filepath.Join(dir, "data"), filepath.Join(dir, "node.toml")

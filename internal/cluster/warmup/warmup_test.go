@@ -84,7 +84,7 @@ func largeSet(seed byte) sqladmin.PageSet {
 	return sqladmin.PageSet{"shop/orders": bitmap}
 }
 
-func TestFollowersLoadChangesWithinTheirTimeBudget(t *testing.T) {
+func TestFollowersWarmBufferPoolWithinTimeBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		source, fast, slow, disabled := &fakePool{}, &fakePool{}, &fakePool{loadTime: time.Minute}, &fakePool{unavailable: true}
 		source.set(sqladmin.PageSet{"shop/orders": {1}})
@@ -120,7 +120,7 @@ func TestFollowersLoadChangesWithinTheirTimeBudget(t *testing.T) {
 	})
 }
 
-func TestWarmerDoesNotPauseWhilePoolIsFilling(t *testing.T) {
+func TestWarmupDoesNotPauseWhileBufferPoolFills(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		source := &fakePool{}
 		master := warmer(source, nil)
@@ -169,7 +169,7 @@ func TestChunksOfDifferentSnapshotsAreNotMixed(t *testing.T) {
 	}
 }
 
-func TestTransientPagesAreNotLoaded(t *testing.T) {
+func TestWarmupSkipsBrieflyCachedPages(t *testing.T) {
 	source, target := &fakePool{}, &fakePool{}
 	master := warmer(source, nil)
 	follower := warmer(target, master.Answer)

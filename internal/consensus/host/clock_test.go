@@ -35,10 +35,10 @@ func (s chanSender) wait(t *testing.T, match func(paxos.Message) bool) paxos.Mes
 	}
 }
 
-// TestGrantIsNotBackdated tests a race. Just after the event loop has read the clock, the test
+// TestLeaseGrantIsNotBackdated tests a race. Just after the event loop has read the clock, the test
 // delivers a heartbeat and advances the clock by ten seconds. The lease granted for that heartbeat
 // must not start at the earlier clock reading.
-func TestGrantIsNotBackdated(t *testing.T) {
+func TestLeaseGrantIsNotBackdated(t *testing.T) {
 	t.Parallel()
 	l, err := wal.Open(wal.Options{FS: vfs.NewMem(), Dir: "/log", Inline: true})
 	if err != nil {

@@ -36,7 +36,7 @@ func TestSkewedClockAppliesRateAndJumps(t *testing.T) {
 	check("no way back", 100*time.Second+50*time.Millisecond)
 }
 
-func TestSkewedClockFollowsFile(t *testing.T) {
+func TestClockSkewIsReloadedFromFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "skew")
 	if _, err := SkewedClock(path); err == nil {
 		t.Error("a clock without a file was not refused")

@@ -9,10 +9,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// TestBulkLoadDoesNotStarveLease saturates the disks for several lease durations, and checks that
+// TestBulkLoadDoesNotBlockLeaseRenewal saturates the disks for several lease durations, and checks that
 // the leader keeps its lease. A busy machine can also make a lease expire, so the test fails only
 // if that happens in every attempt.
-func TestBulkLoadDoesNotStarveLease(t *testing.T) {
+func TestBulkLoadDoesNotBlockLeaseRenewal(t *testing.T) {
 	testenv.NotShort(t)
 	net := newNetwork(time.Second)
 	_, nodes := startOn(t, net, onDisk(t))

@@ -12,10 +12,10 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// In TestRefoundKeepsEveryVote, two of three members fail permanently. Any value that the survivor
+// In TestQuorumLossRecoveryKeepsAllAcceptedEntries, two of three members fail permanently. Any value that the survivor
 // has accepted may have reached a majority. Each of those values must therefore be chosen at its
 // original instance. Only the new membership may be in effect while they are chosen.
-func TestRefoundKeepsEveryVote(t *testing.T) {
+func TestQuorumLossRecoveryKeepsAllAcceptedEntries(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)
 	voters := func(cluster string, ids ...paxos.NodeID) paxos.Members {
@@ -83,7 +83,7 @@ func TestRefoundKeepsEveryVote(t *testing.T) {
 	}
 }
 
-func TestRefoundRejectsBlankLog(t *testing.T) {
+func TestQuorumLossRecoveryRejectsEmptyLog(t *testing.T) {
 	if err := Refound(openLog(t, vfs.NewMem()), 0, single()); err == nil {
 		t.Error("Refound succeeded on a group with no chosen entries")
 	}

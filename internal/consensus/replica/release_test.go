@@ -68,9 +68,9 @@ func checkFirstRelease(t *testing.T, l *wal.Log) {
 	}
 }
 
-// TestFirstReleaseLogIsCompatible checks that a log written by the first release opens without
+// TestLogFromFirstReleaseIsReadable checks that a log written by the first release opens without
 // loss, and that a member can continue from it.
-func TestFirstReleaseLogIsCompatible(t *testing.T) {
+func TestLogFromFirstReleaseIsReadable(t *testing.T) {
 	mem := firstRelease(t)
 	l := openLog(t, mem)
 	checkFirstRelease(t, l)
@@ -105,10 +105,10 @@ func TestFirstReleaseLogIsCompatible(t *testing.T) {
 	}
 }
 
-// TestFirstReleaseTornWriteIsRecognized checks the write batches of the first release. That release
+// TestTornWriteIsDetectedInFirstReleaseFormat checks the write batches of the first release. That release
 // did not record the number of blank sectors in a batch. A batch with a missing sector must still
 // be treated as a torn write.
-func TestFirstReleaseTornWriteIsRecognized(t *testing.T) {
+func TestTornWriteIsDetectedInFirstReleaseFormat(t *testing.T) {
 	mem := firstRelease(t)
 	const last = "/log/000000000003.wal"
 	f, err := mem.OpenReadWrite(last)

@@ -83,9 +83,9 @@ func salvage(t *testing.T, fs vfs.FS) *wal.Log {
 	return l
 }
 
-// TestAssessClassifiesDamage flips one bit in each kind of record, and checks which damage Assess
+// TestLogDamageIsClassifiedByRepairability flips one bit in each kind of record, and checks which damage Assess
 // reports as repairable.
-func TestAssessClassifiesDamage(t *testing.T) {
+func TestLogDamageIsClassifiedByRepairability(t *testing.T) {
 	const recordHead = 32 // size of a record header, whose last eight bytes are the index
 	in := func(what []byte, off int64) func(*testing.T, *vfs.Mem) {
 		return func(t *testing.T, mem *vfs.Mem) { mem.Rot(firstSegment, 8*(find(t, mem, what)+off)) }
@@ -137,8 +137,8 @@ func TestAssessClassifiesDamage(t *testing.T) {
 	}
 }
 
-// TestDamagedVoteAffectsOnlyItsGroup checks that groups sharing a log are assessed independently.
-func TestDamagedVoteAffectsOnlyItsGroup(t *testing.T) {
+// TestDamagedVoteAffectsOnlyOnePaxosGroup checks that groups sharing a log are assessed independently.
+func TestDamagedVoteAffectsOnlyOnePaxosGroup(t *testing.T) {
 	mem := damagedLog(t)
 	mem.Rot(firstSegment, 8*find(t, mem, value(1001)))
 	l := salvage(t, mem)
@@ -150,9 +150,9 @@ func TestDamagedVoteAffectsOnlyItsGroup(t *testing.T) {
 	}
 }
 
-// TestRecoverRejectsMissingUntrimmedPrefix checks that entries missing at the start of a log count
+// TestRecoveryDetectsLostEntriesAtStartOfLog checks that entries missing at the start of a log count
 // as chosen only if they were trimmed.
-func TestRecoverRejectsMissingUntrimmedPrefix(t *testing.T) {
+func TestRecoveryDetectsLostEntriesAtStartOfLog(t *testing.T) {
 	l := openLog(t, vfs.NewMem())
 	for i := uint64(6); i <= 9; i++ {
 		if _, err := l.Append(entryRecord(0, i, value(i))); err != nil {
@@ -199,9 +199,9 @@ func asks(out Output) (first []paxos.Instance) {
 	return first
 }
 
-// TestRepairCyclesThroughDamagedEntries checks that instance 4 is repaired even though no member
+// TestUnrepairableEntryDoesNotBlockOtherRepairs checks that instance 4 is repaired even though no member
 // has instance 2.
-func TestRepairCyclesThroughDamagedEntries(t *testing.T) {
+func TestUnrepairableEntryDoesNotBlockOtherRepairs(t *testing.T) {
 	r, l := corruptedReplica(t, 2, 4)
 	now := paxos.Time(3 * time.Second)
 	r.Repair(now, 2)
@@ -229,10 +229,10 @@ func TestRepairCyclesThroughDamagedEntries(t *testing.T) {
 	}
 }
 
-// TestFetchOfDamagedEntryReportsNextInstance requests an entry from a member whose copy is damaged.
+// TestFetchingDamagedEntryReturnsNextAvailablePosition requests an entry from a member whose copy is damaged.
 // The response must name the next available instance, so that the requester asks other members or
 // requests a snapshot.
-func TestFetchOfDamagedEntryReportsNextInstance(t *testing.T) {
+func TestFetchingDamagedEntryReturnsNextAvailablePosition(t *testing.T) {
 	r, l := corruptedReplica(t, 3)
 	cfg := paxos.Defaults(1, func(int64) int64 { return 0 })
 	cfg.KeepBytes = 0
@@ -279,9 +279,9 @@ func TestRepairUsesOnlyChosenEntries(t *testing.T) {
 	}
 }
 
-// TestInstallSucceedsAfterDiskFull checks that Install fails on a full disk without changing
+// TestSnapshotInstallSucceedsAfterDiskFull checks that Install fails on a full disk without changing
 // anything, and succeeds once there is free space.
-func TestInstallSucceedsAfterDiskFull(t *testing.T) {
+func TestSnapshotInstallSucceedsAfterDiskFull(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)
 	r := open(t, l)
@@ -305,10 +305,10 @@ func TestInstallSucceedsAfterDiskFull(t *testing.T) {
 	}
 }
 
-// TestInstallToleratesDamagedVotes checks that Install discards damaged entries that the snapshot
+// TestSnapshotInstallToleratesDamagedVotes checks that Install discards damaged entries that the snapshot
 // covers. If a damaged vote comes after the snapshot, a running member must rewrite that vote from
 // memory.
-func TestInstallToleratesDamagedVotes(t *testing.T) {
+func TestSnapshotInstallToleratesDamagedVotes(t *testing.T) {
 	mem := damagedLog(t)
 	l := salvage(t, mem)
 	r := open(t, l)
@@ -327,9 +327,9 @@ func TestInstallToleratesDamagedVotes(t *testing.T) {
 	}
 }
 
-// TestOfflineInstallRejectsDamagedVote checks that Install fails at startup if a vote is damaged,
+// TestOfflineSnapshotInstallRejectsDamagedVote checks that Install fails at startup if a vote is damaged,
 // because there is no copy in memory to repair it from.
-func TestOfflineInstallRejectsDamagedVote(t *testing.T) {
+func TestOfflineSnapshotInstallRejectsDamagedVote(t *testing.T) {
 	mem := damagedLog(t)
 	mem.Rot(firstSegment, 8*find(t, mem, value(5)))
 	l := salvage(t, mem)

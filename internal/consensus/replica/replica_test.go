@@ -109,9 +109,9 @@ func TestAbandonFailsProposalsWithErrTermLost(t *testing.T) {
 	}
 }
 
-// TestTrimProvesChosen trims the log before the log has recorded the newest chosen instance.
+// TestRecoveryTreatsTrimmedEntriesAsChosen trims the log before the log has recorded the newest chosen instance.
 // Recovery must count the trimmed entries as chosen, because only chosen entries are trimmed.
-func TestTrimProvesChosen(t *testing.T) {
+func TestRecoveryTreatsTrimmedEntriesAsChosen(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)
 	for i := uint64(1); i <= 9; i++ {
@@ -134,9 +134,9 @@ func TestTrimProvesChosen(t *testing.T) {
 	}
 }
 
-// TestRecoverInfersChosenInstanceFromMembership recovers from a log whose recorded chosen instance
+// TestRecoveryTreatsStoredMembershipEntryAsChosen recovers from a log whose recorded chosen instance
 // is older than its stored membership. The membership's own instance must count as chosen.
-func TestRecoverInfersChosenInstanceFromMembership(t *testing.T) {
+func TestRecoveryTreatsStoredMembershipEntryAsChosen(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)
 	openSoleLeader(t, l) // instances 1 and 2 are chosen; the stored membership shows this only for instance 1
@@ -150,7 +150,7 @@ func TestRecoverInfersChosenInstanceFromMembership(t *testing.T) {
 	}
 }
 
-func TestLearnedBallotDoesNotChangePromise(t *testing.T) {
+func TestLearnedEntryDoesNotChangePromisedBallot(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)
 	r := openSoleLeader(t, l)
@@ -215,10 +215,10 @@ func TestInstallRejectsOldSnapshot(t *testing.T) {
 	}
 }
 
-// TestInstallIsAtomic cuts the power during the sync, at many offsets in a segment.
+// TestSnapshotInstallIsAtomic cuts the power during the sync, at many offsets in a segment.
 // After recovery, the member must have either the snapshot and none of the entries it covers, or no
 // snapshot and the whole log.
-func TestInstallIsAtomic(t *testing.T) {
+func TestSnapshotInstallIsAtomic(t *testing.T) {
 	with, without := 0, 0
 	for pad := 0; pad < 1200; pad += 16 {
 		for opsLeft := range 6 {

@@ -28,11 +28,11 @@ func skewed(t *testing.T, id paxos.NodeID) (*identity.Credentials, *atomic.Int64
 	return c, &skew
 }
 
-// TestCertificatesOfLiveConnections advances the clocks of two connected nodes by a year. Existing
+// TestEstablishedConnectionsSurviveCertificateExpiry advances the clocks of two connected nodes by a year. Existing
 // connections must survive, and new connections must succeed. It then skews one clock. Existing
 // connections must still survive, but both nodes must refuse new connections, with the reason and a
 // hint.
-func TestCertificatesOfLiveConnections(t *testing.T) {
+func TestEstablishedConnectionsSurviveCertificateExpiry(t *testing.T) {
 	checkLeaks(t)
 	opt1, opt2 := options(t, 1), options(t, 2)
 	cred1, skew1 := skewed(t, 1)
@@ -75,9 +75,9 @@ func TestCertificatesOfLiveConnections(t *testing.T) {
 	waitPeer(t, two, 1, up)
 }
 
-// TestExpiredDialerIsRefusedWithReason checks that the acceptor reports the expired certificate to
+// TestExpiredClientCertificateIsRefusedWithReason checks that the acceptor reports the expired certificate to
 // the dialer in its TLS alert, and records the refusal itself.
-func TestExpiredDialerIsRefusedWithReason(t *testing.T) {
+func TestExpiredClientCertificateIsRefusedWithReason(t *testing.T) {
 	checkLeaks(t)
 	opt1, opt2 := options(t, 1), options(t, 2)
 	cred2, skew2 := skewed(t, 2)

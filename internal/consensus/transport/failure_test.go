@@ -202,7 +202,7 @@ func peerHello(t *testing.T, c net.Conn, r *frameReader, kind frameKind) {
 	}
 }
 
-func TestSilentAcceptorTimesOut(t *testing.T) {
+func TestOutboundConnectionToSilentPeerTimesOut(t *testing.T) {
 	for name, reads := range map[string]bool{"reads but never answers": true, "does not read": false} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -234,7 +234,7 @@ func TestSilentAcceptorTimesOut(t *testing.T) {
 	}
 }
 
-func TestSilentDialerTimesOut(t *testing.T) {
+func TestInboundConnectionFromSilentPeerTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newPipes()
 		n := pipeNode(t, l, nil)
@@ -342,7 +342,7 @@ func TestMalformedFramesEndTheConnection(t *testing.T) {
 	}
 }
 
-func TestBadHellosAreRefused(t *testing.T) {
+func TestInvalidHelloFramesAreRefused(t *testing.T) {
 	hello := func(h Hello) []byte {
 		b, err := appendHello(nil, frameHello, h)
 		if err != nil {
@@ -377,7 +377,7 @@ func TestBadHellosAreRefused(t *testing.T) {
 	}
 }
 
-func TestRefusalsAreBounded(t *testing.T) {
+func TestRefusedConnectionHistoryIsBounded(t *testing.T) {
 	var r refusals
 	for i := range 3 * keepRefusals {
 		if !r.add(Refusal{Remote: fmt.Sprint(i), Last: time.Unix(int64(i), 0)}) {

@@ -157,7 +157,7 @@ func checkFrame(t *testing.T, x frame) {
 	paxos.DecodeMessage(x.payload)
 }
 
-func TestRefusalsKeepTheirReason(t *testing.T) {
+func TestRefusalReasonsRoundTrip(t *testing.T) {
 	for _, r := range reasons {
 		f, err := newFrameReader(bytes.NewReader(appendRefusal(nil, r.err))).next()
 		if err != nil {

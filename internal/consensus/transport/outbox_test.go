@@ -22,7 +22,7 @@ func vote() []paxos.Message {
 	return []paxos.Message{{Kind: paxos.MsgAccepted, From: 1, To: 2}}
 }
 
-func TestVotesOvertakeEntriesButHeartbeatsDoNot(t *testing.T) {
+func TestOutboxPrioritizesVotesButNotHeartbeats(t *testing.T) {
 	o := newOutbox(1<<20, false)
 	o.putMessages(0, accepts(1, 2, 2, 100))
 	o.putMessages(0, accepts(1, 2, 1, 0)) // heartbeat
@@ -175,9 +175,9 @@ func TestClosedOutboxRejectsFrames(t *testing.T) {
 	}
 }
 
-// TestTakeNeverReturnsEmptyBuffers covers a large message that ends exactly at a chunk boundary and
+// TestOutboxNeverReturnsEmptyBuffers covers a large message that ends exactly at a chunk boundary and
 // whose last buffers are empty.
-func TestTakeNeverReturnsEmptyBuffers(t *testing.T) {
+func TestOutboxNeverReturnsEmptyBuffers(t *testing.T) {
 	for _, contiguous := range []bool{false, true} {
 		for spare := -1; spare <= 1; spare++ {
 			for noops := range 2 {

@@ -33,7 +33,7 @@ func TestMessagesArriveInOrder(t *testing.T) {
 	waitPeer(t, one, 2, func(s PeerStatus) bool { return s.RTT > 0 && s.MessagesOut == n })
 }
 
-func TestMessagesOfSeveralGroupsAndAnnouncementsAreDelivered(t *testing.T) {
+func TestTransportMultiplexesPaxosGroupsAndAnnouncements(t *testing.T) {
 	checkLeaks(t)
 	one, two := start(t, options(t, 1)), start(t, options(t, 2))
 	connect(t, one, two)
@@ -78,7 +78,7 @@ func TestMessageWithWrongSenderOrReceiverIsDropped(t *testing.T) {
 	}
 }
 
-func TestLargestEntryIsDeliveredAndOversizedMessageIsDropped(t *testing.T) {
+func TestMessageSizeLimit(t *testing.T) {
 	checkLeaks(t)
 	one, two := start(t, options(t, 1)), start(t, options(t, 2))
 	connect(t, one, two)
@@ -135,7 +135,7 @@ func TestCallsReturnResultsAndErrors(t *testing.T) {
 	}
 }
 
-func TestCallEndsWithItsConnection(t *testing.T) {
+func TestPendingCallFailsWhenConnectionCloses(t *testing.T) {
 	checkLeaks(t)
 	one, two := start(t, options(t, 1)), start(t, options(t, 2))
 	entered := make(chan struct{})
@@ -229,7 +229,7 @@ func TestSecondMachineWithSameNodeIDIsRefused(t *testing.T) {
 	waitReason(t, one, 2, "wrong_node")
 }
 
-func TestInsecureModeRejectsOwnNodeID(t *testing.T) {
+func TestInsecureModeRejectsDuplicateNodeID(t *testing.T) {
 	checkLeaks(t)
 	var nodes [2]*node
 	for i := range nodes {
@@ -242,7 +242,7 @@ func TestInsecureModeRejectsOwnNodeID(t *testing.T) {
 	waitRefusal(t, nodes[1], "duplicate_node")
 }
 
-func TestRecheckClosesRefusedConnections(t *testing.T) {
+func TestAdmissionRecheckDisconnectsRemovedMember(t *testing.T) {
 	checkLeaks(t)
 	var out atomic.Bool
 	opt := options(t, 1)

@@ -165,7 +165,7 @@ func TestOnlyMainImportsAgent(t *testing.T) {
 
 // Feature packages may use the admin API's types and errors. Only packages that open an HTTP port
 // may import the API server.
-func TestFeaturesDoNotImportAPIServer(t *testing.T) {
+func TestFeaturePackagesDoNotImportAPIServer(t *testing.T) {
 	servers := map[string]bool{"internal/agent": true, "internal/cluster/bootstrap": true, "internal/admin/console": true}
 	for name, p := range packages(t) {
 		if p.imports[module+"internal/admin/apiserver"] && !servers[name] {
@@ -197,8 +197,8 @@ var durationNames = map[string]bool{
 	"Duration": true, "Nanosecond": true, "Microsecond": true, "Millisecond": true, "Second": true, "Minute": true, "Hour": true,
 }
 
-// TestRulesCanFail verifies that a rule detects the imports that it forbids.
-func TestRulesCanFail(t *testing.T) {
+// TestImportRulesDetectForbiddenImports verifies that a rule detects the imports that it forbids.
+func TestImportRulesDetectForbiddenImports(t *testing.T) {
 	if !rules[1].forbids("net/http") || !rules[1].forbids("os") || rules[1].forbids("slices") {
 		t.Fatal("the rule for the core does not distinguish I/O packages from others")
 	}

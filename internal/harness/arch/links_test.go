@@ -54,7 +54,7 @@ func TestLinksBetweenPagesResolve(t *testing.T) {
 }
 
 // Every documentation page that a comment, message or model refers to exists.
-func TestPagesNamedInTheSourceExist(t *testing.T) {
+func TestDocumentsMentionedInSourceCodeExist(t *testing.T) {
 	named := 0
 	for _, file := range files(t, ".go", ".pml", ".toml", ".service") {
 		for _, name := range docName.FindAllString(read(t, file), -1) {

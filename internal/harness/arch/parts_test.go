@@ -77,7 +77,7 @@ var compositeTypes = []struct {
 	{"wal", "Log", 4},
 }
 
-func TestSubstructFieldsAreAssignedOnlyByTheirOwnMethods(t *testing.T) {
+func TestNestedStructFieldsAreNotAssignedExternally(t *testing.T) {
 	for _, s := range compositeTypes {
 		files := sources(t, root+"/"+s.dir)[s.dir]
 		parts := partsOf(files, s.name)
@@ -166,9 +166,9 @@ func foreignWrites(f *ast.FuncDecl, parts map[string]bool) []string {
 	return found
 }
 
-// TestForeignWritesAreFound checks that foreignWrites detects assignments to the fields of a nested
+// TestExternalAssignmentsToNestedStructsAreDetected checks that foreignWrites detects assignments to the fields of a nested
 // struct.
-func TestForeignWritesAreFound(t *testing.T) {
+func TestExternalAssignmentsToNestedStructsAreDetected(t *testing.T) {
 	const text = "package p\nfunc f() { l.data.lost = 1; d := &l.data; d.count++; d.view.x = 2; l.now = 3; x := &y; x.z = 4 }"
 	f, err := parser.ParseFile(token.NewFileSet(), "p.go", text, 0)
 	if err != nil {

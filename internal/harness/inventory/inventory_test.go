@@ -59,7 +59,7 @@ var planted = [][2]string{
 
 // The same statements must give the same inventory on MySQL 5.7 and on the default MySQL release.
 // On both releases, the inventory must reveal every deliberate change.
-func TestPlantedDifferencesAreFound(t *testing.T) {
+func TestInventoryDetectsInjectedDifferences(t *testing.T) {
 	t.Parallel()
 	var first inventory.Inventory
 	for _, template := range []mysqltest.Template{{}, {Engine: mysqltest.Series(t, "5.7")}} {

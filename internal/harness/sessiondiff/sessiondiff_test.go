@@ -36,7 +36,7 @@ func script(statements ...string) Session {
 	return s
 }
 
-func TestComparisonAndShrinkingWorkOnTwoStockServers(t *testing.T) {
+func TestDifferentialTesterWorksOnTwoStockServers(t *testing.T) {
 	options := mysqltest.Options{Args: append([]string{"--max-connections=1000"}, OracleArgs...)}
 	target, oracle := mysqltest.Start(t, options), mysqltest.Start(t, options)
 	tester := &Tester{

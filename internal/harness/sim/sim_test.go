@@ -66,9 +66,9 @@ func TestFixedSeedsViolateNoInvariant(t *testing.T) {
 	t.Logf("%+v", sum)
 }
 
-// TestSeedRange runs a range of consecutive seeds. The range is fixed, except in the long suite. If
+// TestConsecutiveSeedsViolateNoInvariant runs a range of consecutive seeds. The range is fixed, except in the long suite. If
 // a seed fails, add it to fixedSeeds.
-func TestSeedRange(t *testing.T) {
+func TestConsecutiveSeedsViolateNoInvariant(t *testing.T) {
 	testenv.NotShort(t)
 	first, count := testenv.Seed(t, 1000), uint64(5000)
 	if testenv.Long() {
@@ -81,9 +81,9 @@ func TestSeedRange(t *testing.T) {
 	t.Logf("%+v", sum)
 }
 
-// TestRestoredDisks runs schedules that restore a disk from an older copy. It also runs them
+// TestDisksRestoredFromOldCopiesViolateNoInvariant runs schedules that restore a disk from an older copy. It also runs them
 // without replica.Guard, to show that the invariant checks can fail.
-func TestRestoredDisks(t *testing.T) {
+func TestDisksRestoredFromOldCopiesViolateNoInvariant(t *testing.T) {
 	testenv.NotShort(t)
 	var sum Stats
 	broken := map[string]int{}

@@ -55,7 +55,7 @@ func TestScheduleIsDeterministic(t *testing.T) {
 	}
 }
 
-func TestKindsAreChosenByNameAndFamily(t *testing.T) {
+func TestFaultKindsAreSelectedByNameAndFamily(t *testing.T) {
 	lab := Options{Nodes: 3, Namespaces: true}
 	all, err := FindKinds(nil, lab)
 	if err != nil {
@@ -104,7 +104,7 @@ func TestWorkloadsAreChosenByName(t *testing.T) {
 	}
 }
 
-func TestSetCheckFindsViolations(t *testing.T) {
+func TestSetWorkloadCheckFindsLostAndUnexpectedRows(t *testing.T) {
 	outcomes := map[int64]Outcome{1: Acknowledged, 2: Refused, 3: Unknown, 4: Unknown}
 	if w := checkSet(1, "rows", outcomes, map[int64]bool{1: true, 3: true}); len(w) != 0 {
 		t.Error(w)
@@ -123,7 +123,7 @@ func TestBalanceCheckFindsMismatch(t *testing.T) {
 	}
 }
 
-func TestPauseIsLongestGapBetweenAcknowledgments(t *testing.T) {
+func TestWritePauseIsLongestGapBetweenAcknowledgments(t *testing.T) {
 	r := &Recorder{acks: []int64{10, 20, 60, 70, 200}}
 	for _, c := range []struct{ from, to, want int64 }{{0, 100, 40}, {15, 65, 40}, {60, 75, 10}, {70, 300, 130}, {71, 90, 19}} {
 		if got := r.Pause(c.from, c.to); int64(got) != c.want {
@@ -178,7 +178,7 @@ time=2026-11-22T20:22:04.029Z level=INFO msg="this node is the master" node=2 ep
 	}
 }
 
-func TestFirstCommitPhaseIsAdded(t *testing.T) {
+func TestFailoverPhasesIncludeTimeToFirstCommit(t *testing.T) {
 	begun := time.Unix(100, 0)
 	at := func(ms int64) time.Time { return begun.Add(time.Duration(ms) * time.Millisecond) }
 	fs := []Failover{{Open: at(10), Took: "1s", Phases: []Phase{{"elected", "5ms"}}}, {Open: at(100)}, {Open: at(200)}, {Open: at(900)}}

@@ -21,7 +21,7 @@ func startIdle(t *testing.T, lastResponse time.Duration) (*Registers, <-chan reg
 // test starts.
 const longSilent = -2 * silentFor
 
-func TestIdleClientAvoidsSilentPort(t *testing.T) {
+func TestIdleClientDelaysUseOfUnresponsivePort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, got := startIdle(t, longSilent)
 		<-got
@@ -44,7 +44,7 @@ func TestIdleClientUsesResponsivePort(t *testing.T) {
 	})
 }
 
-func TestIdleClientReadsLatestWriteFromDeposedMaster(t *testing.T) {
+func TestIdleClientProbesDeposedMasterForStaleReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, got := startIdle(t, longSilent)
 		time.Sleep(3 * time.Second) // synctest's fake clock

@@ -48,7 +48,7 @@ func loadStage(t *testing.T, text string) (*Stage, error) {
 	return LoadStage(path)
 }
 
-func TestLoadStageParsesAndValidatesFile(t *testing.T) {
+func TestStagingClusterFileIsParsedAndValidated(t *testing.T) {
 	s, err := loadStage(t, goodStage)
 	if err != nil {
 		t.Fatal(err)
@@ -75,7 +75,7 @@ func TestLoadStageParsesAndValidatesFile(t *testing.T) {
 	}
 }
 
-func TestStageRunsCommandsOnSelectedNodes(t *testing.T) {
+func TestFaultCommandsRunOnSelectedStagingNodes(t *testing.T) {
 	s, err := loadStage(t, goodStage)
 	if err != nil {
 		t.Fatal(err)

@@ -8,7 +8,7 @@ import (
 
 // The check of a restored backup rejects data that is too old or too new for the requested point in
 // time.
-func TestTimelineRejectsDataThatIsTooOldOrTooNew(t *testing.T) {
+func TestRestoreCheckRejectsDataFromWrongPointInTime(t *testing.T) {
 	history := timeline{time.Unix(0, 0), map[string][]record{"ddl": {
 		{Begin: 10, End: 20, Outcome: "acknowledged", What: "CREATE TABLE t1 (id INT)"},
 		{Begin: 30, End: 40, Outcome: "unknown", What: "CREATE VIEW v1 AS SELECT 1"},

@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 )
 
-func TestServingRequiresOneMasterAndOnlyFollowersOrWitnesses(t *testing.T) {
+func TestClusterReadinessDependsOnMemberStates(t *testing.T) {
 	master := api.MemberStatus{ID: 1, State: api.StateMaster, Master: true}
 	follower := api.MemberStatus{ID: 2, State: api.StateFollower}
 	for want, members := range map[string][]api.MemberStatus{
@@ -26,7 +26,7 @@ func TestServingRequiresOneMasterAndOnlyFollowersOrWitnesses(t *testing.T) {
 	}
 }
 
-func TestConfigStaysValidWhenItsDirectoryIsMoved(t *testing.T) {
+func TestConfigStaysValidInMovedDirectory(t *testing.T) {
 	before, after := t.TempDir(), filepath.Join(t.TempDir(), "moved")
 	n := NewNode(before, 2, Addresses("127.0.0.1", "127.0.0.2", [4]int{1, 2, 3, 4}))
 	n.SecretFile = filepath.Join(t.TempDir(), "elsewhere")

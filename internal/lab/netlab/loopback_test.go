@@ -3,7 +3,7 @@ package netlab
 import "testing"
 
 // FreePorts must not return a port again, even if the first caller is not listening on it yet.
-func TestNoPortIsGivenTwice(t *testing.T) {
+func TestNoPortIsAllocatedTwice(t *testing.T) {
 	seen := map[int]bool{}
 	for range 1500 {
 		ports, err := FreePorts(Loopback(), 4)

@@ -100,7 +100,7 @@ func awaitWaiting(t *testing.T, d *Disk) {
 	testenv.Eventually(t, "a call that waits for the disk", func() bool { return d.Waiting() > 0 })
 }
 
-func TestCutDiscardsUnsyncedChanges(t *testing.T) {
+func TestPowerCutDiscardsUnsyncedChanges(t *testing.T) {
 	d, dir := mountDisk(t, false)
 	at := func(name string) string { return filepath.Join(dir, name) }
 	put(t, at("whole"), "synced", true)
@@ -132,7 +132,7 @@ func TestCutDiscardsUnsyncedChanges(t *testing.T) {
 
 // With a journal, any sync makes earlier directory changes durable, but not the contents of other
 // files.
-func TestJournalMakesEarlierDirectoryChangesDurableAtAnySync(t *testing.T) {
+func TestSyncOnJournaledDiskPersistsEarlierDirectoryChanges(t *testing.T) {
 	d, dir := mountDisk(t, true)
 	at := func(name string) string { return filepath.Join(dir, name) }
 	must(t, os.Mkdir(at("folder"), 0o700))
@@ -180,7 +180,7 @@ func TestReplacingFileByRenameIsSafeOnlyAfterSync(t *testing.T) {
 
 // After a power cut that randomly keeps some unsynced data, each sector has either its old or its
 // new content. Synced sectors that were not overwritten are intact.
-func TestRandomCutKeepsWholeSectors(t *testing.T) {
+func TestRandomPowerCutNeverTearsSectors(t *testing.T) {
 	d, dir := mountDisk(t, false)
 	name := filepath.Join(dir, "f")
 	const sectors = 40

@@ -50,7 +50,7 @@ func open(t *testing.T, socket, user, password string) *sql.DB {
 	return db
 }
 
-func TestClusterAccountsMatchSourceAfterReconciling(t *testing.T) { reconcileInto(t, mysqld.Config{}) }
+func TestReconciledAccountsMatchSource(t *testing.T) { reconcileInto(t, mysqld.Config{}) }
 
 // A cluster that runs MySQL 8.4 keeps mysql_native_password hashes instead of converting them.
 func TestClusterAccountsMatchSourceOnMySQL84(t *testing.T) {
@@ -343,7 +343,7 @@ func (p *fixture) existingAccounts() {
 	p.checkAccess(true, "local", "x", "DO 1")
 }
 
-func TestAccountsThatCannotLogInFromMemberAddressesAreReported(t *testing.T) {
+func TestAccountHostsExcludingMemberAddressesAreReported(t *testing.T) {
 	var source []Account
 	for _, host := range []string{"%", "10.1.%", "10.1.0.0/255.255.0.0", "10.1.0.0/16", "10.1.2.0/24", "10.1.2._", "10.2.%", "web.example.com"} {
 		source = append(source, Account{Name: Name{fmt.Sprint("u", len(source)), host}})

@@ -89,7 +89,7 @@ func awaitState(t *testing.T, db *sql.DB, state string) (id string) {
 // The source runs with binlog_group_commit_sync_delay. As a result, transactions spend most of
 // their time written to the binary log but not yet committed, and the commits of several writers
 // overlap without a gap.
-func TestSnapshotsMatchTheirPositionAndDoNotStallWriters(t *testing.T) {
+func TestSnapshotsAreConsistentWithoutStallingWriters(t *testing.T) {
 	t.Parallel()
 	for series, options := range map[string][]string{
 		"5.7": {"--binlog-format=ROW"},
@@ -204,7 +204,7 @@ func checkAbandonedPause(t *testing.T, old *sourceServer, from *Source) {
 	}
 }
 
-func TestReadersAreInterruptedOnlyForSessionsWaitingOnTheirTable(t *testing.T) {
+func TestStatementsBlockedByTableCopyAreRecognized(t *testing.T) {
 	r := tableRead{table: table.Name{Schema: "app", Name: "t"}}
 	for text, want := range map[string]bool{
 		"ALTER TABLE app.T ADD c INT": true, "LOCK TABLES `t` WRITE": true, "DROP DATABASE app": true, "DROP TRIGGER app.audit": true,

@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-func TestAlterationsSelectTablesAlteredSinceLastComparison(t *testing.T) {
+func TestTablesAlteredSinceLastComparisonAreSelected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var a alterations
 		named := func(name string) table.Name { return table.Name{Schema: "Shop", Name: name} }

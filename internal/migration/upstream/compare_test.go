@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestRequestedComparisonRestartsPassThatStartedEarlier(t *testing.T) {
+func TestComparisonRequestRestartsOutdatedComparison(t *testing.T) {
 	var c comparison
 	var st State
 	c.startPass()

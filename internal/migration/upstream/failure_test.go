@@ -2,7 +2,7 @@ package upstream
 
 import "testing"
 
-func TestCoordinatorMessageDoesNotReplaceWorkerError(t *testing.T) {
+func TestGenericCoordinatorErrorDoesNotHideWorkerError(t *testing.T) {
 	const generic, specific = "Coordinator stopped because there were error(s) in the worker(s).", "Can't find record in 't'"
 	var f applyFailure
 	for i, step := range []struct {

@@ -67,7 +67,7 @@ func TestDDLIsReducedToReplicatedObjects(t *testing.T) {
 	}
 }
 
-func TestSystemSchemaInOtherLetterCaseIsReplicatedFromCaseSensitiveSource(t *testing.T) {
+func TestSystemSchemaFilterRespectsSourceCaseSensitivity(t *testing.T) {
 	for _, ignoreCase := range []bool{false, true} {
 		c := selectionOf("TRUNCATE SYS.t")
 		c.filter.IgnoreCase = ignoreCase
@@ -77,7 +77,7 @@ func TestSystemSchemaInOtherLetterCaseIsReplicatedFromCaseSensitiveSource(t *tes
 	}
 }
 
-func TestDMLIsOmittedOnlyIfItsSingleTargetIsExcluded(t *testing.T) {
+func TestOnlySingleTableDMLOnExcludedTablesIsSkipped(t *testing.T) {
 	for text, want := range map[string]bool{
 		"INSERT INTO mysql.rds_heartbeat2(id, value) VALUES (1, 2) ON DUPLICATE KEY UPDATE value = 2": true,
 		"REPLACE LOW_PRIORITY x SELECT * FROM t":                                                      true,

@@ -53,7 +53,7 @@ func rotate(t *testing.T, s *Server, secret string) {
 }
 
 // Rotate changes the passwords of the agent accounts without locking the agent out.
-func TestRotate(t *testing.T) {
+func TestAgentPasswordRotation(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
 	first := s.Agents.Password()

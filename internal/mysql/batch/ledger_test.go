@@ -23,7 +23,7 @@ func reserve(l *Ledger, s Stream, first, last int64) (int, error) {
 
 // Executed must never return a GTID set with gaps, because that would look as if the follower had
 // skipped transactions.
-func TestExecutedHasNoGapsDuringConcurrentStore(t *testing.T) {
+func TestExecutedGTIDSetHasNoGapsDuringConcurrentUpdate(t *testing.T) {
 	var l Ledger
 	if _, err := reserve(&l, l.Attach(&gtid.Set{}), 1, 10); err != nil {
 		t.Fatal(err)
@@ -37,7 +37,7 @@ func TestExecutedHasNoGapsDuringConcurrentStore(t *testing.T) {
 	}
 }
 
-func TestTableRowIsReusedOnlyAfterItsGTIDsAreStoredOrItsBatchIsLost(t *testing.T) {
+func TestSlotsOfPendingBatchesAreNotReused(t *testing.T) {
 	var l Ledger
 	old := l.Attach(&gtid.Set{})
 	for i := range int64(slots) {
@@ -67,7 +67,7 @@ func TestTableRowIsReusedOnlyAfterItsGTIDsAreStoredOrItsBatchIsLost(t *testing.T
 
 // A client that polls gtid_executed must not cause a whole backlog to be applied one transaction at
 // a time.
-func TestBacklogWaitsForPauseToEnd(t *testing.T) {
+func TestLargeBacklogWaitsForBatchingToResume(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l Ledger
 		s := l.Attach(&gtid.Set{})

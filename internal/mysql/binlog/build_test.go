@@ -10,7 +10,7 @@ import (
 
 // The golden file was written by MySQL 9.7.4 at its first start. Given the same timestamp,
 // RestartFile must return identical bytes.
-func TestRestartFileMatchesServerOutput(t *testing.T) {
+func TestGeneratedEmptyBinlogMatchesServerOutput(t *testing.T) {
 	want, err := os.ReadFile("testdata/fresh-9.7.4.binlog")
 	if err != nil {
 		t.Fatal(err)
@@ -25,7 +25,7 @@ func TestRestartFileMatchesServerOutput(t *testing.T) {
 	}
 }
 
-func TestRestartFileEventsHaveValidChecksums(t *testing.T) {
+func TestGeneratedEmptyBinlogHasValidChecksums(t *testing.T) {
 	b := RestartFile("8.4.9-a-version-string-that-is-longer-than-the-field-has-room-for", 7, time.Unix(1, 0))[MagicSize:]
 	for len(b) > 0 {
 		h, err := ParseHeader(b)

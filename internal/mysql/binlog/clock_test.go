@@ -68,7 +68,7 @@ func TestSequenceNumbersIncreaseAcrossLogs(t *testing.T) {
 	}
 }
 
-func TestStatementsAreAppliedSerially(t *testing.T) {
+func TestStatementFormatTransactionsAreAppliedSerially(t *testing.T) {
 	var c Clock
 	for i, want := range []int64{0, 0, 2, 3, 3} { // the third transaction contains statements
 		event := AppendGTID(nil, Transaction{
@@ -83,7 +83,7 @@ func TestStatementsAreAppliedSerially(t *testing.T) {
 
 // A replica detects corruption by the checksum, so renumbering must not give a corrupt event a
 // valid checksum.
-func TestCorruptEventKeepsBadChecksum(t *testing.T) {
+func TestRenumberingDoesNotHideEventCorruption(t *testing.T) {
 	event := AppendGTID(nil, Transaction{GTID: gtid.GTID{Source: gtid.Source{UUID: gtid.UUID{1}}, GNO: 7}, Length: 1 << 10, SequenceNumber: 1},
 		1, time.Unix(1, 0), 0)
 	event[HeaderSize+3] ^= 1
@@ -94,7 +94,7 @@ func TestCorruptEventKeepsBadChecksum(t *testing.T) {
 
 // A tagged GTID event encodes its logical clock as variable-length integers. If the new values do
 // not fit, the clock is set to zero, so that the transaction is applied serially.
-func TestTaggedGTIDEventsAreRenumberedOrZeroed(t *testing.T) {
+func TestLogicalClockOfTaggedGTIDEventsIsRewritten(t *testing.T) {
 	file, err := os.ReadFile("testdata/mixed-9.7.4.binlog")
 	if err != nil {
 		t.Fatal(err)

@@ -38,7 +38,7 @@ func pull(b []byte) (bodies [][]byte, err error) {
 
 // For every prefix of a real binary log, Events yields the complete events in the prefix. It then
 // yields an error, unless the prefix ends at an event boundary.
-func TestEventsReportTruncation(t *testing.T) {
+func TestEventIteratorReportsTruncation(t *testing.T) {
 	want := mixed(t)[:8]
 	stream := slices.Concat(want...)
 	complete, end := 0, 0 // number and total size of the complete events in the prefix
@@ -61,7 +61,7 @@ func TestEventsReportTruncation(t *testing.T) {
 }
 
 // An event that has no room for its checksum is malformed rather than truncated.
-func TestEventsRejectInvalidSizes(t *testing.T) {
+func TestEventIteratorRejectsInvalidSizes(t *testing.T) {
 	for _, size := range []uint32{0, HeaderSize - 1, HeaderSize, HeaderSize + ChecksumSize - 1, MaxEventSize + 1} {
 		b := (&Header{Type: Query, Size: size}).appendTo(nil)
 		b = append(b, make([]byte, 100)...)
@@ -76,7 +76,7 @@ func TestEventsRejectInvalidSizes(t *testing.T) {
 	}
 }
 
-func TestEventsDoNotAllocatePerEvent(t *testing.T) {
+func TestEventIteratorDoesNotAllocatePerEvent(t *testing.T) {
 	allocations := func(b []byte) float64 {
 		return testing.AllocsPerRun(10, func() {
 			for event, err := range Events(b) {

@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-func TestPreparedFileIsWellFormed(t *testing.T) {
+func TestPreparedXABinlogIsWellFormed(t *testing.T) {
 	executed, err := gtid.ParseSet("0a5b1c3e-0000-11ee-b962-0242ac120001:1-5:tag:1-3")
 	if err != nil {
 		t.Fatal(err)
@@ -46,7 +46,7 @@ func TestPreparedFileIsWellFormed(t *testing.T) {
 	}
 }
 
-func TestPreparedFileRejectsInvalidInput(t *testing.T) {
+func TestPreparedXABinlogRejectsInvalidInput(t *testing.T) {
 	executed, err := gtid.ParseSet("0a5b1c3e-0000-11ee-b962-0242ac120001:1-5")
 	if err != nil {
 		t.Fatal(err)

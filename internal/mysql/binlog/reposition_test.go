@@ -11,7 +11,7 @@ import (
 
 // After Move changes an event's position, the event has a valid checksum, and corruption is still
 // detected.
-func TestMoveAdjustsChecksum(t *testing.T) {
+func TestChangingEventPositionUpdatesChecksum(t *testing.T) {
 	r := rand.New(rand.NewPCG(testenv.Seed(t, 1), 2))
 	for _, n := range []int{0, 1, 3, 13, 100, 4096, 70_001, 3 << 20} {
 		body := make([]byte, n)

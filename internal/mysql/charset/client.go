@@ -55,5 +55,6 @@ var characterSets = func() map[uint16]encoding.Encoding {
 	return m
 }()
 
-// Client returns the encoding of a client's collation. It returns nil for UTF-8, ascii and binary.
+// Client returns the encoding of a client's collation. It returns nil for UTF-8, ascii, binary and
+// unknown collations.
 func Client(collation uint16) encoding.Encoding { return characterSets[collation] }

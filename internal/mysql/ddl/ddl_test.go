@@ -72,7 +72,7 @@ func TestParse(t *testing.T) {
 	}
 }
 
-func TestClauses(t *testing.T) {
+func TestParseAlterTableClauses(t *testing.T) {
 	for text, want := range map[string][]Op{
 		"ADD `key` INT, ADD KEY (a), ADD COLUMN (b INT, UNIQUE (b))":     {AddColumn, AddIndex, AddColumn, AddUniqueKey},
 		"ADD CONSTRAINT PRIMARY KEY (a), ADD CONSTRAINT c CHECK (a > 0)": {AddPrimaryKey, AddCheck},
@@ -123,7 +123,7 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-func TestTracker(t *testing.T) {
+func TestTrackerRecordsLastDDLTimePerTable(t *testing.T) {
 	var tracker Tracker
 	check := func(schema, table string, want int64) {
 		t.Helper()

@@ -186,7 +186,7 @@ func (g *generator) expand(template string) string {
 
 // The test runs generated statements on a real server. The parser must name every object that
 // changes in the catalog, and must name only objects that the generator has chosen.
-func TestParsedObjectsCoverCatalogChanges(t *testing.T) {
+func TestParserFindsEveryObjectChangedByDDL(t *testing.T) {
 	server := mysqltest.Start(t, mysqltest.Options{})
 	server.DB.SetMaxOpenConns(1)
 	g := generator{rng: rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))}

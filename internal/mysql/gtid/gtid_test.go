@@ -30,7 +30,7 @@ func source(t testing.TB, s string) Source {
 	return Source{UUID: u}
 }
 
-func TestParseAndString(t *testing.T) {
+func TestGTIDSetParsingAndFormatting(t *testing.T) {
 	for _, c := range []struct{ in, want string }{
 		{"", ""},
 		{" \n", ""},

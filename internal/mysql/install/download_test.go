@@ -114,7 +114,7 @@ func TestFindBySeries(t *testing.T) {
 	}
 }
 
-func TestCheckUnchangedDetectsNewSeries(t *testing.T) {
+func TestServerBinaryReplacedByOtherSeriesIsDetected(t *testing.T) {
 	in, err := Find(t.Context(), cacheWith(t, "9.6.0"))
 	if err != nil {
 		t.Fatal(err)
@@ -149,7 +149,7 @@ func TestCondaPackagesArePinned(t *testing.T) {
 
 // If no download is possible, the error lists the installation commands for this Linux
 // distribution.
-func TestDownloadExplainsWhatToInstall(t *testing.T) {
+func TestDownloadErrorExplainsWhatToInstall(t *testing.T) {
 	defer func(names []string) { micromambaNames = names }(micromambaNames)
 	micromambaNames = nil
 	const ubuntu, rocky = "ID=ubuntu\nID_LIKE=debian\n", "ID=\"rocky\"\nID_LIKE=\"rhel centos fedora\"\n"

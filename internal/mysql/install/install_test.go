@@ -27,7 +27,7 @@ func realEngine(t *testing.T) Install {
 	return in
 }
 
-func TestEnsureReturnsWorkingServerAndClients(t *testing.T) {
+func TestInstalledServerAndClientProgramsRun(t *testing.T) {
 	in := realEngine(t)
 	if err := in.Version.check(); err != nil {
 		t.Fatal(err)
@@ -72,7 +72,7 @@ func fakeServer(t *testing.T, line string) string {
 	return base
 }
 
-func TestExplicitEngineHasNoFallback(t *testing.T) {
+func TestUnsupportedMySQLInExplicitBasedirIsRejected(t *testing.T) {
 	for _, tc := range []struct{ line, want string }{
 		{"mysqld  Ver 8.4.3 for Linux on x86_64 (MySQL Community Server - GPL)", ""},
 		{"mysqld  Ver 8.4.0-1 for Linux on x86_64 (Percona Server (GPL), Release 1)", ""},
@@ -94,7 +94,7 @@ func TestExplicitEngineHasNoFallback(t *testing.T) {
 	}
 }
 
-func TestEnvironmentVariableSelectsEngine(t *testing.T) {
+func TestEnvironmentVariableSelectsMySQLInstallation(t *testing.T) {
 	base := fakeServer(t, "mysqld  Ver 9.1.2 for Linux on x86_64 (MySQL Community Server - GPL)")
 	t.Setenv(EnvBasedir, base)
 	in, err := Find(t.Context(), Options{})

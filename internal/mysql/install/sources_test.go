@@ -6,7 +6,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestParseList(t *testing.T) {
+func TestParseAptSourcesList(t *testing.T) {
 	got := parseList(`# comment
 deb http://mirror.example/debian bookworm main contrib # tail
 deb [arch=amd64 signed-by=/etc/keys/a.gpg] https://mirror.example/debian trixie main

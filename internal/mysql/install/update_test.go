@@ -31,7 +31,7 @@ func TestParseOfferedVersion(t *testing.T) {
 
 // Update does not replace a MySQL installation that it did not download. The error explains how to
 // update that installation.
-func TestUpdateRejectsSystemEngine(t *testing.T) {
+func TestUpdateRejectsSystemInstalledMySQL(t *testing.T) {
 	server := fakeServer(t, "/usr/sbin/mysqld  Ver 8.4.6 for Linux on x86_64 (MySQL Community Server - GPL)")
 	cache := t.TempDir()
 	in, isNew, err := Update(t.Context(), Options{Basedir: server, CacheDir: cache})

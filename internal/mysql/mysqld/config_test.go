@@ -135,7 +135,7 @@ func TestCrashBackoff(t *testing.T) {
 	}
 }
 
-func TestPickErrorsFindsCauseInErrorLog(t *testing.T) {
+func TestFailureCauseIsExtractedFromErrorLog(t *testing.T) {
 	text := "a [System] start\nb [ERROR] one\nc [Warning] x\nd [ERROR] two\ne [System] end\n"
 	if got := pickErrors(text); got != "b [ERROR] one | d [ERROR] two" {
 		t.Error(got)
@@ -165,7 +165,7 @@ func TestOpenRejectsUnsupportedMySQLVersion(t *testing.T) {
 // The directory replica_load_tmpdir must be emptied before a start. A server that is killed while
 // checking that directory leaves a file there, which would keep the applier from ever starting
 // again.
-func TestReplicaLoadDirIsEmptied(t *testing.T) {
+func TestReplicaLoadTmpdirIsEmptied(t *testing.T) {
 	c := Config{Dir: t.TempDir(), ServerID: 3}.withDefaults()
 	dir := c.path(loadName)
 	if err := os.Mkdir(dir, 0o750); err != nil {

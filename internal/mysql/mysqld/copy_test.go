@@ -123,7 +123,7 @@ func TestRecoverInterruptedClone(t *testing.T) {
 }
 
 // After a clone, ca.pem must stay readable by system users other than the one that runs the server.
-func TestCertificatesStayReadable(t *testing.T) {
+func TestCloneKeepsCertificateFilePermissions(t *testing.T) {
 	c, to := Config{Dir: t.TempDir()}, t.TempDir()
 	if err := os.Mkdir(c.path(dataName), 0o700); err != nil {
 		t.Fatal(err)

@@ -84,7 +84,7 @@ func TestDamagedDataIsSetAside(t *testing.T) {
 
 // Data without a marker file counts as damaged if this package has used the directory before.
 // Otherwise Open rejects the data.
-func TestDataWithoutMarkerCountsAsDamaged(t *testing.T) {
+func TestDataDirWithoutMarkerFileCountsAsDamaged(t *testing.T) {
 	cfg := Config{Dir: t.TempDir(), ServerID: 7, Install: mysqltest.Engine(t)}
 	data := filepath.Join(cfg.Dir, dataName)
 	if err := os.MkdirAll(data, 0o750); err != nil {
@@ -112,7 +112,7 @@ func TestDataWithoutMarkerCountsAsDamaged(t *testing.T) {
 
 // If a node's data is known to differ from the master's data, a rebuild keeps it. Later rebuilds do
 // not delete it either.
-func TestDataThatDifferedIsNeverDiscarded(t *testing.T) {
+func TestDivergedDataIsKeptAcrossRebuilds(t *testing.T) {
 	c := Config{Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)}
 	data := Data{cfg: c}
 	if err := errors.Join(os.Mkdir(c.path(dataName), 0o700), os.WriteFile(data.DifferencesFile(), nil, 0o600)); err != nil {

@@ -11,7 +11,7 @@
 //     recovery then rolls back every prepared transaction, and @@gtid_executed matches the storage
 //     engine's data exactly.
 //   - A started server is super_read_only, has replication stopped, and is reachable only through
-//     its Unix socket.
+//     its Unix socket and, if Config.Clients is set, a loopback address.
 //   - The server never outlives its supervisor: the kernel kills it when the supervisor's process
 //     exits, and an orphan is killed before the next start. A lock on the directory excludes a
 //     second supervisor.
@@ -27,7 +27,7 @@
 //	DIR/accounts.sql   creates the agent's account at every start, mode 0600
 //	DIR/error.log      the server's error log; error.log.1 is the previous one
 //	DIR/mysqld.pid     written by the server
-//	DIR/mysqld.sock    the server's only socket
+//	DIR/mysqld.sock    the server's Unix socket
 //	DIR/data           the data directory; DIR/data.new during initialization
 //	DIR/data.copy      a clone of another server, while it is being received
 //	DIR/data.old       the data that a clone replaced, until the clone is verified

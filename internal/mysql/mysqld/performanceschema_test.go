@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 )
 
-func TestLeanPerformanceSchemaDescribesSessions(t *testing.T) {
+func TestLeanPerformanceSchemaStillExposesSessionState(t *testing.T) {
 	cfg := testConfig(t)
 	cfg.PerformanceSchema = PerformanceSchemaLean
 	cfg.Options = map[string]string{"performance_schema_digests_size": "123", "performance_schema_instrument": "transaction=ON"}
@@ -39,7 +39,7 @@ func TestLeanPerformanceSchemaDescribesSessions(t *testing.T) {
 	}
 }
 
-func TestPerformanceSchemaOffAndFullSetOnlyOneOption(t *testing.T) {
+func TestPerformanceSchemaLevelsOffAndFullAddNoTuningOptions(t *testing.T) {
 	for level, want := range map[PerformanceSchema]string{PerformanceSchemaOff: "OFF", PerformanceSchemaFull: "ON"} {
 		file := Config{PerformanceSchema: level}.runOptionFile()
 		if strings.Count(file, "performance_schema") != 1 || !strings.Contains(file, "performance_schema="+want) {

@@ -31,7 +31,7 @@ func TestProgressTimeoutAllowsLongRecovery(t *testing.T) {
 	})
 }
 
-func TestResourceUsageGrows(t *testing.T) {
+func TestFileReadCountsAsProcessProgress(t *testing.T) {
 	before := usageOf(os.Getpid())
 	if _, err := os.ReadFile("/proc/self/exe"); err != nil {
 		t.Fatal(err)

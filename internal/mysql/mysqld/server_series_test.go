@@ -13,7 +13,7 @@ import (
 
 // A package upgrade can replace mysqld with another release series while the agent keeps running.
 // The agent must refuse to start the new mysqld.
-func TestMysqldReplacedByAnotherSeriesIsNotStarted(t *testing.T) {
+func TestStartRejectsMysqldOfDifferentReleaseSeries(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "mysqld")
 	installRelease := func(release string) {
 		t.Helper()

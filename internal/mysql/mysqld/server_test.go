@@ -119,7 +119,7 @@ func TestOneSupervisorPerDirectory(t *testing.T) {
 }
 
 // The rest of the system relies on these properties of a started server.
-func TestStartedServerIsFenced(t *testing.T) {
+func TestServerStartsReadOnlyWithoutNetworking(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)
 	cfg.Options = map[string]string{"max_heap_table_size": "1M", "innodb-io-capacity": "300"}
@@ -419,7 +419,7 @@ func TestServerDiesWithItsSupervisor(t *testing.T) {
 	testenv.Eventually(t, "the server is gone", func() bool { return !cfg.isOurs(pid) })
 }
 
-func TestOrphanIsKilledBeforeTheStart(t *testing.T) {
+func TestStartKillsOrphanedMysqld(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)
 	s := openServer(t, cfg)

@@ -52,7 +52,7 @@ func TestRepairCharsetLabelsGeneratedStatementsAsUTF8(t *testing.T) {
 
 // The server-generated head of a view or routine is converted to the client's character set. The
 // rest of the text and its length are unchanged.
-func TestRepairCharsetConvertsGeneratedHead(t *testing.T) {
+func TestRepairCharsetConvertsHeaderOfViewOrRoutine(t *testing.T) {
 	const latin1, gbk, dec8 = 8, 28, 3
 	for _, c := range []struct {
 		client       byte

@@ -24,7 +24,7 @@ func loggedExecution() Execution {
 	}
 }
 
-func TestDifferenceDetectsEveryChangedSetting(t *testing.T) {
+func TestDifferenceDetectsEveryChangedSessionSetting(t *testing.T) {
 	e := loggedExecution()
 	parse := func(bodyHex string) Logged {
 		body, _ := hex.DecodeString(bodyHex)

@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-func TestParseReadsLexerModeFromEvent(t *testing.T) {
+func TestParseReadsSQLModeAndCharsetFromEvent(t *testing.T) {
 	const text = "CREATE DATABASE d"
 	server := mysqltest.Start(t, mysqltest.Options{Args: []string{"--log-bin=modes"}})
 	server.Exec(t, "SET NAMES sjis, sql_mode = 'ANSI_QUOTES,NO_BACKSLASH_ESCAPES'", text)

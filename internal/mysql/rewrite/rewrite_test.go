@@ -169,7 +169,7 @@ func TestDumpRulesDoNotApplyOutsideDumps(t *testing.T) {
 	})
 }
 
-func TestSettingRestrictedVariableToItsDefaultIsSkipped(t *testing.T) {
+func TestAssigningDefaultToRestrictedVariableIsSkipped(t *testing.T) {
 	play(t, []step{
 		{"SET SESSION sql_require_primary_key = 0", fixed},
 		{"set session binlog_format = 'ROW'", fixed},
@@ -222,7 +222,7 @@ func TestOtherEnginesAreReplacedWithInnoDB(t *testing.T) {
 	})
 }
 
-func TestHarmlessVariablesAreSetThroughProcedures(t *testing.T) {
+func TestHarmlessRestrictedVariablesAreSetThroughStoredProcedures(t *testing.T) {
 	play(t, []step{
 		{"SET max_error_count = 64", "CALL mysql.phxsql_set_max_error_count(64)"},
 		{"set @@session.max_error_count:=@old + 1;", "CALL mysql.phxsql_set_max_error_count(@old + 1);"},
@@ -234,7 +234,7 @@ func TestHarmlessVariablesAreSetThroughProcedures(t *testing.T) {
 	})
 }
 
-func TestGrantsAreRewrittenToClientPrivileges(t *testing.T) {
+func TestGrantsAreRewrittenToPermittedPrivileges(t *testing.T) {
 	play(t, []step{
 		{"GRANT ALL ON `my\\_app`.* TO u", "GRANT ALL ON `my_app`.* TO u"},
 		{"REVOKE ALL PRIVILEGES ON `my\\_app`.* FROM u", "REVOKE ALL PRIVILEGES ON `my_app`.* FROM u"},

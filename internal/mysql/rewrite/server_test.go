@@ -86,7 +86,7 @@ func stockServer(t *testing.T) *mysqltest.Server {
 
 // A script that the server accepts stays unchanged. If the script names another engine instead of
 // InnoDB, rewriting yields exactly the InnoDB version.
-func TestAcceptedScriptsStayUnchanged(t *testing.T) {
+func TestValidSQLScriptsAreNotRewritten(t *testing.T) {
 	server, rng := stockServer(t), rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
 	c := rewrite.Context{Schema: "d", MultiStatements: true, Mode: sqltext.Mode{Version: 80400}}
 	scripts, accepted := 250, 0
@@ -115,7 +115,7 @@ func TestAcceptedScriptsStayUnchanged(t *testing.T) {
 
 // Each statement and its replacement must have the same effect. The test uses a privileged account,
 // which can execute both.
-func TestReplacementsHaveTheSameEffect(t *testing.T) {
+func TestRewrittenStatementsHaveSameEffectAsOriginals(t *testing.T) {
 	const (
 		reset = "DROP USER IF EXISTS u; CREATE USER u; DELETE FROM d.t"
 		state = "SELECT CONCAT((SELECT COUNT(*) FROM d.t), ' rows, locked: ', account_locked) FROM mysql.user WHERE user = 'u'"

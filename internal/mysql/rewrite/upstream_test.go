@@ -36,7 +36,7 @@ func TestRewriteSourceServerStatements(t *testing.T) {
 	}
 }
 
-func TestPrimaryClusterReservedAccountsAreSkipped(t *testing.T) {
+func TestStandbySkipsStatementsOnReservedAccounts(t *testing.T) {
 	for text, skipped := range map[string]bool{
 		"ALTER USER 'phxsql_agent'@'localhost' IDENTIFIED WITH 'caching_sha2_password' AS 'x'": true,
 		"GRANT SELECT ON *.* TO 'app'@'%'":   false,

@@ -155,7 +155,7 @@ func resealed(b []byte) (events []byte) {
 	return events
 }
 
-func TestDeleteMarkerHandlesAnyChunkBoundary(t *testing.T) {
+func TestDeleteEventsAreFlaggedAcrossChunkBoundaries(t *testing.T) {
 	stream := func(flags ...byte) (b []byte) {
 		for _, f := range flags {
 			b = binlog.AppendEvent(b, binlog.Header{Type: binlog.DeleteRows}, []byte{6: f, 20: 1}, 0)

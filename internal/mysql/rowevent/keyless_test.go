@@ -170,7 +170,7 @@ func TestKeylessRewriterPreservesNetEffect(t *testing.T) {
 	}
 }
 
-func TestKeylessRewriterSpreadsIdenticalRowsOverEvents(t *testing.T) {
+func TestKeylessRewriterPutsDuplicateRowsInSeparateEvents(t *testing.T) {
 	const copies = 10000
 	events := slices.Concat(pairMap(0, pairNames), pairEvent(binlog.DeleteRows, 0, make([]pair, copies-1)...), pairEvent(binlog.DeleteRows, rowsEnd, pair{}))
 	out, err := rewrite(events, len(events), maxPending)
@@ -254,7 +254,7 @@ func TestKeylessRewriterKeepsSmallUpdatesWhenSafe(t *testing.T) {
 	}
 }
 
-func TestKeylessRewriterExpandsPayloads(t *testing.T) {
+func TestKeylessRewriterDecompressesTransactionPayloads(t *testing.T) {
 	i := slices.IndexFunc(cascades(t), func(b []byte) bool { return binlog.Type(b[4]) == binlog.TransactionPayload })
 	payload := cascades(t)[i]
 	want, _ := RewriteCascades(payload)

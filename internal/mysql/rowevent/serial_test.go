@@ -10,7 +10,7 @@ import (
 
 var commitEvent = binlog.AppendEvent(nil, binlog.Header{Type: binlog.XID}, make([]byte, 8), 0)
 
-func TestSerialDetectorFindsTransactionsThatMustRunAlone(t *testing.T) {
+func TestTransactionsUnsafeForParallelApplyAreDetected(t *testing.T) {
 	rows := func(kind binlog.Type) []byte { return pairEvent(kind, rowsEnd, pair{1, 0}, pair{2, 0}) }
 	var d SerialDetector
 	for name, c := range map[string]struct {
@@ -32,7 +32,7 @@ func TestSerialDetectorFindsTransactionsThatMustRunAlone(t *testing.T) {
 	}
 }
 
-func TestReinsertionDeletesAndReinsertsRows(t *testing.T) {
+func TestScratchTableInsertsAreRewrittenToDeleteAndReinsert(t *testing.T) {
 	tableMap := func(schema, name string) []byte {
 		table := &Table{Schema: schema, Name: name, Columns: []Column{{kind: typeLong}}}
 		return binlog.AppendEvent(nil, binlog.Header{Type: binlog.TableMap}, table.encode(), 0)

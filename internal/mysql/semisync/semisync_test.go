@@ -79,7 +79,7 @@ func TestSplitTransactionIsAcknowledgedAfterLastChunk(t *testing.T) {
 
 // A resent transaction is already in the log, but it must not be acknowledged while an earlier
 // transaction is still waiting to be chosen.
-func TestSkipWaitsForEarlierValues(t *testing.T) {
+func TestAckOfResentTransactionWaitsForEarlierTransactions(t *testing.T) {
 	var tr Tracker
 	tr.Sent(at(10))
 	tr.Skip(at(10))
@@ -93,7 +93,7 @@ func TestSkipWaitsForEarlierValues(t *testing.T) {
 	expect(t, &tr, 30)
 }
 
-func TestReconnectAcknowledgesAgain(t *testing.T) {
+func TestAckIsRepeatedAfterReconnect(t *testing.T) {
 	var tr Tracker
 	tr.Sent(at(10))
 	tr.Propose(at(10))

@@ -57,7 +57,7 @@ func TestSemiSyncIsDisabledOnlyWhileReadOnly(t *testing.T) {
 
 // ExecuteEmpty writes empty transactions to the master's binary log. Logged finds them, but never
 // returns a transaction with row events.
-func TestExecuteEmptyWritesToBinlog(t *testing.T) {
+func TestEmptyTransactionsAreWrittenToBinlog(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
 	set, err := gtid.ParseSet("11111111-1111-1111-1111-111111111111:3-4")
@@ -97,7 +97,7 @@ func TestExecuteEmptyWritesToBinlog(t *testing.T) {
 	}
 }
 
-func TestWithoutUseRemovesSchemaPrefix(t *testing.T) {
+func TestLeadingUseStatementIsStripped(t *testing.T) {
 	for info, want := range map[string]string{
 		"use `d`; FLUSH STATUS": "FLUSH STATUS", "FLUSH STATUS": "FLUSH STATUS", "use `a``; b`; DROP TABLE t": "DROP TABLE t", "use `": "use `",
 	} {

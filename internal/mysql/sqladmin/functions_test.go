@@ -8,7 +8,7 @@ import (
 
 // Since MySQL 9.6, MD5() and SHA1() are in a component that clients may not install. The agent must
 // install it.
-func TestFormerlyBuiltInFunctionsAreInstalled(t *testing.T) {
+func TestMD5AndSHA1FunctionsAreAvailable(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
 	const sums = "SELECT CONCAT(MD5('a'), SHA1('a'), SHA('a'))"

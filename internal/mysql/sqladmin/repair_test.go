@@ -13,7 +13,7 @@ import (
 // A repair on a replica bypasses the binary log and super_read_only. If the repair fails, its
 // pending statements are still executed. If the server is killed during the repair, they are
 // executed after the next start.
-func TestRepairExecutesPendingStatements(t *testing.T) {
+func TestInterruptedRepairExecutesPendingStatements(t *testing.T) {
 	t.Parallel()
 	source, replica := pair(t)
 	sqltest.Exec(t, source, "CREATE DATABASE d")

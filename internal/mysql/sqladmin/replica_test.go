@@ -16,7 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-func TestReplicaFollowsAndStops(t *testing.T) {
+func TestReplicationStartsAndStops(t *testing.T) {
 	t.Parallel()
 	source, replica := pair(t)
 	sqltest.Exec(t, source, "CREATE DATABASE d")

@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-func TestLockWaitersAreKilledIfReplicationAlsoWaits(t *testing.T) {
+func TestLockWaitersAreKilledOnlyWhileReplicationIsBlocked(t *testing.T) {
 	t.Parallel()
 	s, db := withClient(t)
 	holder, err := db.Conn(sqltest.Context(t))
@@ -46,7 +46,7 @@ func TestLockWaitersAreKilledIfReplicationAlsoWaits(t *testing.T) {
 	}
 }
 
-func TestSessionsListsTransactionsAndKillsClients(t *testing.T) {
+func TestListOpenTransactionsAndKillClientSessions(t *testing.T) {
 	t.Parallel()
 	s, db := withClient(t)
 	connect := func() (*sql.Conn, uint64) {

@@ -9,7 +9,7 @@ import (
 
 // The agent must load the time zone tables, because clients may not load them. With empty tables,
 // CONVERT_TZ silently returns NULL for named zones.
-func TestTimeZonesAreFilled(t *testing.T) {
+func TestTimeZoneTablesArePopulated(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
 	db, err := zoneinfo.Load()

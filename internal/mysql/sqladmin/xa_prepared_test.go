@@ -46,7 +46,7 @@ func prepared(t *testing.T, s *Server) []binlog.XAID {
 // Before promotion, a replica calls AdoptPrepared to record its prepared XA transactions in its own
 // binary log. The transactions then survive a kill, and their commit or rollback is written to the
 // binary log.
-func TestReplicaAdoptsPreparedTransactions(t *testing.T) {
+func TestPreparedXATransactionsSurviveReplicaPromotion(t *testing.T) {
 	t.Parallel()
 	source, replica := pair(t)
 	sqltest.Exec(t, source, "CREATE DATABASE d")

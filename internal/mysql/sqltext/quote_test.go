@@ -2,7 +2,7 @@ package sqltext
 
 import "testing"
 
-func TestQuotes(t *testing.T) {
+func TestIdentifiersAndStringsAreQuoted(t *testing.T) {
 	if got, want := Name("a`b"), "`a``b`"; got != want {
 		t.Errorf("the name is %s, want %s", got, want)
 	}

@@ -16,7 +16,7 @@ func TestRangeConditionComparesCompositeKeyByColumn(t *testing.T) {
 }
 
 // A range bound that was computed for one index must not be used with another index.
-func TestBoundIsValidOnlyForItsOwnKey(t *testing.T) {
+func TestRangeBoundMustMatchKeyColumns(t *testing.T) {
 	n, s := "7", "x"
 	at := Range{Key: []string{"a", "b"}, After: []KeyValue{{Int: &n}, {Text: &s}}}
 	for _, c := range []struct {

@@ -72,7 +72,7 @@ func TestChecksumVersionsAreStable(t *testing.T) {
 }
 
 // The queries for MySQL 5.7 read the same values as the queries for later versions.
-func TestMySQL57QueriesReadSameValues(t *testing.T) {
+func TestQueriesForMySQL57AndLaterVersionsReturnSameValues(t *testing.T) {
 	conn := session(t)
 	tablegen.Exec(t, conn, "CREATE TABLE t (j JSON)", `INSERT INTO t VALUES (NULL), ('{"a": [1, "b"]}'), (JSON_ARRAY(12345.67)), (CAST(NOW() AS JSON)),
 		(JSON_OBJECT('a', JSON_ARRAY(`+strings.Repeat("1.5e0, 1.50, x'ff', NULL, ", 10)+"JSON_OBJECT('b', CURDATE()))))")

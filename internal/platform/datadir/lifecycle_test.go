@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func TestSettleKeepsIDOrMovesOldContentAside(t *testing.T) {
+func TestDataDirStateDeterminesWhetherNodeIDIsReused(t *testing.T) {
 	claim := func(dir string) error { return Claim(dir, 7) }
 	log := func(dir string) error { return os.Mkdir(LogDir(dir), 0o750) }
 	halfMoved := func(dir string) error {
@@ -47,7 +47,7 @@ func TestSettleKeepsIDOrMovesOldContentAside(t *testing.T) {
 	}
 }
 
-func TestSettleRefusesForeignContent(t *testing.T) {
+func TestDataDirWithLogButNoOwnerIsRejected(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Mkdir(LogDir(dir), 0o750); err != nil {
 		t.Fatal(err)

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestSplitFindsTheHint(t *testing.T) {
+func TestSplitSeparatesErrorMessageFromHint(t *testing.T) {
 	for _, c := range []struct {
 		err          error
 		reason, hint string

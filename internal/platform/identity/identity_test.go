@@ -157,7 +157,7 @@ func TestHandshakeRejectsWrongSecretOrWrongNode(t *testing.T) {
 	}
 }
 
-func TestNodeZeroHasNoCredentials(t *testing.T) {
+func TestNodeIDZeroGetsNoCertificate(t *testing.T) {
 	if _, err := testSecret(t, 'a').Credentials(0); err == nil {
 		t.Error("node 0 got a certificate")
 	}

@@ -42,7 +42,7 @@ func TestAccessTokenRoundTrip(t *testing.T) {
 }
 
 // A client sends its token only to nodes of the token's cluster.
-func TestTokenClientVerifiesCluster(t *testing.T) {
+func TestTokenIsSentOnlyToIssuingCluster(t *testing.T) {
 	token := Token{Maker: 1, Secret: "s", Authority: testSecret(t, 'a').AuthorityKey()}
 	verify := func(fill byte) error {
 		leaf := testCredentials(t, fill, 2).cert.Leaf

@@ -7,7 +7,7 @@ import (
 
 // During a secret rotation, a member with the old secret and a member with the new secret can
 // forward clients to each other. Clients verify both members with one CA file.
-func TestPortsAcceptTheSecondSecret(t *testing.T) {
+func TestPortsAcceptOldAndNewSecretDuringRotation(t *testing.T) {
 	old := Source{derive, "old"}
 	fresh := Source{func(l string) []byte { return derive("new " + l) }, "new"}
 	ports := func(own Source, second *Source) *Ports {

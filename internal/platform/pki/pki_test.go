@@ -211,7 +211,7 @@ func TestCertificateIsRenewedBeforeExpiry(t *testing.T) {
 }
 
 // A client certificate is verified again when a TLS session is resumed.
-func TestCertificateIsVerifiedOnResumption(t *testing.T) {
+func TestClientCertificateIsVerifiedOnTLSResumption(t *testing.T) {
 	p := newPorts(t, nil)
 	own, err := p.inner.server([]string{"a member"}, time.Now())
 	if err != nil {

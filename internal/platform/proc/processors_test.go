@@ -32,7 +32,7 @@ func TestIdleProcessUsesOneProcessor(t *testing.T) {
 
 // A burst of load raises GOMAXPROCS immediately. GOMAXPROCS returns to 1 only after a sustained
 // idle period. An intermediate load changes nothing.
-func TestLoadHysteresis(t *testing.T) {
+func TestGOMAXPROCSFollowsLoadWithHysteresis(t *testing.T) {
 	var l load
 	at := func(used float64, samples int, one bool) {
 		t.Helper()

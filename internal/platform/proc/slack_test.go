@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestMain also serves as the child process of TestRelaxSetsTimerSlack.
+// TestMain also serves as the child process of TestTimerSlackIsRaisedForAgentButNotChildren.
 func TestMain(m *testing.M) {
 	if os.Getenv("RELAX") == "" {
 		os.Exit(m.Run())
@@ -37,7 +37,7 @@ func slackOf() int {
 
 // A process that calls Relax keeps its PID and arguments. After it calls Tighten, its child
 // processes have the default timer slack.
-func TestRelaxSetsTimerSlack(t *testing.T) {
+func TestTimerSlackIsRaisedForAgentButNotChildren(t *testing.T) {
 	cmd := exec.Command(os.Args[0], "a b", "c")
 	cmd.Env = append(os.Environ(), "RELAX=1")
 	var out strings.Builder

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestStat(t *testing.T) {
+func TestParseProcStat(t *testing.T) {
 	s, err := parseStat([]byte("7 (my) sqld (x) S 1 2 3 4 5 6 7 8 9 10 21 34 0 0 20 0 1"))
 	if want := (Stat{Parent: 1, Busy: 550 * time.Millisecond}); err != nil || s != want {
 		t.Errorf("%+v, %v; want %+v", s, err, want)
@@ -24,7 +24,7 @@ func TestStat(t *testing.T) {
 	}
 }
 
-func TestIO(t *testing.T) {
+func TestProcessIOCountersIncrease(t *testing.T) {
 	read, written := IO(os.Getpid())
 	if _, err := os.ReadFile("/proc/self/exe"); err != nil {
 		t.Fatal(err)

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestEveryTicksOncePerPeriodUntilCanceled(t *testing.T) {
+func TestTickerFiresOncePerPeriodUntilCanceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()

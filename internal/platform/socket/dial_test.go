@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestDialFirst(t *testing.T) {
+func TestDialConnectsToFirstReachableAddress(t *testing.T) {
 	var addrs []string
 	for range 3 {
 		ln, err := net.Listen("tcp", "127.0.0.1:0")

@@ -74,7 +74,7 @@ func testLargeTransfer(t *testing.T, pair func(t *testing.T, network, addr strin
 }
 
 // Errors must have the same types as those of package net, because callers inspect them.
-func TestErrorsMatchPackageNet(t *testing.T) {
+func TestErrorTypesMatchStandardNetPackage(t *testing.T) {
 	for kind, pair := range pairs {
 		t.Run(kind, func(t *testing.T) {
 			a, b := pair(t, "tcp", "127.0.0.1:0")

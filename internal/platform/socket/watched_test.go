@@ -79,7 +79,7 @@ func always([]byte) bool { return true }
 
 // Lend must report an EOF that arrives together with the last bytes, whether it arrives before or
 // after the loop polls.
-func TestLendReportsEOF(t *testing.T) {
+func TestEventLoopReportsEOFToReadCallback(t *testing.T) {
 	for network, addr := range map[string]string{"tcp": "127.0.0.1:0", "unix": filepath.Join(t.TempDir(), "s")} {
 		for range 300 {
 			a, b := watchedPair(t, network, addr)
@@ -100,7 +100,7 @@ func TestLendReportsEOF(t *testing.T) {
 
 // Lend ends when the callback returns false, at the deadline, or on Close. In the first two cases
 // the connection remains usable.
-func TestLendReturnsOnCallbackDeadlineOrClose(t *testing.T) {
+func TestEventLoopReleasesConnectionOnRequestTimeoutOrClose(t *testing.T) {
 	a, b := watchedPair(t, "tcp", "127.0.0.1:0")
 	got, over := lend(b, func(b []byte) bool { return string(b) != "enough" })
 	send(t, a, "enough")

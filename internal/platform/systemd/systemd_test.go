@@ -38,7 +38,7 @@ func TestNotifySocketIsHiddenFromChildren(t *testing.T) {
 
 // The node reads its log for ten minutes, and then its start hangs. The timeout must be extended
 // only during the reading.
-func TestStartIsExtendedOnlyWhileTheNodeReads(t *testing.T) {
+func TestStartTimeoutIsExtendedOnlyWhileReadingLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const reading = 10 * time.Minute
 		ctx, cancel := context.WithTimeout(t.Context(), 2*reading)

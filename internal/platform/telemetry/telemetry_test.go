@@ -106,7 +106,7 @@ func TestEventTextIsTruncated(t *testing.T) {
 	}
 }
 
-func TestKeysListsEveryLogKeyOnce(t *testing.T) {
+func TestEveryLoggingKeyIsListedOnce(t *testing.T) {
 	src, err := os.ReadFile("keys.go")
 	if err != nil {
 		t.Fatal(err)

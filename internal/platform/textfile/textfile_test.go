@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestEditorEncodingsAndLineEndingsDecodeToSameValue(t *testing.T) {
+func TestDecodingNormalizesEncodingsAndLineEndings(t *testing.T) {
 	for _, saved := range []string{
 		"a é", "a é\n", "a é\r\n", "a é\r", "a é \t\n\n", "\n  a é\n", "\ufeffa é\r\n", "\ufeff\ufeffa é", "a é\u00a0\u200b\n", "a é\r\n\x1a",
 		"\xff\xfea\x00 \x00\xe9\x00\r\x00\n\x00", "\xfe\xff\x00a\x00 \x00\xe9\x00\n",

@@ -82,7 +82,7 @@ func TestZoneOffsets(t *testing.T) {
 }
 
 // The offsets that MySQL computes from the tables match those of package time, for all years.
-func TestTransitionsAreComplete(t *testing.T) {
+func TestZoneTransitionsMatchGoTimePackage(t *testing.T) {
 	testenv.NotShort(t)
 	db, err := loadBuiltIn()
 	if err != nil {
@@ -106,7 +106,7 @@ func TestTransitionsAreComplete(t *testing.T) {
 }
 
 // names.txt must match the version of the zone database that Go embeds.
-func TestBuiltInNamesMatchGoVersion(t *testing.T) {
+func TestZoneNameListMatchesGoTimeZoneDatabaseVersion(t *testing.T) {
 	root, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {
 		t.Skip("there is no Go to compare with")

@@ -34,7 +34,7 @@ func keysOfNodes(keys ...[]byte) func(uint64) [][]byte {
 
 // The header is accepted regardless of its timestamp, so that a node with a wrong clock does not
 // refuse clients.
-func TestHopRoundTrip(t *testing.T) {
+func TestHopHeaderRoundTrip(t *testing.T) {
 	for _, client := range []string{"192.0.2.7:40000", "[2001:db8::7]:40000"} {
 		h := testHop(client)
 		b, err := AppendHop([]byte("before"), hopSecret, h)
@@ -85,8 +85,8 @@ func TestLoginPacketIsNotAHopHeader(t *testing.T) {
 	}
 }
 
-// TestHopLayout compares the encoding with bytes transcribed from docs/format/proxy.md.
-func TestHopLayout(t *testing.T) {
+// TestHopHeaderMatchesDocumentedFormat compares the encoding with bytes transcribed from docs/format/proxy.md.
+func TestHopHeaderMatchesDocumentedFormat(t *testing.T) {
 	b, err := AppendHop(nil, hopSecret, testHop("192.0.2.7:40000"))
 	if err != nil {
 		t.Fatal(err)

@@ -17,7 +17,7 @@ func commit(at paxos.Instance, thread uint32, n int64) journal.Commit {
 
 // committedBy selects only the transactions that the connection committed after its last response,
 // and selects each transaction once.
-func TestCommittedBySelectsTransactionsOfConnection(t *testing.T) {
+func TestCommitsAreFilteredByConnectionAndLogPosition(t *testing.T) {
 	log := []journal.Commit{commit(5, 7, 1), commit(6, 8, 2), commit(7, 7, 3), commit(8, 7, 3), commit(9, 7, 4)}
 	for after, want := range map[uint64]string{4: "[1 3 4]", 5: "[3 4]", 8: "[4]", 9: "[]"} {
 		own, err := committedBy(Lost{After: after, Connection: 7}, log)
@@ -53,7 +53,7 @@ func TestAutoIncrementValueIsReadFromRow(t *testing.T) {
 	}
 }
 
-func TestAutoIncrementValueIdentifiesRow(t *testing.T) {
+func TestAutoIncrementValueIdentifiesRowOnlyAsWholeKey(t *testing.T) {
 	row := func(id string, key ...string) rowevent.Change {
 		return rowevent.Change{Key: key, Before: rowevent.Row{{Column: "Id", Text: id}}}
 	}

@@ -189,7 +189,7 @@ func TestMalformedResponseIsProtocolError(t *testing.T) {
 	}
 }
 
-func TestOutOfBandMessagesBeforeChangeUserResponseAreConsumed(t *testing.T) {
+func TestOutOfBandMessagesAreStrippedDuringChangeUser(t *testing.T) {
 	for chunk := 1; chunk < 30; chunk++ {
 		c, got := NewConversation(capsNew, 0, true), []byte(nil)
 		c.Suspend()
@@ -225,7 +225,7 @@ func FuzzConversation(f *testing.F) {
 	})
 }
 
-func TestRenumberCorrectsContinuationSequenceNumber(t *testing.T) {
+func TestContinuationPacketGetsCorrectSequenceNumber(t *testing.T) {
 	c, tail := NewConversation(capsNew, 0, false), wire.AppendPacket(nil, 7, nil)
 	c.Begin(command(wire.ComQuery, strings.Repeat("x", wire.MaxPayload-1)), nil, nil)
 	if c.Renumber(tail); tail[3] != 1 {

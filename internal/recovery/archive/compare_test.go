@@ -73,7 +73,7 @@ func upload(t *rapid.T, a *Archive, log memberLog, next paxos.Instance, anchors 
 	}
 }
 
-func TestCompareDetectsAnotherHistory(t *testing.T) {
+func TestCompareDetectsDivergedLogHistory(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		common, first, second, skew := branches(t)
 		a, anchors := Of(newMemStore(), "C"), rapid.Bool().Draw(t, "anchors")

@@ -106,7 +106,7 @@ func (h damagedArchive) restorable(i paxos.Instance) bool {
 
 // After objects are lost or damaged, the inventory's restorable ranges and candidate backups must
 // match a model. Deleted objects must be detected without a decryption key.
-func TestInventoryMatchesTheSurvivingObjects(t *testing.T) {
+func TestInventoryListsRestorableRangesOfDamagedArchive(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		h := drawDamagedArchive(t)
 		if h.corrupt {
@@ -132,7 +132,7 @@ func TestInventoryMatchesTheSurvivingObjects(t *testing.T) {
 }
 
 // Sweep never deletes a usable backup while keeping a damaged backup in its place.
-func TestSweepKeepsDamagedArchiveRestorable(t *testing.T) {
+func TestPruningKeepsUsableBackupsInDamagedArchive(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		h, horizon := drawDamagedArchive(t), paxos.Instance(rapid.IntRange(1, damagedArchiveEnd).Draw(t, "horizon"))
 		checkAndSave(t, h.Archive)
@@ -151,7 +151,7 @@ func TestSweepKeepsDamagedArchiveRestorable(t *testing.T) {
 	})
 }
 
-func TestEarlierBackupsCannotRestorePastRowRepair(t *testing.T) {
+func TestRestoreBeyondRowRepairRequiresNewerBackup(t *testing.T) {
 	a := Of(newMemStore(), "C")
 	putLog(t, a, 1, 20)
 	putCopy(t, a, 1, 2)
@@ -205,7 +205,7 @@ func (f failingParts) Get(ctx context.Context, name string) ([]byte, error) {
 	return f.Store.Get(ctx, name)
 }
 
-func TestStoreFailureIsNotDamage(t *testing.T) {
+func TestStoreTimeoutIsNotReportedAsCorruption(t *testing.T) {
 	a := Of(failingParts{newMemStore()}, "C")
 	putCopy(t, a, 1, 1)
 	if _, err := a.Check(t.Context(), Keys{}, func(int64, int64) {}); !errors.Is(err, errBucketTimeout) || IsLost(err) {

@@ -12,7 +12,7 @@ import (
 
 // A process can read back and verify its own objects without the secret key, but other processes
 // cannot read them. A new full backup causes the keys of older objects to be dropped.
-func TestKeyCacheDecryptsOwnObjects(t *testing.T) {
+func TestWriterDecryptsUploadedObjectsWithCachedKeys(t *testing.T) {
 	public, _, err := NewKey()
 	if err != nil {
 		t.Fatal(err)
@@ -89,7 +89,7 @@ func TestKeyCacheDecryptsOwnObjects(t *testing.T) {
 	}
 }
 
-func TestTrialRoundTrip(t *testing.T) {
+func TestTrialRestoreResultRoundTrip(t *testing.T) {
 	ctx, store := t.Context(), folder{root: t.TempDir()}
 	a := Of(store, "SHOP")
 	if got, err := a.Trial(ctx); err != nil || got != (Trial{}) {

@@ -11,7 +11,7 @@ import (
 )
 
 // The test takes a full backup and runs Sweep every day, from 18 December to 27 March.
-func TestSweepKeepsDailyWeeklyAndMonthlyBackups(t *testing.T) {
+func TestPruningKeepsDailyWeeklyAndMonthlyBackups(t *testing.T) {
 	mem, ctx := newMemStore(), t.Context()
 	a := Of(mem, "C")
 	check := func(err error) {

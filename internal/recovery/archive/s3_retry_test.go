@@ -111,7 +111,7 @@ func TestVirtualHostAddressing(t *testing.T) {
 	}
 }
 
-func TestCheckOverwriteDetectsImmutableBucket(t *testing.T) {
+func TestImmutableBucketIsDetected(t *testing.T) {
 	for _, status := range []int{http.StatusOK, http.StatusForbidden, http.StatusConflict, http.StatusPreconditionFailed} {
 		s, b := openInProcess(t, "")
 		if err := CheckOverwrite(t.Context(), b, "C"); err != nil || len(s.objects) > 0 {

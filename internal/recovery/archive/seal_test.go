@@ -60,7 +60,7 @@ func TestSealDetectsTruncationAndCorruption(t *testing.T) {
 }
 
 // Large content can be streamed in writes of arbitrary size, without buffering all of it.
-func TestSealStreams(t *testing.T) {
+func TestEncryptionStreamsLargeContent(t *testing.T) {
 	to, keys := testKeys(t)
 	content := make([]byte, 3<<20)
 	rnd := rand.NewChaCha8([32]byte{1})

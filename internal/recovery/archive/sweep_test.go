@@ -28,7 +28,7 @@ func restorable(copies []Copy, spans []Span, at time.Time, through paxos.Instanc
 }
 
 // Sweep deletes nothing that is needed to restore a point in time within the retention period.
-func TestSweepKeepsRetentionPeriodRestorable(t *testing.T) {
+func TestPruningKeepsRetentionPeriodRestorable(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		mem := newMemStore()
 		a, ctx := Of(mem, "C"), t.Context()
@@ -88,7 +88,7 @@ func listing(t *rapid.T, a *Archive) ([]Copy, []Span) {
 
 // Sweep eventually deletes the parts of an interrupted backup, but not those of an upload in
 // progress.
-func TestSweepDeletesAbandonedParts(t *testing.T) {
+func TestPruningDeletesPartsOfAbandonedBackups(t *testing.T) {
 	mem := newMemStore()
 	mem.now = startTime
 	a := Of(mem, "C")

@@ -62,7 +62,7 @@ func (f limitedStore) Put(ctx context.Context, name string, data []byte) error {
 }
 
 // A full backup that runs out of space deletes its parts, so that the log can still be archived.
-func TestBackupOutOfSpaceDeletesItsParts(t *testing.T) {
+func TestPartialBackupIsDeletedWhenStoreIsFull(t *testing.T) {
 	f := limitedStore{newMemStore(), 2}
 	a := Of(f, "C")
 	c := Copy{Through: 1, Next: 1, Newest: time.Unix(1, 0)}

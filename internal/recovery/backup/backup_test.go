@@ -111,7 +111,7 @@ func TestKeyChangeRequestsFullBackup(t *testing.T) {
 }
 
 // Adding or removing one kind of request does not affect the other.
-func TestPendingRequestsAreIndependent(t *testing.T) {
+func TestBackupAndTrialRestoreRequestsAreIndependent(t *testing.T) {
 	w := newPendingRequests()
 	w.add(requestSet{trial: true})
 	w.add(requestSet{copy: true})

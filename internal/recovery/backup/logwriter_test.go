@@ -99,7 +99,7 @@ func (s *flakyStore) List(_ context.Context, folder, after string) iter.Seq2[arc
 
 // Several writers take turns, fail at any point and merge each other's objects. They must never
 // leave a gap, and a reader must find the chosen value of every instance.
-func TestWritersLeaveNoGap(t *testing.T) {
+func TestFailingWritersLeaveNoGapInArchivedLog(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		mem := &flakyStore{objects: map[string][]byte{}}
 		failing := rapid.IntRange(0, 4).Draw(t, "failing")
@@ -217,7 +217,7 @@ func TestArchivingResumesAfterTrimmedEntries(t *testing.T) {
 	}
 }
 
-func TestElectPicksPreferredSender(t *testing.T) {
+func TestPreferredMemberIsElectedToUploadBackups(t *testing.T) {
 	for _, c := range []struct {
 		what string
 		all  []Candidate

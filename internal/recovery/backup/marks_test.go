@@ -9,7 +9,7 @@ import (
 )
 
 // An archive that always lags a busy master still reports the point in time that it has reached.
-func TestLaggingArchiveReportsTimeReached(t *testing.T) {
+func TestLaggingArchiveReportsLatestRestorableTime(t *testing.T) {
 	var m marks
 	at := func(s int) time.Time { return time.Unix(int64(s), 0) }
 	for s := 1; s <= 10*maxMarks; s++ {

@@ -41,7 +41,7 @@ func (s scriptedLog) Read(i paxos.Instance) (e paxos.Entry, err error) {
 	return paxos.Entry{Instance: i, Kind: paxos.Normal, Data: v.Encode()}, err
 }
 
-func TestRepairIsTracedToItsAlter(t *testing.T) {
+func TestRowRepairIsAttributedToPrecedingAlterTable(t *testing.T) {
 	const now = 99
 	for text, want := range map[string]int64{
 		"users orders compare1 repair1":                   2,
@@ -62,7 +62,7 @@ func TestRepairIsTracedToItsAlter(t *testing.T) {
 	}
 }
 
-func TestOnlyRebuildAfterApplyErrorCountsAsFailedReplay(t *testing.T) {
+func TestRebuildCauseDeterminesWhetherReplayFailed(t *testing.T) {
 	for cause, want := range map[events.Cause]bool{"": false, events.CauseDiverged: true} {
 		e := events.Event{ID: events.ID(2, "boot", 1), At: time.Unix(1, 0), Node: 2, Kind: events.Rebuilt, Cause: cause}
 		if got := replayFailed(entry.Value{Kind: entry.Event, Events: e.Encode()}); got != want {

@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/recovery/restore"
 )
 
-func TestPlanTrialDecidesWhenTrialRestoreIsDue(t *testing.T) {
+func TestTrialRestoreIsScheduledWhenDue(t *testing.T) {
 	now := time.Date(2026, 12, 18, 12, 0, 0, 0, time.UTC)
 	ago := func(hours int) time.Time { return now.Add(-time.Duration(hours) * time.Hour) }
 	newest := archive.Copy{ID: "B"}

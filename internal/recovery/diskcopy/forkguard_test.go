@@ -6,7 +6,7 @@ import (
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 )
 
-func TestForkRefusesTargetWithAnyTimelineOfOriginalCluster(t *testing.T) {
+func TestForkRefusesBackupTargetOfOriginalCluster(t *testing.T) {
 	k := &ForkGuard{o: ForkGuardOptions{Open: func(target string) (archive.Store, error) { return archive.Open(target, archive.Options{}) }}}
 	for timeline, refused := range map[archive.Timeline]bool{
 		{Cluster: "ORIGINAL", Number: 1}: true,

@@ -240,7 +240,7 @@ func restoreTable(t *testing.T, s *mysqld.Server, from, into table.Name) error {
 }
 
 // A restored table has the same row images and AUTO_INCREMENT counter as the original table.
-func TestRestoreOfGeneratedTables(t *testing.T) {
+func TestRandomTablesAreRestoredExactly(t *testing.T) {
 	s, conn := serverWithSession(t)
 	run(t, conn, "CREATE DATABASE source", "CREATE DATABASE target")
 	into := table.Name{Schema: "target", Name: "copy"}

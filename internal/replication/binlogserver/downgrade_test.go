@@ -46,7 +46,7 @@ func beginTransaction() []byte {
 	return binlog.AppendGTID(nil, binlog.Transaction{GTID: gtid.GTID{GNO: 1}, Length: 100}, 1, time.Unix(1, 0), 0)
 }
 
-func TestStatementsAreConvertedForFormerSource(t *testing.T) {
+func TestStatementsAreConvertedForFailback(t *testing.T) {
 	const noOp = "BEGIN COMMIT"
 	admin := strings.Join(rewrite.AdminPrivileges, ", ")
 	for text, want := range map[string]string{
@@ -88,7 +88,7 @@ func TestStatementsAreConvertedForFormerSource(t *testing.T) {
 // The conversion must not depend on where the stream is split. An event must have an invalid
 // checksum afterward if and only if it was damaged before. Rows must be ignored if and only if they
 // belong to the cluster's internal tables.
-func TestRowEventsAreConvertedForFormerSource(t *testing.T) {
+func TestRowEventsAreConvertedForFailback(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		stream, ignored, damaged := beginTransaction(), []bool{false}, []bool{false}
 		for id := range rapid.IntRange(1, 4).Draw(t, "tables") {

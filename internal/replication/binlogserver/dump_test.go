@@ -279,7 +279,7 @@ func TestDumpRejectsInvalidPositions(t *testing.T) {
 
 // A reader that is ahead of a member's log continues once the log catches up. Until then it gets a
 // retryable error. Only a member that has the whole log sends a fatal error.
-func TestReaderAheadOfLaggingMember(t *testing.T) {
+func TestLaggingMemberReturnsRetryableErrorToReader(t *testing.T) {
 	l := busyLog()
 	s := newTestServer(t, l)
 	s.o.CaughtUp = func() (paxos.Instance, bool) { return l.Chosen() + 1, true }

@@ -57,7 +57,7 @@ func TestReaderLagCountsBytesInAllFiles(t *testing.T) {
 	}
 }
 
-func TestReaderNameIsLimited(t *testing.T) {
+func TestLongReaderNameIsTruncated(t *testing.T) {
 	if name := readerName([]byte(strings.Repeat("表", 1<<20))); len(name) > 2*maxName || !utf8.ValidString(name) {
 		t.Errorf("the name has %d bytes, and begins with %.300q", len(name), name)
 	}

@@ -165,7 +165,7 @@ func awaitHeartbeats(t *testing.T, beats *atomic.Int64, n int64) {
 
 // A MySQL replica and mysqlbinlog can read the cluster's log as they would read a MySQL server's
 // binary log.
-func TestRealReaders(t *testing.T) {
+func TestMySQLReplicaAndMysqlbinlogReadClusterLog(t *testing.T) {
 	source := startServer(t, "--server-id=1", "--binlog-row-metadata=FULL", "--partial-revokes=ON")
 	source.Exec(t,
 		"CREATE USER reader@localhost IDENTIFIED BY 'secret-1'; GRANT REPLICATION CLIENT, GROUP_REPLICATION_STREAM ON *.* TO reader@localhost; FLUSH LOGS")

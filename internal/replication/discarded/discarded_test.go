@@ -89,7 +89,7 @@ func TestScanReportsReadErrors(t *testing.T) {
 
 // The unchosen transactions need not be at the end of a binary log. A short-lived leader can
 // replace one transaction with another value, while a later transaction is still chosen.
-func TestJudgeFindsUnchosenTransactionsAnywhereInFile(t *testing.T) {
+func TestDiscardedTransactionsAreFoundAnywhereInBinlog(t *testing.T) {
 	b := file(10, 30)
 	var ends []int64
 	if _, err := Scan(bytes.NewReader(b), func(x Txn) error { ends = append(ends, x.End); return nil }); err != nil || len(ends) != 10 {
@@ -125,7 +125,7 @@ func TestJudgeFindsUnchosenTransactionsAnywhereInFile(t *testing.T) {
 	}
 }
 
-func TestFolderKeepsUnchosenTransactions(t *testing.T) {
+func TestDiscardedTransactionsAreSavedToDisk(t *testing.T) {
 	f := Folder{Dir: filepath.Join(t.TempDir(), "discarded")}
 	name := filepath.Join(t.TempDir(), "binlog.000007")
 	whole := file(10, 30)
@@ -158,7 +158,7 @@ func TestFolderKeepsUnchosenTransactions(t *testing.T) {
 	}
 }
 
-func TestTakeIgnoresBinlogWithoutTransactions(t *testing.T) {
+func TestBinlogWithoutTransactionsIsNotSaved(t *testing.T) {
 	f := Folder{Dir: filepath.Join(t.TempDir(), "discarded")}
 	name := filepath.Join(t.TempDir(), "binlog.000007")
 	write(t, name, file(0, 0))
@@ -170,7 +170,7 @@ func TestTakeIgnoresBinlogWithoutTransactions(t *testing.T) {
 	}
 }
 
-func TestFolderIsBounded(t *testing.T) {
+func TestNumberOfSavedBinlogsIsLimited(t *testing.T) {
 	f := Folder{Dir: filepath.Join(t.TempDir(), "discarded")}
 	name := filepath.Join(t.TempDir(), "binlog.000007")
 	write(t, name, file(2, 30))

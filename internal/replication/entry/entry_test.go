@@ -160,7 +160,7 @@ func BenchmarkDecodeReused(b *testing.B) {
 }
 
 // During a rolling upgrade, the log can contain kinds of notices that some members do not know.
-func TestNoticesOfLaterVersionsAreRead(t *testing.T) {
+func TestDecodeAcceptsNoticeKindsFromNewerVersions(t *testing.T) {
 	for _, kind := range []Kind{FirstNotice, Audit, 200, 255} {
 		v := &Value{Kind: kind, Node: 2, Events: []byte("what a later version says")}
 		got, err := Decode(v.Encode())

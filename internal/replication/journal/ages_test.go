@@ -30,7 +30,7 @@ func hourly(t *testing.T, txns int64) (*memlog.Log, *Journal) {
 	return l, j
 }
 
-func TestCutKeepsCommitsWithinRetentionPeriod(t *testing.T) {
+func TestTrimmingKeepsCommitsWithinRetentionPeriod(t *testing.T) {
 	l, j := hourly(t, 5)
 	ages := NewAges(j)
 	for n, want := range map[int64]paxos.Instance{0: 0, 1: 0, 2: 3, 4: 5, 9: 6} {

@@ -175,7 +175,7 @@ func TestReaderFailsWhenLogIsTrimmed(t *testing.T) {
 
 // After FilesKey is set, members that started without file coordinates have the same coordinates as
 // all other members.
-func TestFilesKeyStartsNewFile(t *testing.T) {
+func TestRotationSettingAlignsBinlogPositionsAcrossMembers(t *testing.T) {
 	l := failoverLog(t)
 	old := New(l, Base{}, quiet())
 	if err := old.Advance(t.Context()); err != nil {
@@ -207,7 +207,7 @@ func TestFilesKeyStartsNewFile(t *testing.T) {
 	}
 }
 
-func TestFilesRotateAtSizeAndEpoch(t *testing.T) {
+func TestBinlogRotatesAtSizeLimitOrNewEpoch(t *testing.T) {
 	f, set := newFile(1, 1, &gtid.Set{}), &gtid.Set{}
 	for _, c := range []struct{ size, file uint64 }{{fileSize - f.start - 1, 1}, {1, 1}, {5 << 30, 2}, {9, 3}, {9, 3}} {
 		if f = f.with(c.size, 1, set); f.Number != c.file {

@@ -28,7 +28,7 @@ import (
 //	settings after=0 key=k value=v a change of the settings; without value the key is unset
 //	state                        what the journal knows
 //	settled                      the settings
-func TestFoldStories(t *testing.T) {
+func TestLogValuesAreClassifiedAsValidOrVoid(t *testing.T) {
 	datadriven.Walk(t, "testdata/fold", func(t *testing.T, path string) {
 		l := memlog.New(t)
 		j := New(l, Base{}, quiet())
@@ -217,7 +217,7 @@ func TestStartReportsTrimmedLog(t *testing.T) {
 	}
 }
 
-func TestConfirmFailsAfterNewEpoch(t *testing.T) {
+func TestConfirmRejectsSupersededEpoch(t *testing.T) {
 	l := memlog.New(t)
 	j := New(l, Base{}, quiet())
 	ctx, cancel := context.WithCancel(t.Context())

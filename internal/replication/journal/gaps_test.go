@@ -12,7 +12,7 @@ import (
 
 // An errant transaction must not make a replica appear to have executed the trimmed part of the
 // log.
-func TestErrantTransactionDoesNotProvePosition(t *testing.T) {
+func TestErrantTransactionDoesNotAdvanceReplicaPosition(t *testing.T) {
 	l := memlog.New(t)
 	j := New(l, Base{}, quiet())
 	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})

@@ -66,7 +66,7 @@ func xaLog(t *testing.T, steps []xaStep) *memlog.Log {
 	return l
 }
 
-func TestUndecidedFindsMissingPrepareAndDecision(t *testing.T) {
+func TestXATransactionsMissingFromReplicaAreFound(t *testing.T) {
 	steps := []xaStep{
 		{"prepare", "X'61',X'',1"},   // 1
 		{"prepare", "X'62',X'',1"},   // 2
@@ -119,7 +119,7 @@ func TestUndecidedFindsMissingPrepareAndDecision(t *testing.T) {
 }
 
 // Undecided XA transactions must be retained in the log, including for a lagging server.
-func TestHeldStopsBeforeUndecidedXA(t *testing.T) {
+func TestUndecidedXATransactionsAreRetainedInLog(t *testing.T) {
 	l := memlog.New(t)
 	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
 	n := int64(0)

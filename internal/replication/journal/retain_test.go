@@ -34,7 +34,7 @@ func upTo(n int64) *gtid.Set {
 	return s
 }
 
-func TestHeldFollowsExecutedSet(t *testing.T) {
+func TestExecutedGTIDSetDeterminesTrimmablePosition(t *testing.T) {
 	_, j := retained(t, 5)
 	for n, want := range map[int64]paxos.Instance{1: 3, 3: 5, 5: 7, 9: 7} {
 		if got := j.Held(upTo(n)); got != want {
@@ -46,7 +46,7 @@ func TestHeldFollowsExecutedSet(t *testing.T) {
 	}
 }
 
-func TestDistanceMeasuresBacklog(t *testing.T) {
+func TestReplicaBacklogIsMeasuredInBytes(t *testing.T) {
 	l, j := retained(t, 5)
 	all, passed, err := j.Distance(&gtid.Set{})
 	if err != nil || all < 5*checkpointBytes || passed != 0 {
@@ -65,7 +65,7 @@ func TestDistanceMeasuresBacklog(t *testing.T) {
 	}
 }
 
-func TestCutRespectsLimits(t *testing.T) {
+func TestTrimPointRespectsPositionAndSizeLimits(t *testing.T) {
 	_, j := retained(t, 5)
 	if b, ok := j.Cut(6, 2*checkpointBytes); !ok || b.Next != 6 || !b.Executed.Equal(upTo(3)) || b.Epoch.Number != 1 || string(b.Members) != `{"cluster":"c"}` {
 		t.Errorf("two transactions kept: %+v, %v", b, ok)
@@ -80,7 +80,7 @@ func TestCutRespectsLimits(t *testing.T) {
 
 // A journal that starts at the base of a trimmed log must have the same state as a journal that has
 // processed the whole log. It must also resume replicas at the same positions.
-func TestJournalStartsAtTrimmedBase(t *testing.T) {
+func TestJournalOfTrimmedLogMatchesJournalOfFullLog(t *testing.T) {
 	l, whole := retained(t, 5)
 	base, ok := whole.Cut(5, 0)
 	if !ok {
@@ -112,7 +112,7 @@ func TestJournalStartsAtTrimmedBase(t *testing.T) {
 // Before must find a checkpoint that lies a given number of bytes before an instance. Callers use
 // this margin because a binary log reader may not yet have processed everything that was sent to
 // it.
-func TestBeforeFindsEarlierCheckpoint(t *testing.T) {
+func TestEarlierCheckpointIsFoundByByteDistance(t *testing.T) {
 	_, j := retained(t, 5) // instances 3 to 7
 	for _, c := range []struct {
 		i    paxos.Instance

@@ -78,7 +78,7 @@ func logOf(t *testing.T, list []logged) *Journal {
 // Dropped must find the routines that a server has dropped. A server that crashes during DROP
 // PROCEDURE or DROP LIBRARY keeps the grants, because their removal is not logged. Accounts could
 // then call a new routine of that name without authorization.
-func TestDroppedFindsDroppedRoutines(t *testing.T) {
+func TestDroppedRoutinesAreFoundInLog(t *testing.T) {
 	has := func(sql ...string) (list []logged) {
 		for _, s := range sql {
 			list = append(list, logged{sql: s})
@@ -119,7 +119,7 @@ func TestDroppedFindsDroppedRoutines(t *testing.T) {
 	}
 }
 
-func TestDroppedFailsIfLogIsBehindServer(t *testing.T) {
+func TestDroppedRoutineScanFailsIfLogIsBehindServer(t *testing.T) {
 	j := logOf(t, []logged{{sql: "DROP PROCEDURE p"}})
 	if got, err := j.Dropped(t.Context(), memlog.Set(t, memlog.GTID(1).Source.UUID.String()+":1-2")); err == nil {
 		t.Errorf("%v of a log that lacks what the server has", got)
@@ -127,7 +127,7 @@ func TestDroppedFailsIfLogIsBehindServer(t *testing.T) {
 }
 
 // Dropped also finds a DROP statement that is split into chunks.
-func TestDroppedReadsChunkedStatements(t *testing.T) {
+func TestDroppedRoutineScanReadsChunkedStatements(t *testing.T) {
 	l := memlog.New(t)
 	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
 	add := func(g gtid.GTID, sql string) {
@@ -150,7 +150,7 @@ func TestDroppedReadsChunkedStatements(t *testing.T) {
 }
 
 // The scan starts as far back as the limit allows, but not in the trimmed part of the log.
-func TestDroppedScanStart(t *testing.T) {
+func TestDroppedRoutineScanStartsWithinRetainedLog(t *testing.T) {
 	j := New(memlog.New(t), Base{}, quiet())
 	j.index.list = nil
 	for i := range 10 {

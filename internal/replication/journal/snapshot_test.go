@@ -36,7 +36,7 @@ func followDensely(t *testing.T, l *memlog.Log) (j *Journal, all []*Snapshot) {
 
 // For any base and snapshot, a journal that resumes from the snapshot reaches the same state as a
 // journal that reads the whole log from the base.
-func TestResumeEqualsReplay(t *testing.T) {
+func TestResumingFromSnapshotMatchesFullReplay(t *testing.T) {
 	rng := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
 	var steps []xaStep
 	for range 600 {

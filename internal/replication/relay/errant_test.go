@@ -16,7 +16,7 @@ import (
 // A server that ran FLUSH STATUS as a replica has executed that transaction out of log order. In
 // this test, the server has transaction 5, but not 3 and 4. The source must still send the earlier
 // statements. If the source assumed that the server had executed them, they would be lost silently.
-func TestErrantTransactionDoesNotSkipEarlierStatements(t *testing.T) {
+func TestEarlierStatementsAreSentDespiteErrantTransaction(t *testing.T) {
 	l := memlog.New(t)
 	s := newTestSource(l, SourceOptions{Errant: func(_ context.Context, extra *gtid.Set) *gtid.Set {
 		known := &gtid.Set{}

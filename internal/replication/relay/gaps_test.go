@@ -70,7 +70,7 @@ func TestStatementsInGTIDGapAreNotReexecuted(t *testing.T) {
 
 // The source never sends row changes that fall in a gap of the replica's GTID set, because they
 // would overwrite newer values.
-func TestSkippedRowsAreRefused(t *testing.T) {
+func TestRowChangesInGTIDGapAreNeverSent(t *testing.T) {
 	l := memlog.New(t)
 	var refused error
 	s := newTestSource(l, SourceOptions{OnRefuse: func(err error) { refused = err }})

@@ -41,7 +41,7 @@ func (l groupLoad) simulate() (size float64, wait, idle time.Duration) {
 	return commits / float64(groups), wait / commits, idle / commits
 }
 
-func TestCommitsWaitOnlyIfThatSavesCPUTime(t *testing.T) {
+func TestGroupCommitWaitsOnlyToSaveCPUTime(t *testing.T) {
 	never := func(int) bool { return false }
 	always := func(int) bool { return true }
 	bySessions := func(working int) bool { return working > 2 }

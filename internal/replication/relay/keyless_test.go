@@ -43,7 +43,7 @@ func newKeylessRig(t *testing.T, args ...string) *keylessRig {
 
 // With InnoDB's native foreign keys, as before MySQL 9.6, cascades are not logged, so the follower
 // must perform them itself.
-func TestTablesWithoutAKeyAndUnloggedCascades(t *testing.T) {
+func TestUnloggedCascadesReplicateOnKeylessTables(t *testing.T) {
 	k := newKeylessRig(t, "--loose-innodb-native-foreign-keys=ON")
 	k.foreignKeys(t)
 	k.shiftedParentKeys(t)

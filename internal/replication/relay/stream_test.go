@@ -140,7 +140,7 @@ func concatEvents(t *testing.T, values []entry.Value) []byte {
 	return all
 }
 
-func TestStreamKeepsEveryByte(t *testing.T) {
+func TestStreamPreservesBinlogEventsExactly(t *testing.T) {
 	f := newFakeServer()
 	f.txn(false, 100, 31)
 	f.txn(true, 70, 31)
@@ -288,7 +288,7 @@ func TestPositionsBeyond32Bits(t *testing.T) {
 	}
 }
 
-func TestStreamRejectsInvalidDumps(t *testing.T) {
+func TestStreamRejectsInvalidBinlogEvents(t *testing.T) {
 	for name, build := range map[string]func(f *fakeServer){
 		"anonymous transaction": func(f *fakeServer) {
 			f.send(binlog.AppendEvent(nil, binlog.Header{Type: binlog.AnonymousGTID}, make([]byte, 60), f.pos), false)

@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 )
 
-func TestEffectOnDetectsStatementsThatAffectTable(t *testing.T) {
+func TestStatementsAffectingTableAreDetected(t *testing.T) {
 	mentioned, replaced := Effect{Mentioned: true}, Effect{Mentioned: true, Replaced: true}
 	for text, want := range map[string]Effect{
 		"TRUNCATE t":                          replaced,
@@ -42,7 +42,7 @@ func TestEffectOnDetectsStatementsThatAffectTable(t *testing.T) {
 	}
 }
 
-func TestKeysThatCannotMatchAreExplained(t *testing.T) {
+func TestSearchExplainsWhyKeyCannotMatch(t *testing.T) {
 	c := rowevent.Change{Whole: true, Named: true, Key: []string{"a", "b"}, After: rowevent.Row{
 		{Column: "a", Text: "4.20"}, {Column: "b", Text: "Ann"}, {Column: "j", Partial: true}, {Column: "n", Null: true},
 		{Column: "s", Text: "José"}, {Column: "bin", Text: "0x616E0000"},

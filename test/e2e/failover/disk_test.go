@@ -16,10 +16,10 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestDisks injects disk faults into one cluster. A power failure discards unsynced writes, but no
+// TestDiskFaultsLoseNoAcknowledgedTransactions injects disk faults into one cluster. A power failure discards unsynced writes, but no
 // acknowledged transaction is lost. If a disk stalls or fills up, another node becomes the master,
 // and the old master reports the reason.
-func TestDisks(t *testing.T) {
+func TestDiskFaultsLoseNoAcknowledgedTransactions(t *testing.T) {
 	fixture.Parallel(t)
 	s := fixture.Share(t, drill.Options{Disks: true})
 	for _, f := range []drill.Fault{drill.MasterLosesPower, drill.AllLosePower} {

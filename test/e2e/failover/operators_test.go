@@ -12,8 +12,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestOperators subjects one cluster to disruptive actions of operators and careless clients.
-func TestOperators(t *testing.T) {
+// TestClusterSurvivesDisruptiveOperatorsAndClients subjects one cluster to disruptive actions of operators and careless clients.
+func TestClusterSurvivesDisruptiveOperatorsAndClients(t *testing.T) {
 	fixture.Parallel(t)
 	s := fixture.Share(t, drill.Options{Extra: "max_connections = 20\n"})
 	for _, part := range []struct {
@@ -172,8 +172,8 @@ func equalMembers(t *testing.T, c *drill.Cluster) {
 	fixture.AwaitEqualData(t, c, ctx)
 }
 
-// TestLargeTransactionsAndKills kills nodes while a transaction of 100 MB is being replicated.
-func TestLargeTransactionsAndKills(t *testing.T) {
+// TestClusterSurvivesKillsDuringLargeTransaction kills nodes while a transaction of 100 MB is being replicated.
+func TestClusterSurvivesKillsDuringLargeTransaction(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{})
 	ctx := fixture.Timeout(t, 5*time.Minute)

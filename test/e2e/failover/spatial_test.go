@@ -77,11 +77,11 @@ func spatialIndexWithoutKey(t *testing.T, c *drill.Cluster) {
 	}
 }
 
-// TestSpatialIndexWithoutKeySurvivesFaults covers tables that have a SPATIAL index but no primary
+// TestKeylessTableWithSpatialIndexSurvivesFaults covers tables that have a SPATIAL index but no primary
 // key. It kills masters and followers while those indexes are being made invisible and visible
 // again. It also fails over while readers lock the table, and finally restores the data from a
 // backup.
-func TestSpatialIndexWithoutKeySurvivesFaults(t *testing.T) {
+func TestKeylessTableWithSpatialIndexSurvivesFaults(t *testing.T) {
 	testenv.OnlyLong(t)
 	c, ctx := fixture.Start(t, drill.Options{Extra: fixture.LongLease}), fixture.Timeout(t, 10*time.Minute)
 	s := fixture.EnableBackups(t, c, t.TempDir())

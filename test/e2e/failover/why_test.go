@@ -18,10 +18,10 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestWhy checks the failover reports of 'phxsql why' in three cases: a switchover, a kill of the
+// TestWhyCommandExplainsFailovers checks the failover reports of 'phxsql why' in three cases: a switchover, a kill of the
 // master's mysqld, and a master that is partitioned and killed with an unreplicated transaction.
 // Every node must give the same report, and the rolled-back transaction must be saved.
-func TestWhy(t *testing.T) {
+func TestWhyCommandExplainsFailovers(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Namespaces: true, Extra: fixture.LongLease})
 	ctx := fixture.Timeout(t, 6*time.Minute)

@@ -73,7 +73,7 @@ func (s *latencyProbe) lap() (p50, p99 time.Duration, n int) {
 	return ds[len(ds)/2], ds[len(ds)*99/100], len(ds)
 }
 
-// copyCost holds the parameters of TestCopyCost.
+// copyCost holds the parameters of TestCopyCostForCommitsDuringClone.
 type copyCost struct {
 	rounds, megabytes int
 	rate              string
@@ -170,14 +170,14 @@ func logCloneFailures(t *testing.T, n *drill.Node) {
 	}
 }
 
-// TestCopyCost prints how a running clone affects commits on the master. It asserts nothing:
+// TestCopyCostForCommitsDuringClone prints how a running clone affects commits on the master. It asserts nothing:
 // absolute figures depend on the machine, and ratios within one run are more meaningful. Intervals
 // with and without a clone alternate, so that slow drift affects both equally.
 //
 // PHX_COPY_ROUNDS sets the number of rounds (default 3). PHX_COPY_MB sets the amount of data in
 // addition to MySQL's own (default 200). PHX_COPY_RATE sets the donor's rate limit (default
 // "16MiB").
-func TestCopyCost(t *testing.T) {
+func TestCopyCostForCommitsDuringClone(t *testing.T) {
 	testenv.OnlyLong(t)
 	o := copyCostOf(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.SmallLog + fmt.Sprintf("[copy]\nrate = %q\n", o.rate)})

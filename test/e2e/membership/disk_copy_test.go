@@ -79,7 +79,7 @@ func (n *autoNode) awaitStatus(text string) {
 	})
 }
 
-func TestCopiedDisksAreForkedOrMoved(t *testing.T) {
+func TestClusterIsForkedOrMovedFromDiskCopies(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
 	nodes, hosts := autoNodes(t)
@@ -171,7 +171,7 @@ func TestCopiedDisksAreForkedOrMoved(t *testing.T) {
 // A member's disk is reverted to a snapshot, and no running member can detect the reversion. The
 // cluster therefore writes a second history that conflicts with the original history. When the
 // member with the original history returns, it must be fenced.
-func TestConflictingHistoryIsFenced(t *testing.T) {
+func TestMemberWithConflictingHistoryIsFenced(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Nodes: 3})

@@ -107,11 +107,11 @@ func watchReads(t *testing.T, c *drill.Cluster, n *drill.Node) func() int {
 	return func() int { cancel(); return <-seen }
 }
 
-// TestUnverifiedCloneWaitsForMaster kills the master while the only other data node has cloned data
+// TestUnverifiedCloneServesNoReadsWhileMasterIsDown kills the master while the only other data node has cloned data
 // that is not yet verified. That node has a quorum with the witness, but must serve no reads and
 // must report the reason. When the killed node returns, it becomes the master again, and the cloned
 // data is verified.
-func TestUnverifiedCloneWaitsForMaster(t *testing.T) {
+func TestUnverifiedCloneServesNoReadsWhileMasterIsDown(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := fixture.Start(t, drill.Options{Nodes: 2, Extra: fixture.SmallLog + "[audit]\nprove_rate = 100\n"}) // verification takes about 40 seconds
 	ctx := fixture.Timeout(t, 6*time.Minute)

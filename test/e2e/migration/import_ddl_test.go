@@ -16,7 +16,7 @@ import (
 
 // A table may be altered after the cut-over has run its checks, but before writes on the source
 // server stop. The cut-over must also compare the rows of that altered table.
-func TestCutOverComparesLateDDL(t *testing.T) {
+func TestCutOverComparesTablesAlteredAfterInitialChecks(t *testing.T) {
 	fixture.Parallel(t)
 	source := newSource(t, mysqltest.Template{Engine: mysqltest.Series(t, "5.7")}, "--skip-ssl")
 	source.exec("CREATE DATABASE shop", importedTable, "INSERT INTO shop.t VALUES (1, 'a')")

@@ -18,7 +18,7 @@ import (
 
 // A node that is killed and restarted must read only the end of a long log, and must still have the
 // same data.
-func TestStartSkipsMostOfALongLog(t *testing.T) {
+func TestRestartReadsOnlyEndOfLongLog(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Nodes: 1, Extra: fixture.LongLease + "[log]\nkeep = \"2GiB\"\n"})

@@ -47,7 +47,7 @@ const overwrite = "UPDATE shop.cache SET v = REPEAT(RANDOM_BYTES(64), 65536) WHE
 
 // A prepared XA transaction keeps the log from being purged. Writes must be refused before the
 // volume is full. The XA transaction must still be able to commit, even after a restart.
-func TestRetainedLogStopsWrites(t *testing.T) {
+func TestWritesAreRefusedBeforeUnpurgeableLogFillsDisk(t *testing.T) {
 	ctx, c := onSmallVolume(t)
 	node := c.Nodes[0]
 	db, err := c.Open(node.RW, "")
@@ -93,7 +93,7 @@ func TestRetainedLogStopsWrites(t *testing.T) {
 }
 
 // The log must fit within a small volume, and must retain more entries once the volume has grown.
-func TestLogFollowsVolumeSize(t *testing.T) {
+func TestLogSizeLimitAdaptsToVolumeSize(t *testing.T) {
 	ctx, c := onSmallVolume(t)
 	node := c.Nodes[0]
 	write := func(mib int) {

@@ -16,9 +16,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestOrdinaryClients runs common client programs and tools. A transaction of 200 MB must not
+// TestCommonClientProgramsAndToolsWork runs common client programs and tools. A transaction of 200 MB must not
 // starve the heartbeats that renew the lease.
-func TestOrdinaryClients(t *testing.T) {
+func TestCommonClientProgramsAndToolsWork(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{})

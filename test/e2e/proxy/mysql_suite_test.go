@@ -27,7 +27,7 @@ var (
 )
 
 // TestMySQLSuite runs the tests of MySQL's regression suite that 'make mysql-suite' selects. A
-// small sample of that suite is always part of TestOrdinaryClients.
+// small sample of that suite is always part of TestCommonClientProgramsAndToolsWork.
 func TestMySQLSuite(t *testing.T) {
 	if *suiteTests == "" {
 		testenv.RunBy(t, "mysql-suite")

@@ -18,9 +18,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestOutcomesAreKnown checks that clients of the surviving nodes learn the outcome of every write
+// TestClientsLearnWriteOutcomesAfterMasterFailure checks that clients of the surviving nodes learn the outcome of every write
 // when the master dies.
-func TestOutcomesAreKnown(t *testing.T) {
+func TestClientsLearnWriteOutcomesAfterMasterFailure(t *testing.T) {
 	fixture.Parallel(t)
 	knownOutcomes(t, fixture.Start(t, drill.Options{}), fixture.Size(2, 20))
 }

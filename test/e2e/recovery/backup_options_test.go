@@ -16,7 +16,7 @@ import (
 
 // The setting backup.member selects a member. That member must take a full backup, and verify it in
 // the staging directory. The backup must be restorable by its ID, without replaying the later log.
-func TestBackupMemberAndStaging(t *testing.T) {
+func TestBackupUsesConfiguredMemberAndStagingDirectory(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
 	check := func(err error) {

@@ -26,7 +26,7 @@ func awaitValue(t *testing.T, c *drill.Cluster, n *drill.Node, query, want strin
 // holds row 1 of shop.t. The archive's log adds row 2, row 3 in a committed XA transaction, and row
 // 4 in the prepared XA transaction 'open'. It also adds a scheduled event that deletes row 100
 // every second.
-func TestArchiveOfEarlierReleaseRestores(t *testing.T) {
+func TestArchiveFromEarlierReleaseIsRestorable(t *testing.T) {
 	fixture.Parallel(t)
 	if !fixture.Engine.Version.AtLeast(9, 7) {
 		t.Skip("the archive needs MySQL 9.7")

@@ -9,10 +9,10 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestUnconfirmedDDLIsUndone kills a master while a DDL statement waits for a quorum. The master's
+// TestUnreplicatedDDLIsRolledBackOnRejoin kills a master while a DDL statement waits for a quorum. The master's
 // mysqld has already executed the statement, but no other node has received it. When the node
 // rejoins as a follower, the DDL must be fully rolled back, without a clone.
-func TestUnconfirmedDDLIsUndone(t *testing.T) {
+func TestUnreplicatedDDLIsRolledBackOnRejoin(t *testing.T) {
 	fixture.Parallel(t)
 	s := fixture.Share(t, drill.Options{Namespaces: true})
 	s.SetUp = func(t testing.TB, c *drill.Cluster) {

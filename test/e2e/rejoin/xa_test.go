@@ -12,11 +12,11 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestPreparedTransactionsSurvive prepares XA transactions, and kills nodes before the application
+// TestPreparedXATransactionsSurviveNodeKills prepares XA transactions, and kills nodes before the application
 // resolves them: the followers, the master, the master's mysqld, and all nodes. The application
 // reconnects to the current master, finds the prepared transactions and resolves them. Every node
 // rejoins automatically, and all have the same data.
-func TestPreparedTransactionsSurvive(t *testing.T) {
+func TestPreparedXATransactionsSurviveNodeKills(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{})
 	ctx := fixture.Timeout(t, 5*time.Minute)

@@ -60,7 +60,7 @@ var All = []Mutant{
 		Old: `r == RejectBehind || r != RejectNone && !ok {`, New: `r == RejectBehind && (ok || !ok) {`},
 	{Name: "learned-not-vowed", Story: "learned_is_vowed", Why: "what was learned from another member is never acknowledged as durable", File: acceptor,
 		Old: ` && a.acked >= a.held }`, New: ` }`},
-	{Name: "trim-unknown", Test: "TestTrimProvesChosen", Why: "after a restart trimmed entries are not treated as chosen", File: recovery,
+	{Name: "trim-unknown", Test: "TestRecoveryTreatsTrimmedEntriesAsChosen", Why: "after a restart trimmed entries are not treated as chosen", File: recovery,
 		Old: `kept > 0 {`, New: `kept > 0 && log == nil {`},
 
 	{Name: "read-without-lease", Every: sim.Reads, Why: "a leader answers readers after its lease", File: read,
@@ -77,7 +77,7 @@ var All = []Mutant{
 		Old: `if at > newest {`, New: `if at > newest && key == stateMembers {`},
 	{Name: "install-keeps-log", Every: sim.Forget, Why: "entries covered by a snapshot stay in the log, with holes", File: replica,
 		Old: "\ttrimBelowSnapshot(log, group)\n", New: ""},
-	{Name: "install-torn", Test: "TestInstallIsAtomic",
+	{Name: "install-torn", Test: "TestSnapshotInstallIsAtomic",
 		Why: "a crash may come between the record of a snapshot and the trim of the log", File: recovery,
 		Old: `	if _, err := log.Sync(); err != nil {
 		return fmt.Errorf("install snapshot through %d: %w", through, err)
@@ -125,24 +125,24 @@ func trimBelowSnapshot(log Log, group wal.Group) {
 `, New: ``},
 	{Name: "older-record-of-the-batch", Seed: 1755443358114734, Why: "in one batch an older record counts where a newer one is damaged", File: walOpen,
 		Old: `for ; len(flaws) > 0 && flaws[0].off < rec.off; flaws`, New: `for ; len(flaws) > 0; flaws`},
-	{Name: "zeros-are-torn", Test: "TestZerosAreNoTornWrite", In: "wal",
+	{Name: "zeros-are-torn", Test: "TestCorruptZeroFilledValueIsNotMistakenForTornWrite", In: "wal",
 		Why: "a damaged batch with zeros in its values is taken for a torn write", File: walScan,
 		Old: `return c.total() > blanks, nil`, New: `return c.total() > blanks*0, nil`},
 	{Name: "damage-blocks-snapshot", Seed: 1755443358160262, Why: "a damaged vote below a snapshot prevents its installation", File: recovery,
 		Old: `_, err = recoverVotes(log, group, through)`, New: `_, err = recoverVotes(log, group, st.Chosen)`},
-	{Name: "votes-not-renewed", Test: "TestInstallToleratesDamagedVotes",
+	{Name: "votes-not-renewed", Test: "TestSnapshotInstallToleratesDamagedVotes",
 		Why: "a running member installs a snapshot without rewriting a damaged vote after it", File: recovery,
 		Old: `if err := r.append(&e); err != nil {`, New: `if err := error(nil); err != nil || e.Kind == 0 {`},
 	{Name: "damage-not-repaired", Every: sim.Disk, Why: "damaged entries are not asked for", File: repair,
 		Old: `		r.damaged[i] = true
 `, New: ``},
-	{Name: "damage-hides-the-log", Test: "TestFetchOfDamagedEntryReportsNextInstance", Why: "who asks for what is damaged at the leader gets no answer", File: replica,
+	{Name: "damage-hides-the-log", Test: "TestFetchingDamagedEntryReturnsNextAvailablePosition", Why: "who asks for what is damaged at the leader gets no answer", File: replica,
 		Old: `				oldest = i + 1
 `, New: ``},
 	{Name: "repair-from-proposal", Test: "TestRepairUsesOnlyChosenEntries", Why: "a damaged entry is repaired from a proposal, which need not be chosen", File: repair,
 		Old: `ev.Message.Kind == paxos.MsgLearn && `, New: ``},
 
-	{Name: "window-kept", Test: "TestWindowShrinksAfterGap", In: "paxos", Why: "a leader resends everything after each gap", File: leader,
+	{Name: "window-kept", Test: "TestSendWindowShrinksAfterFollowerReportsGap", In: "paxos", Why: "a leader resends everything after each gap", File: leader,
 		Old: `p.shipped, p.window = min(p.next, m.Received+1), l.env.now, 0, 0`, New: `p.shipped = min(p.next, m.Received+1), l.env.now, 0`},
 	{Name: "impatient-candidate", Every: sim.Far, Why: "a candidate gives members that are far away no more time than those nearby", File: proposer,
 		Old: `		d.timeout *= 2

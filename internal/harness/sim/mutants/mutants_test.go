@@ -8,8 +8,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// TestMutantsMatchSource detects mutants that no longer match the source.
-func TestMutantsMatchSource(t *testing.T) {
+// TestMutationsApplyToCurrentSource detects mutants that no longer match the source.
+func TestMutationsApplyToCurrentSource(t *testing.T) {
 	root, err := Root()
 	if err != nil {
 		t.Fatal(err)
@@ -29,9 +29,9 @@ func TestMutantsMatchSource(t *testing.T) {
 	}
 }
 
-// TestClassicFaultsAreFound builds one simulator binary with all classic Paxos bugs, and activates
+// TestSimulatorDetectsClassicPaxosBugs builds one simulator binary with all classic Paxos bugs, and activates
 // them one at a time. The simulator must detect each bug.
-func TestClassicFaultsAreFound(t *testing.T) {
+func TestSimulatorDetectsClassicPaxosBugs(t *testing.T) {
 	testenv.NotShort(t) // builds a program
 	root, err := Root()
 	if err != nil {
