@@ -114,8 +114,10 @@ func clauseRisk(c ddl.Clause, mayCopy bool) risk {
 	has := func(words ...string) bool {
 		return slices.ContainsFunc(c.Tokens, func(t sqltext.Token) bool { return t.Is(words...) })
 	}
+	// In ADD (...), a clause starts with the column's name, which can equal a keyword.
+	harmlessOption := c.Op != ddl.AddColumn && c.Tokens.Is(0, harmlessKeywords...)
 	switch {
-	case slices.Contains(harmlessOps, c.Op), c.Tokens.Is(0, harmlessKeywords...):
+	case slices.Contains(harmlessOps, c.Op), harmlessOption:
 		return riskNone
 	case has("as") || hasExpressionDefault(c.Tokens):
 		return riskExpression

@@ -31,7 +31,7 @@ var otherClauses = []string{
 	"ADD w INT DEFAULT (WEEK(day))", "ADD (x INT, q DOUBLE DEFAULT (price / 7))", "ADD d DOUBLE AS (price / 7) STORED",
 	"MODIFY v BIGINT", "MODIFY price DECIMAL(9,2) NOT NULL",
 	"ADD e INT GENERATED ALWAYS AS (WEEK(day)) STORED", "CONVERT TO CHARACTER SET latin1", "ADD at DATETIME(6) DEFAULT NOW(6)",
-	"MODIFY plain DOUBLE AS (price / 7) STORED",
+	"MODIFY plain DOUBLE AS (price / 7) STORED", "ADD (comment DOUBLE DEFAULT (price / 7))",
 }
 
 // alteredTablesAreFound runs the same random ALTER TABLE on two copies of a table, with different
