@@ -47,15 +47,17 @@ func renderMembers(w io.Writer, res api.MembersResult) error {
 func memberAddCommand(io stdio) *cobra.Command {
 	var role string
 	var wait bool
+	var req api.AddRequest
 	cmd := apiCommand(&cobra.Command{
 		Use:   "add ID=HOST:PORT",
 		Short: "Add a running blank node to the cluster",
 		Long: `Add a running node that has this cluster's secret and belongs to no cluster. It becomes a
 learner immediately, obtains the data automatically and takes its role when it has caught up.
 'phxsql status' shows the progress. On a machine without the secret, use 'phxsql join'.`,
-		Args: oneArg,
-	}, io.out, func(ctx context.Context, c *api.Client, args []string) (api.MembersResult, error) {
-		return addMember(ctx, c, args[0], api.AddRequest{Role: role}, wait, io.err)
+		Args: cobra.MatchAll(oneArg, func(_ *cobra.Command, args []string) error { return parseNewMember(args[0], &req) }),
+	}, io.out, func(ctx context.Context, c *api.Client, _ []string) (api.MembersResult, error) {
+		req.Role = role
+		return addMember(ctx, c, req, wait, io.err)
 	}, renderMembers)
 	cmd.Flags().StringVar(&role, "role", "voter", "voter, witness (votes, stores no data) or learner (stores data, does not vote)")
 	waitFlag(cmd, &wait)
@@ -66,17 +68,22 @@ func waitFlag(cmd *cobra.Command, wait *bool) {
 	cmd.Flags().BoolVar(wait, "wait", false, "report progress on standard error, and return when the node serves in its role")
 }
 
-// addMember adds the node ID=HOST:PORT to the cluster. If wait is set, it prints the progress until
-// the node serves in its role.
-func addMember(ctx context.Context, c *api.Client, node string, req api.AddRequest, wait bool, progress io.Writer) (res api.MembersResult, err error) {
+// parseNewMember parses ID=HOST:PORT into req.
+func parseNewMember(node string, req *api.AddRequest) error {
 	ms, err := setup.ParseMembers(node)
 	if err != nil {
-		return res, err
+		return err
 	}
 	if len(ms) != 1 {
-		return res, hint.Usage("only one member can be added at a time", "write ID=HOST:PORT")
+		return hint.Usage("only one member can be added at a time", "write ID=HOST:PORT")
 	}
 	req.ID, req.Peer = ms[0].ID, ms[0].Peer
+	return nil
+}
+
+// addMember adds a node to the cluster. If wait is set, it prints the progress until the node serves in
+// its role.
+func addMember(ctx context.Context, c *api.Client, req api.AddRequest, wait bool, progress io.Writer) (res api.MembersResult, err error) {
 	if res, err = api.AddMember.Call(ctx, c, req); err != nil || !wait {
 		return res, err
 	}
@@ -87,6 +94,7 @@ func addMember(ctx context.Context, c *api.Client, node string, req api.AddReque
 }
 
 func memberReplaceCommand(io stdio) *cobra.Command {
+	var req api.AddRequest
 	var with, role string
 	var wait bool
 	cmd := apiCommand(&cobra.Command{
@@ -95,12 +103,15 @@ func memberReplaceCommand(io stdio) *cobra.Command {
 		Long: `Replace a failed or running member with a running node that has this cluster's secret and
 belongs to no cluster. The new node obtains the data first and then replaces the old member in
 one step, so the number of voters never changes.`,
-		Args: oneArg,
+		Args: cobra.MatchAll(oneArg, func(*cobra.Command, []string) error {
+			if with == "" {
+				return hint.Usage("the new node is not specified", "--with ID=HOST:PORT")
+			}
+			return parseNewMember(with, &req)
+		}),
 	}, io.out, func(ctx context.Context, c *api.Client, args []string) (api.MembersResult, error) {
-		if with == "" {
-			return api.MembersResult{}, hint.Usage("the new node is not specified", "--with ID=HOST:PORT")
-		}
-		return addMember(ctx, c, with, api.AddRequest{Role: role, Replace: args[0]}, wait, io.err)
+		req.Role, req.Replace = role, args[0]
+		return addMember(ctx, c, req, wait, io.err)
 	}, renderMembers)
 	cmd.Flags().StringVar(&with, "with", "", "the new node, as ID=HOST:PORT with its peer port")
 	cmd.Flags().StringVar(&role, "role", "voter", "voter, witness or learner")
