@@ -37,7 +37,7 @@ func TestBootstrapChecksPreconditionsOfNewCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	check("holds backups of cluster EARLIER")
-	cfg.Bootstrap.RestoreFrom = t.TempDir() // the backup to restore may be older than the backups in backup.target
+	cfg.Bootstrap.RestoreFrom = t.TempDir() // the check must fail even with restore_from, because backup.target may hold newer backups than the backup to restore
 	check("holds backups of cluster EARLIER")
 	cfg.Bootstrap.Create = false
 	check("bootstrap.create is false")

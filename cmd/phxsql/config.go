@@ -58,7 +58,7 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 	}
 	path = cmp.Or(path, "the environment")
 	faults := append(config.CheckStart(&c), checkBinding(c)...)
-	forming := c.Node.ID == 0 && !running // with bootstrap.members, the node may have no ID yet
+	forming := c.Node.ID == 0 && !running // a node that uses bootstrap.members has no ID until it joins or creates a cluster
 	if forming {
 		faults = slices.Concat(faults, config.CheckListed(&c), checkCreation(c))
 	}
@@ -76,7 +76,7 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 	}
 	noEngine := false
 	errs := []error{checkMachine(), c.CheckEngine(ctx)}
-	if running { // check the MySQL series only before a restart, so that an operator can still downgrade MySQL by starting the node manually
+	if running { // check the MySQL series only before a restart; skipping the check otherwise lets an operator downgrade MySQL and start the node manually
 		errs = append(errs, c.CheckSeries(ctx))
 	}
 	for _, err := range errs {
@@ -109,7 +109,7 @@ func checkBinding(c config.Config) config.Faults {
 	// errors.
 	binding, _ := membership.ReadBinding(c.Node.DataDir)
 	at, err := c.Advertised()
-	if err != nil || binding.Peer == "" || binding.Peer == at.Peer { // avoids a scan of the log in the usual case
+	if err != nil || binding.Peer == "" || binding.Peer == at.Peer { // return early in the usual case, to avoid scanning the log
 		return nil //nolint:nilerr // another check reports the error
 	}
 	if blank, _ := datadir.Blank(c.Node.DataDir); blank {

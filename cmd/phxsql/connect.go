@@ -67,8 +67,8 @@ func apiCommand[T any](cmd *cobra.Command, out io.Writer, request func(ctx conte
 	return apiCommandOn(new(target), cmd, out, request, text)
 }
 
-// apiCommandOn is like apiCommand, but stores the flags that select the cluster in t, so that the
-// caller can read them too.
+// apiCommandOn is like apiCommand, but the caller supplies the target t. The caller can therefore
+// also read the flags that select the cluster.
 func apiCommandOn[T any](t *target, cmd *cobra.Command, out io.Writer,
 	request func(ctx context.Context, c *api.Client, args []string) (T, error), text func(io.Writer, T) error) *cobra.Command {
 	var output format
@@ -103,7 +103,8 @@ func operatorName() string {
 	return display.Prefix(name, 200)
 }
 
-// ownerOf returns the owner of the file that caused the error err, or "" if the owner is unknown.
+// ownerOf returns a note, for use in a hint, that names the owner of the file in a path error. It
+// returns "" if the owner is unknown.
 func ownerOf(err error) string {
 	var pe *fs.PathError
 	if !errors.As(err, &pe) {
@@ -112,7 +113,7 @@ func ownerOf(err error) string {
 	for path := pe.Path; ; path = filepath.Dir(path) {
 		fi, err := os.Stat(path)
 		if err != nil && path != filepath.Dir(path) {
-			continue // try the parent directory, because the current user may lack permission to search it
+			continue // try the parent directory instead, because the user may lack permission to look inside that directory
 		}
 		if err != nil {
 			return ""
@@ -146,7 +147,7 @@ func (t *target) open() (*api.Client, error) {
 	}
 	own := map[string]*tls.Config{}
 	for i := 1; i < len(cs); i++ {
-		if cred, err := cs[i].CommandCredentials(); err == nil { // try each configuration, because the first may belong to a former member
+		if cred, err := cs[i].CommandCredentials(); err == nil { // use each node's own credentials, because the first configuration may belong to a former member
 			own[dialable(cs[i].Listen.Admin)] = api.ClientTLS(cred)
 		}
 	}
@@ -155,9 +156,8 @@ func (t *target) open() (*api.Client, error) {
 	return c, nil
 }
 
-// configs loads one or more node configurations. If they come from a directory with several
-// configuration files, environment variables are not applied, because the variables describe only a
-// single node.
+// configs loads one or more node configurations. Environment variables describe a single node, so
+// they are applied only if there is exactly one configuration.
 func (t *target) configs() ([]config.Config, error) {
 	files, err := t.files()
 	if err != nil {

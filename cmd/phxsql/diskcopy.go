@@ -67,7 +67,7 @@ command changes nothing.`,
 }
 
 // diskCopyCommand sets up cmd as a command that modifies the data directory of a stopped node. It
-// adds the shared flags, and a run function that calls the function change.
+// adds the flags that all such commands share. The given callback performs the modification.
 func diskCopyCommand(io stdio, cmd *cobra.Command, from *string, change func(config.Config) (diskcopy.Result, error)) *cobra.Command {
 	var path string
 	var output format

@@ -196,9 +196,9 @@ func invocations(line string) [][]string {
 	return list
 }
 
-// programIndex returns the index of the word that runs the phxsql program in a shell command, or -1
-// if there is no such word. It skips the word "phxsql" where that names the system user or the
-// service.
+// programIndex returns the position of the phxsql program among the words of a shell command, or -1
+// if the command does not run phxsql. The word "phxsql" is skipped if it names the system user or
+// the service.
 func programIndex(words []string) int {
 	for i, word := range words {
 		if program.MatchString(word) && (i == 0 || !slices.Contains([]string{"-u", "--name", "exec"}, words[i-1])) {
@@ -211,9 +211,9 @@ func programIndex(words []string) int {
 	return -1
 }
 
-// checkInvocation parses arguments against the command tree without running anything. If complete
-// is false, the line may omit arguments and the value of its last flag, as commands quoted in prose
-// often do.
+// checkInvocation parses a command line without running the command. If the parameter complete is
+// false, arguments and the value of the last flag are optional, because commands quoted in prose
+// often omit them.
 func checkInvocation(args []string, complete bool) error {
 	root := newRoot(stdio{})
 	root.InitDefaultHelpCmd()

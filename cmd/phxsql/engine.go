@@ -140,8 +140,8 @@ func (o *engineOptions) fetch(ctx context.Context, io stdio) error {
 	return err
 }
 
-// exec runs a program of the MySQL installation, such as mysql. Programs that the service user owns
-// are never run as root, because that user could have replaced them.
+// exec runs a program of the MySQL installation, such as mysql. If the service user owns the
+// program, exec does not run it as root, because the service user could have replaced the program.
 func (o *engineOptions) exec(ctx context.Context, args []string, io stdio) error {
 	if len(args) == 0 {
 		return hint.Usage("no program is specified", "for example: phxsql engine exec -- mysql --help")
@@ -182,8 +182,8 @@ func findEngine(ctx context.Context, node *config.Config) (install.Install, erro
 }
 
 // execProgram replaces this process with another program, which then receives the signals and owns
-// the terminal. In tests, io holds streams other than the process's standard streams. In that case,
-// execProgram runs the program as a child process and returns the child's exit code.
+// the terminal. If the given streams are not the process's standard streams, as in tests,
+// execProgram instead runs the program as a child process and returns the child's exit code.
 func execProgram(cmd *exec.Cmd, name string, io stdio) error {
 	io.out, io.err = unescaped(io.out), unescaped(io.err)
 	if cmd.Err == nil && io.in == os.Stdin && io.out == os.Stdout && io.err == os.Stderr {

@@ -27,8 +27,9 @@ that option.`,
 	return cmd
 }
 
-// withFormerSource sets up cmd to run the function f. The function receives a client for the
-// cluster, and the server that the cluster was migrated from, which the flag --to names.
+// withFormerSource sets up cmd to call f with two arguments: a client for the cluster, and the
+// former source server. That is the server from which the cluster was migrated; the flag --to gives
+// its address.
 func withFormerSource(cmd *cobra.Command, io stdio, f func(context.Context, *api.Client, *failback.Server) error) *cobra.Command {
 	var t target
 	to := sourceFlags{tls: "preferred"}

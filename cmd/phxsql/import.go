@@ -70,8 +70,7 @@ variable ` + importer.PasswordVariable + `, or from a prompt.`,
 	return cmd
 }
 
-// maxWorkers is the highest allowed value of --workers. It is more than any server can benefit
-// from.
+// maxWorkers is the highest allowed value of --workers. No server benefits from that many workers.
 const maxWorkers = 64
 
 func (o *importOptions) run(ctx context.Context, io stdio) (err error) {
@@ -94,7 +93,7 @@ func (o *importOptions) run(ctx context.Context, io stdio) (err error) {
 	switch {
 	case err == nil:
 		defer c.Close()
-	case o.check && o.config == "" && hint.IsUsage(err): // there is no cluster yet
+	case o.check && o.config == "" && hint.IsUsage(err): // --check can run before a cluster exists, so ignore the missing configuration
 	default:
 		return err
 	}

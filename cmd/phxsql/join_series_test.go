@@ -41,7 +41,7 @@ func TestJoinChecksMySQLSeriesBeforeJoining(t *testing.T) {
 		}
 		join := []string{"join", "--prepare", "--config", file, "--seed", seed.Listen.Admin}
 		phxsql(t, "", append(join, "--role", c.role)...)
-		code, _, errOut := phxsql(t, "", join...) // repeating the join command keeps the role that was requested before
+		code, _, errOut := phxsql(t, "", join...) // repeat the command without --role; the role from the first attempt must be kept
 		joiner, _ := config.Load(file)
 		pending, err := membership.ReadPendingJoin(joiner.Node.DataDir)
 		if err != nil || pending.Role() != api.RoleOf(c.role) || joiner.Series() != c.series ||

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// progressEvery is the interval at which the status of a joining node is polled. Progress
-	// within one step is printed at most every progressPace.
+	// progressEvery is the interval at which the status of a joining node is polled. progressPace
+	// is the minimum interval between two progress lines about the same step.
 	progressEvery = time.Second
 	progressPace  = 5 * time.Second
 )

@@ -80,14 +80,13 @@ func renderStatus(w io.Writer, st api.Status, notes ...string) {
 	for _, m := range st.Members {
 		if m.Backup != nil && m.Alive {
 			fmt.Fprintf(w, "\n%s\n", backupLine(st, *m.Backup))
-			break // print only one line; two members may report backups just after another member has taken over writing them
+			break // print only one line, because two members can briefly report backups when one takes over that task from the other
 		}
 	}
 	renderProblems(w, st)
 }
 
-// renderLogExtent prints the period of time covered by the log of the member that returned the
-// status.
+// renderLogExtent prints how far back in time the responding node's log reaches.
 func renderLogExtent(w io.Writer, st api.Status) {
 	for _, m := range st.Members {
 		if l := m.Log; m.ID == st.Self && !l.Since.IsZero() {
@@ -128,8 +127,8 @@ func flowReason(f api.Flow) string {
 	return fmt.Sprintf("the most up-to-date follower is %s behind", shortTime(time.Duration(f.Lag)))
 }
 
-// heldFor lists the binary log readers and the members for which the log is being retained. For
-// each member, it adds the reason, such as replication lag.
+// heldFor returns a text that names the binary log readers and members that still need the log.
+// Each member is followed by the reason, such as replication lag.
 func heldFor(st api.Status, l api.Log) string {
 	var list []string
 	for _, name := range l.RetainedForReaders {

@@ -277,8 +277,8 @@ func (o *restoreOptions) address(offset int) string {
 	return fmt.Sprintf("127.0.0.1:%d", o.basePort+offset)
 }
 
-// loadConfig loads the restored node's configuration. It returns an error if --base-port conflicts
-// with the ports in a file that an earlier attempt created.
+// loadConfig loads the restored node's configuration. The file may come from an earlier restore
+// attempt, so loadConfig returns an error if the ports in the file do not match --base-port.
 func (o *restoreOptions) loadConfig(path string) (config.Config, error) {
 	cfg, err := config.Load(path)
 	if err == nil && o.basePort != 0 && cfg.Listen.RW != o.address(0) {

@@ -51,8 +51,8 @@ func (s self) check(ctx context.Context) error {
 	return nil
 }
 
-// replace re-executes the program on disk. The process ID does not change, so a supervisor does not
-// notice the restart. It returns only on failure.
+// replace restarts the node by executing the program that is now on disk. The process ID does not
+// change, so a supervisor does not notice the restart. The method returns only on failure.
 func (s self) replace(sd systemd.Socket) error {
 	err := proc.Exec(s.program, []string{s.program, "server", "--config", s.config}, sd.Environ())
 	return fmt.Errorf("restart %s: %w (hint: start the node's service; no data is lost)", s.program, err)

@@ -103,8 +103,9 @@ func configHistoryCommand(io stdio) *cobra.Command {
 	}, renderHistory)
 }
 
-// renderChanged returns a function that prints only the settings with the given keys. A key can be
-// missing from the API's response, if it names a mysqld option that is no longer set anywhere.
+// renderChanged returns a function that prints only the settings with the given keys. The API's
+// response omits mysqld options that are no longer set anywhere, so a missing key is shown as
+// having its default.
 func renderChanged(keys *[]string) func(io.Writer, api.SettingsResult) error {
 	return func(w io.Writer, res api.SettingsResult) error {
 		all := res.Settings

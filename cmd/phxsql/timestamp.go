@@ -68,8 +68,8 @@ func parseZone(text string) *time.Location {
 	return nil
 }
 
-// instantsAt returns the instants at which clocks in the given zone show a certain date and time.
-// The parameter wall holds that date and time, labeled as UTC.
+// instantsAt converts a local date and time in the given zone to the matching instants. The first
+// argument holds the local date and time, although its zone is set to UTC.
 func instantsAt(wall time.Time, zone *time.Location, abbreviation string) []time.Time {
 	var found []time.Time
 	for _, days := range []int{-1, 1} { // try the UTC offsets before and after a possible daylight saving transition
