@@ -49,8 +49,9 @@ type ResetRequest struct {
 	Account string `json:"account"`
 	// Password is the new password. If it is empty, a random password is generated.
 	Password string `json:"password,omitempty"`
-	// Admin grants the account the same privileges as the first account, which 'phxsql init'
-	// creates. It also creates the account if it does not exist.
+	// Admin requests administrator privileges for the account: the same privileges that 'phxsql
+	// init' gives the first account. If Admin is set and the account does not exist, the account is
+	// created.
 	Admin bool `json:"admin,omitempty"`
 	// FromSource indicates that Password is the account's password on the source server of a
 	// running import. The password is verified on the source server, and no minimum length applies.

@@ -67,8 +67,8 @@ type Statement struct {
 	Digest string `json:"digest"`
 	// Text is the statement with its literals removed, truncated to 1,000 bytes.
 	Text string `json:"text"`
-	// System marks statements that only monitor or configure the server, such as the agent's own
-	// queries.
+	// System is true for statements that only monitor or configure the server, such as the agent's
+	// own queries.
 	System bool `json:"system,omitempty"`
 }
 
@@ -118,8 +118,8 @@ type ActiveSessions struct {
 // within a transaction, Statement is the last statement that it ran.
 type ActiveSession struct {
 	Session
-	// Internal marks a thread of mysqld or of the agent. Such threads are listed only if they block
-	// a session or wait for a lock.
+	// Internal is true for a thread of mysqld or of the agent. Such threads are listed only if they
+	// block a session or wait for a lock.
 	Internal bool `json:"internal,omitempty"`
 	// Normalized is Statement without literals.
 	Normalized string `json:"normalized,omitempty"`
@@ -132,10 +132,11 @@ type ActiveSession struct {
 	// BlockedBy lists the IDs of up to five sessions that block this session. The ID 0 stands for a
 	// prepared XA transaction that has no session.
 	BlockedBy []uint32 `json:"blocked_by,omitempty"`
-	// Blocks counts the sessions that wait for this one.
+	// Blocks is the number of sessions that this session is blocking.
 	Blocks int `json:"blocks,omitempty"`
-	// Suspect marks a transaction that may be blocking other sessions. It is set only if too many
-	// sessions are waiting for the node to look up their exact blockers.
+	// Suspect is true if this session's transaction might be blocking other sessions. The field is
+	// used only when so many sessions are waiting for locks that the node does not determine the
+	// exact blockers.
 	Suspect bool `json:"suspect,omitempty"`
 	// Progress is the completed fraction of a running ALTER TABLE, from 0 to 1.
 	Progress *float64 `json:"progress,omitempty"`

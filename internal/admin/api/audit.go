@@ -39,8 +39,8 @@ type AuditResult struct {
 	// Skipped lists the tables, accounts and other objects that could not be compared, with
 	// reasons.
 	Skipped []string `json:"skipped,omitempty"`
-	// Incomplete reports that some object was not compared on every member that holds data. Skipped
-	// lists those objects.
+	// Incomplete is true if at least one object could not be compared on all members that hold
+	// data. Those objects are listed in Skipped.
 	Incomplete bool `json:"incomplete,omitempty"`
 	// Advice lists the routine grants, column grants and partial revokes that differ between
 	// members. These differences do not take a member out of service.
@@ -79,9 +79,9 @@ type AuditDivergence struct {
 	// handles it.
 	Undecided bool     `json:"undecided,omitempty"`
 	Tables    []string `json:"tables"`
-	// Outvoted reports that this follower and another follower have the same rows, which differ
-	// from the master's. Nothing is repaired until an operator decides which rows are correct.
-	// Undecided is also set.
+	// Outvoted is true if this follower and another follower have the same rows, which differ from
+	// the master's rows. Nothing is repaired until an operator decides which rows are correct. If
+	// Outvoted is set, Undecided is also set.
 	Outvoted bool `json:"outvoted,omitempty"`
 	// PreviousRowsFile is the file on the member that holds the rows as they were before the
 	// repair.

@@ -12,16 +12,16 @@ import (
 // Backup is the status of the member that writes backups; see the settings backup.*.
 type Backup struct {
 	Target string `json:"target"`
-	// Unexamined reports that the member has not yet listed the contents of the backup target. The
-	// other fields are not valid until then.
+	// Unexamined is true until the member has listed the contents of the backup target. While it is
+	// true, the other fields are not valid.
 	Unexamined bool `json:"unexamined,omitempty"`
 	// Timeline is present if backups are written to a timeline other than the first.
 	Timeline *BackupTimeline `json:"timeline,omitempty"`
 	// Unrestorable is the reason why a restore up to the end of the archived log is impossible. It
 	// is empty if such a restore is possible.
 	Unrestorable string `json:"unrestorable,omitempty"`
-	// Defects counts the missing and damaged objects in the target, including objects that are
-	// needed only to restore older points in time.
+	// Defects is the number of missing and damaged objects in the target. It includes objects that
+	// are needed only to restore older points in time.
 	Defects int `json:"defects,omitempty"`
 	// At is the newest point in time that can be restored; zero if none is known.
 	At time.Time `json:"at,omitzero"`
@@ -66,8 +66,8 @@ type BackupVerification struct {
 }
 
 // BackupRestorable reports whether the latest backup can be restored: backups are running, the end
-// of the archived log is restorable, and the last trial restore has not failed. The result known is
-// false if no live member has examined the target.
+// of the archived log is restorable, and the last trial restore has not failed. The second result
+// is false if the answer is unknown, because no live member has examined the target.
 func (s *Status) BackupRestorable() (restorable, known bool) {
 	for _, m := range s.Members {
 		b := m.Backup
@@ -99,7 +99,7 @@ func (s *Status) LatestRestorePoint() time.Time {
 	for _, m := range s.Members {
 		switch b := m.Backup; {
 		case b == nil:
-		case b.Unrestorable != "" && m.Alive: // a live member's report overrides older reports from members that wrote the backups before
+		case b.Unrestorable != "" && m.Alive: // trust this live member, and ignore older reports from members that used to write the backups
 			return b.At
 		case b.At.After(at):
 			at = b.At

@@ -84,8 +84,8 @@ func (c *Client) AddFallbacks(addrs ...string) {
 	}
 }
 
-// At returns a copy of the client that connects to addr. The two clients share their connections,
-// so closing one also closes the other.
+// At returns a client like c that connects only to addr. The two clients share their connections,
+// so closing either client closes both.
 func (c *Client) At(addr string) *Client {
 	other := *c
 	other.addrs = []string{addr}
@@ -106,8 +106,8 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 	return GetStatus.Call(ctx, c)
 }
 
-// send tries the addresses in turn until a node is reachable. Once a request has been sent, it is
-// retried only if it is read-only and the node does not respond.
+// send tries the addresses in turn until a node is reachable. If a node receives the request but
+// does not respond, only a read-only request is retried at the next address.
 func (c *Client) send(ctx context.Context, method, path string, q url.Values, in any) (*http.Response, error) {
 	var body []byte
 	if in != nil {
@@ -177,7 +177,7 @@ func (c *Client) try(ctx context.Context, method, to string, body []byte, limit 
 	}
 	resp, err := hc.Do(req)
 	if !inTime() {
-		if err == nil { // the response raced with the timeout, so its body can no longer be read
+		if err == nil { // the response arrived just as the timeout expired, so the response body can no longer be read
 			resp.Body.Close()
 		}
 		err = fmt.Errorf("%w within %v", errNoResponse, limit)

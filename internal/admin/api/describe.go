@@ -11,16 +11,16 @@ import (
 )
 
 // Describer converts log entries to readable form. It must receive the entries in order and without
-// gaps. It also determines whether each value is void, that is, has no effect. A value is void
-// unless it belongs to the most recent epoch that precedes it in the log. The zero Describer has
+// gaps. It also determines whether each value is void (has no effect). A value has an effect only
+// if it belongs to the epoch that is current at the value's log position. The zero Describer has
 // seen no epoch yet.
 type Describer struct {
 	epoch uint64
 	begun bool // the start of an epoch has been seen
 }
 
-// Describe returns the readable form of an entry. Data that cannot be decoded is reported as such
-// and is never an error, because dumps are used to diagnose damage.
+// Describe returns the readable form of an entry. If the entry's data cannot be decoded, the result
+// says so. Describe never fails, because log dumps are used to diagnose damage.
 func (d *Describer) Describe(e paxos.Entry) LogEntry {
 	le := LogEntry{Instance: e.Instance, Ballot: e.Ballot.String(), Kind: e.Kind.String(), Bytes: len(e.Data)}
 	switch e.Kind {

@@ -85,8 +85,8 @@ type bodyRequest[Request any] interface {
 	logAttrs() []any
 }
 
-// declare adds a route to the API. The role is a separate argument so that it cannot be forgotten:
-// a route without a role would need no authentication.
+// declare adds a route to the API. The required role is a separate argument, so that it cannot be
+// omitted by mistake. A route without a role would accept unauthenticated callers.
 func declare(method, path string, role Access, timeout time.Duration, r Route) *Route {
 	r.Method, r.Path, r.Role, r.Timeout = method, path, role, timeout
 	routes = append(routes, &r)

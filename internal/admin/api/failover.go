@@ -71,7 +71,7 @@ type Operation struct {
 	// Progress is the completed fraction, from 0 to 1. It is absent if the server reports no
 	// progress.
 	Progress *float64 `json:"progress,omitempty"`
-	// Waiting reports that the operation is waiting for a lock.
+	// Waiting is true while the operation is waiting for a lock.
 	Waiting bool `json:"waiting,omitempty"`
 }
 

@@ -34,9 +34,9 @@ type FollowStart struct {
 	// Include and Exclude select databases and tables, by patterns such as db or db.table*.
 	Include []string `json:"include,omitempty"`
 	Exclude []string `json:"exclude,omitempty"`
-	// Back is true if replication reverses an earlier cut-over, in which the source cluster took
-	// over from this cluster. GTIDs is then the source's GTID set at that cut-over. This cluster
-	// must have no transactions outside that set.
+	// Back is true if this request reverses an earlier cut-over from this cluster to the cluster
+	// that is now the source. In that case, GTIDs holds the source's GTID set as of that cut-over,
+	// and this cluster must have no transactions outside that set.
 	Back bool `json:"back,omitempty"`
 	// By is the caller's self-reported identity.
 	By string `json:"by,omitempty"`
@@ -56,7 +56,7 @@ type FollowStatus struct {
 	// Version and UUID identify the source server.
 	Version string `json:"version,omitempty"`
 	UUID    string `json:"uuid,omitempty"`
-	// Leading reports that this status comes from the leader.
+	// Leading is true if this status comes from the leader.
 	Leading bool `json:"leading,omitempty"`
 	// Connected is set while the leader is reading the source's binary log.
 	Connected bool `json:"connected"`
@@ -68,13 +68,15 @@ type FollowStatus struct {
 	Transactions uint64 `json:"transactions"`
 	// Lag is how far the data on the leader's server is behind the source.
 	Lag Seconds `json:"lag_seconds"`
-	// Unapplied counts the transactions in the log that the leader's server has yet to apply.
+	// Unapplied is the number of transactions in the log that the leader's server has not applied
+	// yet.
 	Unapplied uint64 `json:"unapplied,omitempty"`
 	// Paused is the transaction at which the import waits for the operator.
 	Paused *FollowPause `json:"paused,omitempty"`
-	// Notices name the accounts and scheduled events that need attention before the cut-over.
+	// Notices is a list of warnings about accounts and scheduled events that need attention before
+	// the cut-over.
 	Notices []Problem `json:"notices,omitempty"`
-	// Skipped lists the source's statements that the import has skipped because no member can
+	// Skipped holds the source's statements that the import has skipped because no member can
 	// execute them, newest last. The operator must run them manually if they are needed.
 	Skipped []rowdata.Value `json:"skipped,omitempty"`
 	// SourceGTIDs is the source server's GTID set when it was last queried.
@@ -99,9 +101,9 @@ type FollowPause struct {
 	// statement's default database.
 	Statement rowdata.Value `json:"statement,omitempty"`
 	Schema    string        `json:"schema,omitempty"`
-	// Truncated reports that Statement holds only the beginning of the SQL text.
+	// Truncated is true if Statement holds only the beginning of the SQL text.
 	Truncated bool `json:"truncated,omitempty"`
-	// Replaceable reports that the operator can replace the transaction, with the action
+	// Replaceable is true if the operator can replace the transaction, with the action
 	// ResumeReplace.
 	Replaceable bool `json:"replaceable,omitempty"`
 	// RowsDiffer reports that the table's rows already differed from the source's before this
@@ -185,8 +187,9 @@ func (c *FollowCompared) SetDifferences(list []RowDifference) {
 	}
 }
 
-// AllDifferences returns a copy of Differences. Earlier releases send only Differ, where row keys
-// can appear anywhere in the text, so each such text is treated as row data.
+// AllDifferences returns a copy of the Differences field. Earlier releases send only the Differ
+// field, so its sentences are converted instead. Each whole sentence is treated as row data,
+// because row keys can appear anywhere in it.
 func (c *FollowCompared) AllDifferences() []RowDifference {
 	list := append([]RowDifference(nil), c.Differences...)
 	for _, text := range c.Differ[min(len(list), len(c.Differ)):] {
@@ -205,7 +208,7 @@ type FollowFinish struct {
 	// Force performs the cut-over even if rows differ. It also allows a cut-over without contacting
 	// the source server, in case that server is lost or was made read-only by other means.
 	Force bool `json:"force,omitempty"`
-	// Accept names the checks to waive.
+	// Accept is a list of safety checks that the cut-over skips, by name.
 	Accept []string `json:"accept,omitempty"`
 	By     string   `json:"by,omitempty"`
 }
@@ -226,8 +229,8 @@ type FollowResult struct {
 	GTIDs string `json:"gtids"`
 	// Lost describes what may be missing after a cut-over without the source server.
 	Lost string `json:"lost,omitempty"`
-	// Notices name the accounts and scheduled events that differ between the cluster and the
-	// source.
+	// Notices is a list of warnings about accounts and scheduled events that differ between the
+	// cluster and the source.
 	Notices []Problem `json:"notices,omitempty"`
 }
 

@@ -16,7 +16,8 @@ type LogQuery struct {
 	GTIDs string
 	// Tables are schema-qualified names, such as shop.orders.
 	Tables []string
-	// Keys select rows, each as COLUMN=VALUE, or as VALUE alone for the primary key.
+	// Keys is a list of row filters. Each filter is COLUMN=VALUE, or only VALUE to match the
+	// primary key.
 	Keys []string
 }
 

@@ -52,8 +52,8 @@ type KeptReader struct {
 	// connected.
 	Server paxos.NodeID `json:"server,omitempty"`
 	Seen   time.Time    `json:"seen,omitzero"`
-	// Connected reports that the reader is connected now. Behind is the number of binary log bytes
-	// that it has yet to read.
+	// Connected is true if the reader is connected now. Behind is the number of binary log bytes
+	// that the reader has yet to read.
 	Connected bool   `json:"reads,omitempty"`
 	Behind    uint64 `json:"behind,omitempty"`
 	// Lost is true if the reader cannot continue, because all members have purged log entries that

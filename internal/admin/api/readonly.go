@@ -28,9 +28,9 @@ type ReadOnlyResult struct {
 	// File and Position are the end of the last transaction in the cluster's binary log.
 	File     string `json:"file,omitempty"`
 	Position uint64 `json:"position,omitempty"`
-	// DisabledEvents lists the scheduled events that are disabled on the master. A replica needs
-	// this list, because its own copies of the events do not show whether they are enabled on the
-	// master.
+	// DisabledEvents is the list of scheduled events that are disabled on the master. A replica
+	// needs this list, because the replicated event definitions do not show which events the master
+	// has enabled.
 	DisabledEvents []EventName `json:"disabled_events,omitempty"`
 }
 

@@ -34,7 +34,7 @@ type SettingsResult struct {
 	// At is the log position of the latest change; 0 if there was none.
 	At       paxos.Instance `json:"at"`
 	Settings []Setting      `json:"settings"`
-	// Waiting lists the members that are not known to have applied the latest change.
+	// Waiting is the list of members that have not yet been seen to apply the latest change.
 	Waiting []paxos.NodeID `json:"waiting"`
 }
 
@@ -55,8 +55,8 @@ type SettingsChange struct {
 	By       string            `json:"by,omitempty"`
 	Set      map[string]string `json:"set,omitempty"`
 	Unset    []string          `json:"unset,omitempty"`
-	// Public lists the keys in Set that are user settings rather than internal state. The values of
-	// all other keys are hidden from callers with the role "look".
+	// Public is the list of keys in Set that are user settings rather than internal state. The
+	// values of all other keys are hidden from callers with the role "look".
 	Public []string `json:"-"`
 }
 

@@ -101,8 +101,8 @@ type RedeemRequest struct {
 	For *AddRequest `json:"-"`
 }
 
-// params returns the query parameters, and allocates r.For to receive them. The check method later
-// resets r.For if the parameters name no node.
+// params returns the query parameters, and allocates r.For to hold their values. If the parameters
+// contain no node ID, the check method later resets r.For to nil.
 func (r *RedeemRequest) params() []param {
 	if r.For == nil {
 		r.For = &AddRequest{}

@@ -66,8 +66,8 @@ type Status struct {
 	// Members lists all members, sorted by ID. The status of each remote member comes from its
 	// latest announcement. A node that belongs to no cluster yet lists only itself.
 	Members []MemberStatus `json:"members"`
-	// Partition is present while the node is partitioned. Its information about other members is then
-	// stale.
+	// Partition is present while the node is partitioned. The node's information about other
+	// members is then stale.
 	Partition *Partition `json:"cut_off,omitempty"`
 	// Failover is present while the cluster has a master. Outage is present while the cluster has
 	// no master.
@@ -93,13 +93,13 @@ type MemberStatus struct {
 	// Boot is generated randomly at each start of the member's agent, so a change indicates a
 	// restart.
 	Boot string `json:"boot,omitempty"`
-	// Alive reports that the member was heard from recently. The responding node is always alive.
+	// Alive is true if the member has sent a message recently. The responding node is always alive.
 	Alive bool `json:"alive"`
 	// Heard is the time since the last message from the member. It is 0 for the responding node,
 	// and negative if no message has ever arrived.
 	Heard Seconds `json:"heard_seconds"`
 	State State   `json:"state"`
-	// Master reports that the member is the master and currently accepts writes.
+	// Master is true if the member is the master and currently accepts writes.
 	Master bool `json:"master"`
 	// Epoch is the latest epoch that the member knows. It increases by one with every new master.
 	Epoch uint64 `json:"epoch"`
@@ -160,7 +160,8 @@ type MemberStatus struct {
 	Secrets []string `json:"secrets,omitempty"`
 }
 
-// EngineStalled reports that the member's server is running but does not respond, so its status is stale.
+// EngineStalled reports whether the member's mysqld is running but does not respond. If so, the
+// status of that mysqld is stale.
 func (m *MemberStatus) EngineStalled() bool {
 	return slices.ContainsFunc(m.Problems, func(p Problem) bool { return p.Name == "engine_stalled" })
 }
@@ -215,8 +216,9 @@ type Flow struct {
 	Lag Seconds `json:"lag_seconds"`
 	// Rate is the master's write limit in bytes per second; 0 is no limit.
 	Rate int64 `json:"rate"`
-	// For is set if commits are throttled so that a member with new data can catch up, and
-	// identifies that member. It is 0 if commits are throttled for the follower with the least lag.
+	// For identifies a member that has received new data, if commits are throttled so that this
+	// member can catch up. The field is 0 if commits are throttled for the follower with the least
+	// lag.
 	For paxos.NodeID `json:"for,omitempty"`
 	// Waited is the total time for which throttling has delayed commits since the node started.
 	Waited Seconds `json:"waited_seconds"`
@@ -328,12 +330,12 @@ type LogEntry struct {
 	Node  paxos.NodeID `json:"node,omitempty"`
 	// ServerUUID identifies the master, in an entry that begins an epoch.
 	ServerUUID string `json:"server_uuid,omitempty"`
-	// Void reports that the entry has no effect, because a deposed master wrote it. The field is
+	// Void is true if the entry has no effect, because a deposed master wrote it. The field is
 	// omitted if the answer is unknown, for example if the requested range does not include the
 	// start of the epoch.
 	Void         *bool    `json:"void,omitempty"`
 	Transactions []LogTxn `json:"transactions,omitempty"`
-	// Last reports that a chunk is the last one of its transaction.
+	// Last is true if this entry is the last chunk of its transaction.
 	Last bool `json:"last,omitempty"`
 	// Detail is additional information, such as the member list of a membership entry.
 	Detail string `json:"detail,omitempty"`

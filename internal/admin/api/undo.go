@@ -14,7 +14,7 @@ type UndoRequest struct {
 	Commit bool `json:"commit,omitempty"`
 	// Overwrite restores the old values even in rows that later transactions have changed.
 	Overwrite bool `json:"overwrite,omitempty"`
-	// Partial skips conflicting rows and reverts the others.
+	// Partial makes the undo skip conflicting rows, and revert the remaining rows.
 	Partial bool `json:"partial,omitempty"`
 	// By identifies the caller for the action log.
 	By string `json:"by,omitempty"`
@@ -23,8 +23,8 @@ type UndoRequest struct {
 // UndoResult describes an undo or its preview.
 type UndoResult struct {
 	Committed bool `json:"committed"`
-	// Rows counts the row changes that are reverted. Changed counts the conflicts: row changes
-	// whose rows were modified again later.
+	// Rows is the number of row changes that are reverted. Changed is the number of conflicts. A
+	// conflict is a row change whose row was modified again later.
 	Rows    int `json:"rows"`
 	Changed int `json:"changed"`
 	// AlreadyReverted is the set of selected transactions that an earlier undo has reverted.
@@ -39,7 +39,7 @@ type UndoStep struct {
 	// Change is the change that reverts the row. Its Before field is the row as the undone
 	// transaction left it, and its After field is the original row.
 	Change LogChange `json:"change"`
-	// Key names the columns that identify the row, if the table has a key.
+	// Key is the list of columns that identify the row, if the table has a key.
 	Key  []string `json:"key,omitempty"`
 	Done bool     `json:"done"`
 	// Changed describes the conflict, if there is one.
