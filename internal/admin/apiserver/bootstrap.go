@@ -23,8 +23,8 @@ func HandleDiscovery(report func(known []string) (api.Discovery, error)) Handler
 }
 
 // NewBootstrap returns the admin server for a node that has no ID yet. The server answers health
-// probes and discovery requests. It refuses all other requests, with the reason that the callback
-// named waiting returns.
+// probes and discovery requests, and refuses all other requests. The last argument supplies the
+// reason for the refusal.
 func NewBootstrap(t func() *tls.Config, log *slog.Logger, report func(known []string) api.Discovery, waiting func() api.Problem) *Server {
 	s := &Server{o: Options{TLS: t}, log: log, mux: http.NewServeMux(), bodyTimeout: bodyLimit}
 	s.register([]Handler{

@@ -9,8 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// HandleJoin serves api.Join. It requires no certificate: redeem authenticates the caller by the join
-// token.
+// HandleJoin serves api.Join. The route requires no certificate, because the given function
+// authenticates the caller by the join token.
 func HandleJoin(redeem func(context.Context, api.RedeemRequest) (api.RedeemResult, error)) Handler {
 	return Handler{api.Join.Route, func(s *Server, w http.ResponseWriter, r *http.Request) {
 		if r.TLS == nil {

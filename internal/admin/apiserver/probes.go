@@ -56,8 +56,8 @@ func writeHealth(w http.ResponseWriter, r *http.Request, m api.MemberStatus, ok 
 	writeJSON(w, r, code, api.Health{OK: ok, State: m.State})
 }
 
-// withinLag reports whether a follower's replication lag is within the limit. A follower that knows
-// no leader cannot determine its lag.
+// withinLag reports whether a follower's replication lag is within the limit. It returns false if
+// the follower knows of no leader, because the lag is then unknown.
 func withinLag(m api.MemberStatus, limit time.Duration) bool {
 	return m.Lease.Holder != 0 && time.Duration(m.LagSeconds) <= limit
 }

@@ -17,9 +17,9 @@ import (
 )
 
 // Callers with the role "look" must not see row data. Every response passes through visibleTo,
-// which finds the fields to redact by their types, at any depth. The text of problems, events and
-// log records can quote mysqld errors, which may contain row data. Such text is redacted unless the
-// lists below mark it as safe.
+// which searches all nested fields and redacts them according to their Go type. The text of
+// problems, events and log records can quote mysqld errors, which may contain row data. Such text
+// is redacted unless the lists below mark it as safe.
 var (
 	publicProblems = []string{
 		"address_taken", "address_unreachable", "blank", "certificate_expired", "client_addresses", "clock_skewed", "commit_stalled", "cut_off",
@@ -122,10 +122,10 @@ func redactByType(pointer any) (done bool) {
 	case *events.FailoverReport:
 		public := slices.Contains(publicCauses, v.Cause)
 		redactUnless(public, &v.Reason)
-		redactUnless(public || v.Old != v.New, &v.Observed) // if the same node became master again, Observed repeats Reason
+		redactUnless(public || v.Old != v.New, &v.Observed) // if the same node became master again, redact Observed too, because it holds the same text as Reason
 	case *telemetry.EventAttr:
 		redactUnless(slices.Contains(publicLogKeys, v.Key), &v.Value)
-	case *api.LogEntry: // Detail can quote the entry's data, except for the two kinds below
+	case *api.LogEntry: // remove Detail, which can quote row data, unless this is a membership entry or a chunk
 		if v.Kind != paxos.Membership.String() && v.Kind != entry.Chunk.String() {
 			v.Detail = ""
 		}

@@ -157,7 +157,7 @@ func (s *Server) status(ctx context.Context) (api.Status, error) {
 }
 
 // Serve serves requests until ctx ends, and then gives in-flight requests a short grace period. It
-// closes l. It returns nil after ctx has ended.
+// closes the listener. If it stops because ctx has ended, it returns nil.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	hs := &http.Server{
 		Handler:           withBodyTimeout(s.mux, s.bodyTimeout),
