@@ -27,8 +27,7 @@ func parseTimeOfDay(text string) (timeOfDay, error) {
 	return timeOfDay{t.Hour(), t.Minute(), zone}, nil
 }
 
-// on returns the instant at which this time of day occurs, the given number of days after the date
-// of t.
+// on returns this time of day on a certain date: the date of t plus the given number of days.
 func (d timeOfDay) on(t time.Time, days int) time.Time {
 	year, month, date := t.In(d.zone).Date()
 	return time.Date(year, month, date+days, d.hour, d.minute, 0, 0, d.zone)

@@ -101,9 +101,9 @@ func (c *Config) checkBootstrap(k *checker) {
 	k.add(err == nil, "bootstrap.restore_at", fmt.Sprintf("%q is not a time", b.RestoreAt), "use RFC 3339, such as 2026-12-18T10:42:07Z")
 }
 
-// adoptListedName fills in two defaults from bootstrap.members. If advertise.host is empty, it is
-// set to the listed host that begins with this machine's name. If node.name is empty, the node is
-// named after its host.
+// adoptListedName fills in two defaults from bootstrap.members. The default for advertise.host is
+// this machine's entry in that list, found by comparing host names. The default for node.name is
+// advertise.host without its domain.
 func (c *Config) adoptListedName() {
 	machine, _ := os.Hostname() // an error is reported later, by Config.Advertised
 	hosts := c.Bootstrap.Hosts()

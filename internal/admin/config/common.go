@@ -14,8 +14,8 @@ import (
 // silently change query results. The initial value comes from the first master's configuration
 // file. The value changes when the files of all members agree on a new value; see WithCommon.
 
-// Common holds the mysqld options that must be the same on all members, by name. Options at their
-// default are omitted. ZoneOption is always present.
+// Common holds the mysqld options that must be the same on all members, by name. An option is
+// omitted if it has its default value, except that ZoneOption is always present.
 type Common map[string]string
 
 // ZoneOption is the key under which Common holds the machine's time zone.

@@ -82,8 +82,8 @@ type Audit struct {
 	// VerifyRate is the number of rows per second at which a member's new data is compared with the
 	// master's, before the member serves reads. The value configured on the master applies.
 	VerifyRate int `toml:"prove_rate" scope:"cluster"`
-	// MaxRate is the upper limit for Rate and VerifyRate. Both rates rise toward it as long as
-	// commits are not slowed down.
+	// MaxRate is the upper limit, in rows per second, to which Rate and VerifyRate rise
+	// automatically. They rise only while commits are not slowed down.
 	MaxRate int `toml:"max_rate" scope:"cluster"`
 }
 
@@ -372,8 +372,8 @@ func (c *Config) SocketPath() string {
 func (c *Config) Advertised() (Addresses, error) {
 	var err error
 	host := c.Advertise.Host
-	// With bootstrap.members, a node may listen on an address that is not in the member list. In
-	// that case, the node advertises the host name under which it appears in the list.
+	// With bootstrap.members, the node's listen address may differ from its entry in that list. In
+	// that case, the node advertises the host name from the list.
 	hosts, bound := c.Bootstrap.Hosts(), hostOf(c.Listen.Peer)
 	named := slices.Contains(hosts, host) && !slices.Contains(hosts, bound)
 	pick := func(listen, whole string) string {

@@ -92,8 +92,8 @@ func (c *Config) AllowUpgrade(series string) error {
 	return c.RecordSeries(series)
 }
 
-// RefuseUpgrade returns an error of type Faults if the given installation belongs to a later MySQL
-// series than the node may run.
+// RefuseUpgrade returns an error of type Faults if starting the given MySQL installation would
+// upgrade the node's data to a later series without permission.
 func (c *Config) RefuseUpgrade(in install.Install) error {
 	series := c.Series()
 	if !install.NewerSeries(in.Version.Release(), series) {

@@ -113,7 +113,8 @@ func whyNotShared(key string) (why, hint string) {
 	return "unknown key", "'phxsql config show' lists the keys"
 }
 
-// qualify returns a hint that lists the full keys that a name without a section could refer to.
+// qualify returns a hint for a key that was given without its section. The hint lists the full keys
+// that the user may have meant.
 func qualify(name string) string {
 	var keys []string
 	tables, sections := fieldsOf(reflect.ValueOf(new(Config)).Elem())

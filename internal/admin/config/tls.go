@@ -12,13 +12,13 @@ import (
 // ClientTLS describes how the TLS connections of clients are terminated.
 type ClientTLS struct {
 	// ServerOption is the name of a configured TLS option that the proxy cannot implement, such as
-	// a revocation list. If there is such an option, mysqld terminates TLS instead of the proxy,
-	// and the only other field in use is Options.
+	// a revocation list. If ServerOption is set, mysqld rather than the proxy terminates TLS, and
+	// all other fields except Options are unused.
 	ServerOption string
 	// Cert, Key and ClientCA are the paths of the proxy's certificate, private key and client CA
 	// file. Each may be empty.
 	Cert, Key, ClientCA string
-	// Versions is the option tls_version; nil if it is not set.
+	// Versions is the value of mysqld's option tls_version, or nil if that option is not set.
 	Versions *string
 	// Options are the options that remain for mysqld.
 	Options map[string]string
