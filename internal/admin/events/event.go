@@ -1,11 +1,12 @@
-// Package events defines the history of a cluster: its events, a bounded collection of the latest
-// ones, and the report on each change of master that is derived from them.
+// Package events defines the history of a cluster. It provides the event types, a bounded buffer of
+// the latest events, and failover reports. Each report is derived from the events about one change
+// of master.
 //
-// It has no clock, file or goroutine. Package eventlog replicates events through the log and stores
-// them on disk.
+// The package has no clock, file or goroutine. Package eventlog replicates events through the log
+// and stores them on disk.
 //
-// Invariants: an event has one permanent ID, so an event that is proposed twice is recorded once;
-// its size is bounded; readers ignore unknown fields and kinds.
+// Invariants: each event has one permanent ID, so an event that is proposed twice is recorded once;
+// the size of an event is bounded; readers ignore unknown fields and kinds.
 package events
 
 import (
@@ -34,8 +35,8 @@ const (
 	// MasterResumed: a master resumed serving clients in the same epoch. Event.Took is how long it
 	// accepted no writes.
 	MasterResumed Kind = "resumed"
-	// MasterRestarted: a node has restarted, after its previous process exited while it was the
-	// master.
+	// MasterRestarted: a node's process exited while the node was the master, and has now
+	// restarted.
 	MasterRestarted Kind = "returned"
 	// Discarded: a node rolled back transactions that were never chosen.
 	Discarded Kind = "discarded"
@@ -87,7 +88,7 @@ type Cause string
 
 // The causes of a change of master.
 const (
-	CauseSwitchover     Cause = "switchover"      // an operator requested it
+	CauseSwitchover     Cause = "switchover"      // an operator requested a switchover
 	CauseStop           Cause = "stopped"         // the node was shut down
 	CauseServerDied     Cause = "server_died"     // mysqld exited unexpectedly
 	CauseTailEnded      Cause = "tail_ended"      // mysqld's binary log could no longer be read
@@ -119,24 +120,25 @@ type Phase struct {
 // Discard describes the transactions that a node rolled back.
 type Discard struct {
 	Count uint64 `json:"count"`
-	// GTIDs is the set of rolled-back transactions, truncated if it is very long. Chosen counts the
-	// remaining transactions in the same binary log. Those were kept, because they are committed in
-	// the replicated log.
+	// GTIDs is the set of rolled-back transactions, truncated if it is very long. Chosen is the
+	// number of other transactions in the same binary log. Those transactions were kept, because
+	// they are committed in the replicated log.
 	GTIDs  string `json:"gtids"`
 	Chosen uint64 `json:"chosen"`
 	// Through is the last log position that the node knew when it compared its binary log with the
 	// replicated log.
 	Through paxos.Instance `json:"through"`
-	// InEngine and BeforeAck are safety checks; both are 0 unless an acknowledged transaction was
-	// rolled back. InEngine counts the rolled-back transactions that the server still contains, and
-	// is valid only if EngineKnown is set. BeforeAck counts the rolled-back transactions that
-	// precede the last acknowledged binary log position, and is valid only if AckKnown is set.
+	// InEngine and BeforeAck are safety checks. A nonzero value indicates that an acknowledged
+	// transaction was rolled back. InEngine is the number of rolled-back transactions that the
+	// server still contains, and is valid only if EngineKnown is set. BeforeAck is the number of
+	// rolled-back transactions that precede the last acknowledged binary log position, and is valid
+	// only if AckKnown is set.
 	InEngine    uint64 `json:"in_engine"`
 	EngineKnown bool   `json:"engine_known"`
 	AckKnown    bool   `json:"ack_known"`
 	BeforeAck   uint64 `json:"before_ack"`
-	// Evidence is the directory on the node in which the rolled-back transactions are saved.
-	// Truncated reports that the saved file is incomplete.
+	// Evidence is the directory in which the node has saved the rolled-back transactions. Truncated
+	// is true if the saved file is incomplete.
 	Evidence  string `json:"evidence,omitempty"`
 	Truncated bool   `json:"cut,omitempty"`
 }
@@ -178,7 +180,7 @@ type Event struct {
 	GTID    string        `json:"gtid,omitempty"`
 	Discard *Discard      `json:"discard,omitempty"`
 	Audit   *Audit        `json:"audit,omitempty"`
-	// Sessions counts the migrated and closed client sessions, in a SessionsMoved event.
+	// Sessions holds the numbers of migrated and closed client sessions, in a SessionsMoved event.
 	Sessions *SessionOutcomes `json:"sessions,omitempty"`
 	// LastEpoch is used in MasterStarted events. It is the last epoch in which the previous master
 	// was seen to accept writes. If LastEpoch is set, the field Took covers the whole outage since

@@ -38,8 +38,8 @@ type FailoverReport struct {
 	FirstCommit time.Duration `json:"first_commit_ns,omitempty"`
 	// Rollbacks lists the previous master's transactions that nodes rolled back.
 	Rollbacks []Rollback `json:"undone,omitempty"`
-	// Sessions counts the migrated and closed client sessions. It is absent if no node has reported
-	// such counts.
+	// Sessions holds the numbers of migrated and closed client sessions. It is absent if no node
+	// has reported these numbers.
 	Sessions *SessionOutcomes `json:"sessions,omitempty"`
 	// Related are earlier events that led to this change.
 	Related []Event `json:"related,omitempty"`
@@ -90,7 +90,7 @@ func buildReport(began, previous Event, list []Event, used map[string]bool) Fail
 		Cause: began.Cause, Reason: began.Reason, Reporter: began.Node, Observed: began.Reason, OutageStart: began.At.Add(-began.Took),
 	}
 	used[began.ID] = true
-	var oldReport Event // the event in which the old master reports the change; an event recorded at the time is preferred to an event recorded after a restart
+	var oldReport Event // the old master's own report of the change: preferably its MasterEnded event, otherwise its MasterRestarted event
 	for _, e := range list {
 		own := e.Epoch == began.Epoch && e.Node == began.Node
 		past := e.Epoch >= previous.Epoch && e.Epoch < began.Epoch && e.Epoch > 0
@@ -121,15 +121,16 @@ func buildReport(began, previous Event, list []Event, used map[string]bool) Fail
 	return a
 }
 
-// afterPreviousMaster corrects the previous master that a MasterStarted event names, by consulting
-// the preceding MasterStarted event. The name can be wrong if the new master did not observe the
-// previous master. It then names the leader of the preceding epoch, which may never have accepted
-// writes.
+// afterPreviousMaster returns a MasterStarted event with a corrected Peer field, which names the
+// previous master. The correct value comes from the preceding MasterStarted event.
+//
+// Peer can be wrong if the new master never observed the previous master. In that case, Peer names
+// the leader of the preceding epoch, and that leader may never have accepted writes.
 func afterPreviousMaster(began, previous Event) Event {
 	if began.LastEpoch >= previous.Epoch || began.Peer == 0 {
 		return began
 	}
-	if began.LastEpoch != 0 { // the measured outage wrongly includes the term of a master that the node did not observe
+	if began.LastEpoch != 0 { // discard the measured outage, because it wrongly includes time during which an unobserved master was serving
 		began.LastEpoch, began.Took = 0, total(began.Phases)
 	} else if previous.Epoch+1 == began.Epoch {
 		return began
@@ -150,17 +151,17 @@ func resumed(ended Event, list []Event) bool {
 // late to notice that it has lost its role.
 func (a *FailoverReport) useMeasuredOutage(oldReport Event) {
 	if oldReport.Kind == MasterRestarted && oldReport.LastAlive.After(a.OutageStart.Add(aliveInterval)) && oldReport.LastAlive.Before(a.At) {
-		a.Took = a.At.Sub(oldReport.LastAlive) // the new master was partitioned while the old one still served
+		a.Took = a.At.Sub(oldReport.LastAlive) // shorten the outage: the old master kept serving while the new master was partitioned from it
 	}
 	if len(a.Phases) > 0 {
 		switch rest, first := a.Took-total(a.Phases), a.Phases[0]; {
 		case rest > phaseTolerance:
 			a.Phases = slices.Concat([]Phase{{phaseEarlier, rest}}, a.Phases)
 		case first.Name == phaseDetected && -rest > first.Took/2:
-			a.Phases = a.Phases[1:] // see inferOutage
+			a.Phases = a.Phases[1:] // drop the first phase, which was measured wrongly; see inferOutage
 		}
 	}
-	if total(a.Phases) > a.Took+aliveInterval { // trim the phases: a re-elected master measures them from the end of another node's leadership, which can precede the outage
+	if total(a.Phases) > a.Took+aliveInterval { // trim the phases to fit the outage; a re-elected master starts timing them when another node's leadership ends, which can be before the outage begins
 		a.Phases = lastPhases(a.Phases, a.Took)
 	}
 	if oldReport.Kind == MasterEnded && oldReport.Took > 0 {
@@ -169,9 +170,9 @@ func (a *FailoverReport) useMeasuredOutage(oldReport Event) {
 	a.OutageStart = a.At.Add(-a.Took)
 }
 
-// inferOutage estimates the outage when the new master has measured only its own promotion, because
-// it has restarted or runs an older release. The estimate compares timestamps from the clocks of
-// two machines.
+// inferOutage estimates the outage by comparing timestamps from the clocks of two machines. It is
+// used if the new master has measured only its own promotion, as happens after a restart or with an
+// older release.
 func (a *FailoverReport) inferOutage(oldReport Event) {
 	switch {
 	case oldReport.Kind == MasterEnded && oldReport.At.Before(a.At):

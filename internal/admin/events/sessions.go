@@ -10,9 +10,10 @@ import (
 // SessionOutcomes counts the outcomes of client sessions at a change of master. Clients that were
 // connected to a node that failed are not counted.
 type SessionOutcomes struct {
-	// Migrated sessions continued on the new master.
+	// Migrated is the number of sessions that continued on the new master.
 	Migrated uint64 `json:"migrated"`
-	// Closed counts the sessions that were closed, by the reason why they could not migrate.
+	// Closed is the number of sessions that were closed, for each reason that prevented a
+	// migration.
 	Closed map[string]uint64 `json:"closed,omitempty"`
 }
 
