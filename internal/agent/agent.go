@@ -178,7 +178,7 @@ func (a *Agent) check(ctx context.Context) error {
 	if errors.Is(err, install.ErrNotFound) {
 		a.install, a.noEngine = install.Install{Server: "none"}, hint.Add(err, "install MySQL, or run 'phxsql engine fetch'")
 		if a.witness() || datadir.HasLog(a.cfg.Node.DataDir) {
-			return nil // a witness needs no MySQL, and only the log can tell whether this node is a witness
+			return nil // continue without MySQL: a witness does not need it, and an existing log may show that this node is a witness
 		}
 		return a.noEngine
 	}

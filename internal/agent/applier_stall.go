@@ -39,7 +39,7 @@ func (h *applierStall) due(executed *gtid.Set, now time.Time) bool {
 }
 
 // resolveStall breaks a deadlock between replication and clients. If replication has been waiting
-// for stallTimeout, it kills the client sessions that are also waiting for locks.
+// for stallTimeout, resolveStall kills the client sessions that are also waiting for locks.
 func (d *localServer) resolveStall(ctx context.Context, executed *gtid.Set) error {
 	if !d.stall.due(executed, time.Now()) {
 		return nil

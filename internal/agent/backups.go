@@ -47,8 +47,7 @@ func buildBackups(a *Agent) {
 	peers.Handle(a.peers, callVerifyBackup, a.backups.onVerify)
 }
 
-// elected reports whether this node is elected as the backup sender, the member that writes
-// backups.
+// elected reports whether this node is currently selected to write the backups.
 func (b *backups) elected() bool {
 	now := time.Now()
 	var all []backup.Candidate
@@ -70,9 +69,9 @@ func (b *backups) elected() bool {
 	return backup.Elect(all) == b.a.cfg.Node.ID
 }
 
-// named reports whether the setting backup.member names this node. Each member evaluates the
-// setting for itself and announces the result. The members therefore agree on who writes the
-// backups, even if their configuration files differ.
+// named reports whether the setting backup.member selects this node. Each member compares the
+// setting only with its own name and ID, and announces the result. The members therefore agree on
+// who writes the backups, even if their configuration files differ.
 func (b *backups) named() bool {
 	member := b.a.settings.Now().Backup.Member
 	return member != "" && (member == b.a.cfg.DisplayName() || member == strconv.FormatUint(uint64(b.a.cfg.Node.ID), 10))
@@ -107,9 +106,9 @@ func (b *backups) usedByOthers(target string) bool {
 }
 
 // repaired returns the log position through which the local server has performed all row repairs
-// that consistency checks have requested. On a follower, it returns the position of the replication
-// source, because the source pauses at each repair request until the repair is done. The master
-// never needs repairs, because its rows are authoritative.
+// that consistency checks have requested. On a follower, this is the position that the node's
+// replication source has reached, because the source pauses at each repair request until the repair
+// is done. The master never needs repairs, because its rows are authoritative.
 func (b *backups) repaired() paxos.Instance {
 	if b.a.serves() {
 		return b.a.group.Chosen()

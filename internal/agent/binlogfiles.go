@@ -17,8 +17,8 @@ import (
 // callBeginFile asks the leader to start a new binary log file: beginFileRequest -> peers.Nothing.
 const callBeginFile = "binlog_begin_file"
 
-// beginFileRequest asks the leader to start a new binary log file. It is sent by a member that does
-// not know where any of the existing files begins.
+// beginFileRequest asks the leader to start a new binary log file. A member sends this request if
+// it knows the start position of no existing file.
 type beginFileRequest struct {
 	// Through is the log position that the member's journal has reached. Any binary log file that
 	// starts after this position satisfies the request.
@@ -27,15 +27,15 @@ type beginFileRequest struct {
 
 const (
 	fileCheckInterval = 10 * time.Second
-	// fileStep is the increment of the file number each time a member requests a new binary log
-	// file. The increment is large so that no member can have used the new number already: changes
-	// of master and rotation at 128 MiB create far fewer files.
+	// fileStep is added to the binary log file number each time a member requests a new file. The
+	// step is large, so that the new number is unused on all members. Numbers otherwise advance
+	// only at a change of master or after 128 MiB, which uses far fewer numbers.
 	fileStep = 1_000_000
 )
 
-// ensureFilesKnown makes sure that this node knows where a binary log file begins. Until it does,
-// it keeps asking the leader to start a new file. This is needed if the node's log was trimmed by
-// an older release that did not track files.
+// ensureFilesKnown asks the leader to start a new binary log file whenever this node does not know
+// the start position of any file. The positions can be unknown if an older release, which did not
+// track files, has trimmed the node's log.
 func (b *binlogReaders) ensureFilesKnown(ctx context.Context) {
 	for range retry.Every(ctx, fileCheckInterval) {
 		through := b.journal.Through()

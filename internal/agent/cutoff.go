@@ -15,8 +15,8 @@ import (
 const leaderlessTimeout = 1500 * time.Millisecond
 
 // aliveTimeout returns how long a member counts as alive after its last announcement. The timeout
-// is shorter while there is no leader. Otherwise stale announcements would make the node report a
-// former master as the current master.
+// is shorter while there is no leader, so that a stale announcement does not make a former master
+// appear to be the current master.
 func aliveTimeout(leaderless bool) time.Duration {
 	if leaderless {
 		return leaderlessTimeout
@@ -130,9 +130,9 @@ func noMaster(st api.Status) api.Problem {
 	return p
 }
 
-// clarifyNoLeader rewords other members' no_leader problems if this node knows of a master. The
-// cluster then has a leader, so the real fault is in the network between the reporting member and
-// the master.
+// clarifyNoLeader rewords the no_leader problems of other members, if this node knows of a master.
+// A master implies that the cluster has a leader. The real fault is therefore in the network
+// between the master and the member that reports the problem.
 func clarifyNoLeader(members []api.MemberStatus) {
 	i := slices.IndexFunc(members, func(m api.MemberStatus) bool { return m.Master })
 	if i < 0 {

@@ -67,9 +67,9 @@ func (n upstreamNode) unfit() string {
 	return "it is starting or stopping"
 }
 
-// checkMembersSupportImport rejects an import unless every member is known to support imports,
-// because any member could become the master during the import. A member that is down also causes a
-// rejection, because it may run an older release.
+// checkMembersSupportImport returns an error unless every member is known to support imports. All
+// members need that support, because any member could become the master during the import. A member
+// that is down counts as lacking support, because it may run an older release.
 func (n upstreamNode) checkMembersSupportImport(filtered bool) error {
 	for _, m := range n.group.Leader().Members.List {
 		if an, up := n.peers.Alive(m.ID); m.ID != n.self && (!up || !an.Follows || filtered && !an.Filters) {

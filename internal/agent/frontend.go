@@ -141,8 +141,8 @@ func (d *frontend) openTLS(advertised config.Addresses, witness bool) error {
 	return nil
 }
 
-// secondSecret returns an issuer of client port certificates, derived from the second cluster
-// secret that exists during a rotation. It returns nil if there is no second secret.
+// secondSecret returns the certificate issuer for the client ports that is derived from the second
+// cluster secret. A second secret exists only during a rotation; at other times, the result is nil.
 func secondSecret(s *identity.Secret) *pki.Source {
 	if s.Second() == nil {
 		return nil
@@ -156,7 +156,7 @@ func (d *frontend) renew() {
 		if err := d.ports.Renew(pki.Source{Derive: d.secret.Derive, Cluster: d.secret.Fingerprint()}, secondSecret(d.secret)); err != nil {
 			d.log.Error("client port certificates not renewed", telemetry.KeyError, err, telemetry.KeyHint, "restart this node")
 		}
-		if _, err := os.Stat(d.authorityPath()); err == nil { // if the file is missing, mysqld has not served clients yet
+		if _, err := os.Stat(d.authorityPath()); err == nil { // update ca.pem only if it exists; a missing file means that mysqld has not served clients yet
 			d.publishAuthority()
 		}
 	}
@@ -223,8 +223,8 @@ func (d *frontend) peer(addr string) (v header.Version, passesTLS bool) {
 	return header.Markers, false
 }
 
-// memberAt returns the member whose read-write port has the given address, and its announcement.
-// The announcement is nil if there is no such member.
+// memberAt finds the member whose read-write port has the given address. It returns the member's ID
+// and latest announcement. The announcement is nil if there is no such member.
 func (d *frontend) memberAt(addr string) (paxos.NodeID, *peers.Announcement) {
 	for _, p := range d.transport.Status().Peers {
 		found, _ := d.peers.RWAddr(p.ID)

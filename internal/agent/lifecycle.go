@@ -68,8 +68,9 @@ type inbound struct {
 	*peers.Peers
 }
 
-// start starts all components. Their goroutines run concurrently, so a component can rely only on
-// the synchronous calls above it having finished, not on the progress of other goroutines.
+// start starts all components. Their goroutines run concurrently, so a component must not rely on
+// the progress of another goroutine. It can rely only on the synchronous calls that precede it in
+// this function.
 func (a *Agent) start() {
 	t := a.tasks
 
@@ -144,10 +145,10 @@ func (a *Agent) start() {
 	t.startCritical(func(ctx context.Context) error { return admin.Serve(ctx, a.listeners.admin) })
 }
 
-// shutdown is the graceful part of stopping a node, during which all components still run. The
-// control loop transfers leadership and shuts mysqld down. On the master, the switchover migrates
-// or closes the client sessions. On any other node, shutdown first closes each session at a point
-// where its client loses no work.
+// shutdown is the graceful part of stopping a node. All components are still running, and the
+// control loop transfers leadership and shuts mysqld down. If this node is the master, the
+// resulting switchover migrates or closes the client sessions. Otherwise shutdown first closes each
+// session itself, at a point where the client loses no work.
 func (a *Agent) shutdown() {
 	a.stopping.Store(true)
 	if s := a.loop.Last(); s != nil && s.View.Gate != decide.GateOpen {

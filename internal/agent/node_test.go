@@ -196,9 +196,10 @@ func TestSingleNodeLifecycle(t *testing.T) {
 }
 
 // plantGrants simulates a server that crashed during DROP PROCEDURE or DROP FUNCTION: the routine
-// is gone, but its grants remain. It also creates grants that the cleanup must keep. DROP DATABASE
-// leaves those grants behind by design, and they must survive even if a routine of the same name
-// was dropped earlier.
+// is gone, but its grants remain.
+//
+// It also uses DROP DATABASE, which by design keeps the grants on the database's routines. The
+// cleanup must keep those grants too, even if a routine of the same name was dropped earlier.
 func plantGrants(t *testing.T, ctx context.Context, cfg config.Config, db *sql.DB) {
 	t.Helper()
 	for _, q := range []string{

@@ -28,7 +28,8 @@ type preparedCheck struct {
 const blockedAfter = time.Second
 
 // unblockReplication checks whether the applier is waiting for a lock that a prepared XA
-// transaction holds. If so, it evicts the prepared transactions to release their locks.
+// transaction holds. If so, unblockReplication evicts the prepared transactions from the server,
+// which releases their locks.
 func (d *localServer) unblockReplication(ctx context.Context, executed *gtid.Set) error {
 	x := &d.xa
 	if x.executed == nil || !x.executed.Equal(executed) {
@@ -43,7 +44,7 @@ func (d *localServer) unblockReplication(ctx context.Context, executed *gtid.Set
 		return err
 	}
 	if err = d.EvictPrepared(ctx); errors.Is(err, sqladmin.ErrBusy) {
-		d.alters.Cancel() // cancel the concurrent ALTER TABLE, which prevents the eviction while it runs
+		d.alters.Cancel() // a running concurrent ALTER TABLE prevents the eviction, so cancel that statement
 		return nil
 	}
 	return err
@@ -75,8 +76,8 @@ func (d *localServer) reconcilePreparedLater(ctx context.Context) error {
 		return nil
 	}
 	defer d.role.Unlock()
-	// Do not stop the applier unless an XA transaction is prepared, because stopping has to wait
-	// for the applier's running transactions.
+	// The checks below avoid stopping the applier if no XA transaction is prepared. Stopping the
+	// applier is slow, because it waits for the transactions that are being applied.
 	executed, err := d.executed(ctx)
 	if err != nil || !d.xa.log.Contains(executed) {
 		return err

@@ -24,9 +24,9 @@ type readyView struct {
 	unconnected []paxos.NodeID
 }
 
-// reason returns why the node is not ready, or "" if it is ready. The node stays ready if another
-// member is down. Otherwise all remaining members would be taken out of service, although they have
-// a quorum.
+// reason returns why the node is not ready, or "" if it is ready. The failure of another member
+// does not affect this node's readiness. If it did, one failure would take all remaining members
+// out of service, although they have a quorum.
 func (v readyView) reason() string {
 	switch {
 	case v.stopping:

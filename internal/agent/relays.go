@@ -154,10 +154,12 @@ func deriveUUID(secret *identity.Secret, use string) gtid.UUID {
 	return u
 }
 
-// caughtUp returns the log position that this node must reach to have caught up. The position
-// covers all entries that were chosen before the node started. The second result is false until the
-// position is known. The position comes from a leader that knows all chosen entries, and that is
-// either the master or replicating from an external source server.
+// caughtUp returns the log position at which this node counts as caught up. The position covers all
+// entries that were chosen before the node started. The second result is false until the position
+// is known.
+//
+// The position comes from the leader, which must know all chosen entries. The leader must also be
+// the master, or be replicating from an external source server.
 func (a *Agent) caughtUp() (paxos.Instance, bool) {
 	v := a.group.Leader()
 	if v.Leader == a.cfg.Node.ID {

@@ -15,11 +15,13 @@ import (
 // dropped; see journal.Journal.Dropped.
 type droppedRoutines func(ctx context.Context, executed *gtid.Set) ([]queryevent.Routine, error)
 
-// finishDrops completes DROP PROCEDURE, DROP FUNCTION and DROP LIBRARY statements that were
-// interrupted in an earlier run of this server or of its clone donor; see queryevent.Routine. It
-// runs once per server process. It must run while replication is stopped and before any client has
-// written, because it would mistake newly created objects for remnants of a DROP. The caller holds
-// d.role.
+// finishDrops completes interrupted DROP PROCEDURE, DROP FUNCTION and DROP LIBRARY statements; see
+// queryevent.Routine. The interruption happened in an earlier run of this server, or on the server
+// that was cloned to create this server's data.
+//
+// finishDrops runs once per server process. It must run while replication is stopped and before any
+// client has written. Otherwise it would mistake newly created objects for remnants of a DROP. The
+// caller holds d.role.
 func (d *localServer) finishDrops(ctx context.Context) error {
 	if d.dropsFinished.Load() || d.dropped == nil {
 		return nil

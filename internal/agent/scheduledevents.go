@@ -39,8 +39,8 @@ type scheduledEvents struct {
 // EnableEvents starts enabling the replicated events in the background. Failures are retried until
 // DisableEvents or MakeReadOnly is called, or the server exits.
 //
-// EnableEvents also deletes the relay logs. That work is done here because this is the only step of
-// a promotion that clients do not wait for.
+// EnableEvents also deletes the relay logs, because it is the only step of a promotion that does
+// not delay clients.
 func (d *localServer) EnableEvents(step context.Context) error {
 	d.events.stop()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -119,7 +119,7 @@ func (d *localServer) pauseEvents(ctx context.Context) error {
 
 // eventsAllowed returns a function that reads the setting engine.run_events, for use as
 // scheduledEvents.allowed. The function reads directly from the journal, because the node's own
-// copy of the settings is updated later.
+// copy of the settings lags behind the journal.
 func eventsAllowed(j *journal.Journal, fromFile bool) func() (bool, <-chan struct{}) {
 	return func() (bool, <-chan struct{}) {
 		s, changed := j.Settings()
@@ -165,7 +165,7 @@ func (e *scheduledEvents) report(err error) (was error) {
 	return was
 }
 
-// problems reports scheduled events that are not running on the master.
+// problems returns a problem if scheduled events are not running on the master.
 func (e *scheduledEvents) problems() []api.Problem {
 	e.mu.Lock()
 	defer e.mu.Unlock()

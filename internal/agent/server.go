@@ -33,7 +33,7 @@ type localServer struct {
 	source  sqladmin.Source // the replication source that serves the node's log as a binary log; guarded by the role mutex
 	uuid    atomic.Pointer[gtid.UUID]
 
-	process atomic.Pointer[serverProcess] // the running process; nil during a deliberate restart, whose exit must not be reported
+	process atomic.Pointer[serverProcess] // the running process; nil during a deliberate restart, so that the old process's exit is not reported
 	owned   atomic.Bool                   // set once the server has taken over its prepared XA transactions; see OwnPrepared
 	// fenced is true from the moment Fence makes the master read-only until the server gets another
 	// role. It changes only while the role mutex is held.
@@ -113,8 +113,8 @@ func (d *localServer) prepareAsReplica(ctx context.Context) error {
 	return d.Binlog.ReleaseCommits(ctx)
 }
 
-// watch reports the exit of the server process, unless OwnPrepared caused the exit by restarting
-// the server.
+// watch arranges for the exit of the server process to be reported. An exit is not reported if it
+// is part of a restart by OwnPrepared.
 func (d *localServer) watch(l *serverProcess) {
 	d.process.Store(l)
 	ended := d.Exited()
@@ -134,9 +134,10 @@ func (d *localServer) lastReason() string {
 	return e.Reason
 }
 
-// OwnPrepared makes the server take over the XA transactions that replication has prepared. This
-// happens once, before the server becomes the master, and may restart the server. OwnPrepared first
-// completes any interrupted DROP statements for stored routines; see finishDrops.
+// OwnPrepared makes the server take over the prepared XA transactions that it has received through
+// replication. The takeover happens once, before the server becomes the master, and can require a
+// restart of the server. OwnPrepared first completes any interrupted DROP statements for stored
+// routines; see finishDrops.
 func (d *localServer) OwnPrepared(ctx context.Context) error {
 	d.role.Lock()
 	err := errors.Join(d.finishDrops(ctx), d.reconcilePrepared(ctx))
@@ -182,10 +183,10 @@ func (d *localServer) Kill(report func(error)) {
 	}()
 }
 
-// releaseCommits lets a read-only master run as a replica, by making commits stop waiting for the
-// semi-sync acknowledgment. It also rotates the binary log, so that the old contents need not be
-// read when this node next becomes the master. Errors are ignored, because StartReplica releases
-// the commits again, and the rotation is only an optimization.
+// releaseCommits turns off the wait for semi-sync acknowledgments, so that a demoted, read-only
+// master can run as a replica. It also rotates the binary log, so that the old contents need not be
+// read when this node next becomes the master. Errors are ignored, because StartReplica turns off
+// the wait again, and the rotation is only an optimization.
 func (d *localServer) releaseCommits(ctx context.Context) {
 	if d.Binlog.ReleaseCommits(ctx) == nil {
 		_ = d.Binlog.Rotate(ctx)
@@ -263,9 +264,9 @@ func (d *localServer) Fence(ctx context.Context) error {
 	return d.Binlog.SetReadOnly(ctx, true)
 }
 
-// MakeReadOnly makes the server read-only. It first kills the remaining client sessions, whose
-// sockets are already closed, because setting super_read_only would wait for those sessions. A
-// session that is waiting in its commit is not interrupted.
+// MakeReadOnly makes the server read-only. It first kills the remaining client sessions, because
+// setting super_read_only would otherwise wait for them. The sockets of those sessions are already
+// closed. A session that is waiting for its commit to finish is not interrupted.
 func (d *localServer) MakeReadOnly(ctx context.Context) error {
 	d.events.stop()
 	d.role.Lock()
@@ -348,8 +349,8 @@ func (d *localServer) WaitExecuted(ctx context.Context, set *gtid.Set) error {
 	return d.Replica.WaitForExecuted(ctx, set.String())
 }
 
-// AwaitExecuted waits until the server has executed a GTID set that a client's read needs to see.
-// Unlike WaitExecuted, it kills no sessions.
+// AwaitExecuted waits until the server has executed the given GTID set, so that a client's read
+// sees those transactions. Unlike WaitExecuted, it kills no sessions.
 func (d *localServer) AwaitExecuted(ctx context.Context, set string) error {
 	if set == "" {
 		return nil

@@ -78,8 +78,9 @@ func (s *switchovers) serves() bool {
 	return last != nil && last.State() == api.StateMaster
 }
 
-// objection returns a problem if a member must not become the master yet, because an altered table
-// has not been compared on that member. It implements control.Options.Objection.
+// objection returns a problem if the given member must not become the master yet. That is the case
+// if a table was altered, and the member's copy of the table has not been verified since. The
+// method implements control.Options.Objection.
 func (s *switchovers) objection(to paxos.NodeID) decide.Problem {
 	if refusal := s.auditor.Unverified(to); refusal != nil {
 		return decide.Problem{Name: refusal.Name, Reason: refusal.Reason, Hint: refusal.Hint}
