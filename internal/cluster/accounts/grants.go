@@ -12,10 +12,11 @@ import (
 // because a client's lock can make the statement fail indefinitely.
 const grantsRetryDelay = 10 * time.Second
 
-// granter runs on the master, and grants missing privileges to client accounts in two cases.
-// Administrator accounts that an earlier release created get the privileges that this release gives
-// administrators. Accounts with a grant on a schema pattern get a matching grant on each new
-// schema.
+// granter runs on the master, and grants missing privileges to client accounts in two cases:
+//   - An earlier release created an administrator account. The account gets all privileges that
+//     the current release gives to administrators.
+//   - An account has a grant on a schema pattern. The account gets the same grant on each new
+//     schema that matches the pattern.
 type granter struct {
 	renewed bool           // true once the administrators' privileges have been updated since this node became the master
 	through paxos.Instance // log position of the last check that left no grant missing

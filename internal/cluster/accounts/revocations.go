@@ -18,11 +18,12 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Revocations completes REVOKE statements on schema patterns. The node expands each grant on a
-// schema pattern into a grant on every matching schema. MySQL's REVOKE on the pattern does not
-// remove these per-schema grants, so Revocations removes them. It sees each REVOKE before the
-// commit is acknowledged, and therefore before the server responds to the client. It implements
-// proxy.Revocations, and is safe for concurrent use.
+// Revocations completes REVOKE statements that name a schema pattern. The node expands each grant
+// on a pattern into separate grants on the matching schemas. When the pattern is revoked, MySQL
+// keeps these per-schema grants, so Revocations removes them.
+//
+// Revocations sees each REVOKE before the commit is acknowledged, and therefore before the server
+// responds to the client. It implements proxy.Revocations, and is safe for concurrent use.
 type Revocations struct {
 	accounts      *account.Clients
 	awaitExecuted func(ctx context.Context, gtids string) error
@@ -43,8 +44,8 @@ type revocation struct {
 	missed []rewrite.PatternRevoke
 }
 
-// keepRevocations is how long a REVOKE statement is remembered if the proxy never asks to complete
-// it. That happens, for example, if a scheduled event ran the statement.
+// keepRevocations is how long a REVOKE statement is remembered if the proxy never calls Complete
+// for it. The proxy makes no such call if, for example, a scheduled event ran the statement.
 const keepRevocations = time.Minute
 
 // NewRevocations returns the Revocations of a server.
@@ -112,8 +113,8 @@ func (r *Revocations) of(connection uint32) *revocation {
 // call of Complete.
 func (r *Revocations) Pending(connection uint32) bool { return r.of(connection) != nil }
 
-// Complete finishes a connection's REVOKE statements on schema patterns, by revoking the per-schema
-// grants that those patterns were expanded into.
+// Complete finishes a connection's REVOKE statements on schema patterns. It revokes the per-schema
+// grants that the node had derived from those patterns.
 func (r *Revocations) Complete(ctx context.Context, connection uint32) error {
 	p := r.of(connection)
 	if p == nil {

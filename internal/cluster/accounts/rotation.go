@@ -143,8 +143,9 @@ func (a *Keeper) onRotate(ctx context.Context, _ paxos.NodeID, req api.RotateReq
 	}
 }
 
-// rotation lists the members that have and have not completed the rotation at the given log
-// position. The result pending is true if a live member has not completed it.
+// rotation returns the progress of the password rotation at the given log position: which members
+// have completed the rotation, and which have not. The second result is true if a live member has
+// not completed it.
 func (a *Keeper) rotation(at paxos.Instance) (res api.RotateResult, pending bool) {
 	res = api.RotateResult{At: at, Done: []paxos.NodeID{}, Waiting: []paxos.NodeID{}}
 	for _, m := range a.o.Members() {
