@@ -10,9 +10,9 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-// reportAfter lists when a node reports how many of its client sessions have migrated or were
-// closed, as delays after a change of master. There are several reports, because idle sessions may
-// migrate late.
+// reportAfter holds the delays, counted from a change of master, at which a node reports the
+// outcomes of its client sessions (migrated or closed). There are several reports, because idle
+// sessions may migrate late.
 var reportAfter = []time.Duration{2 * time.Second, 30 * time.Second, 10 * time.Minute}
 
 // sessionOutcomes reports how many client sessions migrated or were closed at each change of

@@ -184,8 +184,9 @@ type topAnswer struct {
 	Incomplete []string             `json:"incomplete"`
 }
 
-// startSlack is how long after the beginning of a requested time range a member may have started,
-// without its statistics being marked as incomplete.
+// startSlack is a tolerance for members that started recently. A member's statistics are marked as
+// incomplete only if the member started more than startSlack after the beginning of the requested
+// time range.
 const startSlack = time.Minute
 
 func (r *Recorder) ownTop(ctx context.Context, _ paxos.NodeID, q topQuery) (a topAnswer, err error) {

@@ -41,8 +41,8 @@ func sum(a, b api.StatementTotals) api.StatementTotals {
 	}
 }
 
-// others returns the aggregate entry under which statement s is counted when it is not listed
-// individually.
+// others returns the key of the aggregate entry for statement s. Statements that are not listed
+// individually are added to that entry.
 func others(s api.Statement) api.Statement { return api.Statement{System: s.System} }
 
 // trimmed returns totals that list at most n statements individually. The remaining statements are
@@ -138,8 +138,8 @@ func newTopQuery(span api.TimeRange, now time.Time) topQuery {
 	return topQuery{api.TimeRange{From: span.From.Truncate(step), To: span.To.Add(step - 1).Truncate(step)}, step}
 }
 
-// read returns the statement statistics for a time range. It returns false if no series has the
-// time step that the query requests.
+// read returns the statement statistics for a time range. The second result is false if the query's
+// time range or step length is not supported.
 func (s *statements) read(q topQuery, member paxos.NodeID) ([]api.StatementStats, bool) {
 	i := slices.IndexFunc(statementResolutions, func(r resolution) bool { return r.step == q.Step })
 	if i < 0 || q.To.Before(q.From) || !q.From.Equal(q.From.Truncate(q.Step)) || q.To.Sub(q.From) > 2*statementResolutions[i].length {
