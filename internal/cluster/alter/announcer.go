@@ -30,8 +30,9 @@ type Announcer struct {
 	Active func() bool
 	// Place appends a notice of kind entry.Alter to the log, and returns when it is chosen.
 	Place func(ctx context.Context, text []byte) error
-	// Refuses, if not nil, can prevent a statement from being announced. It returns an error if
-	// followers must wait for the master to commit the statement before they start it.
+	// Refuses, if not nil, is called before a statement is announced. It returns an error to
+	// prevent the announcement. Followers then start the statement only after the master has
+	// committed it.
 	Refuses func(ctx context.Context, l sqladmin.TableLock, text string) error
 	Logger  *slog.Logger
 
@@ -66,8 +67,9 @@ func (a *Announcer) Run(ctx context.Context) {
 func (a *Announcer) poll(ctx context.Context) error {
 	locks, err := a.Server.Locks(ctx)
 	if c := a.current; c != nil && (!a.Active() || err == nil && !stillHeld(locks, c.lock)) {
-		// Announce that the statement has ended. Followers roll back even if this notice is lost,
-		// because they time out once the master stops repeating its earlier notice.
+		// Announce that the statement has ended. Even if this notice is lost, followers roll the
+		// statement back after a timeout, because the master has stopped repeating its
+		// announcement.
 		a.current = nil
 		return a.place(ctx, notice{ID: c.notice.ID, Ended: true})
 	}
@@ -112,8 +114,8 @@ func stillHeld(locks []sqladmin.TableLock, l sqladmin.TableLock) bool {
 	})
 }
 
-// choose selects the statement to announce next: the statement that holds the given locks. It
-// selects nothing if followers cannot execute that statement.
+// choose makes the statement that holds the given locks the next statement to announce, unless
+// followers cannot execute that statement.
 func (a *Announcer) choose(ctx context.Context, owned []sqladmin.TableLock) error {
 	statement, undescribed := a.Server.Describe(ctx, owned[0])
 	locks, err := a.Server.Locks(ctx)

@@ -50,8 +50,8 @@ func newAttempt(f *Follower, n notice, p plan, start *gtid.Set) *attempt {
 	return a
 }
 
-// choose records the GTID under which the master committed the statement, and the set of
-// transactions that precede it. The caller holds f.mu.
+// choose records the GTID under which the master committed the statement. It also records the
+// earlier transactions that the statement must wait for. The caller holds f.mu.
 func (a *attempt) choose(g gtid.GTID, before *gtid.Set) {
 	a.chosen = g
 	if !a.plan.commutes {
@@ -59,8 +59,8 @@ func (a *attempt) choose(g gtid.GTID, before *gtid.Set) {
 	}
 }
 
-// observe returns the statement's current state, with only the fields that depend on the log filled
-// in. It also returns the GTID of the master's transaction.
+// observe returns a partial view of the statement's state: it fills in only the fields that depend
+// on the log. It also returns the GTID of the master's transaction.
 func (a *attempt) observe(executed *gtid.Set) (view, gtid.GTID) {
 	a.f.mu.Lock()
 	defer a.f.mu.Unlock()
@@ -106,8 +106,8 @@ func (a *attempt) cause(err error) error {
 }
 
 // prepare waits until the server has executed all transactions that precede the master's notice. It
-// then allocates the marker: the local GTID under which the statement will commit. It also ensures
-// that the statement does not run twice, because the server may have committed it before a crash.
+// then allocates the marker: the local GTID under which the statement will commit. If the server
+// already committed the statement before a crash, prepare prevents it from running again.
 func (a *attempt) prepare() (gtid.GTID, error) {
 	for interval := fastPoll; ; interval = min(2*interval, slowPoll) {
 		executed, err := a.f.o.Executed(a.ctx)
@@ -132,7 +132,7 @@ func (a *attempt) hold(src sqladmin.Source) (*sqladmin.HeldAlter, error) {
 			return nil, err
 		}
 		held, err := a.f.o.Server.Alters.Hold(a.ctx, a.notice.Schema, a.notice.Table, src)
-		if errors.Is(err, sqladmin.ErrNotReplicating) { // this node may have been promoted; its replication source still delivers notices briefly afterward
+		if errors.Is(err, sqladmin.ErrNotReplicating) { // give up, because this node may have been promoted; notices still arrive briefly after a promotion
 			return nil, errCanceled
 		}
 		if !errors.Is(err, sqladmin.ErrBusy) {

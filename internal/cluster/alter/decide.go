@@ -6,13 +6,13 @@ import (
 )
 
 const (
-	// blockLimit is how long replication may wait for a lock while the ALTER TABLE is waiting for
-	// replication to advance. A longer wait probably means that the ALTER TABLE itself blocks
+	// blockLimit is the longest tolerated lock wait of ordinary replication, while the ALTER TABLE
+	// needs replication to advance. A longer wait probably means that the ALTER TABLE itself blocks
 	// replication.
 	blockLimit = 2 * time.Second
-	// commitLimit is how long the ALTER TABLE and replication may both wait for locks, after the
-	// ALTER TABLE has been allowed to commit. The limit breaks deadlocks, which a prepared XA
-	// transaction can cause.
+	// commitLimit is a deadlock timeout that applies after the ALTER TABLE has been allowed to
+	// commit. If both the ALTER TABLE and replication wait for locks for this long, the ALTER TABLE
+	// is rolled back. A prepared XA transaction can cause such a deadlock.
 	commitLimit = 5 * time.Second
 	// silenceLimit is how long a follower keeps running a statement without a new notice from the
 	// master, which normally repeats its notice periodically.

@@ -46,7 +46,7 @@ type Follower struct {
 	markers *markers
 
 	mu       sync.Mutex
-	through  paxos.Instance // log position of the newest notice or epoch; earlier entries have been seen before, and are ignored
+	through  paxos.Instance // log position of the newest notice or new epoch; notices and epochs up to this position are duplicates, and are ignored
 	current  *attempt       // the running attempt, or nil
 	pending  *attempt       // the attempt that starts when the running attempt ends
 	finished string         // the ID of a finished statement, which must not be attempted again
@@ -94,8 +94,8 @@ func (f *Follower) Notice(at paxos.Instance, text []byte, given *gtid.Set) {
 	f.startPending()
 }
 
-// newest returns the most recent attempt. Only that attempt can correspond to a statement that
-// arrives in the log. The caller holds f.mu.
+// newest returns the most recent attempt. When a committed statement arrives in the log, it is
+// compared only with this attempt. The caller holds f.mu.
 func (f *Follower) newest() *attempt {
 	if f.pending != nil {
 		return f.pending
@@ -218,8 +218,8 @@ func (f *Follower) Markers() *gtid.Set {
 	return set
 }
 
-// Settle waits until the server's data can safely be copied. The Follower then starts no statement
-// until the caller calls the returned function.
+// Settle waits until the server's data can safely be copied. It also prevents the Follower from
+// starting statements, until the caller calls the returned function.
 func (f *Follower) Settle(ctx context.Context) (end func(), err error) {
 	end = f.o.Server.Alters.Exclude()
 	if err := retry.Until(ctx, slowPoll, func() bool { return !f.Unsettled(ctx) }); err != nil {
@@ -231,7 +231,8 @@ func (f *Follower) Settle(ctx context.Context) (end func(), err error) {
 
 // Unsettled reports whether the server's data is currently unsafe to clone. A clone is unsafe if it
 // could contain a marker (the local GTID of a concurrent ALTER TABLE) that the recipient cannot
-// interpret. Both existing markers and the marker of a running statement count.
+// interpret. The marker can belong to a statement that has committed, or to a statement that is
+// still running.
 func (f *Follower) Unsettled(ctx context.Context) bool {
 	if f.o.Server.Alters.Holding() {
 		return true

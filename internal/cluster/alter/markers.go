@@ -16,14 +16,15 @@ const (
 	// markersFile is the name of a JSON file in the node's data directory. For each statement that
 	// was allowed to commit, the file maps the master's GTID to the follower's marker GTID.
 	markersFile = "alter.json"
-	// keptMarkers limits the number of GTID pairs in markersFile. A pair is needed only until the
-	// master's GTID is durable on the local server. The commit of any later marker makes that GTID
-	// durable.
+	// keptMarkers limits the number of GTID pairs in markersFile. Old pairs can be dropped, because
+	// a pair is needed only until its master GTID is durable on the local server. That GTID is
+	// durable once any later marker has committed.
 	keptMarkers = 16
 )
 
-// markers stores pairs of GTIDs: the master's GTID of a statement, and the marker GTID under which
-// the follower commits it. See invariant 3 of the package comment. It is safe for concurrent use.
+// markers stores a pair of GTIDs for each statement: the GTID on the master, and the marker GTID
+// under which the follower commits the statement. See invariant 3 of the package comment. The type
+// is safe for concurrent use.
 type markers struct {
 	path string
 
@@ -48,8 +49,9 @@ func openMarkers(dir string) (*markers, error) {
 	return m, nil
 }
 
-// allocate returns a new marker GTID, which is neither in the given set nor in a stored pair. Each
-// server numbers its markers consecutively under its own UUID, so that GTID sets stay short.
+// allocate returns a marker GTID that is not in the given set, and removes any stored pair with the
+// same marker. Each server numbers its markers consecutively, under a UUID derived from its server
+// UUID, so that GTID sets stay short.
 func (m *markers) allocate(server gtid.UUID, used *gtid.Set) (gtid.GTID, error) {
 	sum := sha256.Sum256(append([]byte("concurrent ALTER TABLE "), server[:]...))
 	marker := gtid.GTID{GNO: 1}

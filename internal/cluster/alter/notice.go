@@ -24,8 +24,8 @@ type notice struct {
 
 	Schema string `json:"schema,omitempty"`
 	Table  string `json:"table,omitempty"`
-	// InPlace means that the statement uses the in-place algorithm. The master observed it between
-	// the two exclusive locks that this algorithm takes.
+	// InPlace is true if the statement uses the in-place algorithm. That algorithm takes an
+	// exclusive lock twice, and the master has seen the statement running between those two locks.
 	InPlace bool `json:"in_place,omitempty"`
 	// BlocksWrites means that the table's rows cannot change until the statement ends.
 	BlocksWrites bool                  `json:"blocks_writes,omitempty"`

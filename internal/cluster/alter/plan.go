@@ -23,9 +23,10 @@ type plan struct {
 	// passPreparation means that the statement needs an exclusive lock before it starts its work,
 	// in addition to the exclusive lock for its commit.
 	passPreparation bool
-	// commutes means that the statement may commit before row changes that precede it in the log.
-	// This matters if a follower finishes the statement before the master does. The statement then
-	// waits for its exclusive lock, and that request blocks the row changes.
+	// commutes is true if the statement is allowed to commit before row changes that precede it in
+	// the log. The permission matters if a follower finishes the statement before the master does.
+	// The finished statement waits for its exclusive lock, and this pending lock request blocks the
+	// row changes.
 	commutes bool
 }
 
@@ -55,8 +56,8 @@ func planOf(n notice) (plan, error) {
 	p := plan{passPreparation: n.InPlace}
 	if n.BlocksWrites {
 		// The statement blocks writes to its own table, so concurrent transactions change only
-		// other tables. Their order does not matter if foreign key checks are on, because the
-		// statement then cannot change values that the other tables refer to.
+		// other tables. If foreign key checks are on, the statement cannot change values that those
+		// tables refer to. The statement can then commit either before or after the transactions.
 		p.commutes = n.Statement.ForeignKeyChecks && !has("foreign", "references", "constraint", "rename")
 	} else {
 		p.commutes = !slices.ContainsFunc(d.Clauses, func(c ddl.Clause) bool { return !keepsRows(c) })
