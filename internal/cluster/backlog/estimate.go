@@ -20,9 +20,8 @@ type observation struct {
 	at       time.Time
 	executed uint64 // the number of transactions that the server has executed
 	pending  uint64
-	// current is the oldest pending transaction. It is set only if that transaction is long-running
-	// or has stalled the applier. The fields completed and total give the transaction's progress in
-	// work units. If the server reports no progress, total is zero.
+	// start time of the current transaction; set only for a concurrent ALTER TABLE, which starts
+	// before the master commits it
 	current          *transaction
 	completed, total uint64
 	began            time.Time      // start time of the current transaction, if it started before the master committed it, like a concurrent ALTER TABLE
@@ -42,9 +41,9 @@ type estimator struct {
 	work    meter
 }
 
-// idle records that there is no backlog, and resets the running measurements. The applier's speed
-// cannot be measured without a backlog, because its throughput then only reflects the master's
-// write rate.
+// idle records that there is no backlog, and resets the running measurements. Without a backlog,
+// the applier's speed cannot be measured, because the applier only keeps pace with the master's
+// writes.
 func (e *estimator) idle() { *e = estimator{smallRate: e.smallRate} }
 
 func (e *estimator) estimate(o observation) *api.Backlog {
@@ -66,8 +65,8 @@ func (e *estimator) estimate(o observation) *api.Backlog {
 	if rate > 0 {
 		b.Remaining = known(timeFor(small, rate))
 	}
-	// Report the part of the backlog that takes longest as the cause of the delay. If the time for
-	// the current transaction cannot be estimated, report that transaction as the cause instead.
+	// Report the slowest part of the backlog as the cause of the delay. If the current
+	// transaction's duration cannot be estimated, treat that transaction as the slowest part.
 	longest := b.Remaining.Seconds
 	if o.current != nil {
 		b.Remaining = sum(b.Remaining, left)
@@ -91,9 +90,9 @@ func (e *estimator) estimate(o observation) *api.Backlog {
 	return b
 }
 
-// measureRate returns how many small transactions the applier executes per second. The result live
-// is true if the applier is executing small transactions now. Otherwise the rate comes from an
-// earlier backlog, or is zero.
+// measureRate returns how many small transactions the applier executes per second. The second
+// result is true if the applier is executing small transactions now. If it is false, the rate comes
+// from an earlier backlog, or is zero.
 func (e *estimator) measureRate(o observation) (rate float64, live bool) {
 	if o.current != nil && o.current.long || o.lock != "" {
 		e.small = meter{}

@@ -8,8 +8,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// NoticeableLag is the replication lag at which a member is assumed to have a backlog of unknown
-// cause, even though it reports no backlog. MySQL rounds the lag to whole seconds.
+// NoticeableLag is a threshold for members that report replication lag but no backlog. At or above
+// this lag, such a member is assumed to have a backlog of unknown cause. MySQL rounds the lag to
+// whole seconds.
 const NoticeableLag = 2 * time.Second
 
 // Of returns the backlog of a member, or nil if the backlog is negligible. A member that runs an
@@ -34,9 +35,9 @@ type Cluster struct {
 	Paused  bool
 }
 
-// Failover estimates the outage that would follow the loss of the master. The estimate assumes that
-// the candidate that can apply its backlog fastest becomes the master. A slower candidate may win
-// the election, but then transfers leadership to a candidate that has applied its backlog.
+// Failover estimates the outage that would follow the loss of the master. It assumes that the new
+// master is the candidate that needs the least time for its backlog. A slower candidate might win
+// the election, but would then transfer leadership to a candidate that has applied its backlog.
 func Failover(c Cluster) *api.Failover {
 	votes, lagging := 0, false
 	var best *api.Failover

@@ -70,7 +70,7 @@ type Monitor struct {
 	stalled    *transaction // a small transaction that has occupied the applier for a whole measurement period
 	alter      *queryevent.Execution
 	alterSince time.Time
-	alterRan   bool // the concurrent ALTER TABLE has reported progress, so its next lock wait is for its final lock
+	alterRan   bool // true once the concurrent ALTER TABLE has reported progress; any later lock wait is for the statement's final exclusive lock
 }
 
 // NewMonitor returns a Monitor. It reports nothing until Run is called.
@@ -177,9 +177,10 @@ func (m *Monitor) readLog(ctx context.Context, s State) (o observation, err erro
 	ctx, cancel := context.WithTimeout(ctx, scanBudget)
 	defer cancel()
 	o = observation{executed: s.Executed.Count(), pending: s.Pending}
-	// The applier counts as stalled if it has made no progress, or if a new backlog has only a few
-	// transactions. A backlog is first measured after it has existed for a while, so a short
-	// backlog at that point means that its first transaction is slow.
+	// The applier counts as stalled if it has made no progress since the previous measurement. At
+	// the first measurement of a backlog, it also counts as stalled if only a few transactions are
+	// pending. The backlog has already existed for a while by then, so its first transaction must
+	// be slow.
 	stalled := o.executed == m.executed || m.scanner == nil && o.pending <= fewTransactions
 	m.executed = o.executed
 	if m.scanner == nil {
@@ -235,7 +236,7 @@ func (m *Monitor) readProgress(ctx context.Context, o *observation, appliers []s
 	}
 	holder, err := m.o.Replica.LockHolder(ctx, appliers[i].Session)
 	o.lock, o.lockDelay = metadataLock(holder)+heldBy(holder), known(sqladmin.LockTolerance)
-	if m.alter != nil { // the delay is unknown, because a promotion kills client sessions that hold locks, but not a concurrent ALTER TABLE
+	if m.alter != nil { // the delay is unknown: the concurrent ALTER TABLE may hold the lock, and a promotion kills only client sessions that hold locks
 		o.lock, o.lockDelay = metadataLock(holder)+" while an ALTER TABLE runs", api.Estimate{}
 	}
 	return err

@@ -21,10 +21,11 @@ const (
 	// sampleSize is how many bytes of a transaction are decoded to count its rows. For a larger
 	// transaction, the row count is extrapolated.
 	sampleSize = 64 << 20
-	// A transaction counts as long if it is larger than largeSize. It also counts as long if it
-	// took at least longTime on the master, and is either a statement or larger than smallSize. The
-	// duration of a smaller transaction is ignored, because most of that time is spent waiting for
-	// the client.
+	// These thresholds define a long transaction. A transaction is long if it is larger than
+	// largeSize. A transaction that took at least longTime on the master is also long, provided
+	// that it is logged as an SQL statement or is larger than smallSize. The duration of a small
+	// row-based transaction is ignored, because the master spends most of that time waiting for the
+	// client.
 	largeSize = 8 << 20
 	smallSize = 1 << 20
 	longTime  = 2 * time.Second
@@ -50,8 +51,8 @@ type transaction struct {
 // transactions.
 type inspector struct{ buffer []byte }
 
-// inspect describes a long transaction, and returns nil for a short transaction. If the parameter
-// always is true, it also describes a short transaction.
+// inspect reads a transaction's events and returns a description. It returns nil for a short
+// transaction, unless the second argument is true.
 func (in *inspector) inspect(events io.Reader, always bool) (*transaction, error) {
 	if in.buffer == nil {
 		in.buffer = make([]byte, headSize)
@@ -130,7 +131,7 @@ type rowCounter struct {
 	counts map[rowChange]uint64
 	most   rowChange
 	total  uint64
-	// replaced counts the row updates in tables without a key. The applier receives each such
+	// replaced is the number of row updates in tables without a key. The applier receives each such
 	// update as a deletion and an insertion.
 	replaced uint64
 	keyless  map[rowChange]bool
