@@ -30,8 +30,8 @@ const (
 	// vetoPause is the retry delay after Origin.Check has returned an error.
 	vetoPause = 5 * time.Second
 	// listenFor is how long a node waits before it creates a cluster. The wait gives the members of
-	// an existing cluster time to contact the node, even if they are not on its host list; see
-	// Manager.step.
+	// an existing cluster time to contact the node, even members that are missing from the node's
+	// host list; see Manager.step.
 	listenFor = surveyTimeout + 3*manageEvery
 )
 

@@ -58,9 +58,9 @@ func plan(self api.Discovery, before, now reports) (Plan, api.Problem) {
 	return Plan{ID: newID(leader.Leader, slices.Index(leader.Hosts, self.Host)), Cluster: leader.Cluster}, api.Problem{}
 }
 
-// obstacle returns the reason why this node must not create a cluster, if there is one. Creation
-// requires every host to report that it is empty in two consecutive surveys, without restarting in
-// between. This proves that all hosts were empty at the same instant.
+// obstacle returns the reason why this node must not create a cluster, if there is one. A cluster
+// can be created only if every host was empty in two consecutive surveys, and no host restarted
+// between the surveys. These conditions prove that all hosts were empty at the same instant.
 func obstacle(self api.Discovery, before, now reports) api.Problem {
 	var used, silent, differing, changed []string
 	var former api.Discovery
@@ -127,9 +127,9 @@ func newID(m *api.Membership, index int) paxos.NodeID {
 	return id
 }
 
-// superseded reports whether a running node must rejoin with a new ID. That is the case if this
-// host should still be a member, but the cluster cannot accept the node's current ID. An ID is
-// unacceptable if it is retired, or was used with a different log.
+// superseded reports whether a running node must rejoin with a new ID. It must rejoin if its host
+// should still be a member, but the cluster refuses the node's current ID. The cluster refuses an
+// ID that is retired, or that was used with a different log.
 func superseded(self api.Discovery, now reports) bool {
 	for _, r := range now.leaders(self.Hosts) {
 		if self.Cluster != "" && r.Cluster != self.Cluster || !slices.Contains(r.Hosts, self.Host) {
@@ -143,8 +143,8 @@ func superseded(self api.Discovery, now reports) bool {
 	return false
 }
 
-// admission is a membership change that adds the node on a host as a learner, and removes the
-// previous member on that host.
+// admission is a membership change for one host. It adds the host's new node as a learner, and
+// removes the host's previous member.
 type admission struct {
 	host         string
 	id, replaces paxos.NodeID
@@ -166,7 +166,8 @@ func admissions(leader api.Discovery, now reports) []admission {
 }
 
 // surplus returns the next member that the leader must remove, or 0 if there is none. A member must
-// be removed if it is not on the committed host list. The leader removes itself last.
+// be removed if it is not on the committed host list, but only once all listed hosts have joined
+// and respond. The leader removes itself last.
 func surplus(leader api.Discovery, now reports) paxos.NodeID {
 	for _, h := range leader.Hosts {
 		m, ok := memberOn(leader.Leader, h)

@@ -102,7 +102,7 @@ func (m *Manager) Discovery() (api.Discovery, error) { return m.report(), m.chec
 
 func (m *Manager) report() api.Discovery {
 	leading := m.o.Leading()
-	s, _ := m.o.Settings() // read the settings first: an ID that they show as retired, and that the later member list lacks, cannot become a member again
+	s, _ := m.o.Settings() // read the settings before the member list, so that an ID that is retired in the settings and absent from the list is certain never to become a member again
 	view := m.o.Group.Leader()
 	_, joining := m.o.PendingJoin.Get()
 	d := api.Discovery{
@@ -188,8 +188,8 @@ func (m *Manager) Problem() (api.Problem, bool) {
 	return api.Problem{}, false
 }
 
-// Risks returns warnings about unsafe settings: those that would make this node act incorrectly if
-// it lost its disk.
+// Risks returns a warning for each setting that would make this node act incorrectly after the loss
+// of its disk.
 func (m *Manager) Risks() []api.Problem {
 	if ps := m.risks.Load(); ps != nil {
 		return *ps
@@ -197,8 +197,8 @@ func (m *Manager) Risks() []api.Problem {
 	return nil
 }
 
-// assess records that this host is a member of a fully formed cluster, in a file outside the data
-// directory (see tracePath). It also updates the warnings that Risks returns.
+// assess writes the trace file, which records that this host is a member of a fully formed cluster
+// (see tracePath). It also updates the warnings that Risks returns.
 func (m *Manager) assess(self api.Discovery) {
 	if time.Since(m.assessed) < assessEvery || m.Forming() || self.Joining {
 		return

@@ -32,9 +32,9 @@ func writeTrace(cfg *config.Config, host, cluster string) error {
 	return datadir.WriteFile(tracePath(cfg, host), []byte(cluster+"\n"))
 }
 
-// risks returns the settings that would make a member act incorrectly if it lost its disk. The
-// parameter traceErr is the error from writing the trace file, if any. The parameter committed is
-// true if self.Hosts comes from the replicated log.
+// risks returns a warning for each setting that would make a member act incorrectly after the loss
+// of its disk. The third argument is true if self.Hosts comes from the replicated log. The fourth
+// is the error from writing the trace file, if any.
 func risks(cfg *config.Config, self api.Discovery, committed bool, traceErr error) []api.Problem {
 	var ps []api.Problem
 	b, listed := cfg.Bootstrap, cfg.Bootstrap.Hosts()
