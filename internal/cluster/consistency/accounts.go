@@ -38,8 +38,8 @@ const (
 	accountRule = "accounts/1"
 	revokeRule  = "partial_revokes/1"
 	// nonASCII is the name prefix of the rules for rows that contain non-ASCII characters. The
-	// rules accountRule and revokeRule omit those rows. The rows have separate rules so that
-	// earlier releases can still compare the ASCII rows.
+	// rules accountRule and revokeRule cover only the ASCII rows. Non-ASCII rows have separate
+	// rules so that earlier releases can still compare the ASCII rows.
 	nonASCII = "non_ascii_"
 )
 
@@ -47,9 +47,9 @@ const (
 // reserved accounts.
 const ownHost = "localhost"
 
-// ownUsers are the accounts that each member manages locally, and that are therefore not compared:
-// the agents' accounts, and root, which is locked at every start. Adding a user to this list
-// requires a new rule name, because members of the previous release would still compare that user.
+// ownUsers are the accounts that each member manages locally: the agents' accounts, and root, which
+// is locked at every start. These accounts are not compared. Adding a user to this list requires a
+// new rule name, because members of the previous release would still compare that user.
 var ownUsers = []string{"phxsql_agent", "phxsql_copy", "root"}
 
 type account struct{ user, host string }
@@ -103,8 +103,8 @@ func notEmpty(column string) func(context.Context, Session) (string, error) {
 	return func(context.Context, Session) (string, error) { return "t." + sqltext.Name(column) + " <> ''", nil }
 }
 
-// granted returns the row filter for routine grants. It excludes grants on routines that do not
-// exist, because a member may be about to remove those grants.
+// granted returns the row filter for routine grants. The filter excludes a grant if its routine no
+// longer exists, because a member may be about to remove that grant.
 func granted(ctx context.Context, s Session) (string, error) {
 	where := `(EXISTS (SELECT 1 FROM information_schema.routines r WHERE r.routine_schema = t.db
 		AND r.routine_type = t.routine_type AND r.routine_name = t.routine_name)`

@@ -14,9 +14,9 @@ type risk uint8
 
 const (
 	riskNone risk = iota
-	// riskGenerated means that the statement itself changes no values, but may recompute stored
-	// generated columns. That happens with ALGORITHM=COPY, and the log does not show which
-	// algorithm was used.
+	// riskGenerated means that the statement itself changes no values, but can cause stored
+	// generated columns to be recomputed. They are recomputed with ALGORITHM=COPY, and the log does
+	// not show which algorithm was used.
 	riskGenerated
 	// riskValues means that the statement converts existing values, or could not be parsed.
 	riskValues

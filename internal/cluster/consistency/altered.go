@@ -23,9 +23,9 @@ const (
 	maxAltered = 100_000
 )
 
-// alteredTable is an entry that tracks an altered table until all members are known to match the
-// master in that table. Tables with the same folded name (see foldName) share an entry. A later
-// statement on the table replaces the entry.
+// alteredTable is an entry that tracks one altered table. The entry is kept until the table is
+// known to be the same on all members as on the master. Tables with the same folded name (see
+// foldName) share an entry. A later statement on the table replaces the entry.
 type alteredTable struct {
 	name  Table
 	began time.Time // start time of the oldest statement that altered the table
@@ -75,8 +75,8 @@ func (l *alteredTables) observe(s journal.Statement, now time.Time) {
 	}
 }
 
-// retry schedules another comparison of the given tables. It is used if a member differs in these
-// tables, and could not be repaired yet.
+// retry schedules another comparison of the given tables. It is used, for example, if a member's
+// rows differ from the master's and could not be repaired yet.
 func (l *alteredTables) retry(tables []Table, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -103,7 +103,7 @@ func (l *alteredTables) put(t *alteredTable) {
 	l.tables[t.name] = t
 }
 
-// explains reports whether DDL may have left the members with different rows in a table.
+// explains reports whether recent DDL could explain why the rows of a table differ between members.
 func (l *alteredTables) explains(t Table) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -182,8 +182,8 @@ func (l *alteredTables) awaited() bool {
 	return l.waiters > 0
 }
 
-// unverified describes an altered table in which the given member may have different values than
-// the master. It returns "" if there is no such table.
+// unverified names an altered table that is not yet known to match the master on the given member.
+// It returns "" if there is no such table.
 func (l *alteredTables) unverified(node paxos.NodeID) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

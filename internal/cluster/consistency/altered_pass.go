@@ -44,8 +44,9 @@ func (c *comparison) finish() {
 	c.pass, c.members, c.stalled = nil, nil, time.Time{}
 }
 
-// comparesAltered reports whether this node should compare altered tables now. Its rows must be
-// authoritative, and available for comparison.
+// comparesAltered reports whether this node should compare altered tables now. The node must be the
+// master, its data must be verified, and consistency checks must be enabled and supported by all
+// members.
 func (a *Auditor) comparesAltered() bool {
 	s := a.o.State()
 	return s.Master && !s.Unproved && a.o.Settings().Enabled && a.o.Readable()
@@ -92,9 +93,10 @@ func (a *Auditor) waitAltered(ctx context.Context, d time.Duration) {
 	}
 }
 
-// resolve finds the real tables that new entries refer to, because an entry holds only a normalized
-// name (see foldName). It drops the entries that need no comparison. It postpones an entry if the
-// server has not committed the entry's statement yet.
+// resolve finds the real tables for each new entry in the list of altered tables. The lookup is
+// needed because an entry holds only a normalized name (see foldName). An entry that needs no
+// comparison is dropped. An entry is postponed if the server has not committed the entry's
+// statement yet.
 func (a *Auditor) resolve(ctx context.Context, due []*alteredTable, running map[*alteredTable]*comparison) error {
 	due = slices.DeleteFunc(slices.Clone(due), func(t *alteredTable) bool { return running[t] != nil })
 	if len(due) == 0 {
@@ -175,11 +177,11 @@ func (a *Auditor) advance(ctx context.Context, t *alteredTable, c *comparison) (
 	var urgent bool
 	a.altered.update(t, func() bool {
 		wanted, urgent, t.due = without(without(others, t.agreed), c.failed), t.urgent, time.Now().Add(alteredAfter)
-		return len(wanted) > 0 || time.Since(c.failure) < alteredMemberTimeout // keep the entry until a failed member has learned that it must be rebuilt
+		return len(wanted) > 0 || time.Since(c.failure) < alteredMemberTimeout // keep the entry for a while after a failed repair, so that the affected member learns that it must be rebuilt
 	})
 	wanted = slices.DeleteFunc(wanted, func(n paxos.NodeID) bool { return !a.alive(n) })
 	c.members = intersect(c.members, wanted)
-	stuck := !c.stalled.IsZero() && time.Since(c.stalled) > alteredMemberTimeout && len(c.members) < len(wanted) // if true, the pass is restarted, because members that it excludes may be ready by now
+	stuck := !c.stalled.IsZero() && time.Since(c.stalled) > alteredMemberTimeout && len(c.members) < len(wanted) // a stuck pass is restarted, because the members that it has left out may be ready by now
 	if len(c.members) == 0 || stuck || !c.pass.leads() {
 		c.finish()
 	}
@@ -216,8 +218,8 @@ func (a *Auditor) advance(ctx context.Context, t *alteredTable, c *comparison) (
 }
 
 // step compares the next chunks. If a member misses the comparison, the step is normally repeated
-// later. However, if other members took part, the pass can continue without the missing member. It
-// continues if skipMissing is set, or if the wait for the member has timed out.
+// later. The pass instead continues without that member if skipMissing is set, or if the wait for
+// the member has timed out. In both cases, at least one other follower must have taken part.
 func (c *comparison) step(ctx context.Context, skipMissing bool) (status string, progressed bool) {
 	p := c.pass
 	before, rows := p.position, p.res.Rows

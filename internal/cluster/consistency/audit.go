@@ -74,12 +74,12 @@ func descends(key []table.KeyValue) bool {
 }
 
 // Chunk is the unit of comparison, normally a key range of a table. If the field Rule is set, the
-// chunk instead consists of the data that the named rule selects from the table. Only servers of
-// the MySQL version in the field Engine compare such a chunk. Its Key field is a placeholder,
-// except with indexRule.
+// chunk is a rule chunk: it consists of the data that the named rule selects from the table. A rule
+// chunk is compared only by servers of the MySQL version in the field Engine. The Key field of a
+// rule chunk is a placeholder, except with indexRule.
 //
-// A chunk with Large set is read by one query, in a separate round. It is never repaired, because
-// the repair would pause replication for too long.
+// A chunk with Large set is read by one query, in a separate round. A large chunk is never
+// repaired, because the repair would pause replication for too long.
 type Chunk struct {
 	Table
 	table.Range
@@ -89,9 +89,9 @@ type Chunk struct {
 	Checksum table.Checksum `json:"checksum,omitempty"`
 }
 
-// extended reports whether the chunk uses fields or rules that earlier releases would misread. A
-// member takes part in a round with such a chunk only if it has announced support for these
-// extensions.
+// extended reports whether the chunk uses fields or rules that earlier releases would misread. If a
+// round has an extended chunk, only the members that have announced support for the extensions take
+// part.
 func (p Chunk) extended() bool {
 	return p.Rule == indexRule || p.Rule == objectRule || p.Secondary || p.Large || descends(p.After) || descends(p.Through)
 }
@@ -202,9 +202,10 @@ func (s Sum) Why(p Chunk) string {
 	return s.Unknown
 }
 
-// Result is one member's result for a round, with a Sum for each chunk. In a second comparison
-// (Round.Check), the field Named also holds a checksum for each account or object, for the chunks
-// that have a rule. Named is indexed by the chunk's position in the round, and each of its lists is
+// Result is one member's result for a round, with a Sum for each chunk.
+//
+// The field Named is set only in a second comparison (Round.Check), and only for chunks that have a
+// rule. It maps a chunk's position in the round to a list with one checksum per account or object,
 // sorted by name. Lists that exceed the size limit are omitted.
 type Result struct {
 	Node  paxos.NodeID    `json:"node"`

@@ -31,9 +31,9 @@ type Database interface {
 type Server interface {
 	Database
 	// Repair pauses replication, and calls f with a session that does not write to the binary log.
-	// The function f can pass recovery statements to its promise callback, which stores them; an
-	// empty list clears them. The server executes any statements that are still stored when f
-	// returns, or after the server has stopped.
+	// The function f can store recovery statements by passing them to the callback named promise.
+	// Passing an empty list clears the stored statements. Any statements that remain stored are
+	// executed when f returns, or after the server has stopped.
 	Repair(ctx context.Context, f func(s *sql.Conn, promise func(statements []string) error) error) error
 }
 
@@ -56,9 +56,9 @@ type Membership interface {
 // State holds the facts about a member that determine whether it can take part in a round.
 type State struct {
 	Master bool // the node accepts client writes
-	// Proves is true if other members verify their new data against this member's data. That role
-	// belongs to the master. While the cluster replicates from an external server, there is no
-	// master, and the leader has the role.
+	// Proves is true if other members verify their new data against this member's data. Normally,
+	// only the master has Proves set. While the cluster replicates from an external server, there
+	// is no master, and the leader has Proves set.
 	Proves bool
 	// Unproved is set if the member's data is new and has not yet been verified against the
 	// master's.
@@ -91,9 +91,9 @@ type Options struct {
 	Findings string
 	// Overwritten is the directory for the rows that repairs remove.
 	Overwritten string
-	// Enforce takes the node out of service if Eligibility.Differences reports a difference, or
-	// returns it to service otherwise. It waits for the change, so it is the only function here
-	// that may block.
+	// Enforce takes the node out of service if Eligibility.Differences reports a difference.
+	// Otherwise it returns the node to service. Enforce waits until the change has taken effect,
+	// and is the only function in Options that is allowed to block.
 	Enforce func(context.Context) error
 	// Rebuild requests a rebuild of this member's data, because a difference cannot be repaired.
 	Rebuild func(reason string)
@@ -212,8 +212,8 @@ type schedule struct {
 	resume time.Time // when to look for an interrupted pass to resume; zero means at the end of the waiting period
 }
 
-// restart resets the schedule when this node becomes the master. A new master waits a whole
-// interval before its first pass, unless it can resume an interrupted pass.
+// restart resets the schedule when this node becomes the master. A new master waits for one full
+// check interval before it starts a new pass. It resumes an interrupted pass sooner.
 func (s *schedule) restart(now time.Time) { s.last, s.resume = now, now.Add(resumeAfter) }
 
 // due reports whether a pass is due. If an interrupted pass is to be resumed, it also returns that

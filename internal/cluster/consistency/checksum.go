@@ -117,8 +117,8 @@ func (r *reader) sum(ctx context.Context, p Chunk) (Sum, error) {
 }
 
 // sumAll computes the checksums of chunks. It pauses between chunks to stay within the given rate,
-// in rows per second. If the parameter naming is true, the result also lists the individual
-// accounts or objects of each chunk that has a rule, up to a size limit.
+// in rows per second. The boolean argument requests details for the chunks that have a rule: the
+// result includes a checksum for each account or object, up to a size limit.
 func (r *reader) sumAll(ctx context.Context, chunks []Chunk, rate int, naming bool) (Result, error) {
 	res, budget := Result{}, maxNamesBytes
 	locked := map[Table]bool{}
@@ -153,7 +153,7 @@ func (r *reader) sumAll(ctx context.Context, chunks []Chunk, rate int, naming bo
 			}
 		}
 		pause := time.Duration(sum.Rows)*time.Second/time.Duration(max(rate, 1)) - time.Since(began)
-		if i == len(chunks)-1 || p.Rule != "" { // do not pause after the last chunk or a chunk with a rule; the pause for those chunks follows the round
+		if i == len(chunks)-1 || p.Rule != "" { // do not pause after the last chunk, or after a chunk with a rule; the master pauses for those chunks after the round
 			continue
 		}
 		if err := retry.Sleep(ctx, pause); err != nil {

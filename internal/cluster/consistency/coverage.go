@@ -18,7 +18,7 @@ func noResult(node paxos.NodeID, chunks int, err error) Result {
 }
 
 // unknown returns the positions of the chunks to retry. A chunk is retried if a member returned no
-// checksum for it, although that member supports the comparison.
+// checksum for it, unless the reason is that the member does not support that kind of chunk.
 func unknown(chunks []Chunk, results []Result) (at []int) {
 	for i := range chunks {
 		if slices.ContainsFunc(results, func(r Result) bool { return r.Sums[i].Unknown != "" && !r.Sums[i].unsupported() }) {
@@ -50,8 +50,9 @@ func merge(results, later []Result, at []int) {
 	}
 }
 
-// requireIdle applies while a member's new data is being verified. It returns an error if a lock or
-// DDL prevented the computation of a checksum, so that the chunk is retried instead of skipped.
+// requireIdle returns an error if a lock or DDL prevented the computation of a checksum, so that
+// the chunk is retried instead of skipped. The check applies only to a pass that verifies a
+// member's new data.
 func (p *pass) requireIdle(chunks []Chunk, results []Result) error {
 	for _, r := range results {
 		if i := slices.IndexFunc(r.Sums, Sum.busy); i >= 0 && p.only != 0 {
@@ -110,8 +111,8 @@ func (p *pass) noteGaps(chunks []Chunk, results []Result) {
 	}
 }
 
-// unmatched returns the chunks whose indexes could not be compared. That happens if a member's rows
-// differ from the master's, because the two servers then look up different keys.
+// unmatched returns the chunks whose indexes could not be compared. Indexes cannot be compared if a
+// member's rows differ from the master's, because the two servers look up different keys.
 func (p *pass) unmatched(chunks []Chunk, results []Result) (found []Chunk) {
 	master := slices.IndexFunc(results, func(r Result) bool { return r.Node == p.a.o.Self })
 	for i, chunk := range chunks {
@@ -142,8 +143,8 @@ func (p *pass) noteMembers(withData []paxos.NodeID) {
 	}
 }
 
-// miss records why rows could not be compared. It lists the reason ahead of the less important
-// reasons that pass.skip records, because summaries show only the first reason.
+// miss records why rows could not be compared. Summaries show only the first reason, so miss
+// inserts its reason before the less important reasons from pass.skip.
 func (p *pass) miss(why string) {
 	p.res.Incomplete = true
 	if p.missed < maxSkipped && !slices.Contains(p.res.Skipped, why) {

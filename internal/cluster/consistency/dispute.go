@@ -29,8 +29,8 @@ func (e *Eligibility) Problem() (api.Problem, bool) {
 	}, true
 }
 
-// concede is called once another member has become the master. It reclassifies the tables that were
-// disputed while this member was the master as tables in which this member is wrong.
+// concede marks this member's rows as wrong in all tables that were disputed while this member was
+// the master. It has no effect until another member has become the master.
 func (e *Eligibility) concede(ctx context.Context) {
 	list := e.findings.where(disputed)
 	if len(list) == 0 {
@@ -54,8 +54,8 @@ func (p *pass) accepts(t Table) bool {
 	return slices.Contains(p.accept, t.String()) || slices.Contains(p.accept, api.AllTables)
 }
 
-// explained reports whether the master's rows of a table are authoritative even if the followers
-// match each other and not the master.
+// explained reports whether the master's rows of a table are known to be authoritative. In that
+// case, the master's rows win even against followers that match each other.
 func (p *pass) explained(t Table) bool {
 	return p.accepts(t) || p.a.altered.explains(t) || slices.Contains(p.yielded, t) || slices.Contains(p.yielded, allTables)
 }

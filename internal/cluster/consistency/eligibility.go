@@ -33,9 +33,9 @@ type Eligibility struct {
 }
 
 // Differences describes how this member's data is known to differ from the master's, or returns ""
-// if no difference is known. The parameter master must be true if another member is the master. In
-// that case, tables that were disputed while this member was the master also count as differing.
-// Differences does not block.
+// if no difference is known. The argument must be true if another member is the master. With a true
+// argument, the result also includes the tables that were disputed while this member was the
+// master. Differences does not block.
 func (e *Eligibility) Differences(master bool) string {
 	list := e.findings.where(func(f finding) bool { return master || differs(f) })
 	if len(list) == 0 {
@@ -45,8 +45,9 @@ func (e *Eligibility) Differences(master bool) string {
 }
 
 // Authoritative is called if this member becomes the master although its data differed from the old
-// master's. Its rows now count as correct, so the differing tables are compared on all other
-// members, including members that are down and return later. It does not block.
+// master's data. This member's rows now count as correct. The differing tables are therefore
+// compared on all other members, including members that are down and return later. Authoritative
+// does not block.
 func (e *Eligibility) Authoritative() {
 	for _, f := range e.findings.remove(differs) {
 		if e.a.soon.Store(true); f.Table != allTables {
@@ -103,9 +104,9 @@ func (e *Eligibility) onDiffers(ctx context.Context, _ paxos.NodeID, req differs
 	return peers.Nothing{}, e.withdraw(ctx, req.Findings...)
 }
 
-// announce tells members which of their tables differ, so that they go out of service. A member may
-// not get this message, because the call fails or the master runs an earlier release. That member
-// still goes out of service before it repairs a row.
+// announce tells members which of their tables differ, so that the members go out of service. A
+// member misses this message if the call fails, or if the master runs an earlier release. Even
+// without the message, the member goes out of service before it repairs a row.
 func (p *pass) announce(ctx context.Context, verdicts []Verdict) {
 	for _, v := range verdicts {
 		var req differsRequest

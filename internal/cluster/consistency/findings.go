@@ -9,8 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 )
 
-// allTables is the placeholder for "every table". It is used when it is not known which tables hold
-// the differing rows.
+// allTables is the placeholder for "every table". It is used when the tables with differing rows
+// are unknown.
 var allTables = Table{}
 
 // maxFindings limits how many differing tables are recorded by name. Beyond the limit, the
@@ -146,9 +146,9 @@ func (f *findings) where(match func(finding) bool) []finding {
 func differs(f finding) bool  { return !f.Disputed }
 func disputed(f finding) bool { return f.Disputed }
 
-// renamed handles statements that rename tables. If a differing table is renamed, it marks all
-// tables as differing. It cannot record just the new name, because only a normalized form of that
-// name is known; see foldName.
+// renamed handles statements that rename tables. If a differing table is renamed, all tables are
+// marked as differing. Marking only the renamed table is impossible, because its new name is known
+// only in normalized form; see foldName.
 func (f *findings) renamed(list []alteration) {
 	for _, a := range list {
 		if a.from == (Table{}) {

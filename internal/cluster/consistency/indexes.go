@@ -31,8 +31,9 @@ const indexRule = "indexes/1"
 // IndexSum is one member's result for the indexes of a chunk.
 type IndexSum struct {
 	// Searched is the checksum of the index names and of the keys that were looked up. Found is the
-	// checksum of the lookup results. Found is compared only if Searched is equal on both members.
-	// A differing row, which can be repaired, therefore never counts as a differing index.
+	// checksum of the lookup results. The two members' Found values are compared only if their
+	// Searched values are equal. A differing row, which can be repaired, is therefore never
+	// mistaken for a differing index.
 	Searched uint64 `json:"searched,string"`
 	Found    uint64 `json:"found,string"`
 	// Omitted names an index that could not be searched, with the reason.
@@ -135,9 +136,9 @@ func (p *prober) describe(ctx context.Context) error {
 		args, func(rows *sql.Rows) error { return rows.Scan(&p.partitions, &p.zone) })
 }
 
-// search looks up the chunk's rows in one index. If the keys may depend on the time zone, they are
-// computed twice: in UTC, and in the server's default zone. The default zone matters because a
-// replica uses it if the binary log specifies no zone.
+// search looks up the chunk's rows in one index. If the keys could depend on the time zone, they
+// are computed twice: in UTC, and in the server's default zone. The default zone matters because a
+// replica falls back to that zone if the binary log specifies no zone.
 func (p *prober) search(ctx context.Context, x index) (search, error) {
 	if x.spatial || slices.ContainsFunc(x.parts, func(k indexPart) bool { return k.multi }) {
 		return p.lookUp(ctx, x)
@@ -184,14 +185,14 @@ func (p *prober) probe(ctx context.Context, x index, hint string, identity []str
 	}
 	for _, k := range x.parts {
 		operator := " <=> "
-		if k.functional() || x.unique { // skip NULL: a functional index cannot be searched for it, and in a unique index it identifies no row
+		if k.functional() || x.unique { // skip NULL keys: a functional index cannot be searched for NULL, and NULL identifies no row in a unique index
 			operator, filter.Where = " = ", filter.Where+" AND "+k.value+" IS NOT NULL"
 		}
 		alias := column(k.value, operator)
 		if k.functional() { // also compare with <=>, which the server evaluates for each row
 			matches = append(matches, k.value+" <=> k."+alias)
 		}
-		if k.prefix > 0 { // group by prefix, or the search for each value would read all values with the same prefix
+		if k.prefix > 0 { // group by prefix; otherwise, the search for each value would read all values with the same prefix
 			grouped, groups = append(grouped, "MIN("+alias+") AS "+alias), append(groups, fmt.Sprintf("LEFT(%s, %d)", alias, k.prefix))
 		} else {
 			grouped, groups = append(grouped, alias), append(groups, alias)

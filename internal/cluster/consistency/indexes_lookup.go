@@ -26,9 +26,9 @@ const (
 	lookupsPerStatement, lookupBytes = 50, 256 << 10
 )
 
-// keySample is a sample of a chunk's index keys, each as a search condition with its number of
-// matching rows. The sample consists of the conditions with the smallest hashes, so it does not
-// depend on the order of the rows.
+// keySample is a sample of a chunk's index keys. Each key is stored as a search condition, together
+// with the number of matching rows. The conditions with the smallest hashes are selected, so the
+// sample does not depend on the order of the rows.
 type keySample struct {
 	rows  map[string]int
 	limit uint64 // conditions with a larger hash are left out of the sample
@@ -53,9 +53,8 @@ func (s *keySample) add(condition string) {
 	}
 }
 
-// lookUp checks a SPATIAL or multi-valued index. For each key, the index must return as many rows
-// as the chunk has with that key. Each lookup stops after that many rows, which keeps the cost
-// linear.
+// lookUp checks a SPATIAL or multi-valued index. If n rows of the chunk have a given key, a lookup
+// of that key must return n rows. Each lookup stops after n rows, which keeps the cost linear.
 func (p *prober) lookUp(ctx context.Context, x index) (search, error) {
 	sample, err := p.sample(ctx, x)
 	if err != nil {
@@ -96,7 +95,8 @@ func (p *prober) sample(ctx context.Context, x index) (*keySample, error) {
 		k.column.Virtual = false // clear the flag, because Read would omit a virtual column
 		leading.Columns = append(leading.Columns, k.column)
 	}
-	// Without a clustered key, MySQL 9.7 ends a search at an entry that was written in another time zone.
+	// Skip an index on a TIMESTAMP expression if the table has no clustered key. In such a table,
+	// MySQL 9.7 ends a search early at an entry that was written in another time zone.
 	if len(p.clustered) == 0 && slices.ContainsFunc(p.Columns,
 		func(c table.Column) bool { return isTimestamp(c) && strings.Contains(value, sqltext.Name(c.Name)) }) {
 		return nil, errUnsearchable

@@ -14,8 +14,8 @@ type Difference struct {
 	Chunk int
 	Wrong []paxos.NodeID // ascending; never the master
 	Right []paxos.NodeID // ascending; the master and the members that match it
-	// Outvoted is set if two or more followers agree with each other but not with the master, and
-	// are at least as many as the members that have the master's rows.
+	// Outvoted is set if two or more followers agree with each other but not with the master. That
+	// group of followers must be at least as large as the list Right.
 	Outvoted bool
 	// Names lists the accounts or objects that differ. It is set only if a member in Wrong and a
 	// member in Right have both reported a checksum for each object.
@@ -93,9 +93,9 @@ func (d *Difference) Place(p Chunk) string {
 }
 
 // Advise separates advisory differences, which are only reported (see Chunk.Advisory), from all
-// other differences. The result judged holds the non-advisory differences from the first
-// comparison. The result advice holds the advisory differences that both comparisons found, as
-// reported by the second comparison.
+// other differences. It returns two lists. The first list holds the non-advisory differences from
+// the first comparison. The second list holds the advisory differences that both comparisons found,
+// with the details from the second comparison.
 func Advise(chunks []Chunk, first, second []Difference) (judged, advice []Difference) {
 	for _, d := range first {
 		if !chunks[d.Chunk].Advisory() {
@@ -126,9 +126,9 @@ type Verdict struct {
 	deferred []Table // tables whose repair was postponed
 }
 
-// Confirm returns the members that differ in both of two comparisons of the same chunks, made at
-// different log positions. Two comparisons are required, because a single comparison may hit a
-// transient fault.
+// Confirm takes the results of two comparisons of the same chunks, made at different log positions.
+// It returns the members whose rows differed both times. Two comparisons are required, because a
+// single comparison could be affected by a transient fault.
 func Confirm(chunks []Chunk, first, second []Difference) []Verdict {
 	by := map[paxos.NodeID]*Verdict{}
 	for _, d := range second {

@@ -137,8 +137,8 @@ func (r *reader) abort(ctx context.Context) error {
 // watchLimit is the timeout for each statement that reader.watch executes.
 const watchLimit = 5 * time.Second
 
-// watch kills the reader's queries whenever a lock request for the table is pending. It returns
-// when the context ends. No KILL is in flight when it returns without an error.
+// watch kills the reader's queries whenever a lock request for the table is pending. It runs until
+// the context ends. If watch returns without an error, no KILL is still in flight.
 func (r *reader) watch(running context.Context, t Table) (killed bool, err error) {
 	if retry.Sleep(running, lockPoll) != nil {
 		return false, nil //nolint:nilerr // the query has ended
@@ -184,9 +184,9 @@ func (r *reader) waitsQuery(t Table) (string, []any) {
 }
 
 // isGhost reports whether the table belongs to gh-ost, and may be about to replace the original
-// table. Such a table is named _t_gho, or _t_del when gh-ost reverts a migration. It must not be
-// read, because any lock on it, however brief, can delay gh-ost's RENAME TABLE. If the RENAME TABLE
-// is not yet waiting for the original table when gh-ost unblocks writers, their writes are lost.
+// table. The table is named _t_gho, or _t_del when gh-ost reverts a migration. It must not be read,
+// because even a brief lock on it can delay gh-ost's RENAME TABLE. That delay can lose writes:
+// gh-ost could unblock the writers before the RENAME TABLE is waiting for the original table.
 func isGhost(t Table) bool { return hasToolSuffix(t, "_gho", "_del") }
 
 // isShadow reports whether a table is the working copy of gh-ost or pt-online-schema-change. These

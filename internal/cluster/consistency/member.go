@@ -19,10 +19,10 @@ import (
 const (
 	// roundArrivalTimeout is how long a member waits for an announced round to arrive in the log.
 	roundArrivalTimeout = 5 * time.Second
-	// holdReplication is how long replication to the local server may be paused at a round's log
-	// position. During the pause, the server keeps applying the transactions that it has already
-	// received. The limit is long enough for a server that lags by NearLag to reach the position,
-	// but shorter than replica_net_timeout.
+	// holdReplication is the longest time for which replication to the local server is paused at a
+	// round's log position. During the pause, the server keeps applying the transactions that it
+	// has already received. The limit is long enough for the server to reach that position from a
+	// lag of NearLag. It is shorter than replica_net_timeout.
 	holdReplication = peers.NearLag + 2*time.Second
 	// repairBudget is how long a member may spend on repairs in one round. Replication is paused
 	// during that time.
@@ -137,8 +137,9 @@ func (m *roundTracker) of(id string) *localRound {
 }
 
 // Hold runs this member's part of a round while replication is paused. It is called when the local
-// server has been sent exactly the transactions that precede the round's log position. It returns
-// once it has taken the snapshot or repaired the rows, or has failed. Replication then resumes.
+// server has been sent exactly the transactions that precede the round's log position. Hold returns
+// after taking the snapshot, after repairing the rows, or after a failure. Replication resumes when
+// Hold returns.
 func (a *Auditor) Hold(ctx context.Context, text []byte) {
 	r, err := DecodeRound(text)
 	if err != nil {

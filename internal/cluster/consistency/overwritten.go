@@ -15,8 +15,9 @@ import (
 
 const (
 	// maxOverwritten limits the total size of the files of overwritten rows. At the limit, files
-	// older than keepOverwritten are deleted. If that is not enough, the repair fails and the
-	// member is rebuilt. A rebuild keeps the whole old data directory.
+	// older than keepOverwritten are deleted. If this frees too little space, the repair fails and
+	// the member is rebuilt instead. No rows are lost, because a rebuild keeps the whole old data
+	// directory.
 	maxOverwritten  = 1 << 30
 	keepOverwritten = 30 * 24 * time.Hour
 )

@@ -45,7 +45,7 @@ type pacer struct {
 func (p *pacer) adapt(now time.Time, commit time.Duration, lagging bool, maxRate int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if commit > 0 && p.rate == 0 { // update the baseline latency only while the rate is not raised; the baseline then follows lasting changes of the workload
+	if commit > 0 && p.rate == 0 { // update the baseline latency only at the configured rate, so that the baseline reflects the workload and not the raised rate
 		p.baseline.Learn(commit)
 	}
 	switch {
@@ -69,8 +69,8 @@ func (p *pacer) beginStep() (work int) {
 }
 
 // endStep records how long a step took, even if the step failed, and adjusts the work limit for
-// later steps accordingly. At any rate, rounds therefore stay short and finish well before their
-// timeout.
+// later steps accordingly. Whatever the comparison rate, rounds therefore stay short and finish
+// well before their timeout.
 func (p *pacer) endStep(began, now time.Time, work int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -204,7 +204,7 @@ func (p *pass) step(ctx context.Context) error {
 	first, _ := p.current()
 	defer func() { p.a.claims.update(p, first, p.pause(began), time.Now()) }()
 	c := &roundBuilder{pass: p, maxWork: p.a.pacer.beginStep(), extended: p.a.prepareRound(ctx, request{}, p.only).extended()}
-	c.indexes = !p.noRetry || p.rechecks != 0 // skip the indexes of altered tables: only their values are in doubt, and a switchover may be waiting
+	c.indexes = !p.noRetry || p.rechecks != 0 // do not compare indexes in a pass over altered tables: only the row values are in doubt, and a switchover may be waiting
 	defer func() { p.a.pacer.endStep(began, time.Now(), c.work) }()
 	before := p.position
 	chunks, err := c.build(ctx)
@@ -254,8 +254,8 @@ func (p *pass) pause(began time.Time) time.Duration {
 	return min(time.Duration(p.last.rows)*time.Second/time.Duration(max(p.rate, 1)), maxPause) - time.Since(began)
 }
 
-// compareAll compares chunks. Indexes cannot be compared while the table's rows differ, so
-// compareAll compares such indexes again after the rows have been repaired.
+// compareAll compares chunks. A table's indexes cannot be compared while its rows differ. In that
+// case, compareAll compares the indexes again after the rows have been repaired.
 func (p *pass) compareAll(ctx context.Context, chunks []Chunk) error {
 	err := p.compare(ctx, chunks)
 	if again := p.last.unmatched; err == nil && len(again) > 0 {

@@ -77,8 +77,8 @@ func (p *pass) repair(ctx context.Context, verdicts []Verdict) error {
 	return nil
 }
 
-// postpone defers the repair of a batch of chunks. It applies to each member that missed the last
-// repair round, or asked to repair a chunk later.
+// postpone defers the repair of a batch of chunks for some members. A member is affected if it
+// missed the last repair round, or if it asked to repair a chunk later.
 func (p *pass) postpone(batch []Chunk, results []Result, by map[paxos.NodeID]*Verdict, why string) {
 	for node, v := range by {
 		at := slices.IndexFunc(results, func(r Result) bool { return r.Node == node })
@@ -100,8 +100,8 @@ func (p Chunk) is(o Chunk) bool {
 		table.FormatBound(p.After) == table.FormatBound(o.After) && table.FormatBound(p.Through) == table.FormatBound(o.Through)
 }
 
-// repaired records the results of a repair round. It returns the chunks that need another round. It
-// also returns one example of a reason why a chunk was not repaired.
+// repaired records the results of a repair round. It returns the chunks that need another round,
+// and the reason why one of these chunks was not repaired.
 func (p *pass) repaired(ctx context.Context, batch []Chunk, results []Result, by map[paxos.NodeID]*Verdict) (again []Chunk, why string, err error) {
 	differ := Judge(len(batch), results, p.a.o.Self)
 	for i, chunk := range batch {
@@ -207,7 +207,7 @@ func (a *Auditor) repair(ctx context.Context, r *Round, set *gtid.Set) (res Resu
 	if err := a.checkExecuted(ctx, set); err != nil {
 		return res, fmt.Errorf("repair rows: %w", err)
 	}
-	if time.Since(began) > repairBudget { // too little time is left, so postpone the repair; a timeout would wrongly suggest that the chunk is too large
+	if time.Since(began) > repairBudget { // postpone the repair, because too little time is left; a timeout would wrongly suggest that the chunk is too large
 		return allLater(r.Chunks, "it was catching up"), nil
 	}
 	until := time.Now().Add(repairBudget)

@@ -15,8 +15,8 @@ import (
 )
 
 // A member that cannot copy the master's rows needs a rebuild. A repair that ran out of time is
-// retried. A member of an earlier release, which only computes checksums, is left alone until it is
-// upgraded.
+// retried. A member of an earlier release only computes checksums, so it is neither repaired nor
+// rebuilt until it is upgraded.
 func TestRepairOutcomes(t *testing.T) {
 	p := pass{a: &Auditor{o: Options{Self: 1, Logger: slog.New(slog.DiscardHandler)}}, found: map[paxos.NodeID]*Verdict{}}
 	batch := []Chunk{{Table: Table{"s", "t"}}}
@@ -49,8 +49,8 @@ func (notNow) Repair(context.Context, func(*sql.Conn, func([]string) error) erro
 	return fmt.Errorf("repair rows: %w", sqladmin.ErrBusy)
 }
 
-// A member that refuses or misses a repair is asked again later, and is not rebuilt. A member that
-// did not differ is not reported.
+// A member that refuses or misses a repair is asked again later, and is not rebuilt. A member whose
+// rows matched the master's is not reported.
 func TestRefusedOrMissedRepairIsPostponed(t *testing.T) {
 	a := &Auditor{o: Options{Self: 1, Server: notNow{}, Logger: slog.New(slog.DiscardHandler)}}
 	batch := []Chunk{{Table: Table{"s", "t"}}}

@@ -82,10 +82,10 @@ func (a *Auditor) interrupted(ctx context.Context) *checkpoint {
 	return nil
 }
 
-// checkpoint returns the state of the pass, and whether that state may be stored. It must not be
-// stored once the pass has found a member that needs a rebuild or a further repair. Such members
-// are reported only at the end of the pass, so a resumed pass has to start early enough to find the
-// difference again.
+// checkpoint returns the state of the pass, and whether it is safe to store that state. Storing is
+// unsafe once the pass has found a member that needs a rebuild or a further repair. The pass
+// reports these members only when it ends. A resumed pass must therefore start early enough to find
+// their differences again.
 func (p *pass) checkpoint() (checkpoint, bool) {
 	c := checkpoint{At: time.Now(), Rounds: p.rounds, Nodes: p.nodes, Result: api.AuditResult{
 		Rows: p.res.Rows, Incomplete: p.res.Incomplete, Skipped: p.res.Skipped[:min(len(p.res.Skipped), checkpointSkipped)],

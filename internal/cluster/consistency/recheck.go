@@ -44,7 +44,7 @@ func (e *Eligibility) serveRechecks(ctx context.Context) {
 	for pause := time.Duration(0); retry.Sleep(ctx, pause) == nil; {
 		pause = recheckPoll
 		e.concede(ctx)
-		if e.findings.save() != nil { // write findings to disk on behalf of callers that changed them but must not block
+		if e.findings.save() != nil { // save the findings here, because some callers that change them must not block on the disk
 			pause = recheckRetryMax
 		}
 		list, s := e.findings.where(differs), e.a.o.State()
@@ -206,11 +206,12 @@ func (p *pass) exists(ctx context.Context, t Table) (bool, error) {
 	return len(d.Columns) > 0, err
 }
 
-// claims prevents duplicate work on the master. A recheck (the repeated comparison of a table that
-// has differed) waits while another pass has claimed its table or its member. A pass that has found
-// differences claims its current table, and any members that it is about to report for a rebuild. A
-// recheck also claims its table, so that members are rechecked one at a time and the first member
-// returns to service sooner. The type is safe for concurrent use.
+// claims prevents duplicate work on the master. A recheck is the repeated comparison of a table
+// that has differed. It must wait while another pass has claimed the table or the member to be
+// rechecked. When a pass finds differences, it claims its current table. It also claims any members
+// that it is about to report for a rebuild. A recheck claims its own table too, so that members are
+// rechecked one at a time and the first member returns to service sooner. The type is safe for
+// concurrent use.
 type claims struct {
 	mu      sync.Mutex
 	tables  map[Table]claim
@@ -239,7 +240,7 @@ func (c *claims) admit(p *pass, now time.Time) error {
 	return nil
 }
 
-// update renews or releases a pass's claims after each step. The parameter began is the table in
+// update renews or releases a pass's claims after each step. The table argument is the table in
 // which the step started.
 func (c *claims) update(p *pass, began Table, pause time.Duration, now time.Time) {
 	c.mu.Lock()

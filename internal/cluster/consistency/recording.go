@@ -53,9 +53,9 @@ func (r *Recording) Left() int {
 var ErrDiffered = errors.New("rows of this member differed from the master")
 
 // Record runs a consistency check and returns this member's checksums. If the timeout expires, it
-// returns the checksums recorded so far. Partial recordings still cover different tables over time:
-// in a cluster that large, a check is nearly always in progress, so each recording starts at a
-// different point.
+// returns the checksums recorded so far. Over time, these partial recordings cover different
+// tables. The reason is that a cluster large enough to reach the timeout nearly always has a check
+// in progress, so each recording starts at a different point.
 func (a *Auditor) Record(ctx context.Context, timeout time.Duration) (*Recording, error) {
 	r := &Recording{rounds: map[string]recorded{}}
 	a.recording.Store(r)
@@ -125,8 +125,8 @@ func (r *Recording) Compare(ctx context.Context, s Database, text []byte, rate i
 }
 
 // against compares another server's checksums with the recorded checksums. It returns the number of
-// compared rows, and names the first chunk that differs or that the other server could not read. It
-// ignores advisory chunks.
+// compared rows, and a description of the first bad chunk. A chunk is bad if it differs, or if the
+// other server could not read it. Advisory chunks are ignored.
 func (was recorded) against(sums []Sum) (rows uint64, differs string) {
 	for i, p := range was.chunks {
 		if p.Rule != "" || was.sums[i].Unknown != "" {

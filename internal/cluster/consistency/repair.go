@@ -304,8 +304,8 @@ func (r *repair) remove(ctx context.Context, own map[uint64]int, surplusOnly boo
 }
 
 // insert writes the missing rows, and returns the resulting number of rows with each checksum. If a
-// local row conflicts with a new row on a unique key, the local row is replaced, because it cannot
-// exist on the master.
+// local row conflicts with a new row on a unique key, the local row is replaced. The conflict
+// proves that the master does not have that local row.
 func (r *repair) insert(ctx context.Context, own map[uint64]int, groups []table.Group) (map[uint64]int, error) {
 	for _, g := range groups {
 		var missing []table.Row

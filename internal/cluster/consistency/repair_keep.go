@@ -28,10 +28,10 @@ const (
 	conflictStep = 2000
 )
 
-// keepRows saves the local rows that the repair will remove. These are the chunk's rows with the
-// given checksums, and any rows outside the chunk whose unique key conflicts with a row from the
-// master. It returns the verb (REPLACE or INSERT) with which to write the master's rows, chosen so
-// that no unsaved row can be removed.
+// keepRows saves the local rows that the repair will remove. It saves the chunk's rows that have
+// the given checksums. It also saves rows outside the chunk whose unique key conflicts with a row
+// from the master. The result is the statement (REPLACE or INSERT) to use for writing the master's
+// rows. That statement is chosen so that it cannot remove an unsaved row.
 func (r *repair) keepRows(ctx context.Context, sums []uint64, rows []table.Row) (table.Verb, error) {
 	var filters []table.Filter
 	for part := range slices.Chunk(sums, removeStep) {
@@ -102,9 +102,9 @@ func (r *repair) conflicts(ctx context.Context, rows []table.Row) (filters []tab
 	return filters, verb, nil
 }
 
-// matching returns a SQL condition that selects rows equal to any of the given rows in the given
-// columns. Given rows with a NULL in these columns are skipped. If all rows are skipped, it returns
-// "".
+// matching returns a SQL condition for finding duplicates of the given rows. The condition compares
+// only the given columns. A given row is skipped if it has a NULL in one of these columns. If all
+// rows are skipped, matching returns "".
 func matching(stored []table.Column, columns []int, rows []table.Row) string {
 	var names, tuples []string
 	for _, c := range columns {

@@ -12,8 +12,8 @@ import (
 )
 
 // A repair saves the rows that it removes as SQL statements, which must restore exactly those rows.
-// That includes a row in another chunk that has a conflicting unique key. If a safeguard fails, the
-// repair must change nothing.
+// The saved rows include a row from another chunk that is removed because of a unique key conflict.
+// If a safeguard fails, the repair must change nothing.
 func TestRepairSavesRemovedRows(t *testing.T) {
 	t.Parallel()
 	conn, other := server(t)

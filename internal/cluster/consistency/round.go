@@ -155,8 +155,9 @@ func (a *Auditor) prepareRound(ctx context.Context, req request, only paxos.Node
 	return able
 }
 
-// appendRound appends a round to the log, at exactly the position that this server has executed. It
-// waits for in-flight transactions, and blocks new transactions until the local snapshot is taken.
+// appendRound appends a round to the log, directly after the last transaction that this server has
+// executed. It waits for in-flight transactions, and blocks new transactions until the local
+// snapshot is taken.
 func (a *Auditor) appendRound(ctx context.Context, own *localRound, r *Round) error {
 	ctx, cancel := context.WithTimeout(ctx, holdCommits)
 	defer cancel()
@@ -190,8 +191,8 @@ func (a *Auditor) appendRound(ctx context.Context, own *localRound, r *Round) er
 type request struct {
 	ID string `json:"id"`
 	// Prove is true if the round verifies the member's new data. A member with unverified data
-	// takes part in no other rounds, because a cloned member would merely repeat any errors of its
-	// donor.
+	// takes part only in these rounds. In other rounds its checksums would add nothing, because a
+	// clone repeats any errors of its donor.
 	Prove bool `json:"prove,omitempty"`
 	// Large announces a round with a large chunk.
 	Large bool `json:"large,omitempty"`

@@ -22,9 +22,10 @@ const UnverifiedName = "altered_table_unverified"
 const settlePoll = 10 * time.Millisecond
 
 // Settle waits until the target of a planned switchover is ready. A target is ready if it is not
-// being repaired, and matches the master in all altered tables. This matters because the target's
-// rows become authoritative. Settle returns the target, or an error at the deadline. A target of 0
-// means any member; if only some members are ready, Settle then chooses a ready member.
+// being repaired, and matches the master in all altered tables. The wait is needed because the
+// switchover makes the target's rows authoritative. Settle returns the target, or an error at the
+// deadline. A target of 0 means any member. In that case, if only some members are ready, Settle
+// chooses a ready member.
 func (a *Auditor) Settle(ctx context.Context, to paxos.NodeID, deadline time.Time) (paxos.NodeID, error) {
 	target, refusal := a.readyTarget(to)
 	if refusal == nil {
