@@ -113,9 +113,9 @@ func (l *loop) serverGone() {
 	l.requests.quiet(0)
 }
 
-// tailGone records that the attached tail (the server's semi-sync replica) has stopped. This also
-// ends the current epoch, because only a new epoch determines which of the tail's proposals were
-// chosen.
+// tailGone records that the attached tail (the server's semi-sync replica) has stopped. It also
+// ends the current epoch, because the outcome of the tail's pending proposals is known only once a
+// new epoch has begun.
 func (l *loop) tailGone() {
 	l.o.Tail.Abandon()
 	l.tail.failed()
@@ -170,8 +170,8 @@ func (l *loop) handOver(a decide.HandOver) {
 	l.lead.offer(a.To, limit)
 }
 
-// begin starts a slow action. Only one slow action runs at a time. It counts as in progress until
-// loop.finished is called, even if the server has exited meanwhile.
+// begin starts a slow action. Only one slow action runs at a time. The action counts as in progress
+// until loop.finished is called, even if the server has exited meanwhile.
 func (l *loop) begin(a decide.Action) {
 	k := a.Kind()
 	ctx, cancel := context.WithTimeout(l.ctx, l.requests.timeout(k, l.now))
@@ -239,8 +239,8 @@ func (l *loop) slow(a decide.Action) func(context.Context) error {
 	panic(fmt.Sprintf("control: unknown action %s", a))
 }
 
-// attach returns the function that attaches the tail. Unless the server has already been writable,
-// the function first calls Server.OwnPrepared, so that the server takes over the XA transactions
+// attach returns a function that attaches the tail. If the server has not been writable yet, the
+// function first calls Server.OwnPrepared. That call makes the server take over the XA transactions
 // that replication has prepared.
 func (l *loop) attach(epoch uint64) func(context.Context) error {
 	n, clean := l.tail.run, !l.server.view.Dirty

@@ -16,11 +16,11 @@ const maxSamples = 512
 
 // appliedTracker determines the log position through which the server has applied everything. Under
 // load, the log grows during each poll of the server, so the server never appears to have applied
-// the whole log. The tracker therefore records the end of the log from time to time, and keeps each
-// sample until the server has reached that position.
+// the whole log. The tracker therefore takes periodic samples of the log's end position. It keeps
+// each sample until the server has reached the sampled position.
 type appliedTracker struct {
 	through paxos.Instance
-	at      time.Time   // when the applied position (the field through) was the end of the log; zero if unknown
+	at      time.Time   // when the log ended at the position that is now applied; zero if unknown
 	samples []logSample // in log order
 	// stride is the sampling interval, in observations. skipped counts the observations dropped
 	// since the last sample.

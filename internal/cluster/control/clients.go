@@ -12,7 +12,7 @@ type clients struct {
 	drained bool // the gate is draining, and no transaction is open
 	reads   bool
 	route   decide.Route
-	paused  uint64 // the epoch whose client sessions stay connected while the gate is closed; 0 if no sessions are kept
+	paused  uint64 // while the gate is closed but client sessions stay connected, the epoch of those sessions; otherwise 0
 }
 
 func (c *clients) pause(brief bool, epoch uint64) {
@@ -46,8 +46,8 @@ func (r *tailState) attached() bool {
 	return r.ended != r.run
 }
 
-// ends records that the tail of generation n has stopped unexpectedly. It returns true if that tail
-// is the currently attached tail.
+// ends records that the tail of generation n has stopped unexpectedly. It returns true if the
+// stopped tail was the current tail and was attached.
 func (r *tailState) ends(n int, err error) bool {
 	if n != r.run {
 		return false

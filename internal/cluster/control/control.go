@@ -33,8 +33,8 @@ func (c *Control) Wake() { c.l.post(func() {}) }
 // of consistency checks; see Options.Findings.
 func (c *Control) Enforce(ctx context.Context) error { return c.l.ask(ctx, c.l.iterate) }
 
-// Lacks tells the loop that all other members have trimmed the entries that this node's log needs
-// next. The parameter oldest is the first position in their logs.
+// Lacks tells the loop that this node's log cannot advance, because all other members have trimmed
+// the next entries. The argument is the first position in the other members' logs.
 func (c *Control) Lacks(oldest paxos.Instance) { c.l.post(func() { c.l.data.lacks(oldest) }) }
 
 // Refused tells the loop why the server cannot replicate from this node's log.

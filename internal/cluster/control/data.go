@@ -70,7 +70,7 @@ func (d *data) distrust() {
 }
 
 // follow reports whether new data has caught up enough to be compared with another member's data.
-// The server must have reached the position at which the log ended when follow was first called,
+// The first call records the end of the log as the goal. The server must have reached that goal,
 // and its lag must be low. Zero lag is not required, because a server under load never catches up
 // completely.
 func (d *data) follow(read paxos.Instance, a *appliedTracker, near bool) bool {

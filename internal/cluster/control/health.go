@@ -32,8 +32,8 @@ type healthState struct {
 // answered records that the server has responded.
 func (h *healthState) answered() { h.silent = 0 }
 
-// refresh reevaluates the node's health. The parameter passed is the time since the last call,
-// excluding pauses of this process. The parameter runs is true if the server is running.
+// refresh reevaluates the node's health. The duration argument is the time since the last call,
+// excluding pauses of this process. The boolean argument is true if the server is running.
 func (h *healthState) refresh(o *Options, runs bool, passed time.Duration, now time.Time) {
 	h.list = nil
 	if o.DiskFull != nil && o.DiskFull() {
@@ -107,8 +107,9 @@ func (h *healthState) hung(o *Options, runs bool, passed time.Duration) bool {
 }
 
 // restartProgressing reports whether the server is restarting as part of a promotion and is making
-// progress. Progress means that it has used CPU since the last check, or is a new process. Such a
-// server is not hung, although it cannot respond until its recovery has finished.
+// progress. Progress means that the server has used CPU since the last check, or is a new process.
+// A server that makes progress does not count as hung, although it cannot respond until its
+// recovery has finished.
 func (h *healthState) restartProgressing(o *Options) bool {
 	if o.Restarting == nil || o.Busy == nil || !o.Restarting() {
 		return false

@@ -32,8 +32,8 @@ func (b inbox) ask(ctx context.Context, f func()) error {
 	}
 }
 
-// takeAll runs the queued functions. It runs at most as many as the queue can hold, so that new
-// arrivals cannot starve the loop.
+// takeAll runs the queued functions. The number of functions per call is limited to the queue's
+// capacity, so that new arrivals cannot starve the loop.
 func (b inbox) takeAll() {
 	for range cap(b.calls) {
 		select {

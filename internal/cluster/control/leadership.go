@@ -22,7 +22,7 @@ type leadership struct {
 	lapsedAt         time.Time    // when the lease of this term was first found invalid
 	readyAt          paxos.Instance
 	other            paxos.NodeID // the last other member that was known to lead
-	otherAt          time.Time    // when the member in the field other was last seen leading, or was first seen to have lost leadership
+	otherAt          time.Time    // when another member was last seen as the leader, or when its loss of leadership was first noticed
 	epochAt          paxos.Instance
 	chosenAt         time.Time // when this node's epoch was read back from the log
 	transferDeadline time.Time
@@ -62,8 +62,8 @@ func (d *leadership) update(ld paxos.Leadership, ready, lease bool, now time.Tim
 }
 
 // journalCaughtUp reports whether the journal has read everything that was chosen before this term.
-// Only then is the journal's newest epoch the newest in the cluster. The parameter read is the
-// journal's position.
+// Until it has, the journal can be missing the cluster's newest epoch. The last argument is the
+// position through which the journal has read.
 func (d *leadership) journalCaughtUp(chosen func() paxos.Instance, read paxos.Instance) bool {
 	if d.readyAt == 0 {
 		d.readyAt = max(1, chosen())
@@ -99,8 +99,8 @@ func (d *leadership) waitsFor(term paxos.Ballot, number uint64) bool {
 func (d *leadership) placed(at paxos.Instance) { d.epochAt = at }
 func (d *leadership) refused()                 { d.epoch.State = decide.EpochNone }
 
-// endEpoch ends this node's epoch. A new epoch is then needed, to determine which proposals of the
-// ended epoch were chosen.
+// endEpoch ends this node's epoch. Afterward, a new epoch is needed to determine which proposals of
+// the ended epoch were chosen.
 func (d *leadership) endEpoch() {
 	if d.epoch.State == decide.EpochChosen {
 		d.epoch.State = decide.EpochSpent

@@ -328,8 +328,8 @@ func TestClonedMemberIsVerifiedUnderLoad(t *testing.T) {
 	})
 }
 
-// A node with new data is not promoted while another voter may have verified data. If it is the
-// only voter, it is promoted, because there is nothing to compare its data with.
+// A node with new data is not promoted as long as another voter could have verified data. If the
+// node is the only voter, it is promoted, because there is nothing to compare its data with.
 func TestSoleVoterIsPromotedWithoutVerification(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, l := newTestLoop(t)

@@ -20,8 +20,8 @@ type Service struct {
 // outage can span several elections.
 type outage struct {
 	active bool    // no master is known to accept writes now
-	own    Service // the last time that this node itself saw a master accept writes; only this value is announced, so that message delays do not accumulate
-	latest Service // the last time that any member saw a master accept writes; may be later than own if this node was partitioned or restarted
+	own    Service // the last time that this node itself saw a master accept writes; a node announces only its own observation, so that message delays do not accumulate
+	latest Service // the last time that any member saw a master accept writes; can be later than this node's observation, after a partition or restart
 	boot   string  // the master's boot ID, if the master is another member
 }
 
@@ -31,11 +31,11 @@ func (o *outage) served(master paxos.NodeID, epoch uint64, now time.Time) {
 	o.latest = o.own
 }
 
-// interrupted records that no master is accepting writes. At the beginning of an outage, it moves
-// the start time back by the given duration, during which the outage went unnoticed.
+// interrupted records that no master is accepting writes. The duration argument is how long the
+// outage went unnoticed. If the outage is new, its start time is moved back by that duration.
 func (o *outage) interrupted(unnoticed time.Duration, now time.Time) {
 	if !o.active && o.own.Master != 0 {
-		if now.Sub(o.own.Until) < 4*tickSteady { // the loop wakes on every change, so the outage began just now; a longer gap means that this process was frozen
+		if now.Sub(o.own.Until) < 4*tickSteady { // if the master was seen recently, the outage began just now, because the loop wakes on every change; a longer gap means that this process was frozen
 			o.own.Until = now
 		}
 		o.own.Until = o.own.Until.Add(-unnoticed)
@@ -71,8 +71,8 @@ func (o *outage) refresh(opt *Options, lead *leadership, gate decide.Gate, outsi
 		return
 	}
 	// If a master did not announce its demotion, assume that it stopped responding one lease period
-	// before it lost leadership. Assume the same if the master has restarted and announced itself
-	// again within that period.
+	// before it lost leadership. This assumption also applies to a master that has restarted and
+	// announced itself again within the lease period.
 	last, _, _ := opt.Peers.Get(o.own.Master, now)
 	crashed := !o.active && o.boot != "" && last.Boot != o.boot
 	if crashed && lead.view.Leader == o.own.Master && lead.epoch.Newest == o.own.Epoch {

@@ -52,9 +52,9 @@ type Server interface {
 	Crashed() time.Duration
 	StartReplica(ctx context.Context) error
 	StopReplica(ctx context.Context) error
-	// OwnPrepared makes the server take over the XA transactions that replication has prepared. It
-	// may restart a read-only server. The exit callback passed to Start is called only if that
-	// restart fails.
+	// OwnPrepared makes the server take over the XA transactions that replication has prepared. To
+	// do so, it sometimes restarts a read-only server. That restart does not trigger the exit
+	// callback passed to Start, unless the restart fails.
 	OwnPrepared(ctx context.Context) error
 	MakeWritable(ctx context.Context) error
 	MakeReadOnly(ctx context.Context) error
@@ -186,8 +186,8 @@ type Options struct {
 	Rank func(paxos.NodeID) int
 	// Held reports whether an operator has pinned another member as the master. May be nil.
 	Held func() bool
-	// ReadOnly reports whether the cluster must refuse writes. That is the case if the log, as read
-	// so far, puts the cluster in read-only mode, or if the cluster lacks disk space. May be nil.
+	// ReadOnly reports whether the cluster must refuse writes. It must refuse them in read-only
+	// mode (according to the log as read so far), and when it lacks disk space. May be nil.
 	ReadOnly func() bool
 	// Outside returns the state of replication from an external server, as far as the log has been
 	// read. May be nil.

@@ -70,8 +70,8 @@ func (l *loop) placeLog(ctx context.Context) error {
 }
 
 // checkNewDataCaughtUp detects when new data is ready to be compared with another member's data.
-// The server must be running with low lag and without errant transactions. It must also have
-// reached the position at which the log ended during the first check.
+// The server must be running with low lag and without errant transactions. The server must also
+// have applied everything that was in the log at the first check.
 func (l *loop) checkNewDataCaughtUp(read paxos.Instance) {
 	d, s := &l.data, &l.server
 	if !d.unverified || d.followed || s.view.Errant != "" || d.view.Need != decide.NeedNothing || s.view.Replica != decide.ReplicaRunning {

@@ -120,8 +120,8 @@ func (l *loop) refreshEpoch() {
 }
 
 // waitApplied notifies the loop when the server has applied everything before this node's epoch. It
-// waits only for the transactions that are in the log now. That is enough, because values that
-// earlier masters add after this epoch are void, and because the loop always detects a newer epoch.
+// waits only for the transactions that are in the log now. Later entries do not matter: values from
+// earlier masters are void after this epoch, and the loop always detects a newer epoch.
 func (l *loop) waitApplied() {
 	run, term, epoch, need := l.server.run, l.lead.term, l.lead.epoch.Own, l.o.Journal.Executed()
 	if l.server.view.State != decide.EngineRunning || l.lead.epoch.State != decide.EpochChosen || l.server.view.Applied {

@@ -65,8 +65,8 @@ func (r *reports) setPreviousMaster(master paxos.NodeID) { r.before = master }
 func (r *reports) leave(yes bool)                        { r.leaving = yes }
 
 // elected determines why this node has become the leader, and starts the promotion's timeline from
-// what is known about the previous leader. The parameter given is true if the previous leader
-// transferred leadership, so that the cluster did not wait for a lease to expire.
+// what is known about the previous leader. The boolean argument is true if the previous leader
+// transferred leadership. In that case, the cluster did not wait for a lease to expire.
 func (r *reports) elected(given bool, d *leadership, now time.Time) {
 	began := now
 	switch {

@@ -10,8 +10,8 @@ import (
 )
 
 // rowsDiffer records that this node's rows differ from the master's and cannot be repaired. If the
-// node's data is new and still unverified, the report is ignored as stale; the verification of the
-// new data reports its own result.
+// node's data is new and still unverified, the call is ignored as stale. Any difference in new data
+// is reported by the verification instead.
 func (l *loop) rowsDiffer(reason string) {
 	switch {
 	case l.clients.gate == decide.GateOpen:
@@ -22,9 +22,9 @@ func (l *loop) rowsDiffer(reason string) {
 	}
 }
 
-// skipped implements Control.Skipped. It ignores the report as stale if the server has been made
-// writable, because such a server has applied the whole log. It also ignores the report if an
-// operator has accepted the data loss.
+// skipped implements Control.Skipped. It ignores the report in two cases. If the server has been
+// made writable, the report is stale, because the server has applied the whole log. If an operator
+// has accepted the data loss, the report no longer matters.
 func (l *loop) skipped(reason string) {
 	if l.server.view.Dirty || l.data.accepted || l.data.gap != "" {
 		return
@@ -35,8 +35,8 @@ func (l *loop) skipped(reason string) {
 }
 
 // refreshRowsDiffer reads the results of consistency checks. A node whose rows cannot be repaired
-// is rebuilt if another member can be cloned. Otherwise it keeps replicating, in case an operator
-// promotes it.
+// is rebuilt if another member can be cloned. If no member can be cloned, the node keeps
+// replicating, in case an operator promotes it.
 func (l *loop) refreshRowsDiffer() {
 	d := &l.data
 	if l.authoritative() {

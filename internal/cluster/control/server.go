@@ -26,8 +26,8 @@ const (
 	// before the data is replaced.
 	maxApplyFailures = 5
 	// resumeTimeout is how long a server may take to resume once its full disk has free space
-	// again. diskFullWindow is how long after that moment a stall is still attributed to the full
-	// disk. The window is longer than MySQL's own retry interval.
+	// again. diskFullWindow is how long a stall is still attributed to the full disk after space
+	// has been freed. The window is longer than MySQL's own retry interval.
 	resumeTimeout  = 3 * time.Second
 	diskFullWindow = 90 * time.Second
 )
@@ -97,8 +97,8 @@ func (s *server) succeeded(k decide.Kind, now time.Time) {
 	}
 }
 
-// failed reverts what server.prepare recorded for a slow action that has failed. A failed start is
-// handled as a crash.
+// failed handles the failure of a slow action by reverting the changes of server.prepare. A failed
+// start is handled as a crash.
 func (s *server) failed(k decide.Kind) {
 	switch k {
 	case decide.KindInitEngine:
@@ -127,15 +127,15 @@ func (s *server) ended(reason string) {
 	s.view.State, s.view.Reason = decide.EngineStopped, reason
 }
 
-// killedAtStart records the exit of a server that was killed during startup. The exit callback is
-// not called in that case.
+// killedAtStart records the exit of a server that was killed during startup. It is needed because
+// the exit callback is not called during startup.
 func (s *server) killedAtStart() {
 	if s.view.State == decide.EngineStopping {
 		s.view.State = decide.EngineStopped
 	}
 }
 
-// crashed records an unexpected exit. The parameter refused is how long the supervisor delays the
+// crashed records an unexpected exit. The duration argument is how long the supervisor delays the
 // next start.
 func (s *server) crashed(reason string, refused time.Duration, now time.Time) {
 	s.view.State, s.view.Reason = decide.EngineCrashed, reason
@@ -151,10 +151,10 @@ func (s *server) replaced() {
 	s.applied, s.seen = appliedTracker{}, Observation{}
 }
 
-// harmless lists exit reasons that do not indicate damaged data: the server was killed, its start
+// harmless lists exit reasons that do not indicate damaged data. The server was killed, its start
 // timed out or was refused, its disk is full, or an option that is fixed at initialization has
-// changed. In the last case, replacing the data would do harm: a new data directory would accept
-// the changed option, and then differ from the other members' data.
+// changed. After such an option change, replacing the data would do harm: a new data directory
+// would accept the changed option, and its data would differ from the other members' data.
 var harmless = []string{
 	"signal: killed", "signal: terminated", "does not answer", "context canceled", "deadline exceeded", "replaced by another series",
 	"no space left on device", "disk is full", "disk full",
@@ -193,9 +193,9 @@ func (s *server) refresh(diskFull, silent bool, now time.Time) {
 	}
 }
 
-// stuckAfterDiskFull reports whether the server is still not applying its backlog after its full
-// data disk has regained free space. This happens because a MySQL thread that finds the disk full
-// retries only after a minute (MY_WAIT_FOR_USER_TO_FIX_PANIC in mysys).
+// stuckAfterDiskFull reports whether the server is still stalled although its full data disk has
+// regained free space. The stall occurs because a MySQL thread that finds the disk full retries
+// only after a minute (MY_WAIT_FOR_USER_TO_FIX_PANIC in mysys).
 func (s *server) stuckAfterDiskFull(diskFull, silent bool, now time.Time) bool {
 	if diskFull {
 		s.diskFullAt, s.diskFullRun = now, s.run
@@ -230,7 +230,7 @@ func (s *server) endPoll(run int) bool {
 }
 
 // recordProgress records the server's GTID set, and the end of the log as sampled at the same time
-// or later. The parameter errant enables the check for errant transactions, which requires an
+// or later. The boolean argument enables the check for errant transactions. That check requires an
 // up-to-date log.
 func (s *server) recordProgress(o Observation, end logSample, errant bool) {
 	if s.seen.Executed == nil || !s.seen.Executed.Equal(o.Executed) {
@@ -250,8 +250,9 @@ func (s *server) cannotApply() bool {
 	return s.view.Replica == decide.ReplicaBroken && s.applyFails && s.replicaFail >= maxApplyFailures
 }
 
-// reconcile updates the server's role from an observation made while no slow action was running. It
-// reports true if replication stops repeatedly with an error that only new data can resolve.
+// reconcile updates the server's role from an observation. The observation must have been made
+// while no slow action was running. The result is true if replication stops repeatedly with an
+// error that only new data can resolve.
 func (s *server) reconcile(o Observation, now time.Time, log *slog.Logger) (differs bool) {
 	e := &s.view
 	if e.Writable && o.ReadOnly {

@@ -78,7 +78,8 @@ func (s *switchover) approached(far bool, now time.Time) {
 }
 
 // extendDrain postpones the drain deadline while sessions are still migrating, because thousands of
-// sessions take seconds to migrate. It leaves half of the switchover's time for the later steps.
+// sessions take seconds to migrate. The extension is limited, so that half of the switchover's time
+// remains for the later steps.
 func (p *requests) extendDrain(progress time.Time) {
 	if s := p.switchover; s != nil && !s.drainUntil.IsZero() {
 		extension := min(progress.Add(s.drain/4).Sub(s.drainUntil), s.drainLimit.Sub(s.drainUntil))
@@ -179,8 +180,9 @@ func (l *loop) endSwitchover(p decide.Problem) {
 	sw.answer <- api.Refused(p.Name, p.Reason, p.Hint)
 }
 
-// writesDrained records the end of the log now that writes have stopped. It asks the target of a
-// switchover to confirm when it has applied the log through that position.
+// writesDrained is called when writes have stopped, and records the position at which the log ends.
+// It asks the target of a switchover to respond once the target has applied the log through that
+// position.
 func (l *loop) writesDrained() {
 	at := l.o.Consensus.Chosen()
 	l.requests.quiet(at)
