@@ -21,7 +21,7 @@ func Check(v View, actions []Action) error {
 
 type checker struct {
 	v      *View
-	closed bool // whether the gate is closed once the actions checked so far have run
+	closed bool // the actions checked so far leave the gate closed
 	slow   bool
 	killed bool
 }

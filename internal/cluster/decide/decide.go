@@ -10,8 +10,8 @@ import (
 // Timeouts and thresholds of the decisions.
 const (
 	// LeaseGrace is how long a leader may be without a lease before its server is killed. The gate
-	// is closed throughout. The grace period serves only to avoid a server restart if the lease is
-	// renewed under the same ballot.
+	// stays closed during this grace period. The only purpose of the period is to avoid a server
+	// restart if the lease is renewed under the same ballot.
 	LeaseGrace = time.Second
 	// MaxFailures is how many consecutive times a step of a promotion may fail before leadership is
 	// transferred to another member.
@@ -20,10 +20,9 @@ const (
 	// precede its epoch, before it looks for a member with a smaller backlog. It is longer than a
 	// leadership transfer takes.
 	CatchUpTimeout = time.Second
-	// MinBacklogAdvantage is the minimum difference, in transactions, between the leader's backlog
-	// and another member's smaller backlog that justifies a leadership transfer. The minimum does
-	// not apply if the other member has no backlog. A server applies about this many transactions
-	// per second.
+	// MinBacklogAdvantage is the threshold for transferring leadership to a member with a smaller
+	// backlog. That member's backlog must be smaller than the leader's by at least this many
+	// transactions, or be zero. A server applies about this many transactions per second.
 	MinBacklogAdvantage = 2000
 	// applyRate is the assumed number of transactions per second that a candidate applies. A
 	// candidate's election delay is the time to apply its backlog at this rate, but at most

@@ -37,9 +37,9 @@ func (v *View) electableInTime(target Peer) bool {
 	return v.electableIn(target) <= max(v.Switch.Left-switchReserve, 0)
 }
 
-// switchTarget chooses the target of a switchover for which the operator has named none. A recently
-// restarted member delays the switchover until it can be elected. That member is therefore chosen
-// only if the operator prefers it, or if no other member is ready.
+// switchTarget chooses the target of a switchover if the operator has not named a target. A
+// recently restarted member cannot be elected at once, so it would delay the switchover. That
+// member is therefore chosen only if the operator prefers it, or if no other member is ready.
 func (v *View) switchTarget() paxos.NodeID {
 	best, _ := v.peer(v.best())
 	if later, ok := v.peer(v.bestOf(v.electableInTime)); ok && (best.Barred > 0 || later.Rank < best.Rank) {

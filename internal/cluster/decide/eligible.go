@@ -8,15 +8,15 @@ import (
 
 // Ineligible returns why this node must not be promoted, or "". An ineligible node still votes, and
 // sends its log to a candidate that lacks entries. A node is always eligible if an operator has
-// chosen it. It is also eligible once its server has been made writable, because its data is then
-// authoritative.
+// chosen it. A node is also eligible once its server has been made writable, because the data of a
+// writable server is authoritative.
 func (v *View) Ineligible() string {
 	switch r := v.Restore; {
 	case v.Engine.Dirty || r.Accepted:
 		return ""
 	case r.Differs != "":
 		return r.Differs
-	case r.Unproved && v.Outside == OutsideNone && v.verifiedMayReturn(): // while the cluster replicates from an external server, a node with unverified data may lead, because the leader does not become the master
+	case r.Unproved && v.Outside == OutsideNone && v.verifiedMayReturn(): // unverified data is no obstacle while the cluster replicates from an external server, because the leader does not become the master during that time
 		return "its data is new and has not been verified against a master, and a member with verified data may return"
 	}
 	return ""
@@ -27,7 +27,7 @@ func (v *View) verifiedMayReturn() bool {
 	return slices.ContainsFunc(v.Peers, func(p Peer) bool { return p.Role == paxos.Voter && !(p.Alive && p.Unproved) })
 }
 
-// Replaceable reports whether another member is the master or could become it.
+// Replaceable reports whether another member is the master or could become the master.
 func (v *View) Replaceable() bool {
 	return slices.ContainsFunc(v.Peers, func(p Peer) bool { return p.Role == paxos.Voter && p.Alive && (p.Able || p.Gate) })
 }

@@ -44,8 +44,8 @@ func (p *plan) lead() {
 }
 
 // followExternal makes the leader's server run as a replica while the cluster replicates from an
-// external server. A former master is first made read-only; that step waits for all pending
-// commits.
+// external server. If the server was the master, it is first made read-only, which waits for all
+// pending commits.
 func (p *plan) followExternal() {
 	if p.v.Engine.Dirty {
 		p.closeGate("the cluster replicates from another server")
@@ -82,8 +82,8 @@ func (p *plan) promote() {
 	}
 }
 
-// unfit returns why a leader should transfer leadership, or "". The node remains the leader if no
-// other member is able to lead.
+// unfit returns why a leader should transfer leadership, or "". Even an unfit node remains the
+// leader if no other member is able to lead.
 func (v *View) unfit() string {
 	switch {
 	case v.Engine.State != EngineRunning:
@@ -159,8 +159,8 @@ func (p *plan) switchover() {
 }
 
 // MaxSwitchBehind is the largest backlog, in transactions, that a target may have when a switchover
-// starts. The limit does not apply if the target's time lag is low; see Peer.Near. The target
-// applies the backlog while the master delays new transactions.
+// starts. The limit exists because the master delays new transactions while the target applies its
+// backlog. A larger backlog is allowed if the target's lag in seconds is low; see Peer.Near.
 const MaxSwitchBehind = 5000
 
 // targetBehind is the problem reported when a switchover is refused because the target's backlog

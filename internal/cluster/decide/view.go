@@ -139,17 +139,17 @@ type Engine struct {
 
 	Replica      ReplicaState
 	ReplicaError string
-	// Retrying means that replication has stopped at a transaction from an external server that may
-	// fail on every member. This member is then not at fault, and the cluster needs a leader to
-	// declare the transaction void.
+	// Retrying means that replication has stopped at a transaction from an external server, and
+	// that the same transaction could fail on every member. The failure does not count against this
+	// member. The cluster needs a leader to declare the transaction void.
 	Retrying bool
 	// ReplicaWait is the remaining backoff before broken replication is restarted.
 	ReplicaWait time.Duration
 
 	Writable bool // super_read_only is known to be off
-	// Fenced is set if the server is ready to serve as a read-only master. In that state,
-	// super_read_only is on. Statements that MySQL logs even then, such as FLUSH, wait until they
-	// are chosen. A fenced server counts as Dirty.
+	// Fenced is set if the server is ready to serve as a read-only master, with super_read_only on.
+	// MySQL logs some statements, such as FLUSH, even on a read-only server. These statements wait
+	// until they are chosen. A fenced server counts as Dirty.
 	Fenced bool
 	Events bool // scheduled events are on, or may be
 	// Dirty is set if the server may hold in-doubt transactions. The flag is set when the server is
@@ -214,14 +214,14 @@ type Rebuild struct {
 
 func (r Rebuild) active() bool { return r.Need != NeedNothing || r.Ready }
 
-// SettledAfter is how long a follower waits before it discards its data for a rebuild, if the
-// follower could still take over from the master. The wait lets the members learn which other
-// members also need a rebuild.
+// SettledAfter is how long a follower waits before it discards its data for a rebuild. The wait
+// applies only to a follower that could still take over from the master. It gives the members time
+// to learn which other members also need a rebuild.
 const SettledAfter = 3 * time.Second
 
-// lastFollower reports whether this node must keep its data for now although it needs a clone. That
-// is the case if it is the only follower that could take over from the master. If two followers
-// that could take over both need a clone, the follower with the lower ID is rebuilt first.
+// lastFollower reports whether this node must postpone a clone and keep its data. The node must do
+// so while it is the only follower that could take over from the master. If two such followers both
+// need a clone, the follower with the lower ID is rebuilt first.
 func (v *View) lastFollower() bool {
 	e, r := v.Engine, v.Restore
 	could := v.Member && v.Role == paxos.Voter && !v.Lead.Self && e.State == EngineRunning && e.Replica == ReplicaRunning &&
@@ -235,8 +235,8 @@ func (v *View) lastFollower() bool {
 }
 
 // hasOnlyCopy reports whether this node is the leader and needs a clone, but no other member has
-// data to clone. The node then keeps using its own data, provided that the data contains all chosen
-// transactions.
+// data to clone. In that situation, the node keeps using its own data, provided that the data
+// contains all chosen transactions.
 func (v *View) hasOnlyCopy() bool {
 	return v.Lead.Self && v.Restore.Need == NeedCopy && !v.Restore.Ready && !v.HasHealthyPeer() && v.Ineligible() == ""
 }
@@ -310,8 +310,9 @@ type Peer struct {
 	// Near is set if the peer's lag in seconds is low, regardless of the number of transactions in
 	// its backlog. Under full load, even a short lag amounts to many transactions.
 	Near bool
-	// Current is set if the peer's Behind count includes all transactions that precede this node's
-	// epoch. Only then is Behind comparable with this node's backlog.
+	// Current is set if the peer's backlog (the field Behind) includes all transactions that
+	// precede this node's epoch. Otherwise the peer's backlog is not comparable with this node's
+	// backlog.
 	Current bool
 	// Applied is set if the peer has applied everything in this node's log.
 	Applied bool
