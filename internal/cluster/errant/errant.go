@@ -27,9 +27,9 @@ import (
 )
 
 const (
-	// fileName is the file that stores the GTIDs of harmless errant transactions that are not in
-	// the log yet. The file is needed because only the server's binary log shows that a transaction
-	// is harmless, and gtid_executed can keep the GTID after that binary log is gone.
+	// fileName is the file that stores the GTIDs of harmless errant transactions until they are in
+	// the replicated log. Only the server's binary log shows that a transaction is harmless. The
+	// file is needed because a GTID can remain in gtid_executed after that binary log is gone.
 	fileName = "errant.gtid"
 	// call is the RPC that asks the master to write empty transactions.
 	call = "errant" // takes a request, and returns nothing
@@ -145,9 +145,9 @@ func (e *Keeper) missing() *gtid.Set {
 	return e.set
 }
 
-// Run asks the master to write empty transactions for the harmless GTIDs that the log lacks, until
-// ctx is canceled. The master itself sends no request, because its tail has already added the
-// master's own errant transactions to the log.
+// Run asks the master to write empty transactions for the harmless GTIDs that are missing from the
+// log. It runs until ctx is canceled. The master itself sends no request, because its tail has
+// already added the master's own errant transactions to the log.
 func (e *Keeper) Run(ctx context.Context) {
 	t := retry.NewTicker(askEvery)
 	defer t.Stop()
