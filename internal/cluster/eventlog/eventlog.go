@@ -86,7 +86,7 @@ type Log struct {
 	present  masterState // the last epoch in which this process was the master
 	past     masterState // the last epoch in which the node's previous process was the master
 	machine  string
-	fetched  paxos.Instance // the first position of the local log at the time when older events were last fetched from the leader
+	fetched  paxos.Instance // where the local log started when older events were last fetched from the leader
 }
 
 // receivedNotice is an encoded event from the log.
@@ -328,8 +328,8 @@ func (l *Log) fetch(ctx context.Context) {
 
 // Verdict returns the latest event that reports a difference between this node's rows and the
 // master's rows. It returns false if the node has been rebuilt since that event. It also returns
-// false if the node has been the master since then, because clients have already seen the node's
-// rows.
+// false if the node has been the master since that event, because clients have already seen the
+// node's rows.
 func (l *Log) Verdict() (events.Event, bool) {
 	var found events.Event
 	open := false

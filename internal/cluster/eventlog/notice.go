@@ -88,8 +88,8 @@ func (l *Log) Place(ctx context.Context, kind entry.Kind, text []byte) error {
 	return err
 }
 
-// Begin records an event that says how the node's previous process ended, if that process was still
-// the master when it ended.
+// Begin checks whether the node's previous process ended while it was the master. If so, Begin
+// records an event that says how the process ended.
 func (l *Log) Begin() {
 	past := l.past
 	if !past.Open {

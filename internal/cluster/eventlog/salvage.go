@@ -24,8 +24,8 @@ type Salvage struct {
 	mu      sync.Mutex  // serializes the checks
 }
 
-// NewSalvage returns a Salvage that saves binary logs in dir. It also checks any unchecked binary
-// logs that are already there.
+// NewSalvage returns a Salvage that saves binary logs in dir. If dir already holds unchecked binary
+// logs, Salvage.Judge checks them later.
 func NewSalvage(l *Log, dir string, acked func() semisync.Position) *Salvage {
 	s := &Salvage{events: l, acked: acked, folder: discarded.Folder{Dir: dir}}
 	if waiting, err := s.folder.Pending(); err == nil && len(waiting) > 0 {
@@ -50,8 +50,7 @@ func (s *Salvage) Keep(file string) error {
 // Judge determines which transactions in the saved binary logs were committed. A master's
 // transaction is committed only if it appears in the replicated log before the next epoch begins.
 // All outcomes are therefore final once the next epoch is known. Judge must run before this server
-// becomes the master again, because the server would then reuse the GTIDs of the rolled-back
-// transactions.
+// becomes the master again, because a master would reuse the GTIDs of the rolled-back transactions.
 func (s *Salvage) Judge(newest uint64, through paxos.Instance, log, engine *gtid.Set) {
 	if !s.waiting.Load() || newest <= s.events.lastEpoch() {
 		return
