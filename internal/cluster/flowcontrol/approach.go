@@ -10,11 +10,11 @@ import (
 // is barely more than a network round trip.
 const approachNear = 20 * time.Millisecond
 
-// Approach throttles writes so that a member can catch up while clients continue to write. Clients
-// then need not wait for the member once writes stop. Until the member has caught up, writes are
-// limited to half of its apply rate. While that rate is unknown, writes are limited to a quarter of
-// the previous write rate. The callback parameter must block until the member has applied
-// everything that is in the log at the time of the callback.
+// Approach throttles writes so that a member can catch up while clients continue to write. As a
+// result, clients need not wait for the member when writes are later stopped. Until the member has
+// caught up, writes are limited to half of the member's apply rate. While that rate is unknown,
+// writes are limited to a quarter of the previous write rate. Each call of the callback must block
+// until the member has applied everything that was in the log when the call began.
 //
 // Approach returns when the member has caught up or is unreachable, or when ctx is canceled. It
 // returns false if ctx ended before the member had applied its initial backlog.

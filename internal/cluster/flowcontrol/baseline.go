@@ -13,8 +13,8 @@ const (
 )
 
 // Baseline is the usual commit latency when no background work, such as a clone or a consistency
-// check, is running. Background work compares the current latency with it to detect whether commits
-// are being slowed down. Zero means unknown.
+// check, is running. Background tasks compare the current latency with the baseline to detect
+// whether commits are being slowed down. Zero means unknown.
 type Baseline time.Duration
 
 // Learn adds a measurement that was taken without the background work.

@@ -13,22 +13,22 @@ import (
 )
 
 // A master writes with many threads, and a follower may apply more slowly. After a failover,
-// clients wait until the best follower has applied its backlog. Once that follower lags by
-// flow.max_lag, the master therefore limits its sustained write rate to the follower's apply rate.
-// It does so by slightly delaying each transaction before it enters the log. A follower's lag is
-// the time that it would need to apply its backlog at its measured rate.
+// clients wait until the best follower has applied its backlog. The master therefore limits its
+// sustained write rate to that follower's apply rate, once the follower lags by flow.max_lag. The
+// master enforces the limit by slightly delaying each transaction before the transaction enters the
+// log. A follower's lag is the time that it would need to apply its backlog at its measured rate.
 //
 // A member with new data, such as a fresh clone, has a larger backlog than the other followers. It
 // does not count as the best follower while it is far behind. Under sustained load it would never
-// catch up, because the master admits at least as much as a comparable follower can apply. The
-// master therefore writes slightly more slowly than such a member applies, until the member has
-// caught up. The master does not do so if its write rate would fall below half of the best
+// catch up, because the master admits at least as much as a comparable follower can apply. Until
+// the member has caught up, the master therefore keeps its write rate slightly below the member's
+// apply rate. This extra throttling is skipped if the write rate would fall below half of the best
 // follower's apply rate.
 
 const (
 	flowEvery = 200 * time.Millisecond // the interval at which the followers' progress is evaluated
-	// maxDelay is the longest delay of one log value. Throttling therefore slows commits down but
-	// never stops them, because the next value carries all waiting commits.
+	// maxDelay is the longest delay of one log value. Because of this limit, throttling slows
+	// commits down but never stops them: the next value carries all waiting commits.
 	maxDelay = 200 * time.Millisecond
 	// flowBurst is the burst allowance. After a pause, the master may write without delay as much
 	// data as the rate limit allows in this duration.
@@ -175,7 +175,7 @@ func (f *flow) update(now time.Time, limit time.Duration, list []progress) {
 }
 
 // allowedRate returns the write rate at which the follower's lag converges to targetLagRatio of the
-// lag limit, or 0 for no limit. The parameter slow is the lowest allowed ratio of the write rate to
+// lag limit, or 0 for no limit. The last argument is the lowest allowed ratio of the write rate to
 // the follower's apply rate.
 func (m *follower) allowedRate(limit time.Duration, slow float64) int64 {
 	part := float64(m.lag) / float64(limit)

@@ -210,9 +210,9 @@ func TestThrottlingLetsClonedMemberCatchUp(t *testing.T) {
 	}
 }
 
-// Commits are not delayed for a member with new data that makes no progress. Nor are they delayed
-// if the member is so slow that the write rate would have to drop below half of the best follower's
-// apply rate.
+// Commits are not delayed for a member with new data in two cases. In the first case, the member
+// makes no progress. In the second, the member is so slow that the write rate would have to drop
+// below half of the best follower's apply rate.
 func TestThrottlingIgnoresVerySlowClonedMember(t *testing.T) {
 	r := newFlowRun(5 * time.Second)
 	r.speed[2], r.demand = 6e6, 20e6

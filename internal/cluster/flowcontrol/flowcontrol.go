@@ -51,9 +51,9 @@ type Intake struct {
 // New returns an open Intake. It stops delaying values when ctx is canceled.
 func New(ctx context.Context, o Options) *Intake { return &Intake{o: o, end: ctx} }
 
-// Propose queues a value for the log, and returns when the value is in flight. The callback done is
-// called once, with the value's log position or an error. It may be called before Propose returns,
-// so the caller must not hold a lock that the callback acquires.
+// Propose queues a value for the log, and returns when the value is in flight. The callback is
+// called once, with the value's log position or an error. The callback can run before Propose
+// returns, so the caller must not hold a lock that the callback acquires.
 func (in *Intake) Propose(data []byte, done func(paxos.Instance, error)) error {
 	in.inflow.bytes.Add(int64(len(data)))
 	if in.flow.effectiveRate() != 0 && in.o.Serves() {

@@ -18,8 +18,8 @@ type progress struct {
 }
 
 // progressOf returns the progress of two kinds of members: candidates for the next master, and
-// members with new data. A member that is being verified counts as a candidate only if no member
-// with verified data is a candidate.
+// members with new data. A member whose data is still being verified counts as a candidate only if
+// there is no candidate with verified data.
 func progressOf(p *peers.Table, list []paxos.Member, self paxos.NodeID, now time.Time) []progress {
 	var out []progress
 	var proving []int // indexes into out

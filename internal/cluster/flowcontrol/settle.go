@@ -19,11 +19,11 @@ const (
 )
 
 // ShutSettled blocks new values, like Shut, and waits until the server has committed every admitted
-// value. It polls the callback settled, which reports whether those commits are complete.
+// value. It polls the given callback, which reports whether those commits are complete.
 //
-// A server commits a group of transactions only when all of them are acknowledged, so an admitted
-// transaction may wait for a blocked transaction. In that case, the intake reopens briefly and is
-// shut again. If ShutSettled fails, it leaves the intake open.
+// A server commits a group of transactions only when all of them are acknowledged. An admitted
+// transaction can therefore be waiting for a blocked transaction of the same group. In that case,
+// the intake reopens briefly and is shut again. If ShutSettled fails, it leaves the intake open.
 func (in *Intake) ShutSettled(ctx context.Context, settled func(context.Context) (bool, error)) error {
 	for limit := settleFirstTimeout; ; limit *= 2 {
 		if err := in.Shut(ctx); err != nil {
