@@ -133,8 +133,8 @@ func (c *Canaries) Judge(passed time.Duration) []decide.Problem {
 const FileName = "canary"
 
 // Probe writes and syncs a small file in dir every second, until ctx is canceled. It also checks
-// the free space on that disk and on the log's disk. It blocks if a disk stalls, so callers must
-// not wait for it to return.
+// the free space on the disk of dir and on the log's disk. Probe blocks if a disk stalls, so
+// callers must not wait for Probe to return.
 func (c *Canaries) Probe(ctx context.Context, dir, log string) {
 	t := retry.NewTicker(probeEvery)
 	defer t.Stop()
