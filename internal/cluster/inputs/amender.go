@@ -30,8 +30,9 @@ const (
 	timeZone = "time_zone"
 	// maxCached limits the entries in each cache of tables or sessions. A full cache is emptied.
 	maxCached = 50_000
-	// verifyTimeout limits the background check that runs when a session's variables could not be
-	// read at commit, and their last known values were used; see Amender.session.
+	// verifyTimeout is the timeout for the background check in Amender.session. If a session's
+	// variables cannot be read at commit, their last known values are used, and that check verifies
+	// the values afterward.
 	verifyTimeout = time.Minute
 )
 
@@ -136,7 +137,7 @@ func withValues(event []byte, values variables) []byte {
 
 // rows returns the BEGIN event of a row-based transaction with the session's time zone added. It
 // returns nil if the transaction needs no time zone, or if MySQL has already logged the zone.
-// Without a logged zone, a replica would use the zone of the last transaction that it applied.
+// Without a logged zone, a replica would reuse the zone of the previously applied transaction.
 func (a *Amender) rows(ctx context.Context, begin, rest []byte, whole bool) []byte {
 	var tables []table.Name
 	needed := !queryevent.HasTimeZone(begin) || a.m.wasRezoned(queryevent.Connection(begin))
@@ -198,9 +199,9 @@ func (a *Amender) traitsOf(ctx context.Context, schema, name []byte) traits {
 	return t
 }
 
-// statement returns a statement's event with the variables of its session added, or nil if the
-// variables cannot affect the statement. The parameter fills is true if row events follow, as for
-// CREATE TABLE ... SELECT.
+// statement returns a statement's event with the session's variables added, or nil if the variables
+// cannot affect the statement. The boolean argument is true if row events follow the statement, as
+// in CREATE TABLE ... SELECT.
 func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]byte, error) {
 	q, _ := queryevent.Parse(event)
 	d := q.DDL()
@@ -255,8 +256,8 @@ func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]by
 
 // checkDefinition checks a DDL statement at commit, in case the statement bypassed the proxy's
 // Guard. If the definition depends on a pinned variable (see pinned), the session's value must
-// equal the global value; otherwise the statement is refused. The reason is that followers use the
-// global value when the table's rows change later.
+// equal the global value. Otherwise the statement is refused, because followers use the global
+// value when the table's rows change later.
 func (a *Amender) checkDefinition(ctx context.Context, event binlog.Event, text string) error {
 	server := a.m.o.Server
 	if event.Header().ServerID != server.ServerID() {
@@ -301,15 +302,16 @@ func (a *Amender) checkNumbering(ctx context.Context, name table.Name, n rewrite
 const numberingHint = "send it as a separate statement, without LOCK TABLES and without TLS passthrough"
 
 // needs reports what must be logged before an ALTER TABLE assigns AUTO_INCREMENT values: the order
-// of the rows, the table's AUTO_INCREMENT counter, or both. Either can differ between members.
+// of the rows, the table's AUTO_INCREMENT counter, or both. The order and the counter can differ
+// between members.
 func needs(n rewrite.Numbering, l sqladmin.Layout) (order, counter bool) {
 	numbers := l.Exists && (n.Adds || !strings.EqualFold(n.Column, l.AutoIncrement))
 	return numbers && !l.Keyed, numbers && l.AutoIncrement != ""
 }
 
-// session returns the variables of a connection whose commit is waiting. If they cannot be read, it
-// returns the last known values and checks them in the background. Unless that check confirms the
-// values, the given tables are scheduled for a consistency check.
+// session returns the variables of a connection whose commit is waiting. If the variables cannot be
+// read now, session returns their last known values, and verifies those values in the background.
+// If the verification fails, the given tables are scheduled for a consistency check.
 func (a *Amender) session(ctx context.Context, connection uint32, names []string, tables []table.Name) variables {
 	server := a.m.o.Server
 	read := func(ctx context.Context) (variables, error) {

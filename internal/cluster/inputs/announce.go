@@ -112,9 +112,10 @@ func (c *dependentsCache) announced(variable int) map[string]string {
 	return names
 }
 
-// announce records a DDL statement if it defines an expression that depends on a pinned variable.
-// It then returns a function that interrupts each running command that could open the table with a
-// non-global value of that variable. For any other statement, announce returns nil.
+// announce records a DDL statement that defines an expression with a dependency on a pinned
+// variable. For any other statement, it does nothing and returns nil. The returned function
+// interrupts each running command that could open the table with a non-global value of that
+// variable.
 func (m *Master) announce(q queryevent.Query, g gtid.GTID) (interrupt func(context.Context)) {
 	if !mayDepend(q.Text) {
 		return nil

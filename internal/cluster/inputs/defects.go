@@ -107,7 +107,8 @@ func (a *Amender) mayHaveDeadlocked(ctx context.Context, begin []byte) bool {
 }
 
 // updatesFullText reports whether the events update rows and use a table with a FULLTEXT index. If
-// the events are only the beginning of a transaction, it assumes that updates may follow.
+// the events are only the beginning of a transaction, it assumes that the rest of the transaction
+// contains updates.
 func (a *Amender) updatesFullText(ctx context.Context, events []byte, whole bool) bool {
 	fullText, updates := false, false
 	for event := range binlog.LeadingEvents(events) {
@@ -127,8 +128,8 @@ func (e *examination) write(part []byte) {
 }
 
 // finish checks whether MySQL has discarded a deadlock error in the transaction. It is called after
-// the last event. It returns true if InnoDB has rolled back all of the transaction's changes, and
-// an error if InnoDB has rolled back only part of them.
+// the last event. It returns true if InnoDB has rolled back all of the transaction's changes. It
+// returns an error if InnoDB has rolled back only some of the changes.
 func (e *examination) finish(ctx context.Context) (empty bool, err error) {
 	o, connection := &e.a.m.o, queryevent.Connection(e.begin)
 	e.writes.Close()

@@ -115,8 +115,8 @@ func refusal(message string) *wire.Error {
 	return &wire.Error{Code: notSupported, State: "42000", Message: "phxsql: " + message}
 }
 
-// hiddenText is SQL text that EXECUTE or CALL may run indirectly. The text may contain an ALTER
-// TABLE that assigns AUTO_INCREMENT values.
+// hiddenText is SQL text that EXECUTE or CALL could run indirectly. The text is of interest because
+// it could contain an ALTER TABLE that assigns AUTO_INCREMENT values.
 type hiddenText struct{ schema, text string }
 
 func (m *Master) hiddenTexts(ctx context.Context, c *proxy.GuardedCommand, s script) (texts []hiddenText, err error) {
@@ -140,8 +140,8 @@ func (m *Master) hiddenTexts(ctx context.Context, c *proxy.GuardedCommand, s scr
 	return texts, err
 }
 
-// calledWithDDL returns the stored procedures that a command may call, limited to the procedures
-// that may execute DDL.
+// calledWithDDL returns the stored procedures that a command calls and that could execute DDL.
+// Procedures are matched by name only.
 func (m *Master) calledWithDDL(ctx context.Context, s script) ([]sqladmin.ObjectText, error) {
 	if len(s.calls) == 0 {
 		return nil, nil
@@ -199,8 +199,9 @@ func (m *Master) startWatch(ctx context.Context, c *proxy.GuardedCommand, s scri
 	}, nil
 }
 
-// findTables determines the tables that the watch must lock. These are the tables that the command
-// names. If the command may also alter other tables, tables without a key are added.
+// findTables determines the tables that the watch must lock. These are the tables whose names
+// appear in the command. If the command could also alter other tables, findTables adds the tables
+// that have no key.
 func (m *Master) findTables(ctx context.Context, w *watch, s script, hidden []hiddenText) error {
 	current, _, err := m.o.Server.Activity(ctx, w.connection)
 	if err != nil {
@@ -274,6 +275,6 @@ func (m *Master) admitNumbering(ctx context.Context, c *proxy.GuardedCommand, w 
 }
 
 // ansi is the SQL mode in which commands are tokenized. In this mode, double-quoted text is an
-// identifier. This package still searches double-quoted text for statements, as it searches string
-// literals.
+// identifier. This package nevertheless treats double-quoted text like a string literal when it
+// searches for embedded statements.
 var ansi = sqltext.Mode{ANSIQuotes: true}

@@ -41,7 +41,7 @@ type Master struct {
 	changes    uint64                 // number of times that the cached procedures have been invalidated
 }
 
-// target identifies the real table that a scratch table stands in for, and the command that is
+// target describes the real table behind a scratch table. It also identifies the command that is
 // altering the real table.
 type target struct {
 	table table.Name

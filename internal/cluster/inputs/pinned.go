@@ -52,8 +52,8 @@ func (d *dependents) any() bool {
 	return slices.ContainsFunc(d[:], func(names map[string]string) bool { return len(names) > 0 })
 }
 
-// dependentsCache caches the objects that depend on pinned variables, until DDL may have changed
-// them. It is safe for concurrent use.
+// dependentsCache is a cache of the objects that depend on pinned variables. DDL that could change
+// these objects invalidates the cache. The cache is safe for concurrent use.
 type dependentsCache struct {
 	mu      sync.Mutex
 	current *dependents // nil if the dependent objects must be read again
@@ -149,8 +149,8 @@ func findDependents(ctx context.Context, server *sqladmin.Inspector, virtual boo
 
 func qualifiedKey(schema, name string) string { return strings.ToLower(schema + "\x00" + name) }
 
-// dependentIn searches SQL text for objects that depend on a pinned variable. The parameter names
-// lists those objects; see the type dependents. The result is the dependent table that the text may
+// dependentIn searches SQL text for objects that depend on a pinned variable. The map argument
+// lists those objects; see the type dependents. The result is a dependent table that the text could
 // open, or "". Unqualified names are resolved in the given schema.
 func dependentIn(text, schema string, names map[string]string) string {
 	lexer := sqltext.NewLexer(text, ansi)
@@ -172,9 +172,9 @@ func dependentIn(text, schema string, names map[string]string) string {
 	return ""
 }
 
-// admitPinned refuses a command that would use or define a table that depends on a pinned variable,
-// if the session's value of that variable differs from the global value. The caller must call the
-// returned function when the command has ended or has been refused.
+// admitPinned checks a command that would use or define a table with a dependency on a pinned
+// variable. It refuses the command if the session's value of that variable differs from the global
+// value. The caller must call the returned function when the command has ended or has been refused.
 func (m *Master) admitPinned(ctx context.Context, c *proxy.GuardedCommand, s script) (done func(), err error) {
 	if !c.Session.Watched || s.onlySets {
 		return nil, m.checkPinned(ctx, c, s, func(int) string { return "" })

@@ -22,8 +22,8 @@ func isScratch(schema, name string) bool {
 	return schema == sqladmin.ScratchSchema && strings.HasPrefix(name, sqladmin.ScratchPrefix)
 }
 
-// logInputs logs the AUTO_INCREMENT counter, the row order, or both, for a table that the node has
-// locked. Logging the row order releases the lock.
+// logInputs logs a table's AUTO_INCREMENT counter, its row order, or both. The node must have
+// locked the table. Logging the row order releases the lock.
 func (m *Master) logInputs(ctx context.Context, t target, hold *sqladmin.TableHold, layout sqladmin.Layout, order, counter bool) error {
 	if err := m.o.Server.DropScratchTables(ctx, m.scratchPrefix); err != nil {
 		return fmt.Errorf("drop old scratch tables: %w", err)

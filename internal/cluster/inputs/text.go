@@ -182,8 +182,8 @@ func (s *script) assign(name, value string) {
 	s.assigned[name] = value
 }
 
-// definesIndex reports whether a statement defines an index or a CHECK constraint. Both make
-// followers compute virtual columns.
+// definesIndex reports whether a statement defines an index or a CHECK constraint. Indexes and
+// CHECK constraints make followers compute the values of virtual columns.
 func definesIndex(t sqltext.Tokens) bool {
 	for i := range t {
 		if t.Is(i, "index", "unique", "key", "check") && !t.Is(i-1, "primary", "drop") {

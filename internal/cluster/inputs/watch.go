@@ -35,9 +35,9 @@ const (
 // that table cannot be logged, because followers could not insert its rows again.
 var errDocumentID = errors.New("the table has a column FTS_DOC_ID and no key; add a primary key first")
 
-// watch monitors one command that may assign AUTO_INCREMENT values with ALTER TABLE. It locks the
-// affected tables, so that such a statement cannot commit undetected. It lets all other DDL
-// proceed.
+// watch monitors one command that could assign AUTO_INCREMENT values with ALTER TABLE. The watch
+// locks the affected tables, so that the ALTER TABLE cannot commit undetected. All other DDL is
+// allowed to proceed.
 type watch struct {
 	m          *Master
 	connection uint32
@@ -171,7 +171,7 @@ func (w *watch) follow(ctx context.Context, t table.Name) {
 // lets that statement proceed.
 func (w *watch) step(ctx context.Context, t table.Name) error {
 	server, hold := w.m.o.Server, w.holds[t]
-	if !hold.Granted() { // once the lock is granted, no DDL on the table can commit
+	if !hold.Granted() { // wait for the lock; only a granted lock prevents DDL on the table from committing
 		return nil
 	}
 	c, err := server.TableLocks(ctx, t, w.connection)

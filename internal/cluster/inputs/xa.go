@@ -25,8 +25,8 @@ import (
 
 const keyHint = " (hint: roll the transaction back, and add a primary key or use XA COMMIT ... ONE PHASE)"
 
-// admitXA refuses an XA PREPARE that a replica could not reproduce because the transaction changes
-// a table without a key. The returned function can be nil.
+// admitXA refuses an XA PREPARE if a replica could not reproduce it. The problem arises only for a
+// transaction that changes a table without a key. The returned function can be nil.
 func (m *Master) admitXA(ctx context.Context, c *proxy.GuardedCommand) (done func(), err error) {
 	if !containsAny(c.Text, "prepare") {
 		return nil, nil
@@ -71,8 +71,9 @@ func (m *Master) admitXA(ctx context.Context, c *proxy.GuardedCommand) (done fun
 	return nil, err
 }
 
-// serializeXA lets one transaction at a time pass from the check in admitXA to XA PREPARE.
-// Otherwise two conflicting transactions could both pass the check before either is prepared.
+// serializeXA allows only one transaction at a time between the check in admitXA and the end of XA
+// PREPARE. Otherwise two conflicting transactions could both pass the check before one of them is
+// prepared.
 func (m *Master) serializeXA(ctx context.Context) (release func(), err error) {
 	select {
 	case m.preparing <- struct{}{}:
