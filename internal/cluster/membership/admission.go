@@ -79,13 +79,13 @@ type newcomer struct {
 	used    idSet
 	replace paxos.NodeID // the member that the new node replaces, or 0
 	// dead is set if the new node has taken over the replaced member's address. The replaced member
-	// can then no longer be reached, so it is removed immediately.
+	// is unreachable without its address, so it is removed immediately.
 	dead bool
 }
 
-// Admit returns an error if the node cannot join. The node may be replacing a member that failed
-// moments ago and still appears alive. Admit then waits until that member has timed out or is
-// clearly running.
+// Admit returns an error if the node cannot join. A node sometimes replaces a member that failed
+// moments ago and still appears alive. In that case, Admit waits until the member has timed out or
+// is clearly running.
 func (s *Service) Admit(ctx context.Context, req api.AddRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, peers.AliveFor+time.Second)
 	defer cancel()

@@ -49,7 +49,8 @@ func (b Binding) Write(dir string) error {
 func (b Binding) Foreign(ms paxos.Members, self paxos.NodeID, peer string) string {
 	m, _ := ms.Find(self)
 	own := cmp.Or(b.Peer, m.Addr)
-	// In a cluster with a single member, the port may change, because no other node connects to it.
+	// In a cluster with a single member, a different port is acceptable, because no other node
+	// connects to the member.
 	same := func(addr string) bool {
 		return strings.EqualFold(addr, peer) || len(ms.List) == 1 && strings.EqualFold(hostOf(addr), hostOf(peer))
 	}

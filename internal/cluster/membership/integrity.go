@@ -44,9 +44,9 @@ func conflictWith(v host.View, id paxos.NodeID) error {
 	return nil
 }
 
-// Fenced returns an error if too few members have logs that agree with this node's log to form a
-// quorum. The node must then stop running, because its data is the only remaining copy of its
-// version of the history.
+// Fenced returns an error if the members whose logs agree with this node's log are too few for a
+// quorum. A fenced node must stop running, because it holds the only remaining copy of its version
+// of the history.
 func (r *Roster) Fenced() error {
 	v := r.o.Group.Leader()
 	votes := 0
@@ -79,9 +79,9 @@ func (r *Roster) Problems() []api.Problem {
 	return ps
 }
 
-// WatchIntegrity logs lost Paxos state and conflicting logs, and disconnects from conflicting
-// members. It runs until ctx ends or Roster.Fenced returns an error. In the second case, it returns
-// that error.
+// WatchIntegrity writes a log message about lost Paxos state, and about each member with a
+// conflicting log. It also disconnects from conflicting members. It runs until ctx ends. If
+// Roster.Fenced returns an error, WatchIntegrity stops and returns that error.
 func (r *Roster) WatchIntegrity(ctx context.Context) error {
 	var was replica.Integrity
 	refusals := time.NewTicker(conflictPollInterval)
@@ -118,7 +118,7 @@ func (r *Roster) WatchIntegrity(ctx context.Context) error {
 }
 
 // noteRefusals records log conflicts that only a peer has detected. The peer rejects the connection
-// before it sends its own history, so this node sees the conflict only in the transport's error.
+// without sending its history, so this node learns of the conflict only from the transport's error.
 func (r *Roster) noteRefusals() {
 	v := r.o.Group.Leader()
 	for _, p := range r.o.Transport.Status().Peers {

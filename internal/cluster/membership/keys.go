@@ -159,8 +159,8 @@ func (k *Keys) text() string {
 }
 
 // Admit rejects a node that claims to be a member and cannot prove its identity. Non-members are
-// not checked, because they connect by invitation, and their key may have changed since an earlier
-// attempt to join.
+// not checked: they connect by invitation, and a non-member's key can have changed since its
+// earlier attempt to join.
 func (k *Keys) Admit(h transport.Hello) error {
 	_, member := k.o.Group.Leader().Members.Find(h.Node)
 	if !member || h.TLS == nil || k.current().proves(h.Node, identity.ProofOf(h.TLS)) {

@@ -13,8 +13,8 @@ import (
 // cluster had no quorum with which to record their removal in the log; see package quorumloss.
 const lostFileName = "lost-members.json"
 
-// WriteLost stores the IDs of lost members in a stopped node's data directory. Once the node is the
-// leader, it records them in the log as former members.
+// WriteLost stores the IDs of lost members in a stopped node's data directory. When the node later
+// becomes the leader, it records those members in the log as former members.
 func WriteLost(dir string, ids []paxos.NodeID) error {
 	return datadir.Save(filepath.Join(dir, lostFileName), ids)
 }

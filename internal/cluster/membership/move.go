@@ -30,8 +30,8 @@ func (r *Roster) latest(m paxos.Member) paxos.Member {
 	return m
 }
 
-// checkAddress rejects a node that runs on a moved member's old data directory. It also rejects a
-// second copy of the directory that was moved to a different address.
+// checkAddress rejects a node that runs on a moved member's old data directory. It also handles two
+// copies of a data directory that were moved to different addresses: the second copy is rejected.
 func checkAddress(m paxos.Member, h transport.Hello) error {
 	if h.Peer != "" && (h.Moves < m.Moves || h.Moves == m.Moves && m.Moves > 0 && h.Peer != m.Addr) {
 		return fmt.Errorf("member %d has moved to %s, but this node is at %s: %w", m.ID, m.Addr, h.Peer, transport.ErrDuplicateNode)
@@ -54,8 +54,8 @@ func (r *Roster) NoteMove(h transport.Hello) {
 }
 
 // Suggest records a possible address of another member. Members that have moved together need these
-// suggestions, because they do not know each other's new addresses. The address is used only until
-// this node's own move is committed.
+// suggestions, because the members do not know each other's new addresses. A suggested address is
+// used only until this node's own move is committed.
 func (r *Roster) Suggest(id paxos.NodeID, addr string) {
 	r.mu.Lock()
 	changed := r.suggested[id] != addr

@@ -67,9 +67,9 @@ func (r *Roster) Hello() transport.Hello {
 }
 
 // Admit decides whether to accept a peer connection. A blank node is waiting for an invitation, so
-// it accepts any node that has the cluster secret. A member accepts invited nodes. A member also
-// accepts any other member that still has the log with which it joined, even if that peer has not
-// yet learned of its own membership.
+// it accepts any node that has the cluster secret. A member accepts invited nodes and other
+// members. A connecting member must still have the log with which it joined, but need not have
+// learned of its own membership yet.
 func (r *Roster) Admit(h transport.Hello) error {
 	w, joins := r.o.PendingJoin.Get()
 	r.mu.Lock()
@@ -123,7 +123,7 @@ func (r *Roster) Known() []paxos.Member {
 	list := slices.Clone(ms.List)
 	w, _ := r.o.PendingJoin.Get()
 	if w.Cluster != "" && w.Cluster != ms.Cluster {
-		list = nil // ignore this member list: it is from an earlier cluster in which the log began, and those members may still be running
+		list = nil // ignore this member list: it belongs to an earlier cluster that began this log, and that cluster's members may still be running
 	}
 	for _, m := range w.Members {
 		if !slices.ContainsFunc(list, func(o paxos.Member) bool { return o.ID == m.ID }) {

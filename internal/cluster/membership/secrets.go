@@ -68,8 +68,8 @@ func nextRotationStep(now, files fingerprints, others map[paxos.NodeID][]string)
 		}
 		return nil
 	}
-	// The secondary secret can be dropped only when no other node presents it, or that node would
-	// be locked out.
+	// The secondary secret can be dropped only when no other node presents it. A node that still
+	// presented the secret would be locked out.
 	drop := func() error {
 		if now.secondary == "" {
 			return nil
@@ -132,7 +132,7 @@ func RestoreActiveSecret(dir string, s *identity.Secret) error {
 }
 
 // others returns the secrets that the other members use. It omits members that have been down for a
-// long time, because they load their current secret files when they start.
+// long time, because a member loads its current secret files when it starts.
 func (k *Keys) others() map[paxos.NodeID][]string {
 	by := map[paxos.NodeID][]string{}
 	for _, m := range k.o.Group.Leader().Members.List {

@@ -46,8 +46,7 @@ func isTrust(name string) bool {
 }
 
 // markCompromised marks the given secrets as compromised, by adding an update to the settings
-// change c. It adds the update only if there is a former member whose secrets have not been
-// recorded yet.
+// change c. It adds no update if the secrets of all former members have already been recorded.
 func (t *trust) markCompromised(now *journal.Settings, c *entry.Change, ms paxos.Members, former idSet, secrets []string) error {
 	r := CompromisedKey.Get(now)
 	changed := false
@@ -112,8 +111,9 @@ func (t *trust) mayUseAPI(ms paxos.Members, id paxos.NodeID, by identity.Proof) 
 	return key.Proves(by) && (member || !t.former[id])
 }
 
-// missing returns the settings change that records what the log still lacks: keys that members have
-// announced, and the secrets that former members know.
+// missing returns a settings change with the trust information that is not in the log yet. That
+// information consists of the keys that members have announced, and the secrets that former members
+// know.
 func (t *trust) missing(now *journal.Settings, ms paxos.Members, announced map[paxos.NodeID]identity.PublicKey, secrets []string) (entry.Change, error) {
 	var c entry.Change
 	for id, key := range announced {
