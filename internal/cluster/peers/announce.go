@@ -51,7 +51,7 @@ type Announcement struct {
 	// Near is set if the sender's replication lag is at most NearLag.
 	Near bool `json:"near,omitempty"`
 	// Arriving is set if the sender is replicating but is not yet a full member. The master
-	// throttles writes so that it can catch up.
+	// throttles writes so that the sender can catch up.
 	Arriving bool `json:"arriving,omitempty"`
 	// Cluster and Log are the identities of the sender's cluster and log.
 	Cluster string `json:"cluster"`

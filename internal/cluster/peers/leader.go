@@ -41,7 +41,7 @@ func (p *Peers) CallLeader(ctx context.Context, method string, req, res any) err
 }
 
 // CallMaster calls a method on the master, and waits briefly if there is no master; see
-// retryUntilLeader. The second parameter names a member to exclude: if that member is the master,
+// retryUntilLeader. The node ID argument names a member to exclude: if that member is the master,
 // the call is skipped.
 func (p *Peers) CallMaster(ctx context.Context, unless paxos.NodeID, method string, req, res any) error {
 	return retryUntilLeader(ctx, func() error {

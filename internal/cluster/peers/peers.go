@@ -61,7 +61,8 @@ func New(o Options) *Peers {
 	return p
 }
 
-// Alive returns a node's last announcement, and whether it is newer than AliveFor.
+// Alive returns a node's last announcement, and whether that announcement arrived within the last
+// AliveFor.
 func (p *Peers) Alive(id paxos.NodeID) (Announcement, bool) {
 	a, age, ok := p.Get(id, time.Now())
 	return a, ok && age < AliveFor

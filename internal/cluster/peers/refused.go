@@ -18,7 +18,7 @@ import (
 const lostLogHint = "restore its original data directory, or replace it with a machine that has a new node.id: phxsql join --replace"
 
 // duplicateHint is the hint for two machines that run with the same node ID. Both machines show the
-// hint. Neither can tell whether it is the original or the copy, because the copy may have
+// hint, because a machine cannot tell whether it is the original or the copy: the copy could have
 // connected first.
 const duplicateHint = "two machines run with this node.id: keep the one at the member's address in 'phxsql member list'; " +
 	"stop the other, and fork it or let it join with a new ID and an empty data directory"
@@ -78,8 +78,9 @@ func (p *Peers) Unreachable(id paxos.NodeID) api.Problem {
 	return problem
 }
 
-// Expelled reports whether this node has been removed from the cluster: other members reject its
-// connections as those of a non-member, and no member sends it announcements.
+// Expelled reports whether this node has been removed from the cluster. A node counts as removed if
+// other members reject its connections because it is not a member, and no member sends it
+// announcements.
 func (p *Peers) Expelled() bool {
 	for _, m := range p.o.Known() {
 		if _, ok := p.Alive(m.ID); ok {

@@ -38,7 +38,8 @@ func (t *Table) Put(from paxos.NodeID, a Announcement, now time.Time) bool {
 	return true
 }
 
-// barredMargin is the safety margin for clock drift between two nodes since the last announcement.
+// barredMargin is the safety margin that Table.Barred allows for clock drift between two nodes
+// since the last announcement.
 const barredMargin = 50 * time.Millisecond
 
 // Barred returns the time until a restarted node takes part in elections again. If the node's
