@@ -20,8 +20,9 @@ const activeFor = 10 * time.Second
 // observations and other members' announcements into it, in any order.
 type positions map[string]api.KeptReader
 
-// newer reports whether a is a newer record of a reader than b. It compares the connections first
-// and the positions second, because a client may go back to an older position when it reconnects.
+// newer reports whether record a of a reader is newer than record b. It compares the connections'
+// sequence numbers first and the log positions second, because a client can go back to an older
+// position when it reconnects.
 func newer(a, b api.KeptReader) bool {
 	return cmp.Or(cmp.Compare(a.Connection, b.Connection), cmp.Compare(a.Through, b.Through), a.Seen.Compare(b.Seen)) > 0
 }

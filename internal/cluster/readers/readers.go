@@ -34,9 +34,9 @@ const (
 	// saveEvery is how often changed positions are written to disk.
 	saveEvery = 20 * time.Second
 	fileName  = "readers.json"
-	// knownAfter is how long a node waits after its start before it reports readers as lost,
-	// meaning that their position has been trimmed from the log. Until then, the node may lack
-	// announcements from some members.
+	// knownAfter is how long a node waits after its start before it reports readers as lost. A
+	// reader is lost if its position has been trimmed from the log. The wait gives the node time to
+	// receive announcements from all members.
 	knownAfter = time.Minute
 	// maxKept limits the number of registered readers.
 	maxKept = 64
@@ -115,7 +115,7 @@ func (k *Kept) poll(now time.Time) {
 }
 
 // detectLost marks a reader as lost if all members have trimmed the log entries that the reader
-// needs next. The parameter first is the oldest log position that any member has. A reader that was
+// needs next. The first argument is the oldest log position that any member has. A reader that was
 // lost before this node started is not reported again. The caller holds mu.
 func (k *Kept) detectLost(first paxos.Instance, known bool) {
 	maps.DeleteFunc(k.lost, func(name string, _ bool) bool { _, ok := k.positions[name]; return !ok })
@@ -192,9 +192,9 @@ func (k *Kept) Known() []api.KeptReader {
 }
 
 // Needs returns, for each registered reader, the log position through which the log may be trimmed.
-// That position lies the given number of bytes before the last position sent to the reader. The
-// margin is needed because clients checkpoint their position only occasionally. Readers whose
-// position has already been trimmed are omitted.
+// The argument is a margin in bytes: that much of the log is kept before the last position sent to
+// the reader. The margin is needed because clients checkpoint their position only occasionally.
+// Readers whose position has already been trimmed are omitted.
 func (k *Kept) Needs(margin uint64) map[string]paxos.Instance {
 	k.mu.Lock()
 	defer k.mu.Unlock()
