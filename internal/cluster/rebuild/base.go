@@ -81,8 +81,8 @@ func (f *baseFile) base() (journal.Base, error) {
 	}, nil
 }
 
-// BaseStore stores the journal's base, its state at the start of a trimmed log, in the node's data
-// directory.
+// BaseStore stores the journal's base in the node's data directory. The base is the journal's state
+// at the start of a trimmed log.
 type BaseStore struct {
 	Dir   string
 	Log   *wal.Log
@@ -126,8 +126,9 @@ func (s BaseStore) read() (journal.Base, error) {
 	return b, err
 }
 
-// Recover reads the journal's base before the Paxos group starts. A base beyond the end of the log
-// means that the installation of a snapshot was interrupted; Recover completes the installation.
+// Recover reads the journal's base before the Paxos group starts. If the base lies beyond the end
+// of the log, the installation of a snapshot was interrupted, and Recover completes the
+// installation.
 func (s BaseStore) Recover() (journal.Base, error) {
 	b, err := s.read()
 	if err != nil || b.Next <= 1 {

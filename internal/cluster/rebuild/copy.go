@@ -23,7 +23,7 @@ import (
 
 const (
 	logGapInterval = 500 * time.Millisecond // interval between checks for log progress
-	logGapChecks   = 4                      // number of consecutive checks that must find the needed entries missing on all members before a gap is reported
+	logGapChecks   = 4                      // a gap is reported after this many consecutive checks find that no member has the needed entries
 )
 
 // callLocate (locateRequest -> location) asks a member for the log position from which a server

@@ -104,8 +104,8 @@ func (a *account) end(s *stream) {
 	a.last = time.Now()
 }
 
-// unlock unlocks the clone account, and retries for as long as the server cannot change accounts.
-// The caller holds mu.
+// unlock unlocks the clone account. While the server is too busy to change accounts, unlock retries
+// for up to unlockTimeout. The caller holds mu.
 func (a *account) unlock(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, unlockTimeout)
 	defer cancel()

@@ -94,8 +94,9 @@ const (
 	donorPollInterval = 500 * time.Millisecond
 )
 
-// failed records a clone that did not complete. The method refused records a clone that failed
-// verification; that clone's donor is then avoided for a while if another donor is available.
+// failed records a clone that did not complete. The method refused records a clone that completed
+// but failed verification. The donor of a refused clone is avoided for a while, if another donor is
+// available.
 func (d *donors) failed(id paxos.NodeID, now time.Time)  { d.count(id, 1, now) }
 func (d *donors) refused(id paxos.NodeID, now time.Time) { d.count(id, maxDonorFailures, now) }
 
@@ -179,7 +180,7 @@ func (s *Rebuilder) pendingDonor(master offer, offers []offer, failures map[paxo
 			continue
 		}
 		if slices.ContainsFunc(offers, func(o offer) bool { return o.Node == m.ID && o.Lacks }) {
-			continue // do not wait for a node that needs a clone too: both would wait, leaving the master with the only copy of the data
+			continue // do not wait for a node that also needs a clone: the two nodes would wait for each other, and only the master would have the data
 		}
 		an, alive := s.o.Peers.Alive(m.ID)
 		if alive && an.Member.Rebuild == nil && install.Series(an.Member.Engine.Version) == install.Series(master.Version) {

@@ -51,9 +51,8 @@ const (
 	// rateKnownAfter is how long the replay must run before its measured rate is used.
 	rateKnownAfter = 5 * time.Second
 	// cloneOverhead is the fixed cost of a clone: swapping the data and restarting the server. A
-	// clone puts load on the donor, so it must be clearly faster than the replay. It is chosen only
-	// if the replay would take longer than cloneMinSpeedup times the clone's duration, plus
-	// cloneMinSaving.
+	// clone puts load on the donor, so cloning must be clearly faster than the replay. Cloning is
+	// chosen only if replay time > cloneMinSpeedup * clone time + cloneMinSaving.
 	cloneOverhead   = 10 * time.Second
 	cloneMinSpeedup = 2
 	cloneMinSaving  = 30 * time.Second
@@ -147,8 +146,8 @@ func (f *replayProgress) reset() {
 	f.since = time.Time{}
 }
 
-// status adds to the clone progress c the reason why the replay or the clone was chosen, and
-// returns the result. If c is nil, status returns the progress of the replay instead.
+// status returns a copy of the clone progress c, with the reason for the choice between replay and
+// clone added. If c is nil, status returns the progress of the replay instead.
 func (f *replayProgress) status(c *api.RebuildProgress) *api.RebuildProgress {
 	f.mu.Lock()
 	defer f.mu.Unlock()
