@@ -54,7 +54,7 @@ type Options struct {
 	// Serves returns true.
 	Serves func() bool
 	// Check verifies that the node could restart with the executable and the configuration that are
-	// now on disk. If it is nil, the node cannot restart itself.
+	// now on disk. If Check is nil, the node cannot restart itself.
 	Check func(ctx context.Context) error
 	// Runs is the MySQL release that this node runs, or empty if the node does not use MySQL.
 	Runs string
@@ -102,7 +102,8 @@ func (r *Restarter) RestartMember(ctx context.Context, who string) error {
 	return r.o.Peers.CallLeader(ctx, callRestart, restartRequest{id}, nil)
 }
 
-// onRestart restarts a member if the other members form a quorum and none of them is restarting.
+// onRestart restarts a member, provided that the other members form a quorum and no other member is
+// restarting.
 func (r *Restarter) onRestart(ctx context.Context, _ paxos.NodeID, req restartRequest) (peers.Nothing, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
