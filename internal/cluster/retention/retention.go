@@ -296,9 +296,9 @@ func (r *Retention) trim(u usage, b budget) {
 }
 
 // alarmed reports whether to raise the alarm for a log that is near its limit. The alarm starts
-// when the log has expired entries, but none can be trimmed because they are still needed. It ends
-// when the log is well below its limit, or has no expired entries left. Small trims do not clear
-// the alarm.
+// when the log has expired entries that are all still needed, so that nothing can be trimmed. The
+// alarm ends when the log is well below its limit, or has no expired entries left. Small trims do
+// not clear the alarm.
 func alarmed(was bool, size, limit int64, more, now bool) bool {
 	return more && size > limit/4*3 && (was || !now)
 }
@@ -344,9 +344,9 @@ func lowest(hs []memberPosition) paxos.Instance {
 	return slices.MinFunc(hs, func(x, y memberPosition) int { return cmpInstance(x.held, y.held) }).held
 }
 
-// forcedTrimPosition returns how far the log may be trimmed when it exceeds its limit. The trimmed
-// entries must be durable in the servers of a majority of all voting members. Otherwise the failure
-// of one disk could lose acknowledged transactions.
+// forcedTrimPosition returns how far the log may be trimmed when it exceeds its limit. A majority
+// of all voting members must have the trimmed entries durably in their mysqld. Otherwise the
+// failure of one disk could lose acknowledged transactions.
 func forcedTrimPosition(hs []memberPosition) paxos.Instance {
 	var engines []paxos.Instance
 	bound := paxos.Instance(1<<63 - 1)
@@ -381,7 +381,7 @@ func cmpInstance(x, y paxos.Instance) int {
 }
 
 // heldBy returns the members and readers that prevent trimming. The last parameter is the position
-// to which the log could be trimmed without them.
+// to which the log could be trimmed if no member or reader needed the entries.
 func heldBy(hs []memberPosition, readers map[string]paxos.Instance, most paxos.Instance) *holders {
 	var by holders
 	for _, h := range hs {

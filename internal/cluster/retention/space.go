@@ -18,8 +18,8 @@ import (
 // out of disk space.
 const fillsDisk = "log_fills_disk"
 
-// stuckAfter is how long a log must go without a purge to count as stuck. It is longer than healthy
-// members need to flush their data and announce their new durable position.
+// stuckAfter is the time without a purge after which a log counts as stuck. This time is enough for
+// healthy members to flush their data and announce their new durable position.
 const stuckAfter = 10 * time.Second
 
 // space tracks whether a log that cannot be purged is about to fill its volume.
@@ -28,9 +28,9 @@ type space struct {
 	exhausted bool
 }
 
-// note records the outcome of an attempt to purge the log. The parameter retained is true if the
-// log contains expired entries. If a purge frees too little space, the volume still counts as
-// exhausted.
+// note records the outcome of an attempt to purge the log. The first boolean argument is true if
+// the log still contains expired entries. If a purge frees too little space, the volume still
+// counts as exhausted.
 func (s *space) note(now time.Time, u usage, limit int64, retained, purged bool) {
 	if purged || !retained {
 		s.moved = now
@@ -44,9 +44,9 @@ func (s *space) note(now time.Time, u usage, limit int64, retained, purged bool)
 	}
 }
 
-// lackingSpace returns the members that are out of disk space, but only if the other members are
-// too few to commit. Otherwise it returns nil and writes continue, because a minority of members
-// with full volumes must not stop the cluster.
+// lackingSpace returns the members that are out of disk space, if the remaining members are too few
+// to commit. If enough members remain, it returns nil and writes continue, because a minority of
+// members with full volumes must not stop the cluster.
 func lackingSpace(hs []memberPosition) (ids []paxos.NodeID) {
 	votes, able, engines := 0, 0, 0
 	for _, h := range hs {
