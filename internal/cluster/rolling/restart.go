@@ -21,8 +21,8 @@ const (
 	// maxLag is the replication lag, in transactions, up to which a node counts as caught up.
 	// Under load, the lag is never zero.
 	maxLag = 1000
-	// switchTries is the number of switchover attempts. Retrying helps because a target that lags
-	// slightly too much may have caught up a moment later.
+	// switchTries is the number of switchover attempts. Retrying helps because a target whose lag
+	// is slightly too high often catches up a moment later.
 	switchTries = 5
 	// restartedTries is the number of switchover attempts, one per second, after members have just
 	// restarted. Restarted members cannot be elected for one lease duration, so the attempts must

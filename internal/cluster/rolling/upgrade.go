@@ -40,7 +40,7 @@ func (u *Upgrade) Run(ctx context.Context, c *api.Client) error {
 	r := restarter{Options: u.Options, client: c, only: map[paxos.NodeID]bool{}, series: map[paxos.NodeID]string{}}
 	for _, e := range todo {
 		r.only[e.Member] = true
-		if e.Latest != "" && install.NewerSeries(e.Next, e.Running) { // older PhxSQL releases change the series without being given permission
+		if e.Latest != "" && install.NewerSeries(e.Next, e.Running) { // skip a member of an older PhxSQL release, which changes the series without needing permission
 			r.series[e.Member] = install.Series(e.Next)
 		}
 		fmt.Fprintf(u.Out, "%s: MySQL %s -> %s\n", st.NameOf(e.Member), e.Running, e.Next)
@@ -104,8 +104,9 @@ func (u *Upgrade) plan(st api.Status, engines []api.MemberEngine) ([]api.MemberE
 	return slices.DeleteFunc(engines, func(e api.MemberEngine) bool { return e.Running == e.Next }), nil
 }
 
-// selectLatest sets each member's upgrade target to a later MySQL series, if one is installed.
-// Without --new-series, it changes nothing while any member has a patch upgrade pending.
+// selectLatest sets each member's upgrade target to a later MySQL series, if a later series is
+// installed. Without --new-series, pending patch upgrades come first: selectLatest changes nothing
+// while any member has a patch upgrade pending.
 func (u *Upgrade) selectLatest(engines []api.MemberEngine) {
 	if !u.NewSeries && slices.ContainsFunc(engines, func(e api.MemberEngine) bool { return e.Next != e.Running }) {
 		return
