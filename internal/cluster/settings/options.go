@@ -77,8 +77,8 @@ func (k optionKeeper) apply(ctx context.Context) (left []string, restart bool, e
 	return k.o.Server.Options.Apply(ctx)
 }
 
-// follows reports whether this node is a follower with no action in progress. Only then may its
-// server be restarted.
+// follows reports whether this node is a follower with no action in progress. The server is
+// restarted only in that state.
 func (k optionKeeper) follows() bool {
 	s := k.loop.Last()
 	return s.State() == api.StateFollower && s.View.Busy == "" && !s.View.Lead.Self

@@ -16,7 +16,7 @@ import (
 const ReadOnlyKey journal.Key[bool] = "read_only"
 
 // ReadOnly reports whether the cluster is in read-only mode. It reads the journal directly, so that
-// a new leader knows the mode as soon as it knows its epoch.
+// a new leader knows the mode as soon as the leader has read its epoch from the log.
 func (sh *Shared) ReadOnly() bool {
 	s, _ := sh.o.Journal.Settings()
 	return ReadOnlyKey.IsSet(s)

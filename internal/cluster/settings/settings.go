@@ -391,7 +391,7 @@ func (sh *Shared) proposeChange(ctx context.Context, c entry.Change) (paxos.Inst
 }
 
 // checkReaders rejects a settings change if any member runs a release that cannot read settings
-// from the log. That member would stop at the new log entry.
+// from the log. That member would be unable to read the log beyond the new entry.
 func (sh *Shared) checkReaders() error {
 	return sh.refuseOld("cannot read settings", func(an peers.Announcement) bool { return an.Member.SettingsAt != nil })
 }
@@ -405,17 +405,17 @@ func (sh *Shared) checkLeases(req api.SettingsRequest) error {
 	return sh.refuseOld("cannot change leases at run time", func(an peers.Announcement) bool { return an.Leases })
 }
 
-// accessRestrictionKeys are the settings that restrict access. A member whose release does not know
-// them would silently keep allowing access.
+// accessRestrictionKeys are the settings that restrict access. If a member's release does not know
+// these settings, the member would silently keep allowing access.
 var accessRestrictionKeys = []string{"admin.open_metrics", "engine.options.require_secure_transport"}
 
 // retentionKeys are settings that control how long backups and the log are kept. Earlier releases
 // ignore them, and would delete data that should be kept.
 var retentionKeys = []string{"backup.keep_daily", "backup.keep_weekly", "backup.keep_monthly", "backup.member", "backup.time", "log.keep_for"}
 
-// checkRetention rejects retention settings that a member's release does not support. These are the
-// settings in retentionKeys, and an automatic log.limit. It also rejects a backup.member that does
-// not exist.
+// checkRetention rejects retention settings if a member's release does not support them. The check
+// covers the settings in retentionKeys, and a log.limit of 0, which means automatic. It also
+// rejects a backup.member value that names no member with data.
 func (sh *Shared) checkRetention(req api.SettingsRequest) error {
 	name := req.Set["backup.member"]
 	if name != "" && !slices.ContainsFunc(sh.o.Group.Leader().Members.List, func(m paxos.Member) bool {

@@ -64,8 +64,8 @@ func (k zoneKeeper) fill(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// Record the release of the time zone data before loading the tables. If the tables were loaded
-	// first, a failure to record the release would cause them to be reloaded over and over.
+	// Record the release of the time zone data before loading the tables. In the opposite order,
+	// the tables would be reloaded over and over if recording the release failed.
 	if _, err := zonesKey.Store(ctx, k.Change, "", release); err != nil {
 		return err
 	}
