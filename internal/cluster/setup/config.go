@@ -57,8 +57,8 @@ func (o *Options) nodeConfig(members []api.InitMember, hardware machine) (string
 	return text, nil
 }
 
-// existingConfig reports whether the configuration file already exists, in which case setup keeps
-// it. It fails if the file belongs to another node.
+// existingConfig reports whether the configuration file already exists. Setup keeps an existing
+// file. It is an error if the file belongs to another node.
 func (o *Options) existingConfig() (found bool, err error) {
 	c, err := config.Load(o.Join.Config)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -71,9 +71,9 @@ func (o *Options) existingConfig() (found bool, err error) {
 	return true, err
 }
 
-// renumberConfig writes the new node ID into the existing configuration file when this node
-// replaces a member on the same machine. The file must belong to the replaced member. The result is
-// true if the file was changed.
+// renumberConfig writes the new node ID into the existing configuration file. It applies only if
+// this node replaces a member on the same machine, and the file belongs to that member. The result
+// is true if the file was changed.
 func (s *setup) renumberConfig() (bool, error) {
 	c, err := config.Load(s.Join.Config)
 	if err != nil || s.Join.Replace == 0 || c.Node.ID != paxos.NodeID(s.Join.Replace) {

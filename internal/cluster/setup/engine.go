@@ -18,9 +18,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// findSpecifiedEngine finds or downloads MySQL early, so that setup can fail before it writes
-// anything. If a joining node has no installation specified, this step is deferred until the
-// cluster's MySQL series is known.
+// findSpecifiedEngine finds or downloads MySQL early, so that a failure occurs before setup has
+// written anything. If a joining node has no installation specified, this step is deferred until
+// the cluster's MySQL series is known.
 func (s *setup) findSpecifiedEngine(ctx context.Context) error {
 	if s.members == nil && (s.Join.Role == "witness" || s.Engine+s.Series+s.Tarball == "") {
 		return nil

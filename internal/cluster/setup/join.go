@@ -127,9 +127,9 @@ func (o *Join) redeem(ctx context.Context, cfg config.Config) error {
 	return secretFile.Store(secret)
 }
 
-// registerKey registers the node's key by presenting the join token, for a node that already has
-// the cluster secret. Registration is required if a former member also knows the secret. An
-// unusable token is not an error, because the user may be repeating the command.
+// registerKey presents the join token in order to register the node's key. It is used for a node
+// that already has the cluster secret. Registration is required if a former member also knows the
+// secret. An unusable token is not an error, because the user may be repeating the command.
 func (o *Join) registerKey(ctx context.Context, cfg config.Config) error {
 	text, err := o.readToken()
 	if err != nil {

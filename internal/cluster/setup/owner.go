@@ -33,16 +33,16 @@ func ownerFrom(u *user.User) (Owner, error) {
 }
 
 // ServiceOwner returns the user that runs a node, which is normally the owner of the data
-// directory. If that directory is missing or belongs to root, ServiceOwner looks at the
-// configuration file's group, which setup assigns. It returns the user with the same name as that
-// group, or root if there is no such user.
+// directory. If that directory is missing or belongs to root, the user is derived from the
+// configuration file's group, which setup assigns. The result is the user with the same name as
+// that group, or root if there is no such user.
 func ServiceOwner(configFile, dataDir string) Owner {
 	if o := FileOwner(dataDir); o.uid != 0 {
 		return o
 	}
 	file := FileOwner(configFile)
 	group, err := user.LookupGroupId(strconv.Itoa(file.gid))
-	if err != nil || file.uid != 0 { // setup did not write the file, because root is not its owner
+	if err != nil || file.uid != 0 { // a file that root does not own cannot have been written by setup
 		return Owner{}
 	}
 	u, err := user.Lookup(group.Name)

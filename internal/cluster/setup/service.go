@@ -95,8 +95,8 @@ ReadWritePaths="-%[1]s"
 	return text
 }
 
-// serviceOf returns the unit file for the given program, configuration and user. Home directories
-// are hidden from the service unless it needs a path below /home.
+// serviceOf returns the unit file for the given program, configuration and user. The unit hides
+// home directories from the service, unless the service needs a path below /home.
 func serviceOf(program, configFile, user string, dirs ...string) string {
 	text := strings.NewReplacer(packagedProgram, program, config.PackagedFile, configFile, "User=phxsql\n", "User="+user+"\n").Replace(unit)
 	if slices.ContainsFunc(append(dirs, program, configFile), func(path string) bool { return strings.HasPrefix(path, "/home/") }) {
