@@ -26,10 +26,10 @@ const (
 	// restFactor is the length of the pause after a refresh, as a multiple of the time that the
 	// refresh took. It bounds the overhead, whatever the buffer pool size and disk speed.
 	restFactor = 20
-	// fillingPercent is the growth of the buffer pool, in percent, above which the pause after a
-	// refresh is skipped. Skipping is cheap, because the reads that fill the pool happen only once.
-	// It is useful, because the master may still have been filling its own pool when it listed its
-	// pages.
+	// fillingPercent is a threshold for the growth of the buffer pool, in percent. If a refresh
+	// causes more growth, the pause after that refresh is skipped. Skipping is cheap, because the
+	// reads that fill the pool happen only once. Skipping is also useful, because the master's page
+	// list may be incomplete if the master was still filling its own pool.
 	fillingPercent = 1
 )
 
@@ -102,9 +102,9 @@ func (w *Warmer) refresh(ctx context.Context) error {
 	return w.save(ctx)
 }
 
-// save lists the cached pages. It offers followers only the pages that were also in the previous
-// list. If the data is larger than the buffer pool, the other pages are soon evicted, so loading
-// them would only keep the followers' disks busy.
+// save lists the cached pages. Only the pages that were also in the previous list are offered to
+// followers. The reason is that short-lived pages are common if the data is larger than the buffer
+// pool, and loading them would only keep the followers' disks busy.
 func (w *Warmer) save(ctx context.Context) error {
 	turnover, err := w.o.Pool.Turnover(ctx)
 	if err != nil || w.settled && turnover == w.turnover {
