@@ -15,9 +15,9 @@ import (
 var ErrNotBlank = errors.New("this member already belongs to a group")
 
 // Bootstrap writes the first membership into the log of a running member that has no membership
-// yet. The member then stands for election, and gets the membership chosen. Call Bootstrap on one
-// member only. Bootstrap resets the values set by SetCandidacy, so call SetCandidacy again
-// afterward.
+// yet. Afterward, the member stands for election, and has Paxos choose that membership. Call
+// Bootstrap on one member only. Bootstrap resets the values set by SetCandidacy, so call
+// SetCandidacy again afterward.
 func (g *Group) Bootstrap(ctx context.Context, ms paxos.Members) error {
 	refused, err := runInTurn(ctx, g, "bootstrap", func(*paxos.Core) error { return g.bootstrap(ms) })
 	return cmp.Or(err, refused)
@@ -50,8 +50,9 @@ func (g *Group) install(through paxos.Instance, ms paxos.Members) error {
 }
 
 // bootstrap implements Bootstrap within a turn of the event loop. It opens a new replica from the
-// log, as a new process would. The membership needs no sync of its own: it precedes every later
-// record in the log, so it is durable before any message that depends on it is sent.
+// log, in the same way as at process start. The membership record needs no separate sync. It
+// precedes every later record in the log, so it becomes durable before any dependent message is
+// sent.
 func (g *Group) bootstrap(ms paxos.Members) error {
 	if c := g.rep.Core(); !c.Members().Blank() || c.Chosen() != 0 {
 		return fmt.Errorf("bootstrap group %d: %w", g.id, ErrNotBlank)

@@ -135,9 +135,10 @@ func (g *Group) propose(p proposal, waitForDisk bool) error {
 	return nil
 }
 
-// ProposeMembers proposes a membership change, from the first argument to the second. The change
-// waits until all earlier proposals are chosen. It is dropped if the first argument is no longer
-// the current membership by then.
+// ProposeMembers proposes to replace one membership with another. The first argument is the
+// expected current membership, and the second is the new membership. The change waits until all
+// earlier proposals are chosen. It is dropped if, at that point, the current membership differs
+// from the expected membership.
 func (g *Group) ProposeMembers(was, ms paxos.Members) error {
 	if err := ms.Check(); err != nil {
 		return fmt.Errorf("propose membership: %w", err)
@@ -166,10 +167,10 @@ func (g *Group) SetCandidacy(able bool, delay time.Duration) {
 }
 
 // SetLease sets the duration of the leases that this member grants from now until the process
-// exits. Members may use different durations: each grant states its duration, and the leader relies
-// on the duration that a majority grants. A change is therefore complete when SetLease has been
-// called on all members. All members must run a release that includes the duration in its grants
-// (see paxos.Config.Lease).
+// exits. The duration can differ between members: each grant states its duration, and the leader
+// relies on the duration that a majority grants. A change is therefore complete when SetLease has
+// been called on all members. All members must run a release that includes the duration in its
+// grants (see paxos.Config.Lease).
 func (g *Group) SetLease(d time.Duration) error {
 	if err := g.cfg.CheckLease(d); err != nil {
 		return fmt.Errorf("set lease of group %d: %w", g.id, err)
@@ -281,10 +282,11 @@ const (
 	maxTurnBytes = 4 << 20
 )
 
-// stepProposals passes queued proposals to the Paxos core for as long as the core accepts them, and
-// reports whether any proposals remain. While the disk is full, it passes none, because the log
-// would have to buffer the unwritable records in memory. The proposals then stay in the queue, and
-// the queue's size limit blocks further proposers.
+// stepProposals passes queued proposals to the Paxos core for as long as the core accepts them. It
+// returns true if more proposals are queued and the core has not refused any. While the disk is
+// full, it passes no proposals, because the log would have to buffer the unwritable records in
+// memory. The proposals stay in the queue instead, and the queue's size limit blocks further
+// proposers.
 func (g *Group) stepProposals(now paxos.Time) bool {
 	if g.host.DiskFull() || !g.rep.Room() {
 		return false
@@ -304,8 +306,8 @@ func (g *Group) stepProposals(now paxos.Time) bool {
 }
 
 // publish makes the results of a flush visible to other goroutines. It must run before the messages
-// are sent, so that this member stops relying on a lease before other members learn that it has
-// given up the lease.
+// are sent. If this member gives up its lease, it must stop relying on the lease before other
+// members find out.
 func (g *Group) publish(out *replica.Output) {
 	g.lease.Store(int64(out.Lease))
 	g.barred.Store(int64(g.rep.Core().BarredUntil())) // fetch the core each time, because Install replaces it

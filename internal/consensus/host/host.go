@@ -165,7 +165,8 @@ func (h *Host) HandleMessages(_ paxos.NodeID, id paxos.Group, msgs []paxos.Messa
 // from that connection is delivered.
 func (h *Host) Reconnected(id paxos.NodeID) { h.notify(func(in *inbox) { in.reconnect(id) }) }
 
-// Refused reports that a node refuses connections because its history conflicts with this node's.
+// Refused tells all groups that the given node refuses connections, because that node's history
+// conflicts with this node's history.
 func (h *Host) Refused(id paxos.NodeID) { h.notify(func(in *inbox) { in.refuse(id) }) }
 
 // notify applies the given function to the inbox of every group, and wakes each group.
@@ -204,9 +205,9 @@ func (h *Host) syncer() {
 			return
 		case <-h.kick:
 		}
-		// Yield, so that the network goroutines send their messages before the sync starts. The
-		// disks of all members then work in parallel. Without the yield, the scheduler would run
-		// the most recently woken goroutine first.
+		// Yield, so that the network goroutines send their messages before the sync starts, and the
+		// disks of all members work in parallel. Without the yield, the scheduler would run the
+		// most recently woken goroutine first.
 		runtime.Gosched()
 		if !h.sync() {
 			return

@@ -11,9 +11,9 @@ import (
 )
 
 // reads tracks the callers that are waiting for a read index; see Group.ReadIndex. Only one request
-// is outstanding at a time. It serves all callers that arrived before it was sent. Later callers
-// wait for the next request, because a read index does not cover writes made after the request was
-// sent.
+// is outstanding at a time. That request serves all callers that arrived before it was sent. Later
+// callers wait for the next request, because a read index does not cover writes made after its
+// request was sent.
 type reads struct {
 	mu      sync.Mutex
 	token   uint64                // identifies the outstanding request
@@ -61,8 +61,9 @@ func (r *reads) remove(got chan paxos.Instance) {
 	r.waiting = slices.DeleteFunc(r.waiting, is)
 }
 
-// due returns the token of the read index request to send now, if any. That is either a new
-// request, or the outstanding request if it has been unanswered for the resend interval.
+// due returns the token of the read index request to send now, if any. The request is either new,
+// or a repetition of the outstanding request. An outstanding request is repeated if it has been
+// unanswered for the resend interval.
 func (r *reads) due(now, resend paxos.Time) (token uint64, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
