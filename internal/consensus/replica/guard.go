@@ -30,8 +30,9 @@ const (
 	// askEvery is the minimum interval between reports to a peer that has not answered yet. That
 	// peer's other messages are ignored until it answers.
 	askEvery = 20 * time.Millisecond
-	// maxStarts limits how many IDs of its own process starts a member remembers. If a peer has
-	// recorded an older start of this member, the ID of that start is not verified.
+	// maxStarts limits how many start IDs a member remembers. Each start of the member's process
+	// gets a random ID. If a peer reports an older start, the member cannot verify the ID of that
+	// start.
 	maxStarts = 64
 	// maxReplay limits the entries that are read at startup to bring the history checksum up to
 	// date. If the checksum is further behind, the history is reset.
@@ -40,8 +41,8 @@ const (
 
 // Integrity holds the problems that a member's guard has detected in the logs of its group.
 type Integrity struct {
-	// LostBy is the peer that has proved that this member has lost durable state, or 0. This member
-	// does not vote until it has recovered from the loss.
+	// LostBy identifies the peer that proved this member's loss of durable state. It is 0 if no
+	// loss was detected. This member does not vote until it has recovered from the loss.
 	LostBy    paxos.NodeID
 	Conflicts []Conflict
 }
@@ -97,7 +98,7 @@ type peer struct {
 	verified  bool   // the peer has echoed this member's challenge
 	unguarded bool   // the peer's latest message shows that the peer runs no guard, so no reports are sent to it
 	sentAt    paxos.Time
-	ahead     *history // a history from the peer that is ahead of this member; compared once this member reaches the same instance
+	ahead     *history // a peer's history that extends beyond this member's history; the two are compared once this member catches up
 }
 
 type guard struct {
@@ -106,7 +107,7 @@ type guard struct {
 	rand  func(n int64) int64
 	peers []*peer
 
-	started bool   // the ID of this process start has been added to startIDs
+	started bool   // true once the ID of the current process start has been added to startIDs
 	token   uint64 // identifies the current period in which this member abstains from voting; never saved, because a saved token could be restored from a disk snapshot
 
 	durable    mark // this member's state on disk; only this mark may be reported to peers
@@ -168,8 +169,8 @@ func (r *Replica) Reconnected(id paxos.NodeID) {
 	}
 }
 
-// Refused tells the replica that a peer refuses connections, because the peer has found that their
-// histories conflict.
+// Refused tells the replica that a peer refuses connections. The peer has found that its history
+// conflicts with this member's history.
 func (r *Replica) Refused(id paxos.NodeID) {
 	if g := r.guard; g != nil && g.peer(id).conflict == 0 {
 		g.setConflict(g.peer(id), r.core.Chosen())
@@ -288,9 +289,9 @@ func (g *guard) add(e *paxos.Entry) {
 	}
 }
 
-// compare returns an instance at or before which a peer's history differs from this member's, or 0
-// if it finds no difference. If this member is ahead, it also checks the peer's last entry against
-// the local copy, provided that the copy is still readable.
+// compare returns an instance at or before which a peer's history differs from this member's
+// history, or 0 if it finds no difference. If this member is ahead of the peer, compare also checks
+// the peer's last entry against the local copy, provided that the copy is still readable.
 func (g *guard) compare(h *history) paxos.Instance {
 	if i := g.history.conflict(h); i != 0 || h.tail == 0 || h.through > g.r.core.Chosen() {
 		return i
@@ -338,9 +339,9 @@ func (g *guard) abstain(now paxos.Time, by paxos.NodeID) {
 	g.r.core.Step(now, paxos.Event{Kind: paxos.EventAbstain})
 }
 
-// proposeRecovery lets a member that abstains after a loss of state vote again. It makes the leader
-// propose a membership that contains the member's recovery token. The member may vote once that
-// membership is chosen.
+// proposeRecovery restores the vote of a member that has lost state and therefore abstains. It
+// makes the leader propose a membership that contains the member's recovery token. Once that
+// membership is chosen, the member can vote again.
 func (g *guard) proposeRecovery(now paxos.Time, id paxos.NodeID, token uint64) {
 	was := g.r.core.Members()
 	k := slices.IndexFunc(was.List, func(m paxos.Member) bool { return m.ID == id })
@@ -357,7 +358,7 @@ func (g *guard) send(now paxos.Time, p *peer) {
 	if g.lostBy != 0 {
 		rep.token = g.token
 	}
-	if p.verified { // send this member's mark only after verification; otherwise the mark could overwrite the peer's evidence of lost state before this member has seen that evidence
+	if p.verified { // send this member's mark only to a verified peer. An unverified peer may hold evidence that this member has lost state, and the mark could overwrite that evidence
 		rep.sender = g.durable
 	}
 	p.sentAt = now

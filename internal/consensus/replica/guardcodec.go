@@ -9,7 +9,7 @@ import (
 )
 
 // Reports and records of the guard are sequences of unsigned varints. A list begins with its length.
-// A later release may append fields, which this one ignores.
+// A later release may append fields, which this release ignores.
 //
 //	mark:    recovered, start, start ID, promised round, promised node, last
 //	history: from, through, sum, tail, after no-op, list of (instance, sum)

@@ -93,8 +93,8 @@ func (h *history) conflict(o *history) paxos.Instance {
 
 // extendBack replaces this history with a longer history from a peer. The peer's history must agree
 // with this history, end with the same entry, and begin earlier. A member that started from a
-// snapshot needs the longer history: its own history has no checkpoint, and checksums can be
-// compared only from a checkpoint on.
+// snapshot needs the longer history, because histories can be compared only from a checkpoint on,
+// and the member's own history has no checkpoint.
 func (h *history) extendBack(o *history) {
 	if o.from < h.from && o.through == h.through && o.tail == h.tail && h.tail != 0 {
 		*h = *o

@@ -46,7 +46,8 @@ func recoverVotes(log Reader, group wal.Group, chosen paxos.Instance) ([]paxos.E
 
 // checkFirstInstance returns an error if votes are missing at the beginning of the log. Entries are
 // written without gaps, so each instance before the first entry was either trimmed or lost. Only
-// chosen entries are trimmed. Any other missing entry was a vote, which a member must not forget.
+// chosen entries are trimmed. If a missing entry is not known to be chosen, it was a vote, and a
+// member must never forget a vote.
 func checkFirstInstance(log Reader, group wal.Group, chosen paxos.Instance) error {
 	first, last := log.Bounds(group)
 	if first <= last && paxos.Instance(first) > chosen+1 {
@@ -212,7 +213,7 @@ func (r *Replica) Install(log SyncedLog, cfg paxos.Config, through paxos.Instanc
 }
 
 // rewriteVotes repairs damaged votes after the given instance, by writing them to the log again
-// from memory. The repair is needed because the new replica that Install opens reads the votes from
+// from memory. Install needs this repair because it opens a new replica, which reads the votes from
 // the log.
 func (r *Replica) rewriteVotes(through paxos.Instance) error {
 	_, last := r.log.Bounds(r.group)

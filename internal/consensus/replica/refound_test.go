@@ -12,9 +12,10 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// In TestQuorumLossRecoveryKeepsAllAcceptedEntries, two of three members fail permanently. Any value that the survivor
-// has accepted may have reached a majority. Each of those values must therefore be chosen at its
-// original instance. Only the new membership may be in effect while they are chosen.
+// TestQuorumLossRecoveryKeepsAllAcceptedEntries simulates the permanent failure of two of three
+// members. Any value that the survivor has accepted may have reached a majority. Each of those
+// values must therefore be chosen at its original instance. The new membership must stay in effect
+// throughout.
 func TestQuorumLossRecoveryKeepsAllAcceptedEntries(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)

@@ -105,9 +105,9 @@ func TestLogFromFirstReleaseIsReadable(t *testing.T) {
 	}
 }
 
-// TestTornWriteIsDetectedInFirstReleaseFormat checks the write batches of the first release. That release
-// did not record the number of blank sectors in a batch. A batch with a missing sector must still
-// be treated as a torn write.
+// TestTornWriteIsDetectedInFirstReleaseFormat zeroes one sector of a write batch in a log from the
+// first release. That release did not record the number of blank sectors in a batch. The batch must
+// still be treated as a torn write.
 func TestTornWriteIsDetectedInFirstReleaseFormat(t *testing.T) {
 	mem := firstRelease(t)
 	const last = "/log/000000000003.wal"

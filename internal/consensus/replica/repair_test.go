@@ -49,8 +49,8 @@ func entryRecord(g wal.Group, i uint64, data []byte) wal.Record {
 	return wal.Record{Group: g, Kind: wal.KindEntry, Index: i, Payload: paxos.AppendEntry(nil, e)}
 }
 
-// damagedLog writes a batch with five entries, three of them chosen, and a second batch. It then
-// simulates a process kill.
+// damagedLog creates a log for tests to damage. It writes two batches; the first holds five
+// entries, of which three are chosen. It then simulates a process kill.
 func damagedLog(t *testing.T, more ...wal.Record) *vfs.Mem {
 	t.Helper()
 	mem := vfs.NewMem()
@@ -229,9 +229,9 @@ func TestUnrepairableEntryDoesNotBlockOtherRepairs(t *testing.T) {
 	}
 }
 
-// TestFetchingDamagedEntryReturnsNextAvailablePosition requests an entry from a member whose copy is damaged.
-// The response must name the next available instance, so that the requester asks other members or
-// requests a snapshot.
+// TestFetchingDamagedEntryReturnsNextAvailablePosition requests an entry from a member whose copy
+// of the entry is damaged. The response must name the next available instance, so that the
+// requester asks other members or requests a snapshot.
 func TestFetchingDamagedEntryReturnsNextAvailablePosition(t *testing.T) {
 	r, l := corruptedReplica(t, 3)
 	cfg := paxos.Defaults(1, func(int64) int64 { return 0 })

@@ -175,7 +175,8 @@ func (r *Replica) Propose(now paxos.Time, data []byte, done Done) {
 	r.waiters = append(r.waiters, waiter{r.core.LastProposed(), done})
 }
 
-// noteTerm fails the proposals of a term that has ended.
+// noteTerm checks whether the term has changed. If so, it fails the pending proposals of the
+// previous term.
 func (r *Replica) noteTerm() {
 	t := r.core.Leadership().Term
 	if t == r.term {
@@ -225,10 +226,9 @@ func (r *Replica) Flush(now paxos.Time) (Output, error) {
 const lazySync = time.Second
 
 // lazyDue reports whether a sync is due because records have been unsynced for longer than
-// lazySync. Under load, the sync for the next vote makes such records durable anyway. When the load
-// ends, the record that stores the newest chosen instance remains unsynced. That record is worth
-// syncing, because it proves that the earlier votes were chosen, even if those votes are damaged
-// later.
+// lazySync. Under load, the sync for the next vote makes those records durable anyway. When the
+// load ends, however, the record of the newest chosen instance remains unsynced. Syncing it is
+// worthwhile: if earlier entries are damaged later, the record proves that they were chosen.
 func (r *Replica) lazyDue(now paxos.Time) bool {
 	switch {
 	case r.appended <= r.durable:
@@ -268,7 +268,7 @@ func (r *Replica) execute(now paxos.Time, eff *paxos.Effects) error {
 	for _, f := range eff.Fetches {
 		r.fetch(now, f)
 	}
-	r.noteTerm() // first fail the proposals of a lost term, because the entries chosen below may hold other values
+	r.noteTerm() // first fail the proposals of an ended term, because other values may have been chosen at their instances
 	r.out.Chosen = append(r.out.Chosen, eff.Chosen...)
 	for i := range eff.Chosen {
 		r.answer(eff.Chosen[i].Instance)
@@ -363,7 +363,8 @@ func (r *Replica) Abandon() []Answer {
 // AwaitsSync reports whether any messages are waiting for the log to be synced.
 func (r *Replica) AwaitsSync() bool { return len(r.unsynced) > 0 }
 
-// answer completes the proposals of this term through the chosen instance i.
+// answer reports success for this term's pending proposals up to and including instance i, which is
+// chosen.
 func (r *Replica) answer(i paxos.Instance) {
 	for len(r.waiters) > 0 && r.waiters[0].instance <= i {
 		w := r.waiters[0]

@@ -134,12 +134,13 @@ func TestRecoveryTreatsTrimmedEntriesAsChosen(t *testing.T) {
 	}
 }
 
-// TestRecoveryTreatsStoredMembershipEntryAsChosen recovers from a log whose recorded chosen instance
-// is older than its stored membership. The membership's own instance must count as chosen.
+// TestRecoveryTreatsStoredMembershipEntryAsChosen recovers from a log whose record of the newest
+// chosen instance is out of date: the stored membership comes from a later instance. Recovery must
+// count that later instance as chosen.
 func TestRecoveryTreatsStoredMembershipEntryAsChosen(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)
-	openSoleLeader(t, l) // instances 1 and 2 are chosen; the stored membership shows this only for instance 1
+	openSoleLeader(t, l) // instances 1 and 2 are chosen, but the stored membership proves only that instance 1 is chosen
 	mem.Kill()
 	st, err := Recover(openLog(t, mem), 0)
 	if err != nil {
