@@ -28,10 +28,10 @@ func skewed(t *testing.T, id paxos.NodeID) (*identity.Credentials, *atomic.Int64
 	return c, &skew
 }
 
-// TestEstablishedConnectionsSurviveCertificateExpiry advances the clocks of two connected nodes by a year. Existing
-// connections must survive, and new connections must succeed. It then skews one clock. Existing
-// connections must still survive, but both nodes must refuse new connections, with the reason and a
-// hint.
+// TestEstablishedConnectionsSurviveCertificateExpiry advances the clocks of two connected nodes by
+// a year. Existing connections must survive, and new connections must succeed. The test then
+// advances one clock by another year. Existing connections must still survive, but both nodes must
+// refuse new connections, with the reason and a hint.
 func TestEstablishedConnectionsSurviveCertificateExpiry(t *testing.T) {
 	checkLeaks(t)
 	opt1, opt2 := options(t, 1), options(t, 2)
@@ -75,8 +75,8 @@ func TestEstablishedConnectionsSurviveCertificateExpiry(t *testing.T) {
 	waitPeer(t, two, 1, up)
 }
 
-// TestExpiredClientCertificateIsRefusedWithReason checks that the acceptor reports the expired certificate to
-// the dialer in its TLS alert, and records the refusal itself.
+// TestExpiredClientCertificateIsRefusedWithReason dials with an expired certificate. The acceptor
+// must tell the dialer the reason in a TLS alert, and must also list the refusal in its own status.
 func TestExpiredClientCertificateIsRefusedWithReason(t *testing.T) {
 	checkLeaks(t)
 	opt1, opt2 := options(t, 1), options(t, 2)
@@ -99,8 +99,9 @@ func TestExpiredClientCertificateIsRefusedWithReason(t *testing.T) {
 	}
 }
 
-// skipVerify is a set of credentials that do not verify the peer's certificate. The handshake then
-// continues until the peer verifies this node, and the test sees the peer's result.
+// skipVerify wraps credentials so that they do not verify the peer's certificate. The handshake
+// therefore proceeds until the peer verifies this node's certificate, and the test can observe the
+// result of that verification.
 type skipVerify struct{ *identity.Credentials }
 
 func (b skipVerify) ClientConfig(peer paxos.NodeID) *tls.Config {

@@ -51,8 +51,8 @@ type idleConn struct {
 	writeSet time.Time // when the write deadline was last set; owned by the holder of the outbox's write lock
 }
 
-// beginWrite sets the write deadline. Like the read deadline, it may expire up to an eighth of the
-// idle timeout early.
+// beginWrite sets the write deadline. Like the read deadline, the write deadline can expire early
+// by up to an eighth of the idle timeout.
 func (c *idleConn) beginWrite() error {
 	now := time.Now()
 	if now.Sub(c.writeSet) <= c.idle/8 {
@@ -113,9 +113,10 @@ func (t *Transport) handshake(ctx context.Context, raw net.Conn, dial paxos.Node
 	return c, nil
 }
 
-// explainHandshake is like explain, but for handshake errors. A dialer sends the same TLS alert in
-// two cases: it expected another node at this address, or it has a different cluster secret. The
-// server name that the dialer requested distinguishes the two cases.
+// explainHandshake is like the function explain, but for handshake errors. A dialer sends the same
+// TLS alert in two cases: the dialer expected another node at this address, or the dialer has a
+// different cluster secret. explainHandshake tells the cases apart by the server name that the
+// dialer requested.
 func (t *Transport) explainHandshake(err error, asked string, dial paxos.NodeID) error {
 	err = explain(err)
 	if dial == 0 && errors.Is(err, ErrWrongSecret) && asked != "" && asked != t.opt.Credentials.ClientConfig(t.opt.Node).ServerName {

@@ -29,8 +29,8 @@ func newDirect(c net.Conn) *direct {
 	return d
 }
 
-// try makes one write system call, and always returns true so that the call is not retried. Errors
-// are ignored here, because the writer goroutine will get the same errors and report them.
+// try makes one write system call, and always returns true so that the system call is not retried.
+// It ignores errors, because the writer goroutine will get the same errors and report them.
 func (d *direct) try(fd uintptr) bool {
 	if len(d.pieces) == 1 {
 		d.n, _ = socket.Write(fd, d.pieces[0])

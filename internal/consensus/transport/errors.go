@@ -24,11 +24,11 @@ var (
 	ErrWrongNode = errors.New("another node answers")
 	// ErrWrongCluster means that the other node belongs to another cluster.
 	ErrWrongCluster = errors.New("another cluster")
-	// ErrWrongLog means that a member's log is not the log with which it joined, so the member has
-	// lost its Paxos promises.
+	// ErrWrongLog means that a member now has a different log than when it joined the cluster. The
+	// member has therefore lost its Paxos promises.
 	ErrWrongLog = errors.New("log differs from the one that the member joined with")
 	// ErrWrongKey means that a node authenticated only with the cluster secret, and not with its
-	// registered key. The secret is not enough, because a former member also knows it.
+	// registered key. The secret is not enough, because former members also know the secret.
 	ErrWrongKey = errors.New("key differs from the member's")
 	// ErrHistoryConflict means that the two nodes have chosen different values at one instance.
 	ErrHistoryConflict = errors.New("the logs have different histories")

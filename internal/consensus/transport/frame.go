@@ -119,8 +119,8 @@ func parseToken(b []byte) (uint64, error) {
 	return binary.LittleEndian.Uint64(b), nil
 }
 
-// request is a decoded call, and the type result is a decoded response. Both share memory with the
-// frame that they were decoded from.
+// request is a decoded call. Like a decoded response (the type result), it shares memory with the
+// frame from which it was decoded.
 type request struct {
 	id      uint64
 	method  string
@@ -187,8 +187,8 @@ type frameReader struct {
 	progress func() // called repeatedly while a large frame is being received
 }
 
-// frame is a received frame. Its payload is valid only until the next frame is read, unless the
-// field named owned is true.
+// frame is a received frame. If the field owned is true, the payload has its own memory. Otherwise,
+// the payload is valid only until the next frame is read.
 type frame struct {
 	header
 	payload []byte

@@ -129,10 +129,9 @@ func (t *Transport) acceptHandshake(raw net.Conn) (*inbound, paxos.NodeID, error
 	return in, h.Node, nil
 }
 
-// admit registers the connection as the only inbound connection from its node. If the node already
-// has a connection from the same process or from a dead process, the new connection replaces it. If
-// the existing connection is from another live process with the same node ID, the new connection is
-// refused.
+// admit registers a new connection as the only inbound connection from its node. An existing
+// connection from that node is replaced if it belongs to the same process or to a dead process. If
+// it belongs to another live process with the same node ID, admit refuses the new connection.
 func (t *Transport) admit(c *conn, h Hello) (*inbound, error) {
 	in := &inbound{
 		t: t, c: c, hello: h, remote: c.raw.RemoteAddr(), since: time.Now(),
@@ -300,7 +299,7 @@ func (in *inbound) message(b *batch, f frame) error {
 	}
 	m, err := paxos.DecodeMessage(p)
 	if errors.Is(err, paxos.ErrUnknownKind) {
-		in.stats.droppedFalse.Add(1) // drop a message of an unknown kind: a newer release sent it, and does not require a response
+		in.stats.droppedFalse.Add(1) // drop a message of an unknown kind: it comes from a newer release, and needs no response
 		return nil
 	}
 	if err != nil {

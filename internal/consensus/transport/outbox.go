@@ -18,8 +18,9 @@ const (
 	// chunkSize is roughly how many bytes of the outbox's ordered lane are written before its
 	// urgent (high-priority) lane is checked again. A larger message forms its own chunk.
 	chunkSize = 256 << 10
-	// refData is the mean entry size, in bytes, from which a message counts as large. A large
-	// message forms its own chunk, and its entry data is written without being copied.
+	// refData is the threshold for a large message: a message is large if its mean entry size is at
+	// least this many bytes. A large message forms its own chunk, and its entry data is written
+	// without being copied.
 	refData = 8 << 10
 	// keepChunks is how many chunk buffers a busy outbox retains for reuse. keepBuffer is the size
 	// of the largest buffer that an idle outbox retains.
@@ -76,9 +77,10 @@ func newOutbox(limit int, contiguous bool) *outbox {
 	return &outbox{limit: limit, contiguous: contiguous, wake: notify.NewWakeup()}
 }
 
-// urgentMessage reports whether a message may overtake other messages. A MsgAccept without entries
-// must stay in order: it names the next instance, so the receiver would see a gap if it arrived
-// early. A MsgHandover stays in order because it should be the leader's last message.
+// urgentMessage reports whether a message is allowed to overtake other messages. A MsgAccept must
+// stay in order even if it has no entries: it names the next instance, so an early arrival would
+// look like a gap to the receiver. A MsgHandover stays in order because it should be the leader's
+// last message.
 func urgentMessage(m *paxos.Message) bool {
 	return m.Kind == paxos.MsgHistory || len(m.Entries) == 0 && m.Kind != paxos.MsgAccept && m.Kind != paxos.MsgHandover
 }

@@ -175,8 +175,8 @@ func TestClosedOutboxRejectsFrames(t *testing.T) {
 	}
 }
 
-// TestOutboxNeverReturnsEmptyBuffers covers a large message that ends exactly at a chunk boundary and
-// whose last buffers are empty.
+// TestOutboxNeverReturnsEmptyBuffers queues a large message that ends exactly at a chunk boundary.
+// The last buffers of the message are empty, and must not cause an empty write.
 func TestOutboxNeverReturnsEmptyBuffers(t *testing.T) {
 	for _, contiguous := range []bool{false, true} {
 		for spare := -1; spare <= 1; spare++ {

@@ -14,8 +14,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// peer manages the outgoing connection to one node at one address. It keeps redialing until it is
-// canceled, and holds the current session, if any.
+// peer manages the outgoing connection to one node at one address. It redials the node until the
+// peer's context is canceled, and holds the current session, if any.
 type peer struct {
 	t      *Transport
 	id     paxos.NodeID
@@ -49,7 +49,7 @@ func (p *peer) run() {
 	for attempt := 0; p.ctx.Err() == nil; attempt++ {
 		lived, err := p.connect(p.addr)
 		if addr := p.fallbackAddr(); lived == 0 && addr != "" {
-			if l, e := p.connect(addr); l > 0 { // if the fallback fails too, report the error for the configured address
+			if l, e := p.connect(addr); l > 0 { // use the fallback's result only if it connected; otherwise keep the error for the configured address
 				lived, err = l, e
 			}
 		}
@@ -65,10 +65,9 @@ func (p *peer) run() {
 }
 
 // fallbackAddr returns an alternative address for a peer that is configured by host name. The
-// address consists of the IP address at which the peer was seen, and the configured port. The
-// result is "" if no IP address is known. The fallback is needed because DNS caches keep the old
-// address for a while after a machine has moved. The fallback is safe because TLS verifies the
-// node's identity.
+// address combines the peer's observed IP address with the configured port. The result is "" if no
+// IP address is known. The fallback is needed because DNS caches keep the old address for a while
+// after a machine has moved. It is safe because TLS verifies the node's identity.
 func (p *peer) fallbackAddr() string {
 	host, port, err := net.SplitHostPort(p.addr)
 	if err != nil || net.ParseIP(host) != nil {
@@ -98,8 +97,9 @@ func backoff(attempt int, least, most time.Duration, r float64) time.Duration {
 	return d - time.Duration(r*float64(d)/4)
 }
 
-// wait waits for d, or less if the peer connects to this node meanwhile. It always waits for a
-// minimum time, so that two nodes cannot drive each other into a busy loop of reconnects.
+// wait pauses for d before the next connection attempt. The pause ends early if the peer connects
+// to this node. It always lasts a minimum time, so that two nodes cannot drive each other into a
+// busy loop of reconnects.
 func (p *peer) wait(d time.Duration) {
 	least := min(d, p.t.opt.RetryMin/2)
 	_ = retry.Sleep(p.ctx, least)

@@ -25,8 +25,9 @@ type PeerStatus struct {
 	// Connected is true if this node can send to the peer. Since is when Connected last changed.
 	Connected bool      `json:"connected"`
 	Since     time.Time `json:"since,omitzero"`
-	// IP is the address of the last connection. Indirect is true if the host name in Addr did not
-	// reach the peer, so the address was learned from the peer or from Options.Locate.
+	// IP is the IP address of the last connection. Indirect is true if the peer was unreachable by
+	// the host name in Addr. In that case, the IP address came from the peer's own connection or
+	// from Options.Locate.
 	IP       string `json:"ip,omitempty"`
 	Indirect bool   `json:"indirect,omitempty"`
 	// Accepted is true if the peer can send to this node. AcceptedSince is when the peer's

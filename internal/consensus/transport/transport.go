@@ -33,20 +33,20 @@ type Handler interface {
 	HandleApp(from paxos.NodeID, payload []byte)
 }
 
-// Options configure a transport. Node, Listener, Self, Admit and either Credentials or Insecure are
-// required; for the other fields, zero means the default.
+// Options configure a transport. The fields Node, Listener, Self and Admit are required, and either
+// Credentials or Insecure must be set. For the other fields, zero means the default.
 type Options struct {
 	Node     paxos.NodeID
 	Listener net.Listener // the transport owns and closes it
 	// Self returns this node's Hello. It is called for every connection, so that a node that has
 	// just joined sends its current identity.
 	Self func() Hello
-	// Admit decides whether to accept another node, given that node's Hello. An error refuses the
-	// node and is reported on both sides; it should wrap one of the reasons, such as
-	// ErrWrongCluster. Admit is called for connections in both directions, and again for accepted
-	// connections after SetPeers and Recheck. The repeated calls use the original Hello, so a peer
-	// that was blank when it connected still appears blank. Admit may be called at any time, and
-	// concurrently.
+	// Admit decides whether to accept another node, given that node's Hello. If Admit returns an
+	// error, the node is refused, and both sides report the error. The error should wrap a reason
+	// such as ErrWrongCluster. Admit is called for connections in both directions. After SetPeers
+	// and Recheck, it is called again for each accepted connection, with the original Hello. A peer
+	// that was blank when it connected therefore still appears blank. Calls can occur at any time,
+	// and concurrently.
 	Admit       func(Hello) error
 	Credentials Credentials
 	// Insecure disables TLS, for benchmarks that measure its cost. Node IDs are then not

@@ -107,8 +107,8 @@ func TestCallsReturnResultsAndErrors(t *testing.T) {
 	})
 	two.Handle("fail", func(context.Context, paxos.NodeID, []byte) ([]byte, error) { return nil, errTest })
 	two.Handle("size", func(_ context.Context, _ paxos.NodeID, p []byte) ([]byte, error) { return p, nil })
-	// Node 1 knows node 2 but not vice versa, as when a cluster is created from blank nodes. The
-	// call starts before the connection is established.
+	// Node 2 is a peer of node 1, but not vice versa, as when a cluster is created from blank
+	// nodes. The remote call starts before the connection is established.
 	if err := one.SetPeers([]Peer{two.peer()}); err != nil {
 		t.Fatal(err)
 	}
