@@ -68,10 +68,10 @@ func (g *generator) rebuild(table string) transaction {
 		"OPTIMIZE TABLE %s", "ALTER TABLE %s ORDER BY v"), table), "")
 }
 
-// ddl returns a transaction that sends a DDL statement. It randomly picks one of the forms that a
-// proxy must recognize: sent directly, prepared, after another statement, or in a procedure. The
-// last argument, if not empty, is text that appears in the table's definition if and only if the
-// statement has committed.
+// ddl returns a transaction that sends a DDL statement. A proxy must recognize DDL in any form, so
+// ddl picks a form at random: sent directly, prepared, after another statement, or in a procedure.
+// The last argument is optional marker text. The table's definition contains that text if and only
+// if the statement has committed.
 func (g *generator) ddl(table, statement, adds string) transaction {
 	last := step{sql: statement}
 	var before []step

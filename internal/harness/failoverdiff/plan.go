@@ -85,16 +85,17 @@ type Scene struct {
 	// programs are the statements that create the scene's triggers. They run after the tables are
 	// created.
 	programs []string
-	// app holds the application's session settings that affect the results of expressions. If
-	// pinned is set, all writers use these settings, because MySQL corrupts a functional index if
-	// writers evaluate its expression differently. Readers use the time zone from these settings.
+	// app holds the application's session settings that affect the results of expressions. If the
+	// field pinned is true, all writers use these settings, because MySQL corrupts a functional
+	// index if writers evaluate the index expression differently. Readers use the time zone from
+	// these settings.
 	app    []string
 	pinned bool
-	// If overlap is set, all transactions begin explicitly and stay open for a moment, so that they
-	// overlap.
+	// If the field overlap is true, all transactions begin explicitly and stay open for a moment,
+	// so that they overlap in time.
 	overlap bool
-	// If retags is set, each transaction of a writer deletes all rows that have some value in
-	// column k. Some transactions first insert many rows.
+	// If the field retags is true, each transaction of a writer picks a value of column k, and
+	// deletes all rows with that value. Some transactions first insert many rows.
 	retags bool
 	// alters are the scene's DDL transactions, which are divided among the phases.
 	alters  []transaction
@@ -117,7 +118,8 @@ func NewPlan(seed uint64) *Plan {
 		p.Moment, p.Backlog = DuringRepair, NoBacklog
 		p.Scenes = append(p.Scenes, g.damagedScene())
 	}
-	// The first scene runs DDL. It is the only scene that the failover is certain to interrupt.
+	// The first scene runs DDL. The failover always interrupts this scene, but not necessarily the
+	// other scenes.
 	kinds := []sceneKind{pick(g, ddlScenes...)}
 	for _, i := range g.Perm(len(otherScenes))[:3] {
 		kinds = append(kinds, otherScenes[i])

@@ -17,8 +17,8 @@ const (
 type client struct {
 	settings []string
 	script   []transaction
-	// The field after delays this client: it starts once this many of the scene's transactions have
-	// ended in the current phase.
+	// The field after is a number of transactions. This client starts only when that many of the
+	// scene's transactions have ended in the current phase.
 	after int
 }
 
@@ -175,9 +175,9 @@ func (t *table) delete(k int) step {
 	return t.step(fmt.Sprintf("DELETE FROM %s WHERE k = %d", t.name, k), func(c contents) { c[k] = nil })
 }
 
-// retag generates the statements of either a small or a large transaction. The mix provokes a
-// hazard: if parallel appliers deadlock on a small and a large transaction, InnoDB rolls back the
-// small transaction, even if it must commit first.
+// retag generates the statements of either a small or a large transaction. Mixing the two sizes
+// provokes a hazard on replicas. If parallel appliers deadlock, InnoDB rolls back the smaller
+// transaction, even if that transaction must commit first.
 func (g *generator) retag(t *table, writer int) []step {
 	deletion := t.delete(g.key(t, writer))
 	if g.oneIn(2) {

@@ -93,8 +93,9 @@ var (
 type expression struct{ sqlType, text string }
 
 // expressions lists the expressions for generated values. They require a table with dateColumn and
-// timeColumn. The last two read a session variable from whichever session opened the table. A
-// virtual column based on one of these two has no defined value if sessions use different settings.
+// timeColumn. The last two expressions take a session variable from whichever session opened the
+// table. If sessions use different settings, a virtual column based on those expressions therefore
+// has no defined value.
 var expressions = []expression{
 	{"DATE", "DATE(ts)"},
 	{"INT", "HOUR(ts)"},
