@@ -66,7 +66,7 @@ func Definitions(r *reader) {
 }
 
 // Events lists the state of the event scheduler, and the scheduled events. It omits one-time events
-// that are due before 2030, because the server may drop them when they expire.
+// that are due before 2030, because the server might drop those events when they expire.
 func Events(r *reader) {
 	for _, row := range r.query("SELECT @@GLOBAL.event_scheduler AS state") {
 		r.facts["event scheduler"] = row["state"]

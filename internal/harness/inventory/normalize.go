@@ -57,7 +57,7 @@ func (r *reader) normalizeRow(row record) record {
 	if row["index_type"] == "HASH" { // an index of a MEMORY table; InnoDB has no hash indexes
 		row["index_type"], row["collation"] = "BTREE", "A"
 	}
-	if hasTimestampDefault(row) { // the default is shown in the defining session's time zone, so Rows compares it instead
+	if hasTimestampDefault(row) { // the default is shown in the time zone of the session that defined it; ignore it here, because the function Rows compares it
 		row["column_default"] = "timestamp"
 	}
 	if !r.Legacy {
@@ -77,7 +77,7 @@ func (r *reader) normalizeRow(row record) record {
 			row["column_default"] = string(text)
 		}
 	}
-	if row["collation_name"] == "binary" { // MySQL 5.7 truncates ENUM and SET members that are not UTF-8; Rows compares their values
+	if row["collation_name"] == "binary" { // ignore the member list of an ENUM or SET, because MySQL 5.7 truncates members that are not UTF-8; the function Rows compares the stored values
 		row["column_type"] = row["data_type"]
 	}
 	// Ignore the default of a binary column: MySQL 5.7 truncates it at the first byte that is not
