@@ -29,7 +29,8 @@ type Options struct {
 	Args []string
 	// StockDefaults keeps MySQL's defaults for memory, flushing and the Performance Schema.
 	StockDefaults bool
-	// Dir replaces the temporary directory of the server. It must not exist; Close removes it.
+	// Dir, if set, is used instead of a temporary directory for the server's files. The directory
+	// must not exist yet. Close removes it.
 	Dir string
 	// Socket replaces the default path of the Unix socket.
 	Socket string
