@@ -51,9 +51,9 @@ type Components struct {
 	Admin, Accounts, Agents, Copies any
 }
 
-// StartComponents starts a server. It is meant for the internal tests of packages that package
-// mysqld imports. Before use, the TestMain of the external test package must set this variable to
-// managed.StartComponents.
+// StartComponents starts a server. It is for the internal tests of packages that cannot import
+// package mysqld, because mysqld imports them. Before use, the TestMain of the external test
+// package must set this variable to managed.StartComponents.
 var StartComponents func(*testing.T, Config) Components
 
 // Timeout limits every wait of a test.
@@ -130,7 +130,8 @@ func ExecInBackground(t *testing.T, s Server, query string) {
 	})
 }
 
-// Connector logs in as the agent, with the default session variables.
+// Connector returns a driver connector that logs in as the agent, with the default session
+// variables.
 func Connector(t *testing.T, s Server) driver.Connector {
 	t.Helper()
 	c := mysql.NewConfig()
