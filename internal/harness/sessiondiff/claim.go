@@ -62,9 +62,9 @@ func (r response) reason() string {
 
 func (r *Result) last() exchange { return r.exchanges[len(r.exchanges)-1] }
 
-// delivered returns the exchanges whose commands are known to have reached the cluster. It omits
-// any final commands for which the protocol has no response. Those commands may have been sent
-// after the session ended, and the client cannot tell whether they arrived.
+// delivered returns the exchanges whose commands are known to have reached the cluster. Some
+// protocol commands have no response, and delivered omits them if they are at the end of the
+// session. The client cannot tell whether they arrived, because the session may already have ended.
 func (r *Result) delivered() []exchange {
 	if r.last().claim() != notExecuted {
 		return r.exchanges
@@ -76,7 +76,8 @@ func (r *Result) delivered() []exchange {
 	return r.exchanges[:n]
 }
 
-// killed reports whether an unplanned fault was in progress in one of the given phases.
+// killed reports whether an unplanned fault was in progress at any time in the given range of test
+// phases.
 func (r *Result) killed(from, to int) bool {
 	for i, f := range r.faults {
 		if !f.Planned && from <= 2*i+1 && 2*i+1 <= to {
@@ -124,7 +125,8 @@ func (r *Result) changedTrackers() bool {
 		})
 }
 
-// endings lists the command sequences that may have been executed after the last answered command.
+// endings returns every command sequence that the cluster might have executed after the last
+// command that it answered.
 func (r *Result) endings() [][]command {
 	endings := [][]command{nil}
 	if r.last().claim() != unknown {

@@ -50,26 +50,30 @@ func (m idMap) equal(want, got string) bool {
 type tolerance struct {
 	rebuilt bool // the response may be an OK packet that the proxy rebuilt from the log
 	tracker bool // a session migration or a proxy error has discarded pending session tracker data
-	// The field unrequested is set if the session has not enabled the transaction tracker, or has
-	// enabled it only inside a transaction. A stock server still reports explicit transactions in
-	// that case, whereas the proxy omits those reports. The field assigned is set if the session
-	// may have enabled the tracker inside a transaction. The proxy has then tracked the start of
-	// that transaction, whereas a stock server has missed it.
+	// These two fields concern the transaction tracker (session_track_transaction_info).
+	//
+	// The field unrequested is true if the session has not enabled the tracker, or has enabled it
+	// only inside a transaction. A stock server still reports explicit transactions in that case,
+	// but the proxy omits those reports.
+	//
+	// The field assigned is true if the session may have enabled the tracker inside a transaction.
+	// In that case, the proxy has tracked the start of the transaction, but a stock server has
+	// missed it.
 	unrequested, assigned bool
 	// leftover is set if a transaction was started with characteristics, such as READ ONLY, before
 	// the session enabled the transaction tracker. A stock server clears those characteristics only
 	// at the end of a later transaction, and then sends an extra, empty tracker report.
 	leftover bool
-	// inherits is set if the command calls a procedure that returns the ROW_COUNT() of the previous
-	// statement.
+	// The field inherits is true if the command calls a procedure that returns the ROW_COUNT() of
+	// the previous statement.
 	inherits bool
-	// selects is set if the command changes the default schema. Other commands also report the
-	// schema, unchanged, when they load a stored routine. A migrated session loads routines again,
-	// and so may send extra reports.
+	// The field selects is true if the command changes the default schema. Other commands also
+	// cause a session tracker report of the schema, if they load a stored routine. A migrated
+	// session loads its routines again, so it can receive extra reports.
 	selects  bool
 	fromLog  bool // an earlier response may have been rebuilt from the log
 	migrated bool // a fault has begun, so the session may have migrated
-	repeats  bool // the command repeats the warning count of the previous statement
+	repeats  bool // true if the command's response repeats the warning count of the previous statement
 }
 
 var (

@@ -63,8 +63,8 @@ func (c *conn) close() {
 	c.socket.Close()
 }
 
-// write sends a packet. It ignores errors, because the next read either returns the peer's last
-// message or reports the failure.
+// write sends a packet. It ignores write errors, because the next read from the connection returns
+// either the peer's last message or an error.
 func (c *conn) write(payload []byte) {
 	_ = c.socket.SetDeadline(time.Now().Add(responseTimeout))
 	header := le.AppendUint32(nil, uint32(len(payload))|uint32(c.sequence)<<24)

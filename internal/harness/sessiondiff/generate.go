@@ -167,9 +167,9 @@ func (g *generator) multiStatement() command {
 	return c
 }
 
-// mayHideWhere reports whether the WHERE clause of an UPDATE could be parsed as part of a string
-// literal. That happens if a quote in a later statement is taken as the end of the literal. The
-// UPDATE would then change the rows of all sessions.
+// mayHideWhere reports whether the server could parse the WHERE clause of an UPDATE as part of a
+// string literal. That happens if the literal extends to a quote in a later statement. Without its
+// WHERE clause, the UPDATE would change the rows of all sessions.
 func mayHideWhere(text string) bool {
 	_, update, _ := strings.Cut(strings.ToUpper(text), "UPDATE")
 	return strings.Contains(update, `\'`) && strings.Contains(update, "WHERE")
@@ -200,9 +200,9 @@ func (g *generator) statement(template string) command {
 
 var appends = regexp.MustCompile(`sd\.[ag] | a SET|\.a\(|draw`)
 
-// withoutGapLock keeps a session from rolling back to a savepoint after it has appended a row.
-// After such a rollback, InnoDB would lock the end of the table until the transaction ends,
-// blocking all other sessions.
+// withoutGapLock replaces a rollback to a savepoint with RELEASE SAVEPOINT if the session has
+// appended a row since setting a savepoint. The rollback would make InnoDB lock the end of the
+// table until the transaction ends, which would block all other sessions.
 func (g *generator) withoutGapLock(text string) string {
 	g.appended = g.appended || g.hasSavepoint && appends.MatchString(text)
 	g.hasSavepoint = g.hasSavepoint || strings.HasPrefix(text, "SAVEPOINT")

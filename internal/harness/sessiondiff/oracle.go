@@ -158,10 +158,10 @@ func replayExchanges(c *conn, r *Result, ids idMap) *difference {
 	return nil
 }
 
-// disturbsTransactionTracker reports whether a command can change what the transaction tracker
-// reports. That is possible if the command sets the transaction tracker's variable, or sets another
-// tracker's variable inside a transaction. The proxy then reads the variable, and the tracker
-// counts that read as a result set.
+// disturbsTransactionTracker reports whether a command can change the output of the transaction
+// tracker. Two kinds of commands can: a command that sets session_track_transaction_info, and a
+// command that sets another session_track_ variable inside a transaction. After these commands, the
+// proxy queries the variable, and the tracker counts the query as a result set.
 func disturbsTransactionTracker(cmd command, r response) bool {
 	inTransaction := slices.ContainsFunc(r.packets, func(p packet) bool { return p.status&statusInTransaction != 0 })
 	return strings.Contains(cmd.text, "session_track_transaction_info") || inTransaction && strings.Contains(cmd.text, "session_track_")
@@ -181,8 +181,8 @@ func simulateDeadlock(c *conn, cmd command, message string) {
 }
 
 // inTransaction reports whether the session has an open transaction or a savepoint. A savepoint can
-// exist without the in-transaction status flag, so the function also probes for the savepoint. The
-// probe releases the savepoint.
+// exist without the in-transaction status flag, so inTransaction also tries RELEASE SAVEPOINT. As a
+// side effect, the savepoint is released.
 func inTransaction(c *conn) bool {
 	r := c.do(command{op: comPing})
 	return r.err == nil && r.packets[0].status&statusInTransaction != 0 || c.do(query("RELEASE SAVEPOINT sp")).err == nil

@@ -15,9 +15,9 @@ import (
 type Fault struct {
 	Name    string
 	Planned bool
-	// Inject causes the fault, and returns when the target is healthy again. It calls the release
-	// function when the sessions should send the commands that the fault is meant to interrupt. The
-	// sessions spread those commands over the duration passed to that function.
+	// Inject causes the fault, and returns when the target is healthy again. The sessions hold back
+	// the commands that the fault is meant to interrupt, until Inject calls the release function.
+	// They then send those commands, spread over the duration that Inject passed to release.
 	Inject func(ctx context.Context, release func(spread time.Duration)) error
 }
 
@@ -55,8 +55,8 @@ func (t *Tester) execOnBoth(ctx context.Context, statement string) error {
 	return errors.Join(execAll(ctx, t.Target.DB, statement), execAll(ctx, t.Oracle.DB, statement))
 }
 
-// exchange holds a response, and the phases of the test in which its command was sent and answered.
-// The phase is 2i+1 during fault i, and 2i+2 after that fault.
+// exchange holds the response to a command. It also records the test phases in which the command
+// was sent and answered. The phase is 2i+1 during fault i, and 2i+2 after that fault.
 type exchange struct {
 	response
 	sent, answered int

@@ -77,7 +77,7 @@ type command struct {
 	attribute  bool     // send a query attribute if the session has the capability
 	pipelined  bool     // send before the previous response is read
 	readsValue bool     // reads ROW_COUNT(), FOUND_ROWS(), LAST_INSERT_ID() or diagnostics
-	partial    []string // queries that simulate a partial execution of the command, one for each possible partial effect
+	partial    []string // queries that each simulate one way in which the command could be partly executed
 }
 
 func query(text string) command { return command{op: comQuery, text: text} }

@@ -97,8 +97,8 @@ var (
 	errLostValue = &serverError{1053, "08S01", "phxsql: nothing was done [lost_value]"}
 )
 
-// verdicts lists deliberately falsified session records. Each comes with the kind of difference
-// that the check must report, or with no kind if the check must accept the record.
+// verdicts lists deliberately falsified session records. Each entry names the kind of difference
+// that the check must report. An empty kind means that the check must accept the record.
 var verdicts = []struct {
 	kind    string
 	planned bool
