@@ -30,7 +30,7 @@ type checker struct {
 	values        []proposed // indexed by proposal number
 	wanted        map[uint64]bool
 	visible       paxos.Instance // newest instance that any client has observed
-	replacedDisks []logTracker   // records of the faulty node's earlier disks, each since replaced by a copy
+	replacedDisks []logTracker   // trackers for the faulty node's former disks, which were replaced by copies
 	// suspended is set once a node's disk has been reverted to an older copy in a way that the
 	// other members cannot detect. Paxos then guarantees nothing, so all checks except
 	// compareBranches are disabled.
@@ -143,8 +143,8 @@ func (j *checker) lease(n *node) {
 	}
 }
 
-// sent checks an outgoing message: any promise or vote that it acknowledges must be on the sender's
-// disk.
+// sent checks an outgoing message. If the message is a promise or a vote, that promise or vote must
+// already be on the sender's disk.
 func (j *checker) sent(n *node, m *paxos.Message) {
 	if m.Reject != paxos.RejectNone && m.Reject != paxos.RejectGap {
 		return

@@ -67,7 +67,8 @@ func (n *node) logFailed(err error) {
 	n.end()
 }
 
-// end ends a process whose disk has failed. The machine usually stays up, and may lose power later.
+// end terminates the node's process after a disk failure. The machine usually stays up, but it can
+// still lose power later.
 func (n *node) end() {
 	n.crashFor(n.w.rng.IntN(4) == 0, n.w.between(0, 300*time.Millisecond))
 }
@@ -115,8 +116,8 @@ func (t *faultInjector) flipBits() {
 		n.mem.Rot(name, 8*at+w.rng.Int64N(64))
 		w.stats.Flips++
 	}
-	// Sometimes corrupt the whole sector. A sector is zeroed only if at least two newer segments
-	// exist, because a zeroed sector in the last write is indistinguishable from a torn write.
+	// Sometimes corrupt the whole sector. Zero a sector only if at least two newer log segments
+	// exist, because a zeroed sector in the last write looks like a torn write.
 	switch old := slices.Index(names, filepath.Base(name)) < len(names)-2; {
 	case at%8 == 3:
 		n.mem.Spoil(name, at, false)
@@ -129,9 +130,9 @@ func (t *faultInjector) flipBits() {
 	}
 }
 
-// bootstrapped reports whether every initial member, except the given node, has the first
-// membership on disk as a chosen entry. Until that is true, the given node may hold the only copy
-// of the entry.
+// bootstrapped reports whether all initial members except the given node have stored the first
+// membership as a chosen entry. Until they have stored it, the given node may hold the only copy of
+// that entry.
 func (t *faultInjector) bootstrapped(without *node) bool {
 	w := t.w
 	for _, m := range w.checker.members[0].List {
@@ -142,8 +143,8 @@ func (t *faultInjector) bootstrapped(without *node) bool {
 	return true
 }
 
-// survivable reports whether a membership still has a quorum without the victim, which is the node
-// whose disk is corrupted or restored.
+// survivable reports whether a membership would still have a quorum without the victim node. The
+// victim is the node whose disk is corrupted or restored.
 func (t *faultInjector) survivable(ms paxos.Members) bool {
 	w := t.w
 	if !w.p.bitRot && w.p.restore == noRestore {
@@ -183,9 +184,9 @@ func (j *checker) repaired(n *node, i paxos.Instance) {
 	}
 }
 
-// allRepaired reads the whole log of the node whose disk is corrupted, and requests the repair of
-// unreadable entries, as that node's application would. It reports whether all entries were
-// readable.
+// allRepaired reports whether the node with the corrupted disk can read its whole log. Like a real
+// application, it requests the repair of each unreadable entry. Entries that are lost for good are
+// ignored.
 func (w *world) allRepaired() bool {
 	n := w.faults.victim
 	if !n.corrupted || n.gone {

@@ -160,8 +160,9 @@ func (t *faultInjector) startDuel() {
 	w.net.separate(l)
 }
 
-// resumeDuel is called when a member makes a promise to the new candidate. It reconnects the old
-// leader to that member, and pauses the candidate so that the promise arrives late.
+// resumeDuel continues the fault that startDuel began. It is called when a member makes a promise
+// to the new candidate. It reconnects the old leader to that member, and pauses the candidate so
+// that the promise arrives late.
 func (t *faultInjector) resumeDuel(promiser, candidate *node) {
 	w := t.w
 	old := t.duel
@@ -310,8 +311,8 @@ func (t *faultInjector) changeOne(ms *paxos.Members, was paxos.Members) {
 	}
 }
 
-// trim makes a node remove from its log the entries that all other nodes have durably marked as
-// chosen.
+// trim makes a node trim its log. Normally, the node removes only entries that all other nodes have
+// durably marked as chosen.
 func (t *faultInjector) trim(n *node) {
 	w := t.w
 	if !n.up || w.checker.suspended {
@@ -324,7 +325,7 @@ func (t *faultInjector) trim(n *node) {
 	low := n.rep.Core().Chosen()
 	for _, o := range w.nodes {
 		if o == n {
-			continue // only the other nodes must have durably marked the entries as chosen
+			continue // skip the trimming node itself: it does not need a durable record that the entries are chosen
 		}
 		if o.up {
 			o.disk.advanceDurable()
@@ -378,8 +379,8 @@ func (w *world) heal() {
 	w.later(checkEvery, itemCheckFinal)
 }
 
-// check drives the final phase. Once there is a leader, it proposes values. It ends the schedule
-// when all members know that those values were chosen.
+// check drives the final phase of a schedule. Once there is a leader, check proposes values. The
+// schedule ends when all members know that those values were chosen.
 func (f *final) check(w *world) {
 	if w.now > f.deadline {
 		w.checker.compareBranches()

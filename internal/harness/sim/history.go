@@ -25,9 +25,9 @@ func (g listState) with(id uint64) listState {
 	return listState{g.length + 1, (g.sum ^ id) * 1099511628211}
 }
 
-// listOp is the input of an operation: a read if id is 0, and otherwise an append. Both kinds
-// return the resulting state of the list, as a state machine's Apply would. The checker therefore
-// does not have to try every order of appends.
+// listOp is the input of an operation on a list. The operation is a read if id is 0, and otherwise
+// an append. Both reads and appends return the resulting state of the list, like a state machine's
+// Apply. The checker therefore does not have to try every order of appends.
 type listOp struct{ id uint64 }
 
 var listModel = porcupine.Model{
@@ -99,8 +99,8 @@ func (h *history) at(key int, i paxos.Instance) listState {
 	return list[k-1].upTo
 }
 
-// recordRead records a read that ends now. The parameter began is the start time of the read, and
-// the last parameter is the newest instance that the node has applied.
+// recordRead adds a completed read to the history. The read started at the given time and ends now.
+// The last parameter is the newest instance that the node has applied.
 func (h *history) recordRead(w *world, n *node, began simTime, through paxos.Instance) {
 	if !h.on {
 		return

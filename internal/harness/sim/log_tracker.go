@@ -30,9 +30,9 @@ type entryCopy struct {
 	ballot paxos.Ballot
 	newest wal.LSN
 
-	// The field over is set if this value overwrote a durable value, whose checksum is overSum.
-	// Until the new value is durable, the old value is still on disk, and acknowledgments of the
-	// old value remain valid.
+	// The field over is true if this value overwrote a durable value. The field overSum is the
+	// checksum of that old value. Until the new value is durable, the old value is still on disk,
+	// and acknowledgments of the old value remain valid.
 	over    bool
 	overSum uint64
 }
@@ -66,8 +66,8 @@ type logTracker struct {
 	buf     []byte         // scratch buffer for the entry being recorded
 
 	// damaged lists the chosen instances whose entries were found damaged when the log was opened.
-	// Other members have those entries, so this node may count the entries as accepted, even if it
-	// never synced them.
+	// Because other members have those entries, this node is allowed to count them as accepted,
+	// even if it never synced them.
 	damaged []paxos.Instance
 }
 
@@ -166,8 +166,9 @@ func (l *logTracker) holds(i paxos.Instance, sum uint64) bool {
 	return ok && have == sum
 }
 
-// durable reports whether an instance is on disk. Normally its value must be on disk. If the
-// instance is damaged or covered by a snapshot, a durable record that it is chosen is enough.
+// durable reports whether an instance counts as being on disk. Normally, the instance's value must
+// be on disk. For an instance that is damaged or covered by a snapshot, it is enough that the log
+// durably marks the instance as chosen.
 func (l *logTracker) durable(i paxos.Instance) bool {
 	if i <= l.chosen && (i <= l.base || slices.Contains(l.damaged, i)) {
 		return true

@@ -123,8 +123,8 @@ func (l *network) deliver(from, to *node, m *paxos.Message, late bool) {
 // side is a set of nodes that can talk with each other.
 type side map[paxos.NodeID]bool
 
-// sides splits the nodes into two sets: first node k and the nodes that it can send to, then all
-// other nodes.
+// sides splits the nodes into two sets. The first set holds node k and every node that k can send
+// to. The second set holds the remaining nodes.
 func (l *network) sides(k int) (with, rest side) {
 	with, rest = side{}, side{}
 	for i, n := range l.w.nodes {

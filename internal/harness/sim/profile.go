@@ -156,8 +156,9 @@ func (p *profile) makeLengths(rng *rand.Rand) {
 	p.length = between(rng, 4*time.Second, 12*time.Second)
 }
 
-// makeFar configures a schedule of slow links. The one-way delay is at most 40% of the lease
-// duration that a leader may rely on, so a round trip completes before the lease expires.
+// makeFar configures a schedule with slow links. The one-way delay is at most 40% of the lease
+// duration, after the allowance for clock error. A round trip therefore completes before the lease
+// expires.
 func (p *profile) makeFar(rng *rand.Rand) {
 	p.clockError, p.ordered, p.loss, p.stale = oneOf(rng, 0.01, 0.01, 0.1), true, oneOf(rng, 0, 0.01), 0
 	p.syncMax, p.syncSlow = oneOf(rng, time.Millisecond, 10*time.Millisecond), 0

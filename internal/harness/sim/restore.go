@@ -43,7 +43,7 @@ type restorer struct {
 	copy      *diskCopy
 	witnessed bool // all nodes have seen the victim vote since its disk was copied
 	behind    side // the minority that was partitioned off; see leaveBehind
-	watching  bool // the fault-free period of witnessTime has begun, and the victim has not stopped voting since
+	watching  bool // true if the fault-free period (witnessTime) has begun, and the victim has kept voting since then
 }
 
 func (r *restorer) abortWatch() { r.watching = false }
@@ -88,9 +88,9 @@ func (t *faultInjector) restoreStep() {
 	}
 }
 
-// leaveBehind partitions off a minority of the nodes, so that no value can be chosen without the
-// victim's vote. After its disk is restored, the victim joins that minority. leaveBehind reports
-// whether it created the partition.
+// leaveBehind partitions off a minority of the nodes, so that every value needs the vote of the
+// victim (the node whose disk will be restored). After the restore, the victim joins that minority.
+// leaveBehind reports whether it created the partition.
 func (t *faultInjector) leaveBehind(wanted bool) bool {
 	w, r := t.w, &t.restore
 	if !wanted || w.rng.IntN(4) == 0 {
@@ -176,7 +176,8 @@ func (n *node) noteValue(i paxos.Instance, sum uint64) {
 	n.values[i] = sum
 }
 
-// held reports whether a node has a value on disk, or had it on a disk that was since replaced.
+// held reports whether a value is on a node's current disk, or was on one of the node's former
+// disks.
 func (j *checker) held(n *node, i paxos.Instance, sum uint64) bool {
 	return n.disk.holds(i, sum) || n == j.w.faults.victim && slices.ContainsFunc(j.replacedDisks, func(l logTracker) bool { return l.holds(i, sum) })
 }

@@ -57,9 +57,10 @@ func implicitSuccess(s *script) {
 	s.runFor(20 * time.Millisecond)
 }
 
-// promiseShrinks checks that learning an older value does not lower a promise. Node 3 promises node
-// 2's ballot, learns from node 2 a value chosen under node 1's ballot, and restarts. Then node 1,
-// which still acts as leader, proposes a value for the next instance.
+// promiseShrinks checks that learning an older value does not lower a promise. Node 3 first
+// promises node 2's ballot. Node 3 then learns from node 2 a value that was chosen under node 1's
+// older ballot, and restarts. Finally, node 1, which still acts as leader, proposes a value for the
+// next instance.
 func promiseShrinks(s *script) {
 	s.elect()
 	s.sides(ids{1, 2})
@@ -117,9 +118,9 @@ func phase1OverMembership(s *script) {
 	s.awaitChosen(2, i+1)
 }
 
-// leaseFromReceipt tries to make two nodes hold a lease at once. It delays node 2's response to the
-// leader, node 1, by almost a lease duration. Nodes 2 and 3 therefore elect a new leader soon after
-// the response arrives.
+// leaseFromReceipt tries to make two nodes hold a lease at once. Node 1 is the leader. The scenario
+// delays node 2's response to node 1 by almost a lease duration. Soon after the response arrives,
+// nodes 2 and 3 elect a new leader.
 func leaseFromReceipt(s *script) {
 	s.elect()
 	s.sides(ids{1, 2})

@@ -27,8 +27,8 @@ func FindScenario(name string) (Scenario, bool) {
 	return Scenarios[k], true
 }
 
-// Run runs the scenario. If the first argument is true, the checks that detect a bug early are
-// disabled, so that the run fails only if the bug causes actual harm.
+// Run runs the scenario. The first argument, if true, disables the checks that detect a bug early.
+// The run then fails only if the bug causes actual harm.
 func (sc Scenario) Run(blind, tracing bool) (Stats, *Violation) {
 	w := newWorld(1, tracing)
 	w.blind = blind

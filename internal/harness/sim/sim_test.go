@@ -81,8 +81,9 @@ func TestConsecutiveSeedsViolateNoInvariant(t *testing.T) {
 	t.Logf("%+v", sum)
 }
 
-// TestDisksRestoredFromOldCopiesViolateNoInvariant runs schedules that restore a disk from an older copy. It also runs them
-// without replica.Guard, to show that the invariant checks can fail.
+// TestDisksRestoredFromOldCopiesViolateNoInvariant runs schedules that restore a disk from an older
+// copy. It also runs the same schedules without replica.Guard, to show that the checks detect the
+// resulting violations.
 func TestDisksRestoredFromOldCopiesViolateNoInvariant(t *testing.T) {
 	testenv.NotShort(t)
 	var sum Stats

@@ -57,8 +57,8 @@ func (n *node) seek() {
 	n.w.queue.push(item{at: n.w.now + simTime(n.w.between(time.Millisecond, 300*time.Millisecond)), kind: itemSeek, node: n.index, incarnation: n.incarnation})
 }
 
-// copySnapshot starts copying another node's snapshot, which may be an old one. The copy takes
-// time, during which either node may crash, become leader or learn entries.
+// copySnapshot starts copying a snapshot from another node. The snapshot can be outdated. Copying
+// takes time, and meanwhile both nodes can crash, become leader or learn entries.
 func (n *node) copySnapshot() {
 	w := n.w
 	from := w.nodes[w.rng.IntN(len(w.nodes))]
