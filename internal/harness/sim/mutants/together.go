@@ -23,8 +23,9 @@ var awakeMutant = os.Getenv(%q)
 func planted(name string) bool { return name == awakeMutant }
 `
 
-// Together builds the simulator with several mutants, all inactive. Search activates one of them.
-// Each mutant's Old and New must be whole statements.
+// Together builds one simulator binary that contains several mutants, all inactive. Mutant.Search
+// later activates one mutant per run. The fields Old and New of each mutant must be whole
+// statements.
 func Together(ctx context.Context, root, dir string, list []Mutant) (program string, err error) {
 	sources := map[string][]byte{}
 	for _, m := range list {
