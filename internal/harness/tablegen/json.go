@@ -7,8 +7,7 @@ import (
 )
 
 // TypedValues are statements that create a helper table with values of various SQL types. The table
-// is needed because values of those types can be put into a JSON document only by reading them from
-// a column.
+// is needed because a JSON document can get a value of those types only from a column.
 var TypedValues = []string{
 	"CREATE DATABASE IF NOT EXISTS tablegen",
 	`CREATE TABLE tablegen.typed (id INT UNSIGNED PRIMARY KEY, ts TIMESTAMP(3), zero_ts TIMESTAMP, zero DATETIME, invalid DATE, y YEAR, price DECIMAL(20,2),

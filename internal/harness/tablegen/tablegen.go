@@ -157,9 +157,9 @@ func (g *Table) Inserts(schema string) []string {
 	return inserts
 }
 
-// Changes returns statements that each update one column of one row. For every column, one
-// statement assigns a random value, and two statements assign a pair of values that are easily
-// confused. A statement may change nothing.
+// Changes returns statements that each update one column of one row. Each column is set to a random
+// value. If the column's type has pairs of easily confused values, the column is also set to both
+// values of one pair. Some statements might change nothing.
 func (g *Table) Changes(schema string) []string {
 	r := rand.New(rand.NewPCG(g.seed, 2))
 	var changes []string
