@@ -34,7 +34,7 @@ const (
 // Long reports whether the long suite is running.
 func Long() bool { return os.Getenv(EnvLong) == "1" }
 
-// RunBy skips the test. The skip message names the given make target, which does run the test.
+// RunBy skips a test that belongs to the given make target. The skip message names that target.
 func RunBy(t testing.TB, target string) {
 	t.Helper()
 	t.Skip(OtherSuite + "make " + target)
@@ -97,8 +97,8 @@ func repeatCommand(test string, seed uint64) string {
 }
 
 const (
-	// pollTimeout is much longer than any wait takes even on a busy machine, so it expires only in
-	// a failing test.
+	// pollTimeout limits polling for a condition. It is much longer than any normal wait, even on a
+	// busy machine, so it expires only in a failing test.
 	pollTimeout     = 2 * time.Minute
 	maxPollInterval = 20 * time.Millisecond
 )
