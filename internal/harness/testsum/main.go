@@ -221,7 +221,7 @@ func (s *summary) endPackage(e event) {
 	switch e.Action {
 	case "pass":
 		if strings.Contains(strings.Join(s.output[e.Package+" "], ""), "no tests to run") {
-			s.passed -= s.passes[e.Package] // do not count these tests as passed: -run matched them, but none of their subtests
+			s.passed -= s.passes[e.Package] // do not count the package's tests as passed: the -run pattern matched top-level tests, but no subtest
 		}
 		fmt.Fprintf(s.w, "ok    %s %.1fs\n", e.Package, e.Elapsed)
 	case "fail":
