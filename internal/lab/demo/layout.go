@@ -89,9 +89,9 @@ func (l Layout) check() error {
 	return nil
 }
 
-// Open returns the layout of the demo in dir. If there is none, it returns a new layout with the
-// given node count and base port, where 0 selects the default. It fails if the arguments conflict
-// with an existing demo.
+// Open returns the layout of the demo in dir. If dir holds no demo, Open returns a new layout with
+// the given node count and base port; 0 selects the default value. Open fails if the arguments
+// conflict with an existing demo.
 func Open(dir string, nodes, basePort int) (Layout, error) {
 	l, err := Load(dir)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -179,8 +179,9 @@ func Detach(ctx context.Context, o Options, args []string) error {
 	}
 }
 
-// waitReady waits until readyFile exists, and returns the console link in it. If the background
-// process fails to start the demo, it exits, and ctx is canceled.
+// waitReady waits until readyFile exists, and returns the console link from that file. The wait
+// also ends if the background process fails to start the demo, because the exit of that process
+// cancels ctx.
 func waitReady(ctx context.Context, l Layout) (link string, err error) {
 	for {
 		b, err := os.ReadFile(l.path(readyFile))
@@ -243,8 +244,8 @@ func serveConsole(ctx context.Context, o Options, background *sync.WaitGroup) (s
 }
 
 // waitServing waits until every node is serving clients, and returns the cluster's status. If the
-// last argument is false, it also returns once all nodes respond but are uninitialized. It
-// periodically prints what it is waiting for.
+// last argument is false, the wait also ends when all nodes respond but the cluster is not
+// initialized yet. Meanwhile, waitServing periodically prints what it is waiting for.
 func waitServing(ctx context.Context, o Options, cluster bool) (api.Status, error) {
 	l := o.Layout
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
