@@ -25,7 +25,7 @@ type backups struct {
 	c           *Cluster
 	random      *rand.Rand
 	target, key string
-	since       time.Time // the backups must be able to restore every point in time from this time on
+	since       time.Time // start of the period that the backups must cover; every later point in time must be restorable
 	faults      int       // number of injected faults; this field and err may be read only after Stop
 	err         error
 }
@@ -124,8 +124,8 @@ func (b *backups) loseLogObject() error {
 	return os.RemoveAll(paths[len(paths)-1-b.random.IntN(min(len(paths), 5))])
 }
 
-// damageFullBackup silently corrupts the newest full backup. If there are fewer than two full
-// backups, it requests a new full backup instead.
+// damageFullBackup silently corrupts the newest full backup. If fewer than two full backups exist,
+// damageFullBackup corrupts nothing, and requests a new full backup.
 func (b *backups) damageFullBackup() error {
 	manifests := b.objects("copies")
 	if len(manifests) < 2 {

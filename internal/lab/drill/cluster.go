@@ -295,8 +295,8 @@ func (c *Cluster) unhealthy(ctx context.Context, lagging bool) error {
 		case err != nil:
 			return err
 		case n.killed != 0 && m.State != api.StateWitness && (m.Engine.PID == n.killed || m.Engine.PID == 0):
-			// Treat the node as unhealthy: its agent keeps reporting the former role until the
-			// killed mysqld has exited.
+			// Treat the node as unhealthy. Its mysqld was killed, but the agent keeps reporting the
+			// node's former role until that process has exited.
 			return fmt.Errorf("node %d has not restarted its killed server", n.ID)
 		case lostState(m):
 			return fmt.Errorf("node %d does not vote yet", n.ID)

@@ -30,8 +30,8 @@ func (c *Cluster) Compare(ctx context.Context) error {
 	}
 }
 
-// compareOnce compares the nodes once. The first result is true if their GTID sets differed or
-// changed during the comparison; any difference found is then inconclusive.
+// compareOnce compares the nodes once. The first result is true if the nodes' GTID sets differed,
+// or changed during the comparison. In that case, a reported difference is inconclusive.
 func compareOnce(ctx context.Context, c *Cluster) (moving bool, err error) {
 	first, executed := "", ""
 	for _, n := range c.Nodes.withData() {

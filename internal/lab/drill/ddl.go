@@ -47,8 +47,8 @@ const createTableStep = 1
 func (d *ddl) steps(n int) []string {
 	t, u, other := fmt.Sprintf("t%d", n), fmt.Sprintf("'storm%d'@'%%'", n), fmt.Sprintf("%s%d", ddlSchema, n)
 	return []string{
-		// This DROP normally does nothing. But if a member replayed it late, it would drop the
-		// table that the next statement creates.
+		// This DROP normally does nothing. It detects a member that replays statements late: a late
+		// DROP would remove the table that the next statement creates.
 		"DROP TABLE IF EXISTS " + t,
 		"CREATE TABLE " + t + " (id INT AUTO_INCREMENT PRIMARY KEY, a INT, b VARCHAR(40) DEFAULT 'x')",
 		"INSERT INTO " + t + " (a) VALUES (1), (2), (3)",
@@ -83,7 +83,8 @@ func (d *ddl) steps(n int) []string {
 	}
 }
 
-// undo returns the statements that drop the objects at the end of every second round.
+// undo returns the statements that drop the objects of round n. They run at the end of every second
+// round.
 func (d *ddl) undo(n int) []string {
 	return []string{
 		fmt.Sprintf("DROP VIEW v%d", n), fmt.Sprintf("DROP PROCEDURE p%d", n), fmt.Sprintf("DROP TRIGGER g%d", n),
@@ -145,7 +146,8 @@ func (d *ddl) statement(conn *sql.Conn, q string) (Outcome, error) {
 }
 
 // classifyStatement returns the outcome of a statement that can fail for many reasons, such as a
-// missing table. Unlike classify, it counts most server errors as refusals.
+// missing table. Unlike the function classify, classifyStatement treats most server errors as the
+// outcome Refused.
 func classifyStatement(err error) Outcome {
 	o := classify(err)
 	var serverErr *mysql.MySQLError

@@ -105,9 +105,9 @@ func (r *run) inject(ctx context.Context, p Planned, overlaps bool, open *[]func
 // afterTakeover is how long a fault stays active after another node has become the master.
 const afterTakeover = 1500 * time.Millisecond
 
-// hold keeps a fault active until a deadline, or until the drill is interrupted. If the last
-// argument is false, hold returns early, shortly after a failover completes. A failover is complete
-// when another node is the master and has acknowledged a write.
+// hold keeps a fault active until a deadline, or until the drill is interrupted. If
+// holdsAfterFailover is false, a failover ends the wait early: hold returns shortly after another
+// node has become the master and has acknowledged a write.
 func (r *run) hold(ctx context.Context, until time.Time, master *Node, holdsAfterFailover bool) {
 	over := holdsAfterFailover
 	for time.Now().Before(until) && !r.interrupted() {

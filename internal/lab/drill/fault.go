@@ -15,9 +15,9 @@ type Fault struct {
 	Name string
 	// Inject injects the fault. The master argument is the master before the fault.
 	Inject func(ctx context.Context, c *Cluster, master *Node) error
-	// Repair undoes the fault once Hold has elapsed. It is nil if nothing needs repair. Restarting
-	// a killed process here stands for what the init system would do, and does not count as a
-	// manual intervention.
+	// Repair undoes the fault after the duration in Hold. It is nil if nothing needs repair. If
+	// Repair restarts a killed process, it imitates the init system, so the restart does not count
+	// as a manual intervention.
 	Repair func(ctx context.Context, c *Cluster, master *Node) error
 	// Hold is how long the fault lasts.
 	Hold time.Duration

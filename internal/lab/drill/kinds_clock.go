@@ -13,9 +13,9 @@ import (
 // just under 1%, the default of consensus.clock_error.
 const driftPPM = 4_950
 
-// driftApart skews the rate of every clock, so that two clocks differ by the allowed maximum. The
-// fault has no repair step, because every guarantee must hold despite the skew. The skew lasts
-// until a later fault sets new rates.
+// driftApart skews the rate of every clock, so that the fastest and the slowest clock differ by the
+// allowed maximum. The fault has no repair step, because every guarantee must hold despite the
+// skew. The skew lasts until a later fault sets new rates.
 func driftApart(rng *rand.Rand) Fault {
 	return Fault{
 		Name: "clock rates differ by the maximum that is allowed",
@@ -36,9 +36,9 @@ func driftApart(rng *rand.Rand) Fault {
 	}
 }
 
-// jumpAhead advances the master's clock, by about a lease duration or by much more. Only the
-// master's clock jumps, because it is safe for the leader's lease to expire early. A jump on a
-// follower would exceed the allowed clock error.
+// jumpAhead advances the master's clock, by about a lease duration or by much more. A jump on the
+// master is safe, because it only makes the leader's lease expire early. Followers are excluded,
+// because a jump on a follower would exceed the allowed clock error.
 func jumpAhead(rng *rand.Rand) Fault {
 	by := timeBetween(rng, 100*time.Millisecond, 2*time.Second)
 	if rng.IntN(3) == 0 {
@@ -55,8 +55,8 @@ func jumpAhead(rng *rand.Rand) Fault {
 	}
 }
 
-// slowClock slows the master's clock far beyond the allowed error, and partitions the master. The
-// master then still considers its lease valid after another node has acquired a lease.
+// slowClock slows the master's clock far beyond the allowed error, and partitions the master. As a
+// result, the master still considers its lease valid after another node has acquired a lease.
 func slowClock(rng *rand.Rand) Fault {
 	var lost netPaths
 	var victim *Node

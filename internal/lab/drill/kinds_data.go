@@ -55,9 +55,8 @@ func loseData(name string, at victimSelector) func(*rand.Rand) Fault {
 // maxFloodConnections limits the connections that a connection flood opens.
 const maxFloodConnections = 400
 
-// connectionsPerNode determines max_connections in drills with connection floods: max_connections
-// is this value times the number of nodes. The value is larger than the number of the drill's own
-// clients per node.
+// connectionsPerNode is multiplied by the number of nodes to give max_connections in drills with
+// connection floods. It exceeds the number of clients that the drill itself runs per node.
 const connectionsPerNode = 50
 
 // connectionFlood opens connections to the master until max_connections is reached, and keeps them
@@ -84,8 +83,9 @@ func connectionFlood(rng *rand.Rand) Fault {
 	}
 }
 
-// exhaustConnections opens connections to a node until one is refused, and returns a function that
-// closes them. It opens none if the node is down or paused.
+// exhaustConnections opens connections to a node until the node refuses a connection. It returns a
+// function that closes all of the connections. If the node is down or paused, no connection is
+// opened.
 func (c *Cluster) exhaustConnections(ctx context.Context, n *Node) (func(), error) {
 	db, err := c.Open(n.RW, "")
 	if err != nil {

@@ -69,8 +69,9 @@ func (c *Cluster) holdLock(ctx context.Context, n *Node, everything bool) (*sql.
 	return nil, errors.Join(err, db.Close())
 }
 
-// lockSchemas are the schemas whose tables holdLocks locks. The workloads write to these schemas
-// continuously, and take no long-lived locks in them, as prepared XA transactions would.
+// lockSchemas are the schemas whose tables are locked by the holdLocks fault. The workloads write
+// to these schemas continuously, but hold no long-lived locks in them, such as the locks of
+// prepared XA transactions.
 var lockSchemas = []string{schema, bankSchema, listsSchema, registersSchema}
 
 // takeLock takes a read lock in the only session of a connection pool. If the last argument is

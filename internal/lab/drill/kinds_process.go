@@ -129,8 +129,8 @@ func stutter(rng *rand.Rand) Fault {
 }
 
 // crawl pauses the master's agent until another node has taken over, and then lets the agent run
-// only in very short bursts. The agent thus processes the queued client commands at about the same
-// time as it learns that it is deposed.
+// only in very short bursts. This creates a race in the agent between processing the queued client
+// commands and learning that the node is deposed.
 func crawl(rng *rand.Rand) Fault {
 	return Fault{
 		Name: "pause the master's agent until another takes over, then resume it slowly",
@@ -156,8 +156,8 @@ func crawl(rng *rand.Rand) Fault {
 	}
 }
 
-// pulse pauses the agent for the first duration, and then lets it run for the second. It is not an
-// error if the agent is not running or exits meanwhile.
+// pulse pauses the agent for the first duration, and then lets it run for the second duration. An
+// agent that is not running, or that exits meanwhile, causes no error.
 func (n *Node) pulse(ctx context.Context, stopped, running time.Duration) error {
 	if !n.Running() {
 		return nil

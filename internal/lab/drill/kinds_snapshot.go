@@ -85,8 +85,9 @@ func (c *Cluster) healAndSettle(ctx context.Context) error {
 	return nil
 }
 
-// diskFault holds the node whose disk is to be reverted, and the saved snapshots of that disk. By
-// the time of the revert, all members know that the snapshot is outdated.
+// diskFault holds the node whose disk is to be reverted, and the saved snapshots of that disk.
+// Before the disk is reverted to a snapshot, all members have learned that the snapshot is
+// outdated.
 type diskFault struct {
 	c      *Cluster
 	victim *Node
@@ -122,9 +123,10 @@ func (f *diskFault) revertToMinority(ctx context.Context, rng *rand.Rand, snapsh
 	return awaitRestart(ctx, func() error { return f.abstains(ctx, behind) })
 }
 
-// abstains checks two conditions: the victim has detected that it lost state, and mysqld is running
-// on the nodes that missed the writes. The second condition makes the test meaningful, because a
-// node without a running mysqld could not become the master anyway.
+// abstains checks two conditions. First, the node whose disk was reverted has detected its loss of
+// state. Second, mysqld is running on the nodes that missed the writes. Without the second
+// condition the test would prove nothing, because a node cannot become the master while its mysqld
+// is down.
 func (f *diskFault) abstains(ctx context.Context, behind Nodes) error {
 	for _, n := range append(Nodes{f.victim}, behind...) {
 		switch m, err := n.Self(ctx); {
@@ -139,8 +141,8 @@ func (f *diskFault) abstains(ctx context.Context, behind Nodes) error {
 	return nil
 }
 
-// awaitRestart is Eventually with a longer poll interval, so that polling does not slow down a
-// starting mysqld.
+// awaitRestart is like the function Eventually, but polls less often, so that polling does not slow
+// down the start of mysqld.
 func awaitRestart(ctx context.Context, f func() error) error {
 	ctx, cancel := context.WithTimeout(ctx, healthyTimeout)
 	defer cancel()

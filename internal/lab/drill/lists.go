@@ -175,7 +175,7 @@ func (l *lists) Check(ctx context.Context) (Finding, error) {
 		names := r.Names(r.Forbidden)
 		f.Violations = append(f.Violations, fmt.Sprintf("the lists of node %d show: %s", p.Node, names))
 		if names == reported {
-			continue // skip the check, because the previous node had the same lists; Cluster.Compare detects members that differ
+			continue // omit the details, because the same anomalies were already reported for an earlier node
 		}
 		reported = names
 		for _, a := range r.Forbidden {
@@ -185,8 +185,7 @@ func (l *lists) Check(ctx context.Context) (Finding, error) {
 	return f, nil
 }
 
-// staleNote is the text with which a report explains that the stale reads of a drill are not
-// violations.
+// staleNote is the note that a report shows for stale reads that do not count as violations.
 const staleNote = "stale reads, caused by a clock error above the allowed maximum"
 
 // withoutStale separates the anomalies that are only stale reads from the rest.

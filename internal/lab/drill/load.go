@@ -113,7 +113,8 @@ func FindLoads(names []string) ([]LoadKind, error) {
 	return out, nil
 }
 
-// startLoads starts the given workloads. On error, it stops those that it has started.
+// startLoads starts the given workloads. If a workload fails to start, startLoads stops the
+// workloads that are already running.
 func startLoads(ctx context.Context, kinds []LoadKind, s Site) ([]Load, error) {
 	var loads []Load
 	for _, k := range kinds {

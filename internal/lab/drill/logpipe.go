@@ -13,8 +13,9 @@ import (
 	"time"
 )
 
-// logPipe connects an agent to its log file. Its reader can be stalled to simulate a hung log disk:
-// the goroutine that writes a line blocks, and all other goroutines that log block behind it.
+// logPipe is a pipe between an agent and its log file. The pipe's reader can be stalled to simulate
+// a hung log disk. In the agent, the first goroutine that logs a line then blocks, and all other
+// logging goroutines wait for it.
 type logPipe struct {
 	in, out *os.File
 	copyMu  sync.Mutex // held for each write to the file, and while the reader is stalled
@@ -124,7 +125,7 @@ func (n *Node) StallLog(ctx context.Context) error {
 }
 
 // hangLog stalls the master's log output and partitions the master. The master learns that it is
-// deposed, but blocks while logging, before it has closed its client sessions.
+// deposed, but blocks on writing a log message before it can close its client sessions.
 func hangLog(*rand.Rand) Fault {
 	var lost netPaths
 	return Fault{

@@ -61,8 +61,8 @@ func (n *Node) Join(token string, args ...string) error {
 	return n.run(args...)
 }
 
-// TakeAddress assigns the peer address of the second node to the first node. The first node must
-// not have been started yet.
+// TakeAddress gives a new node the peer address of an old node. The new node, which is the first
+// argument, must not have been started yet.
 func TakeAddress(n, old *Node) error {
 	text, err := os.ReadFile(n.ConfigFile)
 	if err != nil {
@@ -299,8 +299,8 @@ func (n *Node) Rejoin() error { return n.cluster.net.SetPeerLink(n.ID, true) }
 // traffic. Zero Shapes restore the link. It requires Options.Namespaces.
 func (n *Node) Shape(out, in netlab.Shape) error { return n.cluster.net.ShapeLink(n.ID, out, in) }
 
-// Listen listens on an address in the node's network namespace. With Options.Namespaces, only that
-// node can reach it.
+// Listen listens on an address in the node's network namespace. If Options.Namespaces is set, only
+// this node can reach the listener.
 func (n *Node) Listen(addr string) (ln net.Listener, err error) {
 	listen := func() error {
 		ln, err = net.Listen("tcp", addr)

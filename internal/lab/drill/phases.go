@@ -24,8 +24,8 @@ type Phase struct {
 	Took string `json:"took"`
 }
 
-// firstCommit names the last phase of a failover: from when the new master admits clients until the
-// first acknowledged write.
+// firstCommit is the name of the last phase of a failover. The phase begins when the new master
+// admits clients, and ends with the first acknowledged write.
 const firstCommit = "first_commit"
 
 // addFirstCommits adds the firstCommit phase to each failover. The failovers must be in
@@ -44,8 +44,8 @@ func addFirstCommits(fs []Failover, begun time.Time, acks []int64) {
 	}
 }
 
-// phaseTimes returns the durations of each phase across all failovers. The key "all" holds the
-// total time until the new master admitted clients.
+// phaseTimes collects the durations of all failovers, by phase name. The extra key "all" holds each
+// failover's total time until the new master admitted clients.
 func phaseTimes(fs []Failover) map[string][]time.Duration {
 	out := map[string][]time.Duration{}
 	add := func(name, took string) {

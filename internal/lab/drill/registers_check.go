@@ -13,10 +13,11 @@ import (
 // Memories", 1997). A search would take exponential time in the number of writes whose outcome is
 // unknown.
 
-// zone is a time interval for one value of a register. Among the write of the value and all reads
-// that returned it, the bounds are the earliest return and the latest call. If the earliest return
-// comes first, the register must hold the value throughout the interval. Otherwise it must hold the
-// value at some moment in the interval.
+// zone is a time interval for one value of a register. It is derived from the write of the value
+// and all reads that returned the value. One bound is the earliest time at which any of these
+// operations returned. The other bound is the latest time at which any of them was called. If the
+// earliest return precedes the latest call, the register must hold the value throughout the
+// interval. Otherwise, the register must hold the value at some moment in the interval.
 type zone struct {
 	written, firstReturn, lastCall int64
 }

@@ -60,7 +60,7 @@ type FaultRecord struct {
 	Overlap    Overlap       `json:"overlap,omitempty"`
 	InjectedAt int64         `json:"broken"`
 	RepairedAt int64         `json:"mended"`
-	HealthyAt  int64         `json:"well"`  // when all nodes were healthy; 0 if the next fault came first
+	HealthyAt  int64         `json:"well"`  // when all nodes were healthy again; 0 if the next fault began before they recovered
 	Pause      time.Duration `json:"pause"` // longest time without a commit
 	Refused    string        `json:"refused,omitempty"`
 }
@@ -181,7 +181,7 @@ func (r *run) drill(ctx context.Context) error {
 }
 
 // startWorkloads starts the workloads on a target and waits for the first commit. The caller must
-// stop them, even after an error.
+// stop the workloads, even if an error is returned.
 func (r *run) startWorkloads(ctx context.Context, on Target) (err error) {
 	r.loads, err = startLoads(ctx, r.plan.Loads, Site{
 		Target: on, Rec: r.rec, Dir: r.plan.Out, Pace: newPacer(r.plan.Rate), Large: r.plan.Large, Seed: r.plan.Seed,

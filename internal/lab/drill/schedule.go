@@ -42,7 +42,7 @@ type Schedule struct {
 	rng   *rand.Rand
 	kinds []Kind
 	total int
-	row   int // number of consecutive faults so far that overlap the next fault
+	row   int // number of faults so far in the current series of overlapping faults
 }
 
 // faultSource yields the next fault to inject.

@@ -130,7 +130,8 @@ func (s Soak) save(st SoakState) error {
 	return nil
 }
 
-// chunk runs one drill. If it passes, its report is kept and its history is deleted.
+// chunk runs one of the soak's short drills. If the drill passes, chunk keeps the report and
+// deletes the history file.
 func (s Soak) chunk(ctx context.Context, st *SoakState, seed uint64, faults int) (*Verdict, error) {
 	p, err := s.Plan(seed, faults)
 	if err != nil {

@@ -33,8 +33,9 @@ const (
 // grantMetadata are the columns of grant tables that record who made a change and when.
 var grantMetadata = []string{"grantor", "timestamp"}
 
-// accountQueries read the accounts and their privileges. They select all columns except those known
-// to differ between members, so that columns added by a later MySQL version are compared too.
+// accountQueries are the queries that read the accounts and their privileges. They select all
+// columns, so that columns added by a later MySQL version are compared too. Only columns that are
+// known to differ between members are left out.
 var accountQueries = []stateQuery{
 	// Two user attributes are not compared: comments, and the multi-factor registration state,
 	// which is random.
@@ -56,9 +57,9 @@ var accountQueries = []stateQuery{
 	{"*", "mysql.default_roles", "TRUE", nil},
 }
 
-// sqlMode is an SQL expression for the sql_mode column without NO_DIR_IN_CREATE. That mode can
-// differ between members, because a replica takes it from its own settings instead of from the
-// binary log.
+// sqlMode is an SQL expression that yields the sql_mode column with NO_DIR_IN_CREATE removed.
+// NO_DIR_IN_CREATE can differ between members, because a replica takes this mode from its own
+// settings instead of from the binary log.
 const sqlMode = "TRIM(BOTH ',' FROM REPLACE(CONCAT(',', sql_mode, ','), ',NO_DIR_IN_CREATE,', ',')) sql_mode"
 
 // unquoted selects an expression's text without backticks, which depend on sql_quote_show_create.

@@ -197,9 +197,9 @@ func (w *Workload) Pause(since time.Time) time.Duration {
 	return max(longest, time.Since(last))
 }
 
-// WaitAck waits until a write that was sent after the given time is acknowledged. An earlier write
-// would not prove that the cluster is available, because the client can read its acknowledgment
-// after the master has died.
+// WaitAck waits for the acknowledgment of a write that was sent after the given time. Earlier
+// writes do not prove that the cluster is available, because a client can still read their
+// acknowledgments after the master has died.
 func (w *Workload) WaitAck(ctx context.Context, after time.Time) error {
 	return Eventually(ctx, func() error {
 		w.mu.Lock()

@@ -34,7 +34,7 @@ const codeUnknownXID = 1397
 type xaTxn struct {
 	id       int64
 	prepared Outcome // outcome of XA PREPARE, or of an earlier step that failed
-	commit   bool    // whether to commit or roll back; the opposite statement is never sent
+	commit   bool    // true to commit the transaction, false to roll it back; the decision never changes
 	due      time.Time
 	tried    bool    // a commit or rollback was sent, and its outcome is unknown
 	decided  Outcome // outcome of the commit or rollback; Unknown if it may have taken effect, 0 if not sent
@@ -162,8 +162,8 @@ func (t *xaTxn) recordDecision(err error) string {
 			return fmt.Sprintf("transaction %d was prepared, but the server does not know it", t.id)
 		}
 		// The server does not know the XID. Either the transaction was never prepared, or an
-		// earlier commit or rollback has been executed. That earlier statement may still be in
-		// flight, and could be lost if the master fails.
+		// earlier attempt has committed it or rolled it back. The outcome is still unknown: the
+		// earlier attempt might be in flight, and could be lost if the master fails.
 		t.decided = Unknown
 	case o == Acknowledged:
 		t.decided = Acknowledged
