@@ -2,8 +2,8 @@ package statements
 
 import "fmt"
 
-// evaluated alters a table so that each server computes column values itself, using session
-// variables that the binary log does not record.
+// evaluated generates ALTER TABLE statements that make each server compute column values itself.
+// The values depend on session variables that the binary log does not record.
 func evaluated(d *Generator) {
 	t := d.table(Evaluated)
 	for range 1 + d.intN(3) {

@@ -123,7 +123,7 @@ func prepared(d *Generator) {
 		"BEGIN; INSERT INTO "+t+" (a) VALUES (9); "+d.pick("COMMIT", "ROLLBACK"))
 }
 
-// writes attempts writes on a follower, which rejects most of them.
+// writes generates write statements for a follower, which rejects most of them.
 func writes(d *Generator) {
 	d.addSome(2+d.intN(4), "CREATE TABLE plain.nowhere (a INT)", "INSERT INTO plain.shared (a) VALUES (1)",
 		"DROP TABLE IF EXISTS plain.nowhere", "CREATE DATABASE IF NOT EXISTS plain",
