@@ -107,13 +107,13 @@ func (b *analysis) lostUpdates() {
 	}
 }
 
-// maxTries limits the attempts to find a cycle in one strongly connected component, and thus the
-// time to check a history with many cycles. Every component with a cycle is still reported, but
-// possibly as a less severe anomaly.
+// maxTries limits the attempts to find a cycle in one strongly connected component. It bounds the
+// time needed to check a history with many cycles. Despite the limit, every component with a cycle
+// is reported, although possibly as a less severe anomaly.
 const maxTries = 200
 
-// class describes a kind of cycle in the dependency graph. The cycle starts with one edge whose
-// kind is class.first. The kinds of all its other edges are in the set class.rest.
+// class describes a kind of cycle in the dependency graph. The field first is the kind of the
+// cycle's first edge. The field rest is the set of kinds that the remaining edges can have.
 type class struct {
 	name  string
 	first kind

@@ -87,8 +87,8 @@ func (g *graph) addRead(b *analysis, i int, o Op) {
 	}
 }
 
-// addRealTime adds an edge from each completed transaction to each transaction that begins after
-// that completion. It omits edges that are implied by transitivity.
+// addRealTime adds the real-time edges: an edge from transaction A to transaction B if A ended
+// before B began. It omits edges that are implied by transitivity.
 func (g *graph) addRealTime(b *analysis) {
 	type event struct {
 		at    int64
