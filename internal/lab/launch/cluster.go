@@ -22,8 +22,9 @@ type Clients struct {
 	Each []*api.Client // one client per node, in the order given to Connect
 }
 
-// Connect returns clients for the nodes; it opens no connection yet. Each client authenticates with
-// the credentials of the node that it calls, as an operator on that node would.
+// Connect returns admin API clients for the nodes, without opening a connection yet. Each client
+// authenticates with the credentials of its target node, like an operator who is logged in on that
+// node.
 func Connect(secretFile string, nodes []Node) (*Clients, error) {
 	secret, err := identity.LoadSecret(secretFile)
 	if err != nil {
