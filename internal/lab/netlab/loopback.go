@@ -8,8 +8,9 @@ import (
 )
 
 // Loopback returns a loopback address that is unique to this process. A free port on this address
-// stays free. In contrast, outgoing loopback connections use 127.0.0.1 as their source address, so
-// one of them could take the port of a stopped server there and prevent the server's restart.
+// stays free, unlike a port on 127.0.0.1. Outgoing loopback connections use 127.0.0.1 as their
+// source address, so they could take a stopped server's port and prevent the server from
+// restarting.
 func Loopback() string {
 	pid := os.Getpid()
 	return fmt.Sprintf("127.%d.%d.%d", 1+pid>>16&0x3f, pid>>8&0xff, pid&0xff)

@@ -270,9 +270,9 @@ func (lab *Lab) Close() {
 	lab.slot.Close()
 }
 
-// sweep deletes the lab's namespaces and links. It deletes the veth interfaces explicitly, because
-// the next lab needs their names, and deleting a namespace removes its interfaces only
-// asynchronously.
+// sweep deletes the lab's namespaces and links. Deleting a namespace removes its veth interfaces
+// only asynchronously, and the next lab needs the interface names. Therefore, sweep also deletes
+// the interfaces explicitly.
 func (lab *Lab) sweep(nodes int) {
 	names := []string{lab.tag + "p", lab.tag + "c"}
 	for i := 1; i <= nodes; i++ {

@@ -150,7 +150,7 @@ func TestLeftoversOfKilledProcessAreRemoved(t *testing.T) {
 		t.Error(err)
 	}
 	if err := dead.Within(3, func() error { return nil }); err != nil {
-		t.Error(err) // the dead lab's namespace handle is still open
+		t.Error(err) // the call must succeed, because the dead lab's namespace handle is still open
 	}
 	if _, err := os.Stat("/run/netns/" + next.name(3)); !os.IsNotExist(err) {
 		t.Errorf("the third namespace of the old lab still exists: %v", err)
