@@ -145,7 +145,8 @@ func (d *Disk) Cut(chance *rand.Rand) error {
 	return d.remount()
 }
 
-// remount calls mount for a caller that holds the lock. It releases the lock during the call.
+// remount mounts the disk again. The caller must hold the lock, which remount releases while it
+// mounts the disk.
 func (d *Disk) remount() error {
 	d.mu.Unlock()
 	defer d.mu.Lock()

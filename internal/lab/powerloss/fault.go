@@ -34,8 +34,8 @@ func (d *Disk) Repair() {
 	d.wake()
 }
 
-// Freeze blocks all requests until Cut is called. This fixes the moment of the power cut: processes
-// cannot change the disk between Freeze and the time when they are killed.
+// Freeze blocks all requests until Cut is called. It makes a power cut take effect at a single
+// moment: processes cannot change the disk while the caller is killing them.
 func (d *Disk) Freeze() {
 	d.mu.Lock()
 	defer d.mu.Unlock()

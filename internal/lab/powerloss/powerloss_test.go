@@ -39,8 +39,8 @@ func mountDisk(t *testing.T, journal bool) (*Disk, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Recover if the disk hangs. The test process both serves and uses the disk, so it could not be
-	// killed while it is blocked on the disk.
+	// Unmount the disk if it hangs. The test process both serves and uses the disk, so the process
+	// would otherwise block forever and could not be killed.
 	rescue := time.AfterFunc(time.Minute, func() {
 		t.Error("the disk hangs")
 		_ = d.unmount()

@@ -123,9 +123,9 @@ func (t *tree) apply(c change) {
 	}
 }
 
-// undoes reports whether a change removes a name whose creation is still unsynced, with no other
-// change to that name in between. If so, undoes discards the pending creation, because the creation
-// and the removal cancel out.
+// undoes reports whether a directory change cancels out the unsynced creation of a name. That is
+// the case if the change removes the name, and no other change to the name came in between. If the
+// result is true, undoes has discarded the pending creation.
 func (t *tree) undoes(c change) bool {
 	if len(c) != 1 || c[0].node != nil || c[0].dir.durable[c[0].name] != nil {
 		return false
@@ -182,7 +182,8 @@ func (t *tree) rename(from *inode, name string, to *inode, as string, noReplace 
 	return nil
 }
 
-// sync makes pending directory changes durable, as far as an fsync of the given inode would.
+// sync simulates the effect of an fsync of the given inode on directories: it makes the affected
+// pending directory changes durable.
 func (t *tree) sync(n *inode) {
 	journal := slices.Contains(t.journal, n.area) || slices.Contains(t.journal, "")
 	if !n.dir() && !journal {
