@@ -34,8 +34,8 @@ func (n Name) reserved() bool {
 	return slices.Contains(reservedUsers, n.User) || strings.HasPrefix(n.User, "phxsql_")
 }
 
-// root reports whether the user name is root. A source's root account is imported only on request,
-// because in a cluster, root is a locked account that serves as a definer.
+// root reports whether the user name is root. The source server's root account is imported only on
+// request, because a cluster has its own root account, which is locked and serves as a definer.
 func (n Name) root() bool { return n.User == "root" }
 
 // Credentials are the authentication data that a server verifies a login against.
@@ -99,8 +99,8 @@ func (g Grant) scope() Grant {
 	return g
 }
 
-// onPattern reports whether the grant is on a schema pattern, which a cluster expands to the
-// matching schemas.
+// onPattern reports whether the grant's schema name is a pattern. A cluster expands a grant on a
+// pattern into grants on the matching schemas.
 func (g Grant) onPattern() bool { return g.Level == Schema && strings.ContainsAny(g.Schema, `%\`) }
 
 func (g Grant) compare(o Grant) int {

@@ -104,9 +104,8 @@ func (r *Reconciler) findings(j *Job, t *target, failed []step) []Finding {
 	return all
 }
 
-// classify returns the names of the findings about a source account. The last argument tells
-// whether clients can log in to the cluster with the same user name, through this account or
-// another.
+// classify returns the names of the findings about a source account. The last argument is true if
+// clients can log in to the cluster with this user name, through any account that has the name.
 func (r *Reconciler) classify(j *Job, t *target, a *Account, reachable bool) (names []string) {
 	have := t.accounts[a.Name]
 	managed := j.manages(a, have)

@@ -56,9 +56,9 @@ func (a *Account) secret() string {
 	return a.quoted() + a.Plugin + a.Hash
 }
 
-// fingerprint returns a hash that links an account's converted credentials in the cluster to its
-// credentials on the source. The fingerprint changes if the credentials on either side change. The
-// converted password hash serves as the fingerprint's salt.
+// fingerprint returns a hash that links two sets of credentials of an account: the original
+// credentials on the source server, and the converted credentials in the cluster. The fingerprint
+// changes if either set changes. The converted password hash serves as the fingerprint's salt.
 func fingerprint(source *Account, converted Credentials) string {
 	sum := sha256.Sum256([]byte(converted.Hash + "\x00" + source.secret()))
 	return fmt.Sprintf("%x", sum[:16])

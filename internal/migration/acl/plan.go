@@ -27,8 +27,8 @@ type step struct {
 	text    string
 }
 
-// restricted is root@localhost, the definer account that every cluster has. It has partial revokes
-// on the mysql schema. With GRANT ... AS root@localhost, the grantee inherits those partial
+// restricted is the name root@localhost. Every cluster has this account as a definer, with partial
+// revokes on the mysql schema. With GRANT ... AS root@localhost, the grantee inherits those partial
 // revokes.
 var restricted = Name{"root", "localhost"}
 
@@ -36,7 +36,7 @@ var routineTypes = map[Level]string{Function: "FUNCTION", Procedure: "PROCEDURE"
 
 // plan returns statements that move an account from its current state (have) toward its desired
 // state (want). The current state is nil if the account does not exist. Some statements have side
-// effects on other grants, which the next call of plan corrects.
+// effects on other grants. The next call of plan corrects those side effects.
 func (t *target) plan(have, want *Account) []step {
 	var steps []step
 	add := func(p phase, texts ...string) {
@@ -64,9 +64,9 @@ func (t *target) plan(have, want *Account) []step {
 		static.Grants = have.without(dynamic)
 		have = &static
 	}
-	// Before revoking a grant on a pattern, remove the account's record of expanded patterns.
-	// Otherwise, the next master would use the record to repeat the REVOKE on all matching schemas,
-	// including schemas on which the privilege was granted directly.
+	// Before revoking a grant on a schema pattern, remove the account attribute that lists the
+	// expanded patterns. Otherwise, the next master would use that attribute to repeat the REVOKE
+	// on all matching schemas, including schemas on which the privilege was granted directly.
 	if decode(have.Attribute)[patternsKey] != nil && slices.ContainsFunc(have.without(want), Grant.onPattern) {
 		add(revoking, removeAttribute(want.Name, patternsKey))
 	}

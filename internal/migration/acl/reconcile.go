@@ -26,8 +26,8 @@ type Job struct {
 	// is known, the credentials of the import's own account can be converted to another
 	// authentication plugin automatically.
 	Password string
-	// Self names the account with which the import logs in to the source. It is needed if the
-	// Password field is empty. No finding asks the user for this account's password.
+	// Self names the account with which the import logs in to the source. Self is needed if the
+	// Password field is empty. The findings never ask the user for this account's password.
 	Self Name
 	// Replicated means that replication applies the source's account statements, so nothing is
 	// reconciled.
@@ -77,7 +77,7 @@ func Examine(ctx context.Context, j Job) ([]Finding, error) {
 	return new(Reconciler).findings(&j, t, nil), nil
 }
 
-// run implements Run. For the accounts in the last argument, it also copies the password from the
+// run implements Run. The last argument lists accounts whose passwords must be copied from the
 // source, even if the import did not create those accounts.
 func (r *Reconciler) run(ctx context.Context, j *Job, requested map[Name]bool) ([]Finding, error) {
 	if r.refused == nil {
@@ -141,8 +141,8 @@ func (r *Reconciler) steps(ctx context.Context, j *Job, t *target, requested map
 	return steps, nil
 }
 
-// manages reports whether the import is responsible for a source account: either it will create the
-// account in the cluster, or it has already done so.
+// manages reports whether the import is responsible for a source account. That is the case if the
+// import has created the account in the cluster, or is going to create it.
 func (j *Job) manages(source, have *Account) bool {
 	if have == nil {
 		return source.Imports()

@@ -119,8 +119,8 @@ func (p *fixture) job() Job {
 	}}
 }
 
-// sync reconciles the accounts and returns the findings. It also checks that a second run, as on a
-// new leader, would have nothing to do.
+// sync reconciles the accounts and returns the findings. It also checks that a second run executes
+// no statement. The second run uses a fresh Reconciler, as a new leader would.
 func (p *fixture) sync() map[string]string {
 	p.t.Helper()
 	findings, err := p.r.Run(p.t.Context(), p.job())
