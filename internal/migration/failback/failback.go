@@ -74,7 +74,7 @@ func Open(ctx context.Context, c *mysql.Config) (*Server, error) {
 
 const privilegesHint = "use an account with SUPER, RELOAD and EVENT on *.*, such as root"
 
-// CommittedBeyond returns the server's transactions that are not in a GTID set.
+// CommittedBeyond returns the GTIDs that the server has executed, minus the given GTID set.
 func (s *Server) CommittedBeyond(ctx context.Context, set string) (others string, err error) {
 	if err := s.db.QueryRowContext(ctx, "SELECT GTID_SUBTRACT(@@GLOBAL.gtid_executed, ?)", set).Scan(&others); err != nil {
 		return "", fmt.Errorf("compare the source server's GTIDs with the cut-over: %w", err)
@@ -89,8 +89,9 @@ func (s *Server) Close() error { return s.db.Close() }
 // caching_sha2_password, and needs mysql_native_password instead.
 func (s *Server) NeedsNativePassword() bool { return s.version.Before(8, 0, 4) }
 
-// oldTerms converts statements to the syntax of MySQL versions before 8.0.23. newTerms converts the
-// lowercase column names of those versions to the current column names.
+// oldTerms converts statements to the syntax of MySQL versions before 8.0.23. In the other
+// direction, newTerms converts the lowercase column names of those old versions to the current
+// names.
 var (
 	oldTerms = strings.NewReplacer("REPLICATION SOURCE", "MASTER", "SOURCE", "MASTER", "REPLICA", "SLAVE")
 	newTerms = strings.NewReplacer("master", "source", "slave", "replica")
@@ -221,8 +222,9 @@ func (s *Server) Pause(ctx context.Context) (Position, error) {
 	if err != nil || !r.applierFailed {
 		return r.Applied, err
 	}
-	// Close any gaps first. Parallel workers may have left some transactions unapplied before the
-	// transaction that failed. With such gaps, no single position describes what was applied.
+	// Close any gaps in the applied transactions first. When a transaction fails, parallel workers
+	// can leave earlier transactions unapplied. While gaps exist, no single position describes what
+	// was applied.
 	if err := s.exec(ctx, "START REPLICA SQL_THREAD UNTIL SQL_AFTER_MTS_GAPS"); err != nil {
 		return Position{}, err
 	}
