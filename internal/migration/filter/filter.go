@@ -11,8 +11,9 @@ import (
 	"strings"
 )
 
-// Filter selects the tables that match a pattern in Include (all tables if Include is empty) and no
-// pattern in Exclude. A pattern that Validate rejects matches nothing.
+// Filter selects tables by name. A table is selected if it matches a pattern in Include, and
+// matches no pattern in Exclude. An empty Include matches all tables. A malformed pattern (see
+// Validate) matches nothing.
 type Filter struct {
 	Include []string `json:"include,omitempty"`
 	Exclude []string `json:"exclude,omitempty"`
