@@ -52,8 +52,8 @@ func (m *objectCreator) accounts(ctx context.Context, objects []Object) (locked 
 	return locked, err
 }
 
-// claimAccounts updates the import's record with the accounts that the copy is about to create. The
-// returned map tells whether each source account is now in the record.
+// claimAccounts adds accounts to the import's record before the copy creates them. The returned map
+// tells, for each source account, whether the record now contains it.
 func (m *objectCreator) claimAccounts(ctx context.Context, conn *sql.Conn, source []acl.Account) (map[acl.Name]bool, error) {
 	existing, err := table.Strings(ctx, conn, "SELECT user, host FROM mysql.user")
 	if err != nil {

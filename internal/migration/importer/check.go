@@ -15,7 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
-// Facts are additional inputs of Check, which it cannot query from the source server or from the
+// Facts holds the inputs that the function Check cannot obtain by querying the source server or the
 // cluster's mysqld.
 type Facts struct {
 	// Free is the smallest free disk space of any member, in bytes; 0 if unknown.
@@ -39,8 +39,8 @@ type checker struct {
 	variables map[string]string
 	report    *Report
 	objects   []Object // the objects that the filter selects
-	// member is true if the source server is a member of a PhxSQL cluster. In that case, the
-	// member's agent serves the binary log instead of mysqld.
+	// member is true if the source server is a member of a PhxSQL cluster. In that case, the binary
+	// log is served by the member's agent, not by mysqld.
 	member bool
 }
 
@@ -243,8 +243,8 @@ func (c *checker) binlog(ctx context.Context) error {
 	return c.filters(ctx)
 }
 
-// filters reports binary log filters on the source server, which keep some changes out of its
-// binary log.
+// filters adds a finding if the source server has binary log filters, which keep some changes out
+// of the binary log.
 func (c *checker) filters(ctx context.Context) error {
 	query := "SHOW MASTER STATUS"
 	if !c.source.Version.Before(8, 2, 0) {

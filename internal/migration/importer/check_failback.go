@@ -49,9 +49,10 @@ func (c *checker) failback(ctx context.Context) error {
 	return err
 }
 
-// failbackJSON reports tables whose changes may not replicate back to a MySQL 5.7 source. To find a
-// row in these tables, MySQL 5.7 compares the bytes of a JSON column. The comparison can fail,
-// because the cluster may encode the same document differently.
+// failbackJSON finds tables whose changes might fail to replicate back to a MySQL 5.7 source. These
+// tables have a JSON column and no primary key, so MySQL 5.7 finds a row by comparing the bytes of
+// the JSON value. The comparison can fail, because the cluster can encode the same document
+// differently.
 func (c *checker) failbackJSON(ctx context.Context) error {
 	if !c.source.Version.Before(8, 0, 0) {
 		return nil

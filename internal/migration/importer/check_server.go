@@ -182,9 +182,9 @@ func (c *checker) cluster(ctx context.Context) error {
 	return err
 }
 
-// schemaDefaults reports databases that exist on both sides, but have a different default collation
-// in the cluster than on the source. A replicated CREATE TABLE in such a database would inherit the
-// cluster's collation.
+// schemaDefaults finds databases that exist both on the source server and in the cluster, but with
+// different default collations. A replicated CREATE TABLE in one of these databases would inherit
+// the cluster's collation instead of the source's collation.
 func (c *checker) schemaDefaults(ctx context.Context, record *Record) error {
 	existing, err := catalog.Schemas(ctx, c.target.db, catalog.Scope{})
 	var differ []string

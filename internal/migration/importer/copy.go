@@ -23,7 +23,7 @@ type Options struct {
 	// LeaveOut lets the copy continue without the views and stored programs that the cluster
 	// rejects.
 	LeaveOut bool
-	// OnProgress receives the progress every second.
+	// OnProgress is called every second with the current progress.
 	OnProgress func(Progress)
 	// OnMessage receives messages for the operator.
 	OnMessage func(string)
@@ -41,8 +41,8 @@ type Result struct {
 	Position Position `json:"position"`
 	Tables   int      `json:"tables"`
 	Rows     int64    `json:"rows"`
-	// Same counts the rows that were skipped because the cluster already had them, from an earlier
-	// import or an earlier round of this copy.
+	// Same is the number of rows that were skipped because the cluster already had them. Those rows
+	// came from an earlier import, or from an earlier round of this copy.
 	Same int64 `json:"same_rows"`
 	// WritePause is the longest time for which writes on the source server were paused to start a
 	// snapshot. Failed attempts at a snapshot are not counted.
@@ -94,7 +94,7 @@ func Copy(ctx context.Context, source *Source, to *Cluster, o Options) (Result, 
 	for c.round = 1; ; c.round++ {
 		err := c.runRound(ctx)
 		if err != nil && ctx.Err() != nil {
-			return c.res, context.Cause(ctx) // return the cause of the cancellation, because err only results from it
+			return c.res, context.Cause(ctx) // return the cause of the cancellation, because err is only a consequence of the cancellation
 		}
 		if !isSnapshotLost(err) || c.round == maxRounds {
 			return c.res, err
@@ -182,10 +182,10 @@ func lostIfTransient(err error) error {
 	return err
 }
 
-// lostIfAltered turns an error into a snapshotLostError if the cause may be DDL that ran after the
-// snapshot started. The copy then starts another round. The conversion is needed because some DDL,
-// such as renaming a column, does not rebuild the table, and therefore does not invalidate the
-// snapshot.
+// lostIfAltered turns an error into a snapshotLostError if a table definition has changed since the
+// snapshot started. A snapshotLostError makes the copy start another round. The check is needed
+// because the server does not invalidate a snapshot after DDL that does not rebuild the table, such
+// as renaming a column.
 func (c *copier) lostIfAltered(ctx context.Context, tables []Object, failure error) error {
 	if !isSnapshotLost(failure) {
 		if now, err := c.source.definitions(ctx); err == nil && checksumAll(byKind(now, catalog.Table)) != checksumAll(tables) {

@@ -28,8 +28,9 @@ type objectCreator struct {
 // on objects of the same kind or of an earlier kind.
 var creationOrder = []catalog.Kind{catalog.Schema, catalog.Table, catalog.Function, catalog.Procedure, catalog.View, catalog.Event}
 
-// prepare creates all objects except triggers and accounts, which are created after the rows are
-// copied. It detects every definition that the cluster rejects before any row is copied.
+// prepare creates all objects that must exist before the rows are copied. Triggers and accounts are
+// created later. If the cluster rejects a definition, prepare detects the rejection before any row
+// is copied.
 func (m *objectCreator) prepare(ctx context.Context, all []Object) error {
 	if err := m.removeStale(ctx, all); err != nil {
 		return err
@@ -46,8 +47,8 @@ func (m *objectCreator) prepare(ctx context.Context, all []Object) error {
 }
 
 // removeStale cleans up after an earlier round of the copy. It drops all triggers that the round
-// created. It drops the round's other objects if they no longer exist on the source server or are
-// no longer selected.
+// created. It drops the round's other objects only if the source server no longer has them, or the
+// filter no longer selects them.
 func (m *objectCreator) removeStale(ctx context.Context, all []Object) error {
 	keep := map[catalog.ID]bool{}
 	for _, o := range all {
@@ -143,8 +144,8 @@ func (m *objectCreator) create(ctx context.Context, o Object) error {
 }
 
 // handleRejection returns the error for an object that the cluster rejected. It also removes the
-// object from the import's record, so that a later object with the same name is not attributed to
-// the import.
+// object from the import's record. Otherwise, an object that is created later under the same name
+// would appear to belong to the import.
 func (m *objectCreator) handleRejection(ctx context.Context, conn *sql.Conn, p catalog.ID, err error) error {
 	if isTransient(err) {
 		return err
@@ -204,8 +205,8 @@ func (m *objectCreator) tryTriggers(ctx context.Context, triggers []Object) erro
 }
 
 // advanceCounters copies each table's AUTO_INCREMENT value from the source server. The cluster's
-// value can be too low for two reasons. The table may have been created in an earlier round of the
-// copy, and the rows with the highest IDs may have been deleted on the source.
+// value can be too low in two cases: an earlier round of the copy created the table, or the rows
+// with the highest IDs were deleted on the source.
 func (m *objectCreator) advanceCounters(ctx context.Context, tables []Object) error {
 	for _, t := range tables {
 		next := autoIncrement(t).At(2).Text

@@ -13,8 +13,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// Finish completes an import that only copies and does not replicate. It enables the events that
-// are running on the source, and then calls Forget.
+// Finish completes a copy-only import, which is an import without replication. In the cluster, it
+// enables the scheduled events that are running on the source server. It then calls Forget.
 func Finish(ctx context.Context, c *Cluster) error {
 	r, err := c.ReadRecord(ctx)
 	if err != nil || r == nil {

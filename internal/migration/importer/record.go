@@ -117,9 +117,9 @@ func dropStatement(p catalog.ID) string {
 	return p.Drop()
 }
 
-// foreign lists the cluster's objects that were not created by an import. The first result holds
-// the objects that have the same name as an object on the source server. The second result holds
-// all other such objects.
+// foreign lists the cluster's objects that were not created by an import. It splits them into two
+// lists. The first list holds the objects whose names also exist on the source server, and the
+// second list holds the rest.
 func (r *Record) foreign(ctx context.Context, cluster table.Queryer, source []Object) (taken, others []string, err error) {
 	wanted := map[catalog.ID]bool{}
 	for _, o := range source {

@@ -8,9 +8,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// Restored is for a cluster that was restored from backups of the source cluster. It returns the
-// position from which the restored cluster can replicate. It fails if the restored cluster has none
-// of the source's transactions.
+// Restored returns the position from which a cluster can start to replicate from the source
+// cluster. The target cluster must have been restored from the source cluster's backups. The
+// function fails if the two clusters have no transaction in common.
 func Restored(ctx context.Context, source *Source, to *Cluster) (Position, error) {
 	var text string
 	if err := to.db.QueryRowContext(ctx, "SELECT @@GLOBAL.gtid_executed").Scan(&text); err != nil {

@@ -37,7 +37,7 @@ type sourceTable struct {
 	definition table.Definition // on the source server
 	fresh      bool             // true if the table was empty in the cluster when the round began
 	size       int              // approximate number of rows in a chunk
-	exclusive  sync.Mutex       // serializes the chunks if writing them requires reopening the table; see table.Group.Reopen
+	exclusive  sync.Mutex       // held while a chunk is written, if the write must reopen the table; see table.Group.Reopen
 }
 
 // describe reads the definition of a table. If the table does not exist, the returned definition

@@ -15,7 +15,7 @@ import (
 )
 
 // sourceSettings are statements that make a session's results independent of the source server's
-// options. If a MySQL version lacks one of the variables, it does not need that setting.
+// options. Older MySQL versions lack some of the variables, and do not need those settings.
 var sourceSettings = []string{
 	table.Settings + ", sql_quote_show_create = 1, collation_connection = utf8mb4_bin, autocommit = 1, max_execution_time = 0, wait_timeout = 86400" +
 		", net_write_timeout = 900", // allow long stalls, because the import stops reading while the cluster fails over

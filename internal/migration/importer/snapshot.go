@@ -186,10 +186,10 @@ const waitingAppliersQuery = `SELECT id FROM information_schema.processlist WHER
 func (s *snapshot) noCommits(ctx context.Context) error {
 	owners, err := s.owners(ctx)
 	if err == nil && owners > 0 {
-		// Appliers that are waiting own a GTID, but are not committing. Count the GTID owners a
-		// second time, and subtract those appliers. The subtraction is safe: an applier that is
-		// waiting now still owns its GTID at the second count, unless the binary log position
-		// moves.
+		// A replication applier that is waiting owns a GTID, but is not committing. List the
+		// waiting appliers, count the GTID owners again, and subtract the appliers from that count.
+		// The subtraction is safe: unless the binary log position moves, each listed applier still
+		// owns its GTID at the second count.
 		var waiting [][]string
 		if waiting, err = table.Strings(ctx, s.control, waitingAppliersQuery); len(waiting) > 0 {
 			owners, err = s.owners(ctx)

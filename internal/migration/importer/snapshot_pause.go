@@ -101,9 +101,9 @@ func (o *Source) pauseWriters(ctx context.Context, control *session) (*pause, er
 	return p, nil
 }
 
-// blockerStatement keeps FLUSH TABLES WITH READ LOCK from being granted. Like a write statement, it
-// holds the global intention lock, but it takes no row locks. It keeps running even if its client
-// disconnects, and it lasts until after the FLUSH has timed out.
+// blockerStatement prevents the server from granting FLUSH TABLES WITH READ LOCK. Like a write, the
+// statement holds the global intention lock, but it takes no row locks. The statement keeps running
+// until after the FLUSH has timed out, even if the client disconnects.
 const blockerStatement = "SELECT SLEEP(4), (SELECT 1 FROM %s WHERE FALSE FOR UPDATE)"
 
 // requestGlobalLock starts the blocker statement and requests the global read lock. It reports
@@ -134,10 +134,10 @@ func (p *pause) requestGlobalLock(ctx context.Context, control *session) (bool, 
 	return p.requests[0].awaitState(ctx, control, "Waiting for global read lock")
 }
 
-// safeToRequest returns errBusy if it is unsafe to request the global read lock now. There are two
-// such cases. First, the blocker statement could end while the lock request is still pending.
-// Second, a statement is waiting for a metadata lock that a transaction holds; delaying that
-// transaction would cause a deadlock.
+// safeToRequest returns errBusy if it is unsafe to request the global read lock now. The request is
+// unsafe in two cases. First, blockerStatement has been running for so long that it could end while
+// the request is pending. Second, some statement is waiting for a metadata lock that a transaction
+// holds, so delaying that transaction would cause a deadlock.
 func (p *pause) safeToRequest(ctx context.Context, control *session, blockerStarted time.Time) error {
 	waiting, err := table.Strings(ctx, control, "SELECT id FROM information_schema.processlist WHERE state = 'Waiting for table metadata lock' LIMIT 1")
 	switch {

@@ -50,8 +50,8 @@ const (
 )
 
 // verify completes the start of the snapshot, and checks that the session is still connected to the
-// same server. The check is needed if the source is a cluster, whose proxy may migrate a session to
-// another server. The proxy never does so within a transaction.
+// same server. The check is needed if the source is a cluster, because the cluster's proxy can
+// migrate a session to another server. A session never migrates during a transaction.
 func (r *Reader) verify(ctx context.Context, server string) error {
 	if _, err := r.ExecContext(ctx, setSavepoint); err != nil {
 		return fmt.Errorf("start a snapshot of the source server: %w", err)

@@ -86,9 +86,9 @@ func awaitState(t *testing.T, db *sql.DB, state string) (id string) {
 	return id
 }
 
-// The source runs with binlog_group_commit_sync_delay. As a result, transactions spend most of
-// their time written to the binary log but not yet committed, and the commits of several writers
-// overlap without a gap.
+// The source server runs with binlog_group_commit_sync_delay, which makes snapshots hard to take.
+// Most of the time, a transaction is already in the binary log but not yet committed. With several
+// writers, some commit is always in progress.
 func TestSnapshotsAreConsistentWithoutStallingWriters(t *testing.T) {
 	t.Parallel()
 	for series, options := range map[string][]string{

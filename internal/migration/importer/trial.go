@@ -139,7 +139,7 @@ func dropScratch(ctx context.Context, to *reconnect.Session) error {
 // import finds the same errors early, because it creates all definitions before it copies any row.
 func (c *checker) tryDefinitions(ctx context.Context) error {
 	if !c.facts.Try || c.target == nil || c.variables["server_uuid"] == c.source.variables["server_uuid"] {
-		return nil // skip the trial run; the UUIDs are equal during replication, when the cluster's read-write port leads to the source server
+		return nil // skip the trial run. The server UUIDs are equal while the cluster replicates from the source server, because the read-write port then forwards connections to that server
 	}
 	var recomputed []string
 	tables, others, err := c.target.try(ctx, c.objects, func(t *trial) (err error) {
