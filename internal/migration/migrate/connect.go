@@ -23,7 +23,7 @@ import (
 // Source specifies the server or cluster to replicate from.
 type Source struct {
 	Config *mysql.Config
-	CA     string   // PEM certificate of the CA that signed the server's certificate; empty if it is not verified
+	CA     string   // PEM certificate of the CA that signed the server's certificate; if empty, the server is not verified
 	Others []string // addresses of the other members, if the source is a cluster
 }
 
@@ -53,7 +53,8 @@ func (s Source) startReplication(ctx context.Context, c *api.Client, at importer
 	return api.StartFollow.Call(ctx, c, req)
 }
 
-// importAccount is an administrator of the cluster that exists only while a command needs it.
+// importAccount is a temporary administrator account in the cluster. The account exists only while
+// a command needs it.
 const importAccount = acl.ImportUser
 
 // withTarget connects to the cluster's read-write port with a temporary account, and calls f with
@@ -108,7 +109,8 @@ func createImportAccount(ctx context.Context, c *api.Client, password string) er
 // stored anywhere, and the next command reuses the account.
 const dropAccountTimeout = 5 * time.Second
 
-// refuseReplicating returns an error if the cluster replicates from a source server, and so has no master.
+// refuseReplicating returns an error if the cluster is replicating from a source server. In that
+// state, the cluster has no master.
 func refuseReplicating(ctx context.Context, c *api.Client) error {
 	st, err := api.GetFollowStatus.Call(ctx, c)
 	if refused, ok := errors.AsType[*api.Error](err); ok && refused.Status == http.StatusNotFound {
@@ -134,8 +136,8 @@ func dialMembers(members []api.MemberStatus) func(context.Context, string, strin
 	return dialFirst(addrs)
 }
 
-// dialTimeout is the connection timeout for one address. It is needed because a machine that is
-// powered off does not refuse connections.
+// dialTimeout is the connection timeout for one address. A timeout is needed because a powered-off
+// machine never answers, not even to refuse the connection.
 const dialTimeout = 3 * time.Second
 
 // dialFirst connects to the first address that answers.

@@ -34,9 +34,9 @@ func Finish(ctx context.Context, c *api.Client, req api.FollowFinish, onWait fun
 // compareStallTimeout is how long the cut-over waits for a comparison that makes no progress.
 const compareStallTimeout = 2 * time.Minute
 
-// finishWhenCompared requests the cut-over. It repeats the request while the cluster refuses it
-// because rows are still being compared. No delay between the requests is needed, because each
-// refusal takes several seconds.
+// finishWhenCompared requests the cut-over. The cluster refuses the request while rows are still
+// being compared, and finishWhenCompared then repeats the request. No delay between the requests is
+// needed, because each refusal takes several seconds.
 func finishWhenCompared(ctx context.Context, f *api.Client, req api.FollowFinish, onWait func(*api.FollowCompared)) (api.FollowResult, error) {
 	for rows, lastProgress := int64(0), time.Now(); ; {
 		res, err := api.FinishFollow.Call(ctx, f, req)

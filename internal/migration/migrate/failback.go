@@ -27,8 +27,8 @@ type FailbackLink struct {
 
 // StartFailback makes the former source server a replica of the cluster, and returns when that
 // server has caught up. The parameter via is the address at which the server reaches the cluster;
-// it defaults to the master's address. If force is true, the server is accepted even if it has
-// committed transactions since the cut-over.
+// the default is the master's address. If the parameter force is true, the server is accepted even
+// if it has committed transactions since the cut-over.
 func StartFailback(ctx context.Context, c *api.Client, s *failback.Server, via string, force bool) (res FailbackLink, err error) {
 	link, err := failbackLink(ctx, c, via)
 	if err != nil {
@@ -175,8 +175,8 @@ func FinishFailback(ctx context.Context, c *api.Client, s *failback.Server, limi
 }
 
 // StopFailback cancels the failback, and drops the former source server's replication account in
-// the cluster. It reports whether the account was dropped, which is not possible while the cluster
-// is read-only.
+// the cluster. It reports whether the account was dropped. The account cannot be dropped while the
+// cluster is read-only.
 func StopFailback(ctx context.Context, c *api.Client) (dropped bool, err error) {
 	st, err := c.Status(ctx)
 	if err = errors.Join(err, forgetFailback(ctx, c)); err != nil || st.ReadOnly {

@@ -73,9 +73,10 @@ func Open(ctx context.Context, o Options) (*Import, error) {
 // Close disconnects from the source server.
 func (i *Import) Close() error { return i.src.Close() }
 
-// Check checks the source server, and tests whether the cluster accepts its definitions, without
-// copying rows. The client c is nil if there is no cluster yet. The error is a BlockedError if a
-// finding prevents the import.
+// Check looks for problems that would prevent the import, without copying rows. It examines the
+// source server, and tests whether the cluster accepts the source's object definitions. The client
+// c is nil if there is no cluster yet. If a finding prevents the import, the error is a
+// BlockedError.
 func (i *Import) Check(ctx context.Context, c *api.Client) error {
 	if c == nil {
 		return i.check(ctx, nil, importer.Facts{CopyOnly: i.CopyOnly})
@@ -129,7 +130,8 @@ func (i *Import) load(ctx context.Context, c *api.Client, res *Result) error {
 	return i.checkMembers(ctx, c)
 }
 
-// facts collects the inputs of the check from the members' status.
+// facts reads the members' status, and returns the information about the cluster that
+// importer.Check needs.
 func (i *Import) facts(ctx context.Context, c *api.Client) (importer.Facts, error) {
 	f := importer.Facts{CopyOnly: i.CopyOnly}
 	st, err := c.Status(ctx)
@@ -144,7 +146,8 @@ func (i *Import) facts(ctx context.Context, c *api.Client) (importer.Facts, erro
 	return f, err
 }
 
-// check reports the findings, and returns a BlockedError if one of them prevents the import.
+// check examines the source server, and passes the findings to Options.OnReport. It returns a
+// BlockedError if a finding prevents the import.
 func (i *Import) check(ctx context.Context, to *importer.Cluster, facts importer.Facts) error {
 	r, err := importer.Check(ctx, i.src, to, facts)
 	if err != nil {
@@ -178,8 +181,9 @@ func (i *Import) copy(ctx context.Context, to *importer.Cluster, res *Result) (e
 }
 
 // checkMembers runs a consistency check after a copy. The check repairs followers whose rows differ
-// from the master's. Stored generated columns can differ, because followers compute them again,
-// without the session settings that the master used to reproduce the source's values.
+// from the master's rows. Stored generated columns can cause such differences. The master uses
+// special session settings to reproduce the source's values, but followers compute these columns
+// without those settings.
 func (i *Import) checkMembers(ctx context.Context, c *api.Client) error {
 	st, err := c.Status(ctx)
 	if err != nil || len(st.Members) < 2 {
