@@ -16,8 +16,8 @@ import (
 // source is unreachable.
 const releaseTimeout = 15 * time.Second
 
-// AbortFollow ends the import, and returns once a master is serving. The status reports a problem
-// if the source may have been left read-only.
+// AbortFollow ends the import, and returns once a master is serving. If the source might still be
+// read-only after an interrupted cut-over, the returned status reports this as a problem.
 func (f *Replicator) AbortFollow(ctx context.Context, req api.FollowAbort) (api.FollowStatus, error) {
 	if err := f.callLeader(ctx, callAbort, req); err != nil {
 		return api.FollowStatus{}, err
@@ -40,8 +40,8 @@ func (f *Replicator) AbortFollow(ctx context.Context, req api.FollowAbort) (api.
 	return res, nil
 }
 
-// onAbort records a request to abort the import in the log. It also cancels a cut-over that is not
-// yet complete.
+// onAbort handles a request to abort the import, by recording the request in the log. It also
+// cancels a cut-over that is not yet complete.
 func (f *Replicator) onAbort(ctx context.Context, _ paxos.NodeID, req api.FollowAbort) (paxos.Instance, error) {
 	return f.change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		st, ok := Followed(now)
@@ -55,9 +55,10 @@ func (f *Replicator) onAbort(ctx context.Context, _ paxos.NodeID, req api.Follow
 	})
 }
 
-// abort performs the abort on the leader. It ends the import only after the leader's server has
-// applied the whole log. The wait is needed because a transaction that fails to apply can be voided
-// only while the import is active.
+// abort performs the abort on the leader. It waits until the leader's server has applied the whole
+// log, and only then ends the import. The wait is needed because a transaction can still fail to
+// apply. Such a transaction must be voided (canceled in the log), which is possible only during the
+// import.
 func (f *Replicator) abort(ctx context.Context, st State) error {
 	if st.Release {
 		if err := f.cutover.release(ctx, st); err == nil || time.Since(st.Since) < releaseTimeout {

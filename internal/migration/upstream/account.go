@@ -34,8 +34,8 @@ func (a *sourceAccount) login(st State) (login, error) {
 	return login{slices.Concat(all[n:], all[:n]), st.User, string(password), st.CA}, nil
 }
 
-// reseal re-encrypts the password after a rotation of the cluster secret, because the old secret is
-// eventually removed.
+// reseal re-encrypts the source account's password after a rotation of the cluster secret. This is
+// needed because the old secret is eventually removed.
 func (a *sourceAccount) reseal(ctx context.Context, st State) {
 	if !a.o.Secret.Outdated(passwordLabel, st.Password) {
 		return

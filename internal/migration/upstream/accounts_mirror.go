@@ -37,9 +37,9 @@ const (
 	AcceptLockedAccounts = "locked_accounts"
 )
 
-// mirror periodically reconciles the cluster with the source: it makes the accounts, and the
-// enabled status of scheduled events, equal on both sides. Replicating the binary log is not
-// sufficient for this; see package acl and eventState.
+// mirror periodically reconciles the cluster with the source. It copies the source's accounts to
+// the cluster, and enables or disables each scheduled event to match the source. Replicating the
+// binary log is not sufficient for this; see package acl and the type eventState.
 type mirror struct {
 	*node
 	account *sourceAccount
@@ -50,7 +50,7 @@ type mirror struct {
 	sem          chan struct{} // held while a reconciliation runs; guards the next three fields
 	reconciler   acl.Reconciler
 	refused      map[string]error // errors of rejected ALTER EVENT statements, by statement text
-	sawScheduler bool             // true unless the last reconciliation found the source's event scheduler turned off
+	sawScheduler bool             // false if the last reconciliation found the source's event scheduler off while the source was writable
 
 	mu       sync.Mutex
 	findings []acl.Finding // findings of the last reconciliation
@@ -190,9 +190,9 @@ func (m *mirror) reconcile(ctx context.Context, s *mirrorSessions, final bool) e
 	return err
 }
 
-// checkAccounts rejects a cut-over after which some accounts could not log in. It also reconciles
-// the accounts and events in advance, so that the final reconciliation, which runs while writes are
-// blocked, has no work left.
+// checkAccounts rejects the cut-over if some accounts would be unable to log in afterward. It also
+// reconciles the accounts and events in advance. This leaves no work for the final reconciliation,
+// which runs while writes are blocked.
 func (m *mirror) checkAccounts(ctx context.Context, st State, accept []string) error {
 	err := m.withNewConn(ctx, st, func(ctx context.Context, s *mirrorSessions) error {
 		m.reconciler.Retry()

@@ -31,21 +31,22 @@ type alterations struct {
 }
 
 // beginEpoch is called when this node starts to read the source's binary log. If the epoch is new,
-// it marks all tables as altered, because another leader may have read DDL in the meantime.
+// all tables are marked as altered, because another leader might have read DDL in the meantime.
 func (a *alterations) beginEpoch(epoch uint64) {
 	if a.epoch.Swap(epoch) != epoch {
 		a.record(nil)
 	}
 }
 
-// record records DDL on the given tables. An empty list means that any table may have been altered.
+// record notes that DDL has altered the given tables. An empty list means that any table might have
+// been altered.
 func (a *alterations) record(tables []ddl.Name) { a.tracker.Record(tables, time.Now()) }
 
-// last returns when the newest DDL was read.
+// last returns the time at which the newest DDL was read from the source.
 func (a *alterations) last() time.Time { return a.tracker.Last() }
 
-// since returns a function that reports whether a table may have been altered at or after time t.
-// It returns nil if no table was altered.
+// since returns a predicate that selects the tables that might have been altered at or after time
+// t. If no table was altered in that period, the predicate is nil.
 func (a *alterations) since(t time.Time) func(table.Name) bool {
 	if a.last().Before(t) {
 		return nil
@@ -58,9 +59,9 @@ func (c *cutover) comparesRows(accept []string) bool {
 	return c.o.Audit().Enabled && !slices.Contains(accept, api.NotCompared)
 }
 
-// compareAltered compares the tables that were altered after the last complete comparison started.
-// Writes must have stopped, and this node's server must have applied all of them. The returned
-// notices name the tables that were skipped.
+// compareAltered compares the rows of the tables that were altered after the last complete
+// comparison started. Writes on the source must have stopped, and this node's server must have
+// applied every write. The returned notices name the tables that were skipped.
 func (c *cutover) compareAltered(ctx context.Context, st State) ([]api.Problem, error) {
 	rows := importer.Comparison{Only: c.altered.since(c.comparison.coveredFrom(st))}
 	if rows.Only == nil || st.Force || !c.comparesRows(st.Accept) {

@@ -161,8 +161,8 @@ func (f *Replicator) probeSource(ctx context.Context, st State, req *api.FollowS
 	return a, nil
 }
 
-// checkNoErrantTransactions applies if the source is another cluster. It refuses to replicate if
-// the source cluster was promoted without some of this cluster's transactions.
+// checkNoErrantTransactions is used if the source is another cluster. It returns an error if that
+// cluster was promoted before it had received all of this cluster's transactions.
 func (f *Replicator) checkNoErrantTransactions(ctx context.Context, st State, src *source) error {
 	has, err := src.end(ctx)
 	if err != nil {

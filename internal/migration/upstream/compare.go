@@ -25,8 +25,8 @@ import (
 // started a snapshot too.
 
 const (
-	// maxSnapshotAge limits the lifetime of a pair of snapshots, during which both servers keep old
-	// row versions.
+	// maxSnapshotAge limits how long a pair of snapshots stays open, because both servers must keep
+	// old row versions meanwhile.
 	maxSnapshotAge = 30 * time.Second
 	// alignTimeout limits how long transactions are held back to start both snapshots at the same
 	// position.
@@ -48,11 +48,11 @@ type comparison struct {
 	rows      importer.Comparison // owned by the comparing goroutine
 	status    api.FollowCompared
 	inherited []api.RowDifference // differences that an earlier leader found; reported until this comparison ends
-	rechecked notify.Broadcast    // signaled after the known differences were compared again; waiting on it requests such a recheck
+	rechecked notify.Broadcast    // signaled after the known differences have been compared again; a goroutine requests that recheck by waiting for the signal
 
 	began    time.Time // the start of the running pass; zero between passes
 	covered  time.Time // start time of the last complete pass over all rows
-	demanded time.Time // the time after which a complete comparison must start; set by the demand method
+	demanded time.Time // a complete comparison that starts after this time is required; set by the demand method
 }
 
 // demand requests an immediate, complete comparison of all rows, at the rate
@@ -77,8 +77,7 @@ func (c *comparison) coveredFrom(st State) time.Time {
 	return c.covered
 }
 
-// urgent reports whether a comparison that was requested through the demand method has not
-// completed yet.
+// urgent reports whether the demand method has requested a comparison that is not complete yet.
 func (c *comparison) urgent() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -184,8 +183,9 @@ type comparer struct {
 	r   *stream
 	src *importer.Source // nil until connected
 
-	// The field sent is a sample of the GTID set of the cluster's log, or nil before the first
-	// sample. The field since is the time of that sample.
+	// The fields sent and since measure how far this node's server lags behind the cluster's log.
+	// The first field is a sample of the log's GTID set, or nil if no sample is pending. The second
+	// field is the time of that sample.
 	sent  *gtid.Set
 	since time.Time
 }
@@ -310,8 +310,8 @@ func (c *comparer) compareOnce(ctx context.Context) error {
 	return nil
 }
 
-// finishPass publishes the result of a complete comparison. The differences that it found are kept
-// for the next comparison.
+// finishPass publishes the result of a complete comparison. It keeps the differences that were
+// found, so that the next comparison checks them again.
 func (c *comparer) finishPass() {
 	c.publish(true, nil)
 	if confirmed := c.rows.Confirmed(); len(confirmed) > 0 {
@@ -340,8 +340,8 @@ func (c *comparer) alignSnapshots(ctx context.Context) (importer.View, func(), e
 	return importer.View{There: reader, Here: local, Source: c.src}, func() { end(); closeSource() }, nil
 }
 
-// snapshotAt waits until this node's server has applied the transactions before a position, and
-// starts a snapshot on it.
+// snapshotAt waits until this node's server has applied the source's transactions up to the given
+// position. It then starts a snapshot on this node's server.
 func (c *comparer) snapshotAt(ctx context.Context, at importer.Position) (*sql.Conn, func(), error) {
 	last := binlogEnd{file: at.File, position: at.Offset}
 	var err error

@@ -27,10 +27,10 @@ const (
 	resendTimeout = time.Minute
 )
 
-// checkContinuity verifies that a primary cluster still has the last transaction that was
-// replicated from it. Comparing GTIDs is not enough, because a cluster whose disks were reverted
-// reuses them for new transactions. The transaction is therefore read a second time, and its commit
-// time must match to the microsecond.
+// checkContinuity verifies that the primary cluster still has the last transaction that this
+// cluster replicated from it. Comparing GTIDs is not enough: if the primary's disks were reverted,
+// the primary reuses GTIDs for new transactions. checkContinuity therefore reads the transaction a
+// second time, and requires the commit time to match to the microsecond.
 func (f *Replicator) checkContinuity(ctx context.Context, st State, creds login, src *source) error {
 	if st.byPosition() {
 		return nil
@@ -78,8 +78,8 @@ func (s *source) executedWith(ctx context.Context, g gtid.GTID) (*gtid.Set, erro
 }
 
 // expect verifies that a binary log dump begins with transaction g, and that g has the expected
-// commit time. The last argument tells whether the source has executed g. If the source is a plain
-// MySQL server, the check always passes, because such a server and its replicas record different
+// commit time. The last argument tells whether the source has executed g. The check is skipped if
+// the source is a plain MySQL server, because a plain server and its replicas record different
 // commit times for the same transaction.
 func (r *stream) expect(g gtid.GTID, committed time.Time, present bool) error {
 	_ = r.conn.SetDeadline(time.Now().Add(resendTimeout))

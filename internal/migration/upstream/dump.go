@@ -41,7 +41,7 @@ type dumpStart struct {
 func startDump(c *client.Conn, at dumpStart, uuid gtid.UUID) error {
 	for _, sql := range []string{
 		fmt.Sprintf("SET @master_heartbeat_period = %d, @source_heartbeat_period = %[1]d", heartbeatPeriod.Nanoseconds()),
-		"SET @master_binlog_checksum = 'NONE', @source_binlog_checksum = 'NONE'", // declares checksum support without requiring checksums; see readRotate
+		"SET @master_binlog_checksum = 'NONE', @source_binlog_checksum = 'NONE'", // tells the source that this client supports checksums, but does not require them; see readRotate
 		fmt.Sprintf("SET @slave_uuid = '%s', @replica_uuid = '%[1]s'", uuid),
 	} {
 		if err := c.Exec(sql); err != nil {
@@ -77,8 +77,8 @@ type packetReader struct {
 	more bool // the payload continues in another packet
 }
 
-// next advances to the next payload and consumes its first byte. The current payload must have been
-// read completely. It returns an error if the server ends the dump.
+// next advances to the next payload, and consumes that payload's first byte. The caller must have
+// read the current payload completely. If the server ends the dump, next returns an error.
 func (p *packetReader) next() error {
 	if err := p.frame(); err != nil {
 		return err

@@ -17,7 +17,7 @@ const maxStatement = 64 << 20
 // eventReader reads the source's events and assembles transactions.
 type eventReader struct {
 	p         packetReader
-	unpacked  io.Reader // the decompressed events of a compressed transaction; while set, it is read instead of field p
+	unpacked  io.Reader // the decompressed events of a compressed transaction; if not nil, events are read from here instead of from the field p
 	checksum  bool      // the events have checksums
 	trusted   bool      // the source is a PhxSQL cluster, whose statements need no rewriting
 	version   int       // version of the server that wrote the events; see sqltext.ParseVersion
@@ -103,7 +103,8 @@ func (r *eventReader) readWhole(h binlog.Header, head []byte) ([]byte, error) {
 	return binary.LittleEndian.AppendUint32(event, sum), nil
 }
 
-// verify reads and checks the checksum at the end of an event, if it has one.
+// verify reads the checksum at the end of an event, and compares it with the given checksum. If the
+// event has no checksum, nothing is compared.
 func (r *eventReader) verify(h binlog.Header, sum uint32) error {
 	if r.unpacked != nil {
 		return nil

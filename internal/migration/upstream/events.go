@@ -42,10 +42,10 @@ func (m *mirror) eventsAtStart(ctx context.Context) (es eventState, err error) {
 	return es, err
 }
 
-// readScheduler reads whether the source's event scheduler is off, and stores the result in
-// eventState.SchedulerOff. A source that is a PhxSQL cluster also stops its scheduler temporarily:
-// while the source is read-only, and briefly before and after that period. readScheduler ignores
-// these temporary stops.
+// readScheduler determines whether the source's event scheduler is off, and stores the result in
+// eventState.SchedulerOff. If the source is a PhxSQL cluster, it turns its scheduler off
+// temporarily while it is read-only, and for a short time before and after. readScheduler does not
+// record such a temporary stop.
 func (m *mirror) readScheduler(ctx context.Context, s *mirrorSessions) (eventState, error) {
 	var off, readOnly bool
 	if err := s.source.QueryRowContext(ctx, "SELECT @@GLOBAL.event_scheduler <> 'ON', @@GLOBAL.super_read_only").Scan(&off, &readOnly); err != nil {
@@ -134,8 +134,8 @@ const (
 	startScheduler = "phxsql config set " + config.RunEventsKey + " true"
 )
 
-// alterEvent enables or disables an event. It does not repeat a statement that the server has
-// rejected, because each rejection interrupts the appliers.
+// alterEvent enables or disables a scheduled event. It does not retry a statement that the server
+// has already rejected, because each rejection interrupts the replication applier on every member.
 func (m *mirror) alterEvent(ctx context.Context, own *sql.Conn, e sqladmin.Event, enable bool) error {
 	text, err := e.Statement(ctx, own, enable)
 	if err == nil {

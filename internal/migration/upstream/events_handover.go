@@ -72,10 +72,10 @@ func (m *mirror) importedEvents(ctx context.Context, es eventState) (enabled []s
 	return enabled, len(events) > 0, err
 }
 
-// releaseEvents returns a settings change that leaves each scheduled event enabled or disabled as
-// it is. If the argument is not empty, the change sets engine.run_events to it. The change starts
-// the event scheduler only if an import or a restore stopped the scheduler, never if the user
-// stopped it.
+// releaseEvents returns a settings change that ends the import's control of scheduled events. Each
+// event keeps its current status. The argument is the new value of engine.run_events, or "" to
+// leave that setting unchanged. The value "true" takes effect only if an import or a restore turned
+// the event scheduler off, and not if the user turned it off.
 func releaseEvents(run string) func(*journal.Settings, *entry.Change) error {
 	return func(now *journal.Settings, c *entry.Change) error {
 		eventsKey.Unset(c, now)
@@ -88,8 +88,9 @@ func releaseEvents(run string) func(*journal.Settings, *entry.Change) error {
 }
 
 // holdEvents keeps the imported events from running when an import ends. It turns the event
-// scheduler off in the same settings change that ends the import; this step works in any state of
-// the cluster. Later, settleEvents disables the imported events and restores the scheduler.
+// scheduler off, as part of the settings change that ends the import. A settings change works in
+// any state of the cluster. Later, settleEvents disables the imported events and restores the
+// scheduler's previous setting.
 func holdEvents(now *journal.Settings, c *entry.Change) error {
 	es := eventsKey.Get(now)
 	if es.Held, es.RunEvents = true, now.Values[config.RunEventsKey].Value; es.RunEvents != "false" {
@@ -98,9 +99,9 @@ func holdEvents(now *journal.Settings, c *entry.Change) error {
 	return eventsKey.Set(c, es)
 }
 
-// settleEvents completes the work of holdEvents: on the master, it disables the imported events and
-// then restores the scheduler. It reports whether this work is still pending. It is called while no
-// import is replicating.
+// settleEvents completes the work of holdEvents. On the master, it disables the imported events,
+// and then restores the event scheduler's previous setting. The result is true if this work is
+// still pending. settleEvents is called only while no import is active.
 func (m *mirror) settleEvents(ctx context.Context) (pending bool) {
 	m.setFindings(nil, nil)
 	now, _ := m.o.Journal.Settings()

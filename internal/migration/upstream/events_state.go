@@ -10,17 +10,17 @@ import (
 // eventState is the replicated state of scheduled events during an import.
 //
 // No event runs during an import, because the cluster has no master. The next master enables all
-// events except those that the log lists as disabled (journal.DisabledEvents). The leader therefore
-// keeps that list in sync with the source. As a result, the cut-over needs neither the source nor
-// the requesting command to enable the right events. If an import ends without a cut-over, the
-// imported events must be disabled again; see holdEvents.
+// events, except the events that the log lists as disabled (journal.DisabledEvents). The leader
+// therefore keeps that list in sync with the source. As a result, the right events are enabled
+// after a cut-over, even if the source or the operator's command is no longer running. If an import
+// ends without a cut-over, the imported events must be disabled again; see holdEvents.
 type eventState struct {
 	// Own lists the enabled events that the cluster had before the import.
 	Own []eventName `json:"own,omitempty"`
-	// SchedulerOff is the last known state of the source's scheduler.
+	// SchedulerOff is true if the source's event scheduler was off when it was last checked.
 	SchedulerOff bool `json:"scheduler_off,omitempty"`
-	// Held means that the import has ended, and that the master must still disable the imported
-	// events, which are all events not listed in the field Own.
+	// Held is true if the import has ended, but the master has not disabled the imported events
+	// yet. Every event that is not listed in the field Own counts as imported.
 	Held bool `json:"held,omitempty"`
 	// RunEvents is the value of engine.run_events that the master restores after disabling the
 	// events. It is empty if the setting had no value.

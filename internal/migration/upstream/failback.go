@@ -26,9 +26,9 @@ type formerSource struct {
 	User string `json:"user,omitempty"` // the account with which the import logged in
 }
 
-// recordCutover adds the information that a failback needs to the settings change that ends
-// replication. It also turns off the cluster's read-only mode. That mode is on if the cluster is a
-// former primary cluster, which stays read-only until it is promoted again.
+// recordCutover extends the settings change that ends replication. It adds the information about
+// the source that a later failback needs. It also turns off the cluster's read-only mode, because a
+// former primary cluster stays in that mode until it is promoted again.
 func recordCutover(f *cutover, st State, now *journal.Settings, c *entry.Change) error {
 	settings.ReadOnlyKey.Unset(c, now)
 	former := formerSource{FormerSource: api.FormerSource{GTIDs: !st.byPosition()}, User: st.User}

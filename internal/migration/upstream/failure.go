@@ -20,10 +20,11 @@ import (
 )
 
 // A transaction of the source enters the log before any member has applied it, so it can fail on
-// all members. In that case, the leader voids the transaction and all later transactions (see
-// journal.VoidKey), and pauses the import. The leader does this only after every running server has
-// repeatedly failed to apply the transaction. If any server has applied it, the failure is local to
-// one member, and is handled like any other applier error.
+// all members. In that case, the leader pauses the import, and voids that transaction and all later
+// transactions. Members apply a voided transaction as an empty transaction; see journal.VoidKey.
+// The leader voids a transaction only after every running server has repeatedly failed to apply it.
+// If any server has applied the transaction, the failure is local to one member, and is handled
+// like any other applier error.
 
 const (
 	// callFailure is the RPC that asks a member whether it has applied a transaction. It takes a
@@ -50,9 +51,9 @@ type applyFailure struct {
 	appliedElsewhere bool      // another member has applied txn
 }
 
-// setError records the applier's latest error, but does not replace a worker's message with the
-// coordinator's generic message. Only the worker's message gives the cause, and the server clears
-// it when the applier restarts.
+// setError records the applier's latest error. It does not replace a worker thread's message with
+// the coordinator thread's generic message. Only the worker's message gives the cause, and the
+// server clears that message when the applier restarts.
 func (f *applyFailure) setError(errno int, message string) {
 	if errno != f.errno || !strings.HasPrefix(message, "Coordinator stopped") {
 		f.errno, f.message = errno, message
@@ -73,9 +74,9 @@ func (f *failureTracker) get() applyFailure {
 
 func (f *failureTracker) persists() bool { return f.get().persists }
 
-// update calls the given function to modify the current failure. It does nothing if the server has
-// applied more transactions in the meantime, that is, if the failure's executed GTID set is no
-// longer the given set.
+// update calls the given function to modify the current failure. The GTID set identifies the
+// failure that the caller has seen. If the current failure has another set, the server has made
+// progress in the meantime, and update does nothing.
 func (f *failureTracker) update(executed *gtid.Set, change func(*applyFailure)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -94,9 +95,10 @@ type applier struct {
 }
 
 // Retries reports whether the caller should respond to an applier error by simply restarting the
-// applier. It returns true if the error may come from a source transaction that fails on all
-// members. The caller must call Retries each time it observes this node's server. The arguments are
-// the server's executed GTID set and the error that stopped its applier, if any.
+// applier. The result is true if the cause might be a source transaction that fails on all members.
+// The caller must call Retries each time it observes this node's server. The first argument is the
+// server's executed GTID set. The other arguments describe the error that stopped the applier, if
+// any.
 func (f *Replicator) Retries(executed *gtid.Set, errno int, message string) bool {
 	return f.applier.observe(executed, errno, message)
 }
@@ -205,7 +207,8 @@ func (a *applier) resolve(ctx context.Context, cur applyFailure) error {
 	a.failure.update(cur.executed, func(is *applyFailure) { is.txn, is.appliedElsewhere = first.GTID, is.appliedElsewhere || all.Applied })
 	st, _ := a.state()
 	epoch, leads := a.o.Leads()
-	// Never void a transaction from before the import, because it was acknowledged to a client.
+	// Never void a transaction that precedes the import, because a client has already been told
+	// that the transaction is committed.
 	if !leads || !cur.persists || cur.appliedElsewhere || all.Applied || all.Pending || st.From == 0 || first.Instance < st.From {
 		return nil
 	}

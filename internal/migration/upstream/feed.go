@@ -57,7 +57,7 @@ type feed struct {
 
 // proposal describes a proposed value.
 type proposal struct {
-	end  binlogPos // end position in the source's binary log; zero if the value is a chunk that does not end its transaction
+	end  binlogPos // end position in the source's binary log; zero for all chunks of a large transaction except the last
 	txns int
 }
 
@@ -184,9 +184,9 @@ func (f *feed) empty() bool {
 	return !f.buffered && len(f.inFlight) == 0
 }
 
-// progress returns the end position of the newest chosen transaction in the source's binary log,
-// the number of chosen transactions, and the position of the newest chosen transaction in the
-// cluster's log.
+// progress describes the transactions that have been chosen so far. It returns three values: the
+// end position of the newest transaction in the source's binary log, the number of transactions,
+// and the position of the newest transaction in the cluster's log.
 func (f *feed) progress() (end binlogPos, txns int, at paxos.Instance) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

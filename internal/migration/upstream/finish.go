@@ -60,9 +60,9 @@ type cutover struct {
 }
 
 // takeOver performs the cut-over: it stops writes on the source, waits until this node's server has
-// applied the last transaction, and ends the import in the log. The leader is then promoted as
-// usual. If the cut-over fails, the log first records that replication continues, and only then is
-// the source made writable again; see release.
+// applied the last transaction, and records the end of the import in the log. The leader's server
+// is then promoted to master as usual. If the cut-over fails, the log first records that
+// replication continues. Only after that is the source made writable again; see the release method.
 func (c *cutover) takeOver(ctx context.Context, st State, r *stream, src *source, done <-chan error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -139,7 +139,7 @@ func (c *cutover) awaitLastTransaction(ctx context.Context, st State, r *stream,
 	if !st.ReadOnly {
 		err = src.quiesce(ctx)
 	}
-	if st.Force && (st.ReadOnly || err != nil) { // the operator has stopped the applications
+	if st.Force && (st.ReadOnly || err != nil) { // in a forced cut-over, rely on the operator to have stopped the applications
 		begun := time.Now()
 		err := await(ctx, idleTimeout, func() bool { return r.idleSince(begun) })
 		_ = c.progress.pollSource(ctx, src) // record the source's GTID set; if the source still accepts writes, the set shows which transactions the cluster lacks
@@ -201,8 +201,8 @@ func await(ctx context.Context, limit time.Duration, met func() bool) error {
 	return nil
 }
 
-// maxSetText limits the text of each GTID set in Ended, in bytes, so that a very large set cannot
-// prevent the cut-over.
+// maxSetText limits the text of each GTID set in the type Ended, in bytes. Without the limit, a
+// very large set could prevent the cut-over.
 const maxSetText = 24 << 10
 
 func truncateSet(set string) string {
@@ -245,8 +245,9 @@ func (c *cutover) conclude(ctx context.Context, st State, complete bool, h hando
 	return err
 }
 
-// lost describes the source's transactions that the cluster lacks. The description may be
-// incomplete, because it covers only the transactions that some member knows about.
+// lost describes the transactions that were committed on the source, but are missing in the
+// cluster. The description can be incomplete, because it covers only the transactions that at least
+// one member knows about.
 func (c *cutover) lost(st State, have *gtid.Set) string {
 	s, _ := c.o.Journal.Settings()
 	if st.byPosition() {
@@ -293,7 +294,7 @@ func (c *cutover) fail(ctx context.Context, why error) {
 	}
 }
 
-// checkDeadline ends a cut-over that has not completed within cutoverTimeout.
+// checkDeadline marks the cut-over as failed if it has been running for longer than cutoverTimeout.
 func (c *cutover) checkDeadline(ctx context.Context, st State, why error) {
 	if st.Finishing && time.Since(st.Since) > cutoverTimeout {
 		c.fail(ctx, why)

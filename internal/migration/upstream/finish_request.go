@@ -24,8 +24,8 @@ const (
 	// readyTimeout is the time limit for each wait in the checks that precede a cut-over. The
 	// source is still writable during these checks.
 	readyTimeout = 10 * time.Second
-	// fewRows is the number of rows that can be compared in about a second.
-	// cutover.requireComparison explains how fewRows and repeatedWithin are used.
+	// fewRows is the number of rows that can be compared in about a second. For the use of fewRows
+	// and repeatedWithin, see cutover.requireComparison.
 	fewRows        = 100_000
 	repeatedWithin = 15 * time.Second
 )
@@ -119,7 +119,8 @@ func (c *cutover) fencing(ctx context.Context, st State, force bool) (readOnly, 
 	return readOnly, hadReadOnly, err
 }
 
-// checkReady refuses a cut-over that would fail or keep clients waiting. It leaves the source writable.
+// checkReady refuses a cut-over that would fail or would keep clients waiting. The source stays
+// writable during the check.
 func (c *cutover) checkReady(ctx context.Context, st State, accept []string) error {
 	err := await(ctx, readyTimeout, func() bool { now := c.status(); return now == nil || now.Connected || c.paused() != nil })
 	if err == nil && c.o.Behind() <= maxUnapplied {
@@ -152,10 +153,11 @@ func (c *cutover) checkReady(ctx context.Context, st State, accept []string) err
 // requireComparison waits for a complete comparison of all rows, and refuses the cut-over if no
 // comparison finishes in time.
 //
-// The comparison must have started after the last table DDL. If the source has fewer than fewRows
-// rows, the comparison must have started after this request. If a request is repeated within the
-// duration repeatedWithin, the start time that the earlier request required still applies.
-// Otherwise, continual DDL could postpone the cut-over forever.
+// A comparison counts only if it started after the last table DDL. If an earlier comparison showed
+// that the source has fewer than fewRows rows, a new comparison must start after this request. A
+// refused request can be repeated within the duration repeatedWithin. The repeated request keeps
+// the start time that the refused request required, so that continual DDL cannot postpone the
+// cut-over forever.
 func (c *cutover) requireComparison(ctx context.Context, st State) error {
 	status := c.comparison.compared(st)
 	c.mu.Lock()

@@ -7,10 +7,12 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// A voided transaction has used up its GTID in the cluster's log. When the transaction is read from
-// the source again, it enters the log under an alias: the same transaction number with a UUID that
-// is derived from the original UUID. If the alias is voided too, it gets an alias in turn. The log
-// alone therefore determines which of the source's transactions are in effect.
+// A voided transaction is a transaction that was canceled after it had entered the cluster's log.
+// Its GTID cannot be used again. When the transaction is read from the source again, it therefore
+// enters the log under an alias GTID. The alias has the same transaction number, and a UUID that is
+// derived from the original UUID. If the transaction is voided again, the next alias is derived
+// from the previous alias. The log alone therefore determines which of the source's transactions
+// are in effect.
 
 // aliasOf returns the alias of a GTID source (a UUID and tag). A voided transaction gets a GTID
 // with this alias when it enters the log again.
@@ -38,8 +40,8 @@ func (h history) inEffect() *gtid.Set {
 	return set
 }
 
-// pending returns the voided transactions of one GTID source (a UUID and tag) that have not yet
-// been added to the log again under an alias GTID.
+// pending returns the voided transactions that have not yet entered the log again under an alias
+// GTID. It considers only the given GTID source (a UUID and tag).
 func (h history) pending(s gtid.Source) *gtid.Set {
 	set := renamed(h.voided, s, s)
 	if set.Empty() {
@@ -52,8 +54,9 @@ func (h history) pending(s gtid.Source) *gtid.Set {
 	return set
 }
 
-// renamed selects the GTIDs of the first given GTID source from a set. It returns the same
-// transaction numbers under the second GTID source.
+// renamed moves transaction numbers from one GTID source (a UUID and tag) to another. It returns a
+// new set, which has the numbers of the first source under the name of the second source. GTIDs of
+// other sources are omitted.
 func renamed(set *gtid.Set, from, to gtid.Source) *gtid.Set {
 	out := &gtid.Set{}
 	for s, intervals := range set.Sources() {

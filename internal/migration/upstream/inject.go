@@ -37,9 +37,10 @@ type injector struct {
 
 var errVoidedWithOther = errors.New("the statement was voided together with an earlier transaction")
 
-// execute puts each statement into the log as a separate transaction, and returns when this node's
-// server has applied it. This node must be the leader. If the servers reject a statement, it is
-// voided and the error is a *mysql.MySQLError. After any other error, its outcome is unknown.
+// execute writes each statement to the log as a separate transaction, and waits until this node's
+// server has applied that transaction. This node must be the leader. If the servers reject a
+// statement, the statement is voided, and the error is a *mysql.MySQLError. After any other error,
+// it is unknown whether the statement took effect.
 func (a *applier) execute(ctx context.Context, statements ...Statement) error {
 	a.injector.mu.Lock()
 	defer a.injector.mu.Unlock()
@@ -92,7 +93,7 @@ func (a *applier) inject(ctx context.Context, s Statement) (gtid.GTID, error) {
 func (a *applier) outcome(ctx context.Context, g gtid.GTID) error {
 	for {
 		have, err := a.o.Server.Executed(ctx)
-		if journal.Voided(a.o.Journal).Contains(g) { // check this after reading the executed set, because that set also includes voided transactions
+		if journal.Voided(a.o.Journal).Contains(g) { // check for voiding after reading the executed set, because the executed set also includes voided transactions
 			s, _ := a.o.Journal.Settings()
 			r := refusalKey.Get(s)
 			if r.GTID != g.String() {

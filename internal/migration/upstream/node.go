@@ -16,7 +16,7 @@ import (
 )
 
 // node gives the other types of this package access to the log, the local mysqld and the other
-// members. It has no state of its own, so those types share one node.
+// members. It has no mutable state, so all these types share one instance.
 type node struct{ o Options }
 
 func (n *node) state() (State, bool) {
@@ -106,9 +106,9 @@ func (n *node) voidedAt() paxos.Instance {
 	return journal.VoidKey.ChangedAt(s)
 }
 
-// awaitApplied waits until this node's server has applied the whole log. The last argument is the
-// log position of the last known voiding of transactions. If more transactions are voided after
-// that position, awaitApplied returns errStateChanged.
+// awaitApplied waits until this node's server has applied the whole log. It returns errStateChanged
+// if transactions are voided in the meantime. To detect this, the caller passes an earlier result
+// of the voidedAt method as the last argument.
 func (n *node) awaitApplied(ctx context.Context, limit time.Duration, voidedAt paxos.Instance) error {
 	all := n.o.Journal.Executed()
 	var queryErr error
@@ -139,9 +139,8 @@ func (n *node) confirm(ctx context.Context, to *feed) error {
 	return n.o.Journal.Confirm(ctx, to.epoch, at)
 }
 
-// applyNow is like awaitApplied, but also closes any session on the read-only port that blocks the
-// applier. A promotion closes such sessions too. applyNow is used while clients are waiting for a
-// master.
+// applyNow is like awaitApplied, but is meant for when clients are waiting for a master. Like a
+// promotion, it closes any session on the read-only port that blocks the applier.
 func (n *node) applyNow(ctx context.Context, limit time.Duration, voidedAt paxos.Instance) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var expediting sync.WaitGroup

@@ -39,7 +39,7 @@ type decision struct {
 	Statement string `json:"statement,omitempty"`
 }
 
-// paused returns why the import is paused, or nil.
+// paused returns the reason why the import is paused, or nil if the import is not paused.
 func paused(s *journal.Settings) *api.FollowPause {
 	if !pausedKey.IsSet(s) {
 		return nil
@@ -75,8 +75,8 @@ func isDefinition(s sqltext.Tokens) bool { return ddl.Parse(s).Verb != ddl.NotDD
 // A row event fails with these MySQL errors if the cluster's rows differ from the source's.
 const errRowNotFound, errDuplicateKey = 1032, 1062
 
-// pauseAfter returns the description of a pause at a transaction that entered the log, but that the
-// servers failed to apply.
+// pauseAfter describes a pause that is caused by an applier error: the transaction entered the log,
+// but the servers failed to apply it.
 func pauseAfter(first journal.Missing, original gtid.GTID, failure applyFailure) api.FollowPause {
 	p := pauseAt(firstStatement(first.Events), fmt.Sprintf("error %d: %s", failure.errno, causeOf(failure.message)))
 	p.GTID, p.RowsDiffer = original.String(), p.Statement == "" && (failure.errno == errRowNotFound || failure.errno == errDuplicateKey)
@@ -114,8 +114,8 @@ func (n *node) pause(ctx context.Context, p api.FollowPause) error {
 	return nil
 }
 
-// ResumeFollow continues a paused import. It returns when the transaction at which it paused has been
-// applied, when the import has paused again, or after startTimeout.
+// ResumeFollow continues a paused import. It returns when the transaction that caused the pause has
+// been applied, when the import has paused again, or after startTimeout.
 func (f *Replicator) ResumeFollow(ctx context.Context, req api.FollowResume) (api.FollowStatus, error) {
 	before := f.paused()
 	if err := f.callLeader(ctx, callResume, req); err != nil {
@@ -197,7 +197,8 @@ func (f *Replicator) checkResume(p *api.FollowPause, req api.FollowResume) error
 	return nil
 }
 
-// skipped records that a statement of the source was omitted, so that the operator can see it.
+// skipped reports an omitted statement of the source to the operator, as a warning, as an event and
+// in the status.
 func (f *Replicator) skipped(statement, why string) {
 	if len(statement) > maxSkippedText {
 		statement = strings.ToValidUTF8(statement[:maxSkippedText], "") + " [truncated]"

@@ -8,8 +8,9 @@ import (
 	"github.com/phxsql/phxsql/internal/migration/importer"
 )
 
-// protected lists the objects that the cluster had before the import, by database. No transaction of
-// the source may change them. An empty list stands for the whole database.
+// protected maps each database name to the objects that the cluster had in that database before the
+// import. The source's transactions must not change these objects. An empty list protects the whole
+// database.
 type protected map[string][]string
 
 func (p protected) has(schema, name string) bool {
@@ -33,8 +34,9 @@ func (n *node) protectedAtStart(ctx context.Context) (protected, error) {
 	return protected(p).shortened(), err
 }
 
-// shortened shrinks the list of protected objects so that it fits into a setting. For the databases
-// with the most objects, it drops the object names and protects the whole database instead.
+// shortened shrinks the list of protected objects so that the list fits into a setting. For the
+// databases with the most objects, it omits the object names and protects the whole database
+// instead.
 func (p protected) shortened() protected {
 	const maxNames = 400
 	for {
@@ -51,8 +53,8 @@ func (p protected) shortened() protected {
 	}
 }
 
-// protect rejects the transaction if it changes a protected object, or drops a database that
-// contains one.
+// protect rejects the current transaction if the transaction changes a protected object, or drops a
+// database that contains a protected object.
 func (r *eventReader) protect(q query, schema, name string) {
 	if r.filter.IgnoreCase {
 		schema, name = strings.ToLower(schema), strings.ToLower(name)

@@ -34,9 +34,9 @@ func (f *Replicator) onReach(ctx context.Context, _ paxos.NodeID, _ peers.Nothin
 	return reachResponse{f.o.Self}, nil
 }
 
-// transferIfUnreachable transfers leadership to a member that can reach the source, once the source
-// has been unreachable from this node for the duration transferAfter. The transfer is needed
-// because only the leader reads from the source.
+// transferIfUnreachable transfers leadership if this node has been unable to reach the source for
+// the duration transferAfter. The new leader is a member that can reach the source. The transfer is
+// needed because only the leader reads from the source.
 func (f *Replicator) transferIfUnreachable(ctx context.Context) {
 	if f.unreachableFor() < transferAfter {
 		return
@@ -51,7 +51,7 @@ func (f *Replicator) transferIfUnreachable(ctx context.Context) {
 	if len(candidates) == 0 {
 		return
 	}
-	to := candidates[rand.IntN(len(candidates))] // random, so that a member that cannot become the leader is not picked every time
+	to := candidates[rand.IntN(len(candidates))] // pick at random, so that retries do not keep picking a member that cannot become the leader
 	f.o.Logger.Info("transferring leadership to a member that reaches the source", telemetry.KeyTo, uint64(to))
 	if err := f.o.Transfer(to); err != nil {
 		f.o.Logger.Warn("leadership transfer failed", telemetry.KeyTo, uint64(to), telemetry.KeyError, err)

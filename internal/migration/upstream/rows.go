@@ -46,9 +46,10 @@ func (r *eventReader) tableMap(h binlog.Header, head []byte) error {
 	return nil
 }
 
-// rows processes a row event. If the statement also changes tables that the filter excludes, the
-// event with the end-of-statement flag may be omitted later. In that case, rows sets the flag on
-// every replicated row event, because it cannot know whether another one follows.
+// rows processes a row event. A statement's last row event carries the end-of-statement flag, but
+// that event is omitted if the filter excludes its table. This method cannot know in advance which
+// event is the last to be kept. If the statement changes any excluded table, it therefore sets the
+// flag on every event that it keeps.
 func (r *eventReader) rows(h binlog.Header, head []byte) error {
 	prefix := make([]byte, rowsPrefix)
 	if n, err := r.size(h); err != nil || n < rowsPrefix {

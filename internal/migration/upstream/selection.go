@@ -12,14 +12,17 @@ import (
 )
 
 var (
-	// errCrossesFilter refuses a statement that moves rows between a replicated and an excluded table.
+	// errCrossesFilter is returned for a statement that moves rows between a replicated table and
+	// an excluded table.
 	errCrossesFilter = errors.New("the statement involves both a replicated table and an excluded one")
-	// errUnknownObjects refuses a statement that could change an excluded or a protected object.
+	// errUnknownObjects is returned if the object names in a statement cannot be parsed. Such a
+	// statement could change an excluded or a protected object.
 	errUnknownObjects = errors.New("the names of the objects that the statement changes cannot be read")
 )
 
-// isSystem reports whether a schema is never replicated. It ignores letter case only if the source
-// server does, because a schema such as SYS can otherwise belong to an application.
+// isSystem reports whether a schema is a system schema, which is never replicated. It ignores
+// letter case only if the source server ignores case in schema names. On other servers, a schema
+// such as SYS can belong to an application.
 func isSystem(f filter.Filter, schema string) bool {
 	if f.IgnoreCase {
 		schema = strings.ToLower(schema)
@@ -43,8 +46,8 @@ func (c selection) table(n ddl.Name) bool {
 	return selected
 }
 
-// together reports whether all the given tables are replicated. It returns an error if some are
-// replicated and others are not.
+// together checks that the given tables are either all replicated or all excluded, and returns an
+// error otherwise. The first result is true if they are all replicated.
 func (c selection) together(tables ...ddl.Name) (selected bool, err error) {
 	selected = c.table(tables[0])
 	for _, n := range tables[1:] {
@@ -55,8 +58,9 @@ func (c selection) together(tables ...ddl.Name) (selected bool, err error) {
 	return selected, nil
 }
 
-// definition edits a DDL or maintenance statement so that it affects only replicated objects. It
-// reports false if nothing remains. Statements on other kinds of objects are kept.
+// definition edits a DDL or maintenance statement so that the statement affects only replicated
+// objects. It reports false if the statement names no replicated object. A statement that names no
+// database and no object in a database is kept unchanged.
 func (c selection) definition(e *sqltext.Editor) (keep bool, err error) {
 	switch d := c.ddl; {
 	case d.Unknown && d.Kind != "":

@@ -127,9 +127,9 @@ func (s *source) status(ctx context.Context, statement string) (binlogEnd, error
 	return e, err
 }
 
-// quiesce makes the source read-only for all accounts. When it returns, every committed transaction
-// is in the source's binary log. It cannot be canceled, because an abandoned statement could take
-// effect after the source has been made writable again.
+// quiesce makes the source read-only for all accounts. When quiesce returns, every committed
+// transaction is in the source's binary log. It ignores the cancellation of ctx, because an
+// abandoned SET statement could take effect after the source has been made writable again.
 func (s *source) quiesce(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*lockTimeout)
 	defer cancel()
@@ -207,7 +207,7 @@ func (s *source) release(ctx context.Context, st State) error {
 	if st.HadReadOnly {
 		statement = "SET GLOBAL super_read_only = OFF"
 	}
-	if _, err := s.db.ExecContext(ctx, statement); err != nil && !wire.HasCode(err, wire.CodePrivilegeNeeded) { // without the privilege, quiesce failed too, so there is nothing to undo
+	if _, err := s.db.ExecContext(ctx, statement); err != nil && !wire.HasCode(err, wire.CodePrivilegeNeeded) { // ignore a missing privilege: in that case, quiesce has failed too, so there is nothing to undo
 		return hint.Add(fmt.Errorf("make the source writable again: %w", err), "this is retried; or run '"+statement+"' on the source")
 	}
 	return nil

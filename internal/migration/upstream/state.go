@@ -27,9 +27,10 @@ type State struct {
 	// GTIDs is the GTID set that the data contained when replication began; empty if the source has
 	// no GTIDs.
 	GTIDs string `json:"gtids,omitempty"`
-	// File and Position are where replication began, if the source has no GTIDs. In that case, UUID
-	// is the source's server_uuid, and the cluster assigns GTIDs to the source's transactions,
-	// using the UUID in Numbers.
+	// File and Position are the binary log position at which replication began. They are used only
+	// if the source has no GTIDs. For such a source, the field UUID holds its server_uuid. The
+	// cluster assigns GTIDs to the source's transactions, and the field Numbers holds the UUID of
+	// these GTIDs.
 	File     string `json:"file,omitempty"`
 	Position uint64 `json:"position,omitempty"`
 	UUID     string `json:"uuid,omitempty"`
@@ -46,8 +47,8 @@ type State struct {
 	// Overridden counts the transactions that the operator has skipped or replaced.
 	Overridden int `json:"overridden,omitempty"`
 
-	// Finishing means that a cut-over is in progress. Force means that it may proceed without the
-	// source.
+	// Finishing is true while a cut-over is in progress. Force is true if that cut-over is allowed
+	// to proceed without the source.
 	Finishing bool `json:"finishing,omitempty"`
 	Force     bool `json:"force,omitempty"`
 	// Since is when the cut-over began. ReadOnly means that the cluster does not change the
@@ -63,10 +64,11 @@ type State struct {
 	// HadReadOnly means that the source had read_only on, but not super_read_only, before the
 	// cut-over. If the cut-over is undone, read_only stays on.
 	HadReadOnly bool `json:"had_read_only,omitempty"`
-	// Aborting means that the import ends once the members have applied the log.
+	// Aborting is true if the operator has aborted the import. The import ends once the leader's
+	// server has applied the whole log.
 	Aborting bool `json:"aborting,omitempty"`
-	// Release means that a failed or aborted cut-over may have left the source read-only, and that
-	// it must be made writable again.
+	// Release is true if the source must be made writable again, because a failed or aborted
+	// cut-over might have left it read-only.
 	Release bool `json:"release,omitempty"`
 	// Refused is the reason why the last cut-over failed, and Hint is the remedy.
 	Refused string `json:"refused,omitempty"`
@@ -90,8 +92,8 @@ type Mark struct {
 func Followed(s *journal.Settings) (State, bool) {
 	st := stateKey.Get(s)
 	st.at = stateKey.ChangedAt(s)
-	// Report an import even if its setting cannot be decoded. Otherwise, a master would start
-	// accepting writes.
+	// Report an active import even if the setting cannot be decoded. Otherwise, a member would
+	// become the master and accept writes.
 	return st, stateKey.IsSet(s)
 }
 
@@ -114,8 +116,8 @@ func (st State) Addrs() []string { return append([]string{st.Addr()}, st.Others.
 // the GTIDs.
 func (st State) byPosition() bool { return st.GTIDs == "" }
 
-// sameSource reports whether two states belong to the same import. It reports false if the operator
-// skipped or replaced a transaction between the two states.
+// sameSource reports whether two states belong to the same import, and have the same number of
+// transactions that the operator skipped or replaced.
 func (st State) sameSource(o State) bool {
 	return st.Addr() == o.Addr() && st.Numbers == o.Numbers && st.GTIDs == o.GTIDs && st.File == o.File && st.Position == o.Position &&
 		st.Overridden == o.Overridden

@@ -69,9 +69,9 @@ func (r *eventReader) statement(h binlog.Header, head []byte) error {
 	return err
 }
 
-// storesRows reports whether rows must be compared again after a DDL statement. They must if the
-// statement can compute stored values, or can move rows to a table name that has not been compared
-// yet.
+// storesRows reports whether rows must be compared again after a DDL statement. This is the case if
+// the statement can compute stored values. It is also the case if the statement can move rows to a
+// table name that has not been compared yet.
 func (q query) storesRows() bool {
 	return q.ddl.Unknown || q.ddl.Kind == ddl.Table && slices.Contains([]ddl.Verb{ddl.Create, ddl.Alter, ddl.Rename}, q.ddl.Verb)
 }
@@ -173,7 +173,7 @@ func (r *eventReader) definition(q query) []byte {
 	} else {
 		queryevent.RepairCharset(event)
 	}
-	if q.ddl.Is(ddl.Create, ddl.Table) { // allow zero dates: for CREATE TABLE ... SELECT, MySQL 5.7 logs zero-date defaults that it would itself reject
+	if q.ddl.Is(ddl.Create, ddl.Table) { // allow zero dates: for CREATE TABLE ... SELECT, MySQL 5.7 logs zero dates as column defaults, even if the logged sql_mode forbids them
 		event = queryevent.AllowingZeroDates(event)
 	}
 	return event

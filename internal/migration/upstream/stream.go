@@ -142,10 +142,10 @@ func (r *stream) readFormatDescription(h binlog.Header, head []byte) error {
 	return nil
 }
 
-// readRotate processes a rotate event, which names the file that holds the following events. Its
-// body is a position (u64) followed by the file name. An artificial rotate event, which the server
-// generates for this connection, may or may not have a checksum, regardless of whether other events
-// do.
+// readRotate processes a rotate event, which names the file that holds the following events. The
+// event's body is a position (u64) followed by the file name. The server also generates artificial
+// rotate events for this connection. Whether such an event has a checksum is independent of whether
+// the other events have checksums.
 func (r *stream) readRotate(h binlog.Header, head []byte) error {
 	event, err := r.events.readRaw(h, head)
 	if err != nil {

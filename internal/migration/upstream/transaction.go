@@ -29,7 +29,8 @@ const (
 	viewChange   binlog.Type = 37
 )
 
-// ErrUnusableBinlog reports a binary log from which replication cannot continue without a new copy.
+// ErrUnusableBinlog means that replication cannot continue from the source's binary log, so a new
+// initial copy is needed.
 var ErrUnusableBinlog = errors.New("the source's binary log cannot be replicated")
 
 // transaction is a source transaction that is being assembled from its events.
@@ -86,7 +87,8 @@ func (r *eventReader) begin(h binlog.Header, head []byte) error {
 	return err
 }
 
-// examine processes an event of the transaction: it is kept, translated, omitted or refused.
+// examine processes one event of the current transaction. It keeps, translates or omits the event,
+// or refuses the whole transaction.
 func (r *eventReader) examine(h binlog.Header, head []byte) error {
 	t := r.txn
 	switch h.Type {
@@ -102,7 +104,7 @@ func (r *eventReader) examine(h binlog.Header, head []byte) error {
 		t.ended = true
 		return r.copyEvent(&t.body, h, head, 0)
 	case binlog.RowsQuery:
-		if r.filter.Empty() { // with a filter, omit the event, because it may hold values of excluded tables
+		if r.filter.Empty() { // keep the event only if there is no filter, because the statement text can contain values of excluded tables
 			return r.copyEvent(&t.body, h, head, 0)
 		}
 	case intVar, random, userVar:
@@ -122,9 +124,9 @@ func (r *eventReader) examine(h binlog.Header, head []byte) error {
 	return r.copyEvent(io.Discard, h, head, 0)
 }
 
-// finish returns the events that precede the transaction's body. If members must apply no part of
-// the transaction, finish turns it into an empty transaction with the same GTID. If the argument is
-// true, members apply the transaction only after all earlier transactions.
+// finish completes the transaction, and returns the events that precede its body. If nothing is
+// left for the members to apply, the transaction becomes an empty transaction with the same GTID.
+// If the argument is true, members apply the transaction only after all earlier transactions.
 func (t *transaction) finish(isolated bool) ([]byte, error) {
 	empty := t.skip || !t.changes && t.soleEvent == nil
 	if empty || t.soleEvent != nil {

@@ -44,7 +44,7 @@ type Options struct {
 	Journal *journal.Journal
 	Peers   *peers.Peers
 	Secret  *identity.Secret
-	// Server is this node's mysqld, whose rows are compared with those of the source.
+	// Server is this node's mysqld. Its rows are compared with the source's rows.
 	Server consistency.Database
 	// Audit returns the interval and rate of row comparisons.
 	Audit func() config.Audit
@@ -66,8 +66,8 @@ type Options struct {
 	Unfit func() string
 	// Change changes the replicated settings. It succeeds only on the leader.
 	Change journal.ChangeFunc
-	// Able returns an error unless all members are known to support replication from a source. If
-	// filtered is true, they must also support filters.
+	// Able returns nil if all members are known to support replication from a source, and an error
+	// otherwise. If the argument is true, the members must also support filters.
 	Able func(filtered bool) error
 	// Own reports whether an address is a client port of a member of this cluster.
 	Own    func(addr string) bool
@@ -357,10 +357,10 @@ func (f *Replicator) watch(ctx context.Context, st State, r *stream, src *source
 	}
 }
 
-// pendingMark is a checkpoint (Mark) that is not recorded in the log yet. It is recorded once this
-// node's server has applied all transactions before it, because those transactions can then no
-// longer be voided. Recording it earlier would be unsafe: transactions before a recorded Mark are
-// never read again.
+// pendingMark is a checkpoint (Mark) that is not recorded in the log yet. Transactions before a
+// recorded checkpoint are never read from the source again, so they must never be voided. The
+// checkpoint is therefore recorded only after this node's server has applied all these
+// transactions.
 type pendingMark struct {
 	Mark
 	log *gtid.Set // nil if no mark is pending

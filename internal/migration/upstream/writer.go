@@ -25,9 +25,9 @@ func (w *writer) newFeed(epoch uint64, node paxos.NodeID, fail context.CancelCau
 	return &feed{to: w, generation: w.generation, epoch: epoch, node: uint64(node), fail: fail}
 }
 
-// exclusively calls f while no other goroutine can propose, so f may call the propose method. If
-// interrupt has been called since the given generation, exclusively returns errStateChanged and
-// does not call f.
+// exclusively calls f while it holds the lock that the propose method requires. The first argument
+// is the generation in which the caller's feed was created. If interrupt has been called since
+// then, exclusively returns errStateChanged and does not call f.
 func (w *writer) exclusively(generation uint64, f func() error) error {
 	w.order.Lock()
 	defer w.order.Unlock()
@@ -38,7 +38,7 @@ func (w *writer) exclusively(generation uint64, f func() error) error {
 }
 
 func (w *writer) propose(data []byte, done func(paxos.Instance, error)) error {
-	var once sync.Once // report the outcome only once, because the callback may or may not run for a rejected proposal
+	var once sync.Once // decrement inFlight only once, because a rejected proposal can both return an error and run the callback
 	w.inFlight.Add(1)
 	err := w.to.Propose(data, func(i paxos.Instance, err error) {
 		done(i, err)
