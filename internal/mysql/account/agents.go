@@ -23,17 +23,18 @@ type Agents struct {
 	files      Files
 
 	twoPasswords atomic.Bool // true while the server accepts both the old and the new passwords; see Rotate
-	// copies is non-nil while CopyUser can log in to clone this server. During that time, batched
-	// apply is suspended, and this field holds the function that resumes it. The suspension
-	// protects members that run an earlier release: they cannot recover the full GTID set from a
-	// clone that contains a batch.
+	// copies is non-nil while the account CopyUser can log in to clone this server. During that
+	// time, batched apply is suspended, and this field holds the function that ends the suspension.
+	// The suspension protects members that run an earlier PhxSQL release. These members cannot
+	// recover the full GTID set from a clone that contains a batch.
 	copies atomic.Pointer[func()]
 
 	mu     sync.Mutex
 	secret string // password of AgentUser
 }
 
-// Files are the paths of the files that contain the agent's password. Only their owner can read them.
+// Files holds the paths of the files that contain the agent's password. Only the owner of these
+// files can read them.
 type Files struct {
 	Secret   string // the password itself
 	InitFile string // the statements that the server executes at every start
@@ -71,15 +72,16 @@ func (a *Agents) Password() string {
 
 // Rotate changes the passwords of the agent accounts. The parameter secret, which is SecretSize
 // bytes of lowercase hex, becomes the password of AgentUser. The password of CopyUser is derived
-// from it. The agent can log in throughout: the server accepts both the old and the new passwords
-// until ForgetOld is called, and the new passwords are saved for the next start before they are
-// used. Rotate can be interrupted at any point and retried.
+// from that secret. The agent can log in throughout: the server accepts both the old and the new
+// passwords until ForgetOld is called, and the new passwords are saved for the next start before
+// they are used. Rotate can be interrupted at any point and retried.
 //
 // Nothing is written to the binary log. On a replica, super_read_only is cleared briefly, while
-// read_only stays set. If a client still writes in that window, its commit waits for a semi-sync
-// acknowledgement that never arrives. Then super_read_only cannot be set again, so the server is
-// killed, and its next start rolls the write back. The caller must ensure that the relay's tail
-// (the semi-sync replica) is not attached, and that the server keeps its role during the call.
+// read_only stays set. If a client manages to write during that time, its commit waits for a
+// semi-sync acknowledgement that never arrives. The waiting commit prevents super_read_only from
+// being set again. The server is therefore killed, and its next start rolls the write back. The
+// caller must ensure that the relay's tail (the semi-sync replica) is not attached, and that the
+// server keeps its role during the call.
 func (a *Agents) Rotate(ctx context.Context, secret string) error {
 	if len(secret) != SecretSize || !isHex(secret) {
 		return fmt.Errorf("rotate passwords: the new password is malformed")
@@ -160,10 +162,10 @@ func (a *Agents) AllowCopies(ctx context.Context, on bool) error {
 	})
 }
 
-// setLocked locks or unlocks CopyUser by updating mysql.user directly. It is a fallback for when a
+// setLocked locks or unlocks CopyUser by updating mysql.user directly. It is used only while a
 // client holds the backup lock, which blocks ALTER USER but not cloning. ALTER USER is preferred,
-// because setLocked must run FLUSH PRIVILEGES. That statement clears the authentication cache,
-// which forces all clients to do a full authentication again.
+// because a direct update requires FLUSH PRIVILEGES. That statement clears the authentication
+// cache, which forces all clients to do a full authentication again.
 func setLocked(ctx context.Context, conn *sql.Conn, locked bool) error {
 	flag := "N"
 	if locked {
@@ -177,8 +179,8 @@ func setLocked(ctx context.Context, conn *sql.Conn, locked bool) error {
 	return sqladmin.ExecOn(ctx, conn, "lock or unlock "+sqladmin.CopyUser, "FLUSH PRIVILEGES")
 }
 
-// change calls f to change accounts on a connection with binary logging disabled. The connection is
-// nil if the server is not running.
+// change calls f with a connection on which f can change accounts. Binary logging is disabled on
+// that connection. If the server is not running, the connection is nil.
 func (a *Agents) change(ctx context.Context, what string, f func(*sql.Conn) error) error {
 	if !a.supervisor.Work.TryLock() {
 		return fmt.Errorf("%s: %w", what, sqladmin.ErrBusy)

@@ -108,8 +108,8 @@ func TestAgentPasswordRotation(t *testing.T) {
 }
 
 // The agent accounts can be changed while a replica is replicating. The change briefly turns off
-// super_read_only. It is therefore rejected while the applier waits for a lock, because
-// super_read_only could not be turned back on during that wait.
+// super_read_only, which cannot be turned back on while the applier waits for a lock. The change is
+// therefore rejected during such a wait.
 func TestAccountChangeRejectedWhileApplierWaitsForLock(t *testing.T) {
 	t.Parallel()
 	source, replica := pair(t)

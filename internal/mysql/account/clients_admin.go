@@ -89,9 +89,9 @@ func (a *Clients) OfLocalhost(ctx context.Context) ([]string, error) {
 	return all, nil
 }
 
-// WantsTLS reports whether a login with this user name needs TLS on the connection from the proxy
-// to the server too. This is the case if the account requires TLS (REQUIRE SSL, X509 and similar),
-// or if its authentication plugin accepts only TLS as a secure transport.
+// WantsTLS reports whether the proxy must use TLS on its own connection to the server when this
+// user logs in. This is the case if the account requires TLS (REQUIRE SSL, X509 and similar), or if
+// the account's authentication plugin accepts only TLS as a secure transport.
 func (a *Clients) WantsTLS(ctx context.Context, user string) (bool, error) {
 	var n int
 	row := a.server.DB().QueryRowContext(ctx,

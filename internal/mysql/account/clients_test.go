@@ -113,9 +113,9 @@ func TestClientAccountGetsOnlySafePrivileges(t *testing.T) {
 	}
 }
 
-// settableVariables checks the session variables that clients lack the privilege to set directly,
-// but may set through a stored procedure. The new values must apply to the whole session, not only
-// within the procedure.
+// settableVariables checks the session variables that clients can set only through a stored
+// procedure, because setting them directly requires a privilege. The new values must apply to the
+// whole session, not only within the procedure.
 func settableVariables(t *testing.T, db *sql.DB) {
 	t.Helper()
 	conn, err := db.Conn(sqltest.Context(t))
@@ -170,7 +170,8 @@ func TestStartRecreatesAgentAccounts(t *testing.T) {
 	}
 }
 
-// An administrator created by the previous release gets the same privileges as a new one.
+// An administrator account that the previous release created gets the same privileges as a new
+// administrator account.
 func TestAdminsFromEarlierReleaseGetCurrentPrivileges(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})

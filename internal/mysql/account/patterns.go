@@ -56,9 +56,9 @@ const (
 const exactText = " TEXT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin"
 
 // grantProcedure returns the stored procedure for a GRANT or REVOKE on a schema pattern. The
-// procedure first executes the statement on the pattern itself, which records the pattern for
-// future schemas. It then repeats a GRANT for each matching schema. A REVOKE is propagated to the
-// schemas by recordProcedure instead.
+// procedure first executes the statement on the pattern itself, so that the server stores the
+// pattern for future schemas. For a GRANT, the procedure then repeats the statement on each
+// matching schema. For a REVOKE, it calls recordProcedure, which updates the matching schemas.
 func grantProcedure() string {
 	const (
 		next = " SET s = (SELECT MIN(schema_name) FROM information_schema.schemata WHERE schema_name > s AND schema_name LIKE pattern" +
@@ -162,9 +162,9 @@ func recordPatternsProcedure() string {
 }
 
 // keepGrantsProcedure returns the definition of keepProcedure, which records the privileges that
-// were granted directly, not through a pattern. The procedure's arguments only limit its work to
-// the schemas and accounts that a GRANT may affect. A caller therefore cannot make it record wrong
-// data.
+// were granted directly, not through a pattern. The procedure's arguments select the schemas and
+// accounts that a GRANT can affect, and serve only to reduce the work. Wrong arguments therefore
+// cannot make the procedure record wrong data.
 func keepGrantsProcedure() string {
 	own := "e.mask & ~" + patternsMask + " & ~" + recordedMask
 	return "(pattern" + exactText + ", accounts" + exactText + ") SQL SECURITY DEFINER " + executeEach("", alterAttributes(
@@ -214,8 +214,9 @@ func (a *Clients) RevokeExpansions(ctx context.Context) error {
 	return a.server.Exec(ctx, "update grants on patterns", "CALL mysql."+recordProcedure+"()")
 }
 
-// CheckRevoked verifies a REVOKE on a schema pattern. It returns an error if any account that the
-// statement may have named still has privileges on the schema r.Missed.
+// CheckRevoked verifies that a REVOKE on a schema pattern has taken effect. It considers every
+// account whose user name appears in r.Accounts. If such an account still has privileges on the
+// schema r.Missed, CheckRevoked returns an error.
 func (a *Clients) CheckRevoked(ctx context.Context, r rewrite.PatternRevoke) error {
 	var n int
 	row := a.server.DB().QueryRowContext(ctx, "SELECT COUNT(*) FROM mysql.db WHERE db = IF(@@lower_case_table_names, LOWER(?), ?) AND INSTR(?, user)",
@@ -271,9 +272,10 @@ func (a *Clients) unexpanded(ctx context.Context) ([]patternMatch, error) {
 		})
 }
 
-// expand grants a pattern's privileges on one matching schema. It then revokes any privileges that
-// a client has revoked from the pattern since the match was read. Canceling ctx does not interrupt
-// it between these two steps.
+// expand grants a pattern's privileges on one matching schema. Meanwhile, a client can revoke
+// privileges from the pattern. expand therefore reads the pattern again, and revokes those
+// privileges from the schema too. Canceling ctx does not interrupt expand between the grant and the
+// revoke.
 func (a *Clients) expand(ctx context.Context, m patternMatch) error {
 	if err := ctx.Err(); err != nil {
 		return err

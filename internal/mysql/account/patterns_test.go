@@ -74,8 +74,8 @@ func patternsFollowModel(t *testing.T, s *Server, db *sql.DB) {
 }
 
 // unrecordedExpansionIsRevoked checks that a REVOKE on a pattern also removes the schema grants
-// that the previous release derived from that pattern. That release did not record which grants it
-// derived.
+// that the previous PhxSQL release derived from the pattern. Unlike the current release, the
+// previous release kept no record of derived grants.
 func unrecordedExpansionIsRevoked(t *testing.T, s *Server) {
 	for _, q := range []string{"CREATE USER older", "GRANT SELECT ON `m%`.* TO older", "GRANT SELECT ON m_a.* TO older", "",
 		"REVOKE SELECT ON `m%`.* FROM older", ""} {

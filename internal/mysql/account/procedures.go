@@ -8,9 +8,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 )
 
-// procedures returns the statements that create PhxSQL's stored procedures. Client statements that
-// package rewrite has rewritten call these procedures. The procedures are in the mysql schema,
-// where no client can change them.
+// procedures returns the statements that create PhxSQL's stored procedures. Package rewrite
+// replaces some client statements with calls of these procedures. The procedures are in the mysql
+// schema, where no client can change them.
 func procedures() []string {
 	definitions := map[string]string{
 		rewrite.InstanceLocks["lock"]:   "() SQL SECURITY DEFINER LOCK INSTANCE FOR BACKUP",
@@ -72,11 +72,11 @@ func revokeAllProcedure() string {
 		commitAndEnd
 }
 
-// revokeAccount returns an SQL block that revokes all privileges of one account. It revokes global
-// privileges first, because a schema-level REVOKE of a privilege that is held globally would add a
-// partial revoke. Some global privileges are restricted, which means that the caller lacks them on
-// the mysql schema. The block names a restricted privilege only if the account holds it, because
-// the server rejects the REVOKE otherwise.
+// revokeAccount returns an SQL block that revokes all privileges of one account. The block revokes
+// global privileges first. Otherwise, a schema-level REVOKE of a globally held privilege would add
+// a partial revoke. Some global privileges are restricted: the revoking account lacks them on the
+// mysql schema. The server rejects a REVOKE of a restricted privilege that the target account does
+// not hold, so the block omits such privileges.
 func revokeAccount() string {
 	restricted := strings.Split(rewrite.SystemRevoked, ", ")
 	others := slices.DeleteFunc(slices.Concat(rewrite.AdminPrivileges, rewrite.AdminDynamic), func(p string) bool { return slices.Contains(restricted, p) })
@@ -91,7 +91,8 @@ func revokeAccount() string {
 		return executeConcat("'REVOKE '", privileges, "' ON '", "target", "' FROM '", identifierOf("u"), "'@'", identifierOf("h"))
 	}
 	db := identifierOf("db")
-	// On the mysql schema, ALL would include privileges that the caller lacks.
+	// On the mysql schema, list the privileges by name, because ALL would include privileges that
+	// the revoking account lacks.
 	all := func(onSystem string) string { return ", IF(db = 'mysql', '" + onSystem + "', 'ALL')" }
 	return "BEGIN DECLARE target TEXT DEFAULT '*.*'; DECLARE held TEXT; DECLARE targets CURSOR FOR" +
 		" SELECT CONCAT(" + db + ", '.*')" + all("SELECT, LOCK TABLES, EXECUTE, SHOW VIEW, EVENT, TRIGGER") + " FROM mysql.db" + whereAccount +
@@ -105,9 +106,9 @@ func revokeAccount() string {
 		" LOOP" + revoke("'IF EXISTS GRANT OPTION'") + " FETCH targets INTO target, held;" + revoke("'IF EXISTS ', held") + " END LOOP; END"
 }
 
-// fillers are the static privileges that revokeDynamicProcedure can add to a REVOKE to avoid error
-// 3879, each with its column in mysql.user. Administrators hold these privileges without a partial
-// revoke.
+// fillers are static privileges, each with its column in mysql.user. To avoid error 3879,
+// revokeDynamicProcedure adds one of these privileges to a REVOKE. Administrators hold these
+// privileges without a partial revoke.
 var fillers = []struct{ column, name string }{
 	{"drop_role_priv", "DROP ROLE"}, {"create_role_priv", "CREATE ROLE"}, {"show_db_priv", "SHOW DATABASES"},
 	{"repl_client_priv", "REPLICATION CLIENT"}, {"process_priv", "PROCESS"}, {"create_user_priv", "CREATE USER"},

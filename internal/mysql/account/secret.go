@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// secretSize is the number of random bytes in a password. In hex they are 32 characters, the
-// longest password that replication accepts.
+// secretSize is the number of random bytes in a password. In hex, these bytes take 32 characters,
+// which is the maximum length of a replication password.
 const secretSize = 16
 
 // loadSecret reads the password of the agent account from a file. If the file does not exist, it

@@ -32,11 +32,11 @@ func initScript(secret string) string {
 	return "delimiter " + end + strings.Join(append(lines, procedures()...), end) + end
 }
 
-// agentAccounts returns statements that recreate the agent accounts. Recreating the accounts
-// removes any privileges that were granted to them, and any grants of them as roles, even in data
-// cloned from another node. The accounts have the SYSTEM_USER privilege. Accounts without that
-// privilege therefore cannot alter an agent account, use it as a role, or name it as the definer of
-// a routine.
+// agentAccounts returns statements that drop and recreate the agent accounts. This removes any
+// extra privileges that were granted to these accounts, even in data cloned from another node. It
+// also removes any grant of an agent account as a role. The agent accounts have the SYSTEM_USER
+// privilege. An account without that privilege therefore cannot alter an agent account, use it as a
+// role, or name it as the definer of a routine.
 func agentAccounts(secret string) []string {
 	by := " IDENTIFIED WITH caching_sha2_password BY '" // the password is hexadecimal, so it needs no escaping
 	return []string{
