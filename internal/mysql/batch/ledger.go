@@ -15,16 +15,16 @@ const (
 	// behindAfter is how long a batch may stay uncommitted before the applier is considered to be
 	// lagging.
 	behindAfter = 500 * time.Millisecond
-	// urgentFor is how long transactions are still sent to the replica without batching delay after
-	// a caller has stopped waiting for the replica.
+	// urgentFor extends the effect of Ledger.Hurry. For this long after a caller has stopped
+	// waiting for the replica, transactions are still sent without a batching delay.
 	urgentFor = 100 * time.Millisecond
-	// maxIdle is how long the applier may be left without work while a backlog is held back by
-	// Ledger.Pause.
+	// maxIdle limits how long the applier stays without work while Ledger.Pause holds back a
+	// backlog.
 	maxIdle = 500 * time.Millisecond
-	// minHeld and maxSplit determine which batches are held back while Ledger.Pause is in effect.
-	// Only a follower with a backlog gets batches of at least minHeld transactions; smaller batches
-	// are never held back. The large batches are first split into separate transactions. Once
-	// maxSplit transactions have been sent this way, further large batches are held back. Applying
+	// minHeld and maxSplit determine which batches are held back while Ledger.Pause is in effect. A
+	// batch of fewer than minHeld transactions is never held back. Larger batches occur only on a
+	// follower with a backlog. At the start of a pause, these larger batches are sent as separate
+	// transactions. After maxSplit such transactions, further large batches are held back. Applying
 	// maxSplit transactions separately takes about as long as a pause.
 	minHeld, maxSplit = 64, 1024
 )
@@ -59,8 +59,8 @@ type pending struct {
 // reused only after the server has stored that row's GTIDs in gtid_executed. After a crash, the
 // complete GTID set can therefore be recovered from Table.
 type Ledger struct {
-	// reading is a lock that the Executed method holds for reading while it queries gtid_executed
-	// and adds the GTIDs of batches to the result.
+	// reading is a lock. The Executed method holds it in read mode while querying gtid_executed and
+	// adding the GTIDs of batches to the result.
 	reading sync.RWMutex
 
 	mu      sync.Mutex
@@ -72,7 +72,7 @@ type Ledger struct {
 
 	suspended   int       // calls of Suspend that have not ended
 	paused      int       // calls of Pause that have not ended
-	split       uint64    // number of transactions from large batches that were sent separately during this pause
+	split       uint64    // counts the transactions from large batches that were sent separately during this pause
 	idleSince   time.Time // when the last batch was removed or the first pause began, whichever is later
 	failed      *gtid.Set // transactions to apply separately after an applier error; see Fail
 	serialUntil time.Time
@@ -87,8 +87,8 @@ func (l *Ledger) Changed() <-chan struct{} { return l.changed.Wait() }
 
 // Attach begins a new connection from the replica, and invalidates all earlier connections. The
 // argument is the set of GTIDs that the replica has executed or received. If the set contains the
-// label (last GTID) of a batch, Attach adds the batch's other GTIDs to the set. It discards all
-// other batches, because the replica has lost them.
+// label (last GTID) of a pending batch, Attach adds the batch's other GTIDs to the set. If the set
+// lacks the label, the replica has lost the batch, and Attach discards that batch.
 func (l *Ledger) Attach(received *gtid.Set) Stream {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -110,8 +110,8 @@ func (l *Ledger) remove(which func(pending) bool) {
 	l.changed.Send()
 }
 
-// complete extends a GTID set: if the set contains the label (last GTID) of a batch, it adds the
-// batch's other GTIDs. The caller holds mu.
+// complete adds the missing GTIDs of batches to a GTID set. If the set contains the label (last
+// GTID) of a batch, the batch's other GTIDs are added. The caller holds mu.
 func (l *Ledger) complete(set *gtid.Set) {
 	for _, list := range [][]pending{l.stored, l.pending} {
 		for _, p := range list {
@@ -172,8 +172,8 @@ func (l *Ledger) Executed(query func() (*gtid.Set, error)) (all, missing *gtid.S
 	return all, missing, nil
 }
 
-// Stored records that the given GTID set has been added to the server's gtid_executed. The set must
-// be a result of Executed.
+// Stored tells the ledger that the given GTID set has been added to the server's gtid_executed. The
+// set must be a result of the Executed method.
 func (l *Ledger) Stored(executed *gtid.Set) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -239,9 +239,9 @@ func (l *Ledger) Suspend() (resume func()) {
 }
 
 // Pause disables batching like Suspend, but the caller must resume within a fraction of a second.
-// Unlike Suspend, Pause holds back a backlog of transactions until the caller resumes. Sent
-// separately, those transactions could occupy the applier for many seconds. If overlapping pauses
-// last longer than maxIdle, the backlog is sent as separate transactions anyway.
+// Unlike Suspend, Pause holds back a backlog of transactions until the caller resumes. If the
+// backlog were sent as separate transactions, it could occupy the applier for many seconds. If
+// overlapping pauses last longer than maxIdle, the backlog is sent as separate transactions anyway.
 func (l *Ledger) Pause() (resume func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -278,7 +278,7 @@ func (l *Ledger) Fail() {
 	}
 }
 
-// Failed reports whether batching is still disabled by Fail.
+// Failed reports whether batching is still disabled after a call of the Fail method.
 func (l *Ledger) Failed() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -311,8 +311,8 @@ func (l *Ledger) Hurry() (done func()) {
 
 func (l *Ledger) urgent() bool { return l.waiters > 0 || time.Now().Before(l.urgentUntil) }
 
-// Urgent returns a channel that is closed at the next call of Hurry. It returns nil if the source
-// should send now instead of waiting for more transactions.
+// Urgent returns a channel that is closed at the next call of Hurry. It returns nil if the caller
+// should send its transactions to the replica now, instead of waiting for more transactions.
 func (l *Ledger) Urgent() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()

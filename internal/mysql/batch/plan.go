@@ -43,8 +43,8 @@ type unit struct{ from, to int }
 
 // plan divides transactions into units (batches or single transactions). Large batches need the
 // least CPU time, but are more likely to depend on each other. If the applier needs parallelism,
-// plan therefore picks the largest batch size that is not clearly slower than a smaller size. The
-// result may be no batches at all.
+// plan therefore estimates the apply time for several batch sizes, and picks a smaller size only if
+// it is clearly faster. The result can consist entirely of single transactions.
 func plan(txns []transaction, a Applier) []unit {
 	minSize := minTransactions
 	if a.Urgent {
