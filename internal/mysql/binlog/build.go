@@ -89,12 +89,12 @@ func AppendPreviousGTIDs(b []byte, set []byte, serverID uint32, now time.Time, p
 }
 
 // RestartFile returns the contents of a binary log file that makes a starting server roll back
-// every prepared transaction. The file is marked as in use, so crash recovery reads it, and it
+// every prepared transaction. The file is marked as in use, so that crash recovery reads it. It
 // contains no transactions.
 //
 //	magic | format description, in use | previous GTIDs, empty     (158 bytes)
 //
-// The server then takes its GTID set only from the storage engine. ServerVersion is the server's
+// The server then takes its GTID set only from the storage engine. The first argument is
 // @@version, and is truncated to 49 bytes.
 func RestartFile(serverVersion string, serverID uint32, now time.Time) []byte {
 	b := make([]byte, 0, 160)
@@ -110,7 +110,7 @@ type XAID struct {
 	Branch string // at most 64 bytes
 }
 
-// String returns the identifier as the server writes it: X'61',X”,1.
+// String returns the identifier in the form that the server writes, such as X'61',X'62',1.
 func (x XAID) String() string {
 	return fmt.Sprintf("X'%x',X'%x',%d", x.Global, x.Branch, uint32(x.Format))
 }

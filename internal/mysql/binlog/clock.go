@@ -4,14 +4,15 @@ import "encoding/binary"
 
 // Clock renumbers the logical clock (last_committed and sequence_number) of a stream of
 // transactions. Replicas use these numbers to schedule parallel apply. A master restarts the
-// numbers at 1 in each binary log, but a replica sees consecutive logs, from one master or several,
-// as a single log. Without renumbering, MySQL 8.4 stops at a sequence number that does not increase
-// (error 1755), and transactions from different logs appear independent of each other.
+// numbers at 1 in each binary log. A replica, however, receives consecutive binary logs as a single
+// log, even if they come from different masters. Without renumbering, MySQL 8.4 would stop at a
+// sequence number that does not increase (error 1755). Transactions from different logs would also
+// appear independent of each other.
 //
-// Clock also makes the replica apply a transaction serially if it contains statements, such as DDL.
-// This is needed because the master's numbers do not reflect the lock on the privilege cache. On
-// the replica, a GRANT and an ALTER EVENT can therefore deadlock over the commit order. The applier
-// then stalls, or omits the retried statement from gtid_executed.
+// Clock also makes the replica apply a transaction serially if the transaction contains statements,
+// such as DDL. This is needed because the master's numbers do not reflect the lock on the privilege
+// cache. If applied in parallel, a GRANT and an ALTER EVENT can deadlock over the commit order.
+// After such a deadlock, the applier stalls, or omits the retried statement from gtid_executed.
 type Clock struct {
 	// Workers limits how many transactions are applied concurrently. Each transaction waits until
 	// all earlier transactions, except the last Workers-1, have committed. Zero means no limit.
@@ -69,8 +70,8 @@ func (c *Clock) next(events []byte, alone bool) (gtid, rest []byte) {
 	return c.Write(event, alone, c.Read(event)), rest
 }
 
-// Read returns the position in the stream of the next transaction, given its GTID event. The result
-// must later be passed to Write.
+// Read takes the GTID event of the next transaction, and returns that transaction's position in the
+// stream. The result must later be passed to Write.
 func (c *Clock) Read(event []byte) Order {
 	t, err := ParseGTID(event)
 	if err != nil || t.SequenceNumber <= 0 {
@@ -85,9 +86,9 @@ func (c *Clock) Read(event []byte) Order {
 }
 
 // Write returns a renumbered copy of a GTID event. The copy has the same size as the original, and
-// is valid until the next call. It represents one transaction that merges the consecutive
-// transactions given in the last argument. Merging leaves a gap in the sequence numbers, at which a
-// replica would wait for all its workers. Later transactions are therefore renumbered to close the
+// is valid until the next call. The last argument lists the consecutive transactions that are
+// merged into the event's transaction. Merging would leave a gap in the sequence numbers, and at a
+// gap a replica waits for all its workers. Later transactions are therefore renumbered to close the
 // gap.
 func (c *Clock) Write(event []byte, alone bool, contained ...Order) []byte {
 	c.event = append(c.event[:0], event...)
@@ -114,9 +115,10 @@ func (c *Clock) Write(event []byte, alone bool, contained ...Order) []byte {
 }
 
 // numberOf translates a dependency from a stream sequence number to the number that the replica
-// sees. The last two arguments describe the batch being written, like the fields of the struct type
-// "written". A dependency on a transaction in the same batch may hide a dependency on any earlier
-// transaction. In that case, the batch must wait for all earlier transactions.
+// sees. The last two arguments describe the batch being written: the stream sequence number of its
+// first transaction, and the number that the replica sees for the batch. If the dependency is on a
+// transaction in the same batch, it can hide a dependency on any earlier transaction. In that case,
+// the batch must wait for all earlier transactions.
 func (c *Clock) numberOf(sequence, first, number int64) int64 {
 	if c.merged == 0 {
 		return sequence

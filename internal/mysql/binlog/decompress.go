@@ -20,8 +20,8 @@ const (
 	maxUncompressed = 16 << 20
 )
 
-// Decompressor reads transaction payloads of any size, one at a time. Reusing it saves memory. The
-// zero value is ready, and must be closed after use.
+// Decompressor reads transaction payloads of any size, one at a time. Reusing a Decompressor saves
+// memory. The zero value is ready to use. Call Close after the last use.
 type Decompressor struct{ zstd *zstd.Decoder }
 
 // Open returns a reader for the events inside a transaction payload. These events have no

@@ -12,14 +12,15 @@ import (
 
 // Transaction holds the fields of the GTID event that starts a transaction.
 type Transaction struct {
-	// Statements tells AppendGTID to set the flag that says that the transaction may contain
-	// statements, not only row events. Without the flag, a replica applies the transaction in READ
-	// COMMITTED and refuses most statements. The parsing functions do not set this field.
+	// Statements, if true, makes AppendGTID set FLAG_MAY_HAVE_SBR. This flag declares that the
+	// transaction can contain statements as well as row events. Without the flag, a replica applies
+	// the transaction in READ COMMITTED and refuses most statements. The parsing functions do not
+	// set this field.
 	Statements bool
 	GTID       gtid.GTID
 	// Length is the total size in bytes of the transaction's events, including the GTID event and
-	// all checksums. Every server since 8.0.2 writes it, so the end of a transaction is known
-	// without parsing its events.
+	// all checksums. MySQL 8.0.2 and later write this field, so a reader can find the end of a
+	// transaction without parsing the transaction's events.
 	Length uint64
 	// LastCommitted and SequenceNumber are the master's logical clock.
 	LastCommitted, SequenceNumber int64

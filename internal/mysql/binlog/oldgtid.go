@@ -32,7 +32,8 @@ func ParseOldGTID(event []byte) (Transaction, error) {
 	return t.checkGTID(event)
 }
 
-// checkGTID validates the GTID of the transaction, or clears it if the event is anonymous.
+// checkGTID validates the transaction's GTID. If the event is an anonymous GTID event, it sets the
+// GTID to zero instead.
 func (t Transaction) checkGTID(event []byte) (Transaction, error) {
 	if Type(event[4]) == AnonymousGTID {
 		t.GTID = gtid.GTID{}

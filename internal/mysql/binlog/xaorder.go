@@ -19,12 +19,14 @@ const maxRecoveryEntries = 1 << 18
 //
 // In MySQL 8.0.29 to 9.7, the tree's comparison is not a strict weak ordering: x is less than y if
 // x has a lower format ID or lower data. The comparison is consistent in only two cases: between
-// identifiers with the same format ID, and between an identifier and a placeholder. For that
-// purpose, a placeholder's data is higher than all real data, and grows with the format ID.
+// identifiers with the same format ID, and between an identifier and a placeholder. To make the
+// second case consistent, a placeholder's data is higher than all real data, and grows with the
+// format ID.
 //
-// The result therefore describes a perfect tree with one subtree for each format ID. The root and
-// right half of each subtree are placeholders, and so are all nodes above the subtrees. The nodes
-// are listed level by level, because inserting a perfect tree in that order causes no rotation.
+// The result therefore describes a perfect binary tree with one subtree for each format ID. The
+// root and right half of each subtree are placeholders. All nodes above the subtrees are
+// placeholders too. The nodes are listed level by level, because inserting a perfect tree in that
+// order causes no rotation.
 func recoveryOrder(ids []XAID) ([]XAID, error) {
 	byFormat, largest := map[int32][]XAID{}, 0
 	for _, x := range ids {
