@@ -46,10 +46,10 @@ func (o Object) encodeProgram(ctx context.Context, s table.Session) (string, err
 // routineCharacteristics matches the RETURNS clause and the indented lines that precede a body.
 var routineCharacteristics = regexp.MustCompile(`^.*\n(?: {4}.*\n)*`)
 
-// splitProgram splits the text of a stored program into the parts that the type program defines.
-// The split differs for MySQL 5.7, which has no data dictionary. That version also prints the
-// following in the client's character set: the head of a routine, and all of a trigger except the
-// definer.
+// splitProgram splits the text of a stored program into its head, parameters, characteristics and
+// body. The argument is false for MySQL 5.7, which has no data dictionary. The split differs for
+// 5.7, because that version prints more text in the client's character set: the head of a routine,
+// and all of a trigger except the definer.
 func (o Object) splitProgram(hasDictionary bool) (p program, ok bool) {
 	text, isRoutine := o.Text, o.Kind == Function || o.Kind == Procedure
 	headMode, clientHead := o.Mode(), isRoutine && !hasDictionary
@@ -85,8 +85,8 @@ func (o Object) splitProgram(hasDictionary bool) (p program, ok bool) {
 	return program{head: text[:tokens[body].From], body: text[tokens[body].From:]}, true
 }
 
-// nonASCII matches the parts of a statement that need character set conversion. The ASCII parts,
-// which include all SQL syntax, are not converted, because conversion to sjis would turn a
+// nonASCII matches the parts of a statement that need character set conversion. The ASCII parts
+// include all SQL syntax. They must not be converted, because conversion to sjis would turn a
 // backslash into two bytes.
 var nonASCII = regexp.MustCompile(`[^[:ascii:]]+`)
 

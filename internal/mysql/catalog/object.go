@@ -39,11 +39,11 @@ func IsDropped(err error) bool {
 // time has passed.
 func IsExpired(err error) bool { return wire.HasCode(err, 1544, 1588, 1589) }
 
-// Read returns the definition of an object whose kind is listed in Contents. It corrects what SHOW
-// CREATE prints inexactly. In a view's definition, the server leaves names in the session's default
-// schema unqualified.
+// Read returns the definition of an object. The object's kind must be listed in Contents. Read uses
+// SHOW CREATE, and corrects the parts that this statement prints inexactly. In a view's definition,
+// a name has no schema qualifier if it belongs to the session's default schema.
 //
-// If no statement can create the same object, the error is table.ErrInexact or ErrUnrepresentable.
+// If the object cannot be recreated exactly, the error is table.ErrInexact or ErrUnrepresentable.
 func Read(ctx context.Context, s table.Session, id ID) (Object, error) {
 	keyword := strings.ToUpper(string(id.Kind[:1])) + string(id.Kind[1:])
 	shown, err := table.ShowCreate(ctx, s, keyword+" "+id.Qualified().Quoted())
@@ -71,7 +71,7 @@ func Read(ctx context.Context, s table.Session, id ID) (Object, error) {
 		return o, err
 	}
 	if o.Text = rewrite.PrintedProgram(text, o.Mode()); id.Kind == Event && o.eventStatus() == nil {
-		return o, errSyntax // without a status clause, Object.Statements could not create the event disabled
+		return o, errSyntax // Object.Statements needs the status clause, to replace it with DISABLE
 	}
 	return o, nil
 }
@@ -85,12 +85,12 @@ func (o Object) Mode() sqltext.Mode {
 func (o Object) Tokens() sqltext.Tokens { return sqltext.Tokenize(o.Text, o.Mode()) }
 
 // Statements returns the statements that create the object with its original session settings. The
-// object's kind must be listed in Contents. An event is created disabled. Afterward, the session
-// uses utf8mb4, but its default schema, SQL mode and time zone have changed. If a statement fails,
-// the session must be discarded.
+// object's kind must be listed in Contents. A scheduled event is created in the disabled state. The
+// statements change the session's default schema, SQL mode and time zone, and leave its character
+// set at utf8mb4. If a statement fails, the session must be discarded.
 //
-// The statements do not restore SchemaCollation, which would require ALTER DATABASE. Any extra
-// statements are placed just before the CREATE.
+// The statements do not restore SchemaCollation, because that would require ALTER DATABASE. The
+// arguments are additional statements, which are placed just before the CREATE.
 func (o Object) Statements(extra ...string) []string {
 	mode, text := o.SQLMode, o.Text
 	switch o.Kind {
@@ -119,8 +119,9 @@ func (o Object) eventStatus() sqltext.Tokens {
 // IsEnabled reports whether an event is enabled.
 func (o Object) IsEnabled() bool { return o.eventStatus().Is(0, "enable") }
 
-// disabledEvent returns the text of an event with the status DISABLE. It also removes the default
-// clause ON COMPLETION NOT PRESERVE, which is a syntax error in the SQL mode HIGH_NOT_PRECEDENCE.
+// disabledEvent returns the event's CREATE statement, with the status changed to DISABLE. It also
+// removes the default clause ON COMPLETION NOT PRESERVE, which is a syntax error in the SQL mode
+// HIGH_NOT_PRECEDENCE.
 func (o Object) disabledEvent() string {
 	s, e := o.Tokens(), sqltext.Editor{Text: o.Text}
 	if i := s.Find(0, "completion") - 1; s.Match(i, "on", "completion", "not", "preserve") {
@@ -132,10 +133,10 @@ func (o Object) disabledEvent() string {
 	return e.String()
 }
 
-// CreateAll calls the create function for each object. Because views can depend on each other, it
-// retries the rejected objects until a pass creates no further object. It returns the errors for
-// the objects that remain rejected. If the last function classifies an error as fatal, CreateAll
-// stops and returns that error as its second result.
+// CreateAll calls the create function for each object. Views can depend on each other, so CreateAll
+// retries the rejected objects until a whole pass creates nothing. The first result holds the
+// errors of the objects that are still rejected. The last argument decides whether an error is
+// fatal. At a fatal error, CreateAll stops and returns that error as its second result.
 func CreateAll[T any](objects []T, create func(T) error, fatal func(error) bool) (rejected []error, err error) {
 	for {
 		var remaining []T
