@@ -33,11 +33,11 @@ type Options struct {
 	ReadBuffer int
 	// MaxPacket limits a received payload, in bytes. The default and the maximum are just under 16 MiB.
 	MaxPacket int
-	// Secure declares that the transport is private, as a Unix socket is. Otherwise a password is sent
-	// only over TLS or encrypted with the server's RSA key.
+	// Secure is true if the transport is private, such as a Unix socket. If Secure is false, a
+	// password is sent only over TLS, or encrypted with the server's RSA key.
 	Secure bool
-	// LegacyAuth permits mysql_native_password, and sha256_password on a secure connection, in
-	// addition to caching_sha2_password.
+	// LegacyAuth permits two authentication plugins in addition to caching_sha2_password:
+	// mysql_native_password and sha256_password. The latter requires a secure connection.
 	LegacyAuth bool
 }
 
