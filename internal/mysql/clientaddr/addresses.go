@@ -20,10 +20,10 @@ import (
 // server. It serves one server process at a time, and is safe for concurrent use.
 type Addresses struct {
 	server netip.AddrPort
-	// replaced maps the inode of a Unix socket to its *clientConn. It covers the Unix sockets that
-	// have replaced TCP sockets in the server. The map is needed because a signal can make the
-	// kernel repeat getpeername after the replacement, and the repeated call must return the same
-	// address.
+	// replaced is a map of the connections whose TCP socket in the server has been replaced with a
+	// Unix socket. The key is the inode of the Unix socket, and the value is the *clientConn. The
+	// map is needed because a signal can make the kernel repeat getpeername after the replacement,
+	// and the repeated call must return the same address.
 	replaced sync.Map
 
 	mu       sync.Mutex
@@ -74,9 +74,9 @@ func (a *Addresses) Fault() error {
 	return nil
 }
 
-// begin resets the state for a new server process. It returns a function that sets the error that
-// Err reports. That function has no effect after the next call of begin, so that a goroutine left
-// over from an earlier server process cannot overwrite the new state.
+// begin resets the state for a new server process. It returns a setter for the error that the Err
+// method reports. The next call of begin disables that setter, so that a goroutine left over from
+// an earlier server process cannot overwrite the new state.
 func (a *Addresses) begin() (set func(error)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -93,8 +93,8 @@ func (a *Addresses) begin() (set func(error)) {
 }
 
 // Dial connects to the server on behalf of a client. It waits until the server has called
-// getpeername for the connection. It also returns if the server sends data without calling
-// getpeername, such as a "too many connections" error.
+// getpeername for the connection. The wait also ends if the server sends data first, such as a "too
+// many connections" error.
 func (a *Addresses) Dial(ctx context.Context, client netip.AddrPort) (net.Conn, error) {
 	if err := a.Err(); err != nil {
 		return nil, fmt.Errorf("connect to the local server: %w", err)

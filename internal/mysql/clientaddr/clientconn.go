@@ -117,10 +117,11 @@ type addFDRequest struct {
 	mode  uint32
 }
 
-// replaceSocket replaces a TCP socket in the server with a Unix socket. The socket is the one for
-// which the server has just called getpeername. On failure, nothing is changed.
+// replaceSocket replaces a TCP socket in the server with a Unix socket. The notification n
+// identifies the TCP socket: the server has just called getpeername on it. On failure, nothing is
+// changed.
 func (s *server) replaceSocket(n notification, v *clientConn, nonblocking bool) error {
-	v.mu.Lock() // lock before the replacement, which closes the TCP connection before v.replacement is set
+	v.mu.Lock() // hold the lock throughout, because the replacement closes the TCP connection before v.replacement is set
 	defer v.mu.Unlock()
 	if v.waitEnded || v.replacement != nil {
 		return errWaitEnded

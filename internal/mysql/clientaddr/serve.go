@@ -30,7 +30,8 @@ type response struct {
 }
 
 // serve receives the seccomp notification descriptor from the launcher, and handles notifications
-// until the server exits. It reports each change of the error for Err through the given callback.
+// until the server exits. It calls the given function to update the error that the Err method
+// reports.
 func (a *Addresses) serve(launcher *os.File, pid int, set func(error)) {
 	fd, err := receive(launcher)
 	_ = launcher.Close()
@@ -82,9 +83,9 @@ type server struct {
 	fd, pidfd, pid int
 }
 
-// check returns an error unless this program may access the server's file descriptors, which some
-// containers forbid. This program must also be able to write the server's memory, which is not
-// tested separately.
+// check tests whether this program can access the server's file descriptors. Some containers forbid
+// this access. This program must also be able to write the server's memory, but that permission is
+// not tested separately.
 func (s *server) check() error {
 	fd, err := unix.PidfdGetfd(s.pidfd, 0, 0)
 	if err != nil && !errors.Is(err, unix.EBADF) {
@@ -130,8 +131,8 @@ func (s *server) answer(n notification) {
 }
 
 // lookup returns the client connection that corresponds to a file descriptor in the server, and
-// whether the descriptor is nonblocking. It returns nil for a socket that the server did not accept
-// on the address that New chose.
+// whether the descriptor is nonblocking. The connection is nil if the socket was not accepted on
+// the server's loopback address (see Addresses.Server).
 func (s *server) lookup(fd int) (v *clientConn, nonblocking bool, err error) {
 	c, err := unix.PidfdGetfd(s.pidfd, fd, 0)
 	if err != nil {
