@@ -74,9 +74,9 @@ func (h heap) plausible(origin, end int) bool {
 	return child >= firstChild && int64(child) < h.pages
 }
 
-// fit finds where the records with the page's most common layout end. It returns a map from each
-// record's origin to its end offset. A record's length has a variable part and a fixed part. The
-// variable part is the sum of the length bytes before the record's header. The fixed part is
+// fit finds the ends of the records that have the page's most common layout. It returns a map from
+// each record's origin to its end offset. A record's length has a variable part and a fixed part.
+// The variable part is the sum of the length bytes before the record's header. The fixed part is
 // unknown, so fit subtracts the variable part from each record's length, and takes the most
 // frequent result.
 func (h heap) fit(prefix int) map[int]int {
@@ -102,10 +102,10 @@ func (h heap) fit(prefix int) map[int]int {
 	return ends
 }
 
-// search finds the end of a record that has NULL or long values, which the method fit cannot
-// handle. A record ends with a child page number, so search looks for the last plausible page
+// search finds the end of a record that has NULL or long values. The fit method cannot handle such
+// records. A record ends with a child page number, so this method looks for the last plausible page
 // number before the next record's header. A small page number also looks plausible when it is read
-// one byte too late, so the earlier of two adjacent matches wins.
+// one byte too late. If two adjacent offsets both match, the lower offset is therefore used.
 func (h heap) search(origin int) (end int, ok bool) {
 	limit := h.limit(origin, recordHeader)
 	for end = limit; end > limit-maxPrefix; end-- {
