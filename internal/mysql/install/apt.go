@@ -79,8 +79,9 @@ func (a *apt) mirror(ctx context.Context) (source, error) {
 	return pickMirror(readSources(list, parts), thisSystem().debianCodename())
 }
 
-// write creates the files of the private apt. The settings are passed with "-c", which apt reads
-// after the system configuration, so they take precedence.
+// write creates the files of the private apt instance. The configuration file is later passed to
+// apt with "-c". apt reads such a file after the system configuration, so the private settings take
+// precedence.
 func (a *apt) write(sourceLine string) error {
 	for _, d := range []string{"state/lists/partial", "cache/archives/partial"} {
 		if err := os.MkdirAll(filepath.Join(a.dir, d), 0o755); err != nil {

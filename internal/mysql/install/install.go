@@ -54,7 +54,7 @@ type Options struct {
 	// CacheDir is the directory for downloaded installations (private trees). If it is empty,
 	// "phxsql" in the user's cache directory is used.
 	CacheDir string
-	// PrivateOnly ignores programs on PATH and in the standard locations.
+	// PrivateOnly, if true, makes the search ignore programs on PATH and in the standard locations.
 	PrivateOnly bool
 	// Progress receives one short line for each step of a fetch. It may be nil.
 	Progress func(line string)
@@ -105,8 +105,8 @@ func idOf(path string) fileID {
 	return fileID{st.Ino, st.Ctim}
 }
 
-// CheckUnchanged returns an error if mysqld has been replaced by another release series since it
-// was found. An upgrade of the system's packages can cause this.
+// CheckUnchanged returns an error if the mysqld program now belongs to a different release series
+// than when the installation was found. An upgrade of the system's packages can cause this.
 func (in Install) CheckUnchanged(ctx context.Context) error {
 	if in.file == (fileID{}) || in.file == idOf(in.Server) {
 		return nil
@@ -127,13 +127,13 @@ func (in Install) String() string {
 	return fmt.Sprintf("%s in %s", in.Version, in.Basedir)
 }
 
-// Find returns the first usable engine, without downloading anything. If there is none, the error
-// wraps ErrNotFound and lists the rejected candidates.
+// Find returns the first usable MySQL installation, without downloading anything. If no
+// installation is usable, the error wraps ErrNotFound and lists the rejected candidates.
 func Find(ctx context.Context, o Options) (Install, error) { return FindPreferred(ctx, o) }
 
-// findBest returns the usable MySQL installation to whose version the given function assigns the
-// lowest rank. In a tie, the first installation wins. It runs each candidate's mysqld at most once,
-// and stops searching when it finds a candidate of rank 0.
+// findBest returns the usable MySQL installation with the lowest rank. The given function computes
+// the rank from an installation's version. In a tie, the first installation wins. findBest runs
+// each candidate's mysqld at most once, and stops searching when it finds a candidate of rank 0.
 func findBest(ctx context.Context, o Options, rank func(Version) int) (Install, error) {
 	paths, unlisted := o.candidates()
 	refused := []error{fmt.Errorf("find MySQL %s: %w", cmp.Or(o.Series, "8.4 or later"), ErrNotFound), unlisted}
@@ -176,8 +176,8 @@ func (o Options) candidates() ([]string, error) {
 }
 
 // Ensure is like Find, but downloads MySQL if no installation is found. It also refuses a mysqld
-// that AppArmor confines to the distribution's data directory, unless the user specified that
-// installation explicitly.
+// that AppArmor confines to the distribution's data directory. If the user specified that
+// installation explicitly, Ensure only warns.
 func Ensure(ctx context.Context, o Options) (Install, error) {
 	in, err := Find(ctx, o)
 	if errors.Is(err, ErrNotFound) {

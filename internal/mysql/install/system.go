@@ -84,9 +84,10 @@ func (s system) libraryHint(output string) string {
 		" sudo ln -s libaio.so.1t64 /usr/lib/$(uname -m)-linux-gnu/libaio.so.1)"
 }
 
-// confinement returns the AppArmor profile that a child process entered when it was executed. The
-// arguments are the contents of /proc/PID/attr/current for the child and its parent. The result is
-// "" if the profile is inherited, as in a container, or is not enforced.
+// confinement returns the AppArmor profile that confines a child process. The arguments are the
+// contents of /proc/PID/attr/current for the child and for its parent. The result is "" if the
+// child merely inherited the parent's profile, as in a container, or if the profile is not
+// enforced.
 func confinement(child, parent string) string {
 	profile, enforced := strings.CutSuffix(strings.TrimRight(child, "\n\x00"), " (enforce)")
 	if !enforced || child == parent {

@@ -29,7 +29,8 @@ type Tarball struct {
 	SHA256 string
 }
 
-// OpenTarball opens a file, or an HTTP or HTTPS address. An address requires a checksum.
+// OpenTarball opens a tarball, given a file path or an HTTP or HTTPS URL. For a URL, the caller
+// must also give a checksum.
 func OpenTarball(ctx context.Context, location, sum string) (io.ReadCloser, error) {
 	if !strings.HasPrefix(location, "https://") && !strings.HasPrefix(location, "http://") {
 		f, err := os.Open(location)
@@ -57,7 +58,8 @@ func OpenTarball(ctx context.Context, location, sum string) (io.ReadCloser, erro
 }
 
 // FetchTarball unpacks a tarball into the cache directory. It verifies the checksum before it
-// unpacks anything. If o specifies a series, it keeps the result only if the series matches.
+// unpacks anything. If Options.Series is set, the unpacked installation is kept only if it belongs
+// to that series.
 func FetchTarball(ctx context.Context, o Options, from Tarball) (Install, error) {
 	var m manifest
 	t := tree{name: engineTree.name, fill: func(ctx context.Context, work, root string) (manifest, error) {

@@ -10,9 +10,9 @@ import (
 )
 
 // Update downloads the latest MySQL release from the source that provided the current installation.
-// For Debian, this is Debian's current release; for conda-forge, it is the pinned release of the
-// same series. The current installation is kept. The result isNew reports whether a newer release
-// was available. Update fails if MySQL was installed in another way.
+// For Debian's packages, it downloads Debian's current release. For conda-forge, it downloads the
+// pinned release of the same series. If MySQL came from any other source, Update fails. The current
+// installation is never removed. The result isNew reports whether a newer release was available.
 func Update(ctx context.Context, o Options) (in Install, isNew bool, err error) {
 	old, err := Find(ctx, o)
 	if err != nil {
