@@ -77,9 +77,9 @@ func (o *Options) Configure(options map[string]string, zone string) {
 	o.options, o.zone = maps.Clone(options), zone
 }
 
-// ForAll replaces the options that operators have set for all members. These can be any options,
-// and not only those that CommonOption accepts. They override the options passed to Open, and take
-// effect at the next start, or with Apply.
+// ForAll replaces the options that operators have set for all members. Any option is allowed here,
+// not only the common options (see CommonOption). These options override the options passed to
+// Open. They take effect at the next start, or when Apply is called.
 func (o *Options) ForAll(options map[string]string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -119,10 +119,9 @@ func (o *Options) configured() Config {
 	return c
 }
 
-// withCommon merges two sets of options. It takes the options that must be equal on all members
-// (see CommonOption) from the second set, and the node-specific options from the first. The
-// node-specific options must be kept because the agent adds some itself, such as the server
-// certificate.
+// withCommon merges two sets of options. The options that must be equal on all members (see
+// CommonOption) come from the second set. The node-specific options come from the first set. They
+// must be kept because they include options that the agent adds, such as the server certificate.
 func withCommon(own, others map[string]string) map[string]string {
 	all := map[string]string{}
 	for name, v := range own {

@@ -236,8 +236,8 @@ func CheckNewOption(name string) error {
 	return nil
 }
 
-// isAmbiguous reports whether name is a proper prefix of a forbidden option. mysqld accepts
-// unambiguous prefixes of option names.
+// isAmbiguous reports whether name is an abbreviation (a proper prefix) of a forbidden option's
+// name. Such names must be rejected too, because mysqld accepts unambiguous abbreviations.
 func isAmbiguous(name string) bool {
 	begins := func(full string) bool { return len(name) < len(full) && strings.HasPrefix(full, name) }
 	for own := range reservedOptions {

@@ -25,8 +25,8 @@ import (
 //	data.copy without marker   incomplete clone: removed at the next start
 //	data.copy with marker      complete clone
 //	data.old                   the previous data; removed by Prove
-//	data.refused               a rejected clone, kept while there is space for the next one
-//	data.drop                  data being deleted, so a crash leaves no partial directory elsewhere
+//	data.refused               a rejected clone, kept unless the next clone needs the space
+//	data.drop                  data being deleted; only this directory can be partly deleted
 //
 // A crash between the two renames leaves no data directory; Open completes the replacement.
 
@@ -58,10 +58,10 @@ func (c *Copies) Password() string { return c.agents.CopyPassword() }
 // failure.
 const donorTimeoutMinutes = 2
 
-// PrepareDonor prepares the server for a clone connection. Call it after
+// PrepareDonor prepares the server to be cloned. Call PrepareDonor after
 // account.Agents.AllowCopies. It logs in as CopyUser once, so that the server caches the password
-// hash. Without the cached hash, the server would need the full password, which it cannot request
-// over the clone's connection.
+// hash. Without the cached hash, the server would have to request the full password, which is not
+// possible over the clone's connection.
 func (c *Copies) PrepareDonor(ctx context.Context) error {
 	err := c.Exec(ctx, "configure the clone's network timeout", "SET GLOBAL clone_donor_timeout_after_network_failure = "+strconv.Itoa(donorTimeoutMinutes))
 	if err != nil {
@@ -154,7 +154,8 @@ func (c *Copies) clone(ctx context.Context, d Donor, dir string, tls bool) error
 	return nil
 }
 
-// ErrDonorBusy is returned if the donor is already serving a clone. It serves only one at a time.
+// ErrDonorBusy is returned if another server is already cloning the donor. A donor serves only one
+// clone at a time.
 var ErrDonorBusy = errors.New("it is the donor for another server")
 
 // The donor's error codes, which appear in the message of the recipient's error.
@@ -183,9 +184,9 @@ func (c Config) checkFreeSpace(bytes int64) error {
 	return nil
 }
 
-// complete makes a clone durable and writes its marker file. It first copies the local keyring
-// configuration and the local TLS and RSA keys into the clone, because clients may have pinned
-// those keys.
+// complete makes a clone durable, and writes the clone's marker file. Before that, it copies the
+// local keyring configuration and the local TLS and RSA keys into the clone. The keys must stay the
+// same, because clients might have pinned them.
 func (c *Copies) complete(dir string) error {
 	if err := c.cfg.copyKeys(dir); err != nil {
 		return err

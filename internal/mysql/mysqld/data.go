@@ -39,8 +39,8 @@ func (d *Data) Prove() error {
 	return d.cfg.discard(dataOldName)
 }
 
-// Refused returns the directory that keeps replacement data (such as a clone) that was found to be
-// wrong. It also reports whether that directory exists.
+// Refused returns the path of the directory for rejected data, and reports whether that directory
+// exists. Rejected data is replacement data, such as a clone, that was found to be wrong.
 func (d *Data) Refused() (path string, exists bool) {
 	path = d.cfg.path(dataRefusedName)
 	_, err := os.Stat(path)
@@ -59,7 +59,8 @@ func (d *Data) Replaced() (path string, keep, exists bool) {
 }
 
 // differencesName is the name of a file in the data directory. The file exists while the local data
-// is known to differ from the master's data. Data that differs is not deleted when it is replaced.
+// is known to differ from the master's data. If a data directory with this file is replaced, the
+// directory is retained for inspection.
 const differencesName = "phxsql_differences.json"
 
 // DifferencesFile returns the path of the file that lists the tables that differ from the master's.

@@ -26,12 +26,14 @@ import (
 // freshSize is the disk space needed for a new data directory and a trial start on it.
 const freshSize = 256 << 20
 
-// keepName is a file that marks replaced data as retained for inspection. Such data stays until an
-// operator removes it. When newer data is set aside, the directory is renamed to data.old.TIME.
+// keepName is the name of a file that marks a replaced data directory as retained for inspection.
+// Such a directory stays until an operator removes it. When newer data is set aside, the marked
+// directory is renamed to data.old.TIME.
 const keepName = "phxsql-keep"
 
-// SetAside replaces unusable data with an empty data directory. The server must be stopped. If the
-// server does not start on the new directory either, nothing is changed.
+// SetAside replaces unusable data with an empty data directory. The server must be stopped.
+// SetAside first tries to start the server on the new directory, and changes nothing if that start
+// fails.
 func (s *Server) SetAside(ctx context.Context) error {
 	s.work.Lock()
 	defer s.work.Unlock()
@@ -115,10 +117,10 @@ func (c Config) replaceData(from string, keep bool) error {
 	return syncTree(data)
 }
 
-// vacate removes or renames a directory of replaced data, so that its name can be reused. If
-// data.old is marked as retained for inspection, it is renamed: its data differed from the master's
-// data, and may be the only copy of some rows. Any other directory, including a rejected clone, is
-// deleted.
+// vacate frees the name of a directory that holds replaced data. Normally it deletes the directory,
+// even if the directory holds a rejected clone. The exception is a data.old that is marked as
+// retained for inspection. That directory is renamed, because its data differed from the master's
+// data and might be the only copy of some rows.
 func (c Config) vacate(name string) error {
 	if _, err := os.Stat(filepath.Join(c.path(name), keepName)); name != dataOldName || errors.Is(err, fs.ErrNotExist) {
 		return c.discard(name)

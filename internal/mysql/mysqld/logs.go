@@ -18,9 +18,9 @@ type Logs struct {
 	seen map[string]os.FileInfo // the file that the server is known to have open, by kind of log
 }
 
-// Rotate renames each log that is larger than limit bytes to NAME.1, replacing the previous one.
-// With a limit of zero it renames nothing. It also makes the server reopen any log that another
-// program, such as logrotate, has moved.
+// Rotate renames each log file that is larger than limit bytes to NAME.1, and overwrites any
+// existing NAME.1. If the limit is zero, no file is renamed. Rotate also makes the server reopen
+// any log that another program, such as logrotate, has moved.
 func (l *Logs) Rotate(ctx context.Context, limit int64) error {
 	var slow, general string
 	err := l.QueryRow(ctx, "read the paths of the logs", `SELECT

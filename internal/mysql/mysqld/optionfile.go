@@ -144,8 +144,8 @@ func (c Config) preferences(f *optionFile) {
 	}
 }
 
-// smallBufferPool is the threshold for a small buffer pool, in bytes. A smaller pool would take
-// less memory than MySQL's default log and doublewrite buffers.
+// smallBufferPool is the size in bytes below which a buffer pool counts as small. A pool below this
+// size takes less memory than MySQL's default log and doublewrite buffers.
 const smallBufferPool = 64 << 20
 
 // smallServer shrinks the log and doublewrite buffers if the buffer pool is small. This saves 110

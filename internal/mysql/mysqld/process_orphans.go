@@ -18,11 +18,12 @@ import (
 )
 
 // orphanTimeout limits the wait for a killed process to exit. A process that is stuck in the kernel
-// on a failed disk may take longer; no server is started in that case.
+// on a failed disk can take longer. If the timeout expires, no new server is started.
 const orphanTimeout = 15 * time.Second
 
-// closingTimeout limits the wait for an exiting server to close its socket. The search for orphaned
-// servers misses an exiting server, because its command line in /proc is already empty.
+// closingTimeout limits the wait for an exiting server to close its socket. This wait is needed
+// because the search for orphaned servers does not find an exiting server, whose command line in
+// /proc is already empty.
 const closingTimeout = 3 * time.Second
 
 // ErrSocketTaken is returned if an unrelated process listens on the socket.
@@ -95,9 +96,10 @@ func (c Config) killOrphans(ctx context.Context) error {
 	return nil
 }
 
-// killOrphan kills a process, and waits until it has closed its files. It uses a pidfd, which
-// protects against PID reuse and signals the actual exit. Polling the process's command line in
-// /proc would not suffice, because the command line disappears while the socket is still open.
+// killOrphan kills a process, and waits until the process has closed its files. It uses a pidfd,
+// which is safe against PID reuse and becomes readable only when the process has exited. Polling
+// the process's command line in /proc would not suffice, because the command line disappears while
+// the socket is still open.
 func (c Config) killOrphan(ctx context.Context, pid int) error {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if errors.Is(err, unix.ESRCH) {

@@ -41,8 +41,8 @@ type Server struct {
 	Agents   *account.Agents
 }
 
-// Open locks the server's directory. It starts no process, and changes only the lock file and the
-// agent's secret.
+// Open locks the server's directory, and creates the agent's secret if necessary. It also cleans up
+// after an interrupted clone or replacement of the data directory. It starts no process.
 func Open(cfg Config) (*Server, error) {
 	cfg = cfg.withDefaults()
 	dir, err := filepath.Abs(cfg.Dir)
@@ -145,10 +145,10 @@ func (s *Server) Close() error {
 	return errors.Join(err, s.lock.Close())
 }
 
-// Initialize creates the data directory, with an empty gtid_executed. Set unproved if the directory
-// will be filled with another member's rows, which must then be verified. An interrupted
-// initialization is redone. If a data directory exists, Initialize returns ErrInitialized or
-// ErrForeignData.
+// Initialize creates the data directory, with an empty gtid_executed. Pass true as the last
+// argument if the directory will be filled with another member's rows; the data is then marked as
+// unverified. An interrupted initialization is redone. If a data directory exists, Initialize
+// returns ErrInitialized or ErrForeignData.
 func (s *Server) Initialize(ctx context.Context, unproved bool) error {
 	s.work.Lock()
 	defer s.work.Unlock()
@@ -213,9 +213,9 @@ func (s *Server) launch(ctx context.Context, args ...string) (p *process, offset
 	return p, offset, err
 }
 
-// Start kills any orphaned server, resets the binary log, starts the server and waits until it
-// responds. It returns a *CrashLoopError if it is called too soon after repeated crashes. If ctx
-// ends first, the server is killed.
+// Start kills any orphaned server, resets the binary log, starts the server, and waits until the
+// server responds. If ctx ends during that wait, the server is killed. If Start is called too soon
+// after repeated crashes, it returns a *CrashLoopError.
 func (s *Server) Start(ctx context.Context) error {
 	s.work.Lock()
 	defer s.work.Unlock()
@@ -278,12 +278,13 @@ func (s *Server) beforeStart(ctx context.Context) error {
 	return s.prepareFiles()
 }
 
-// syncData makes the writes of earlier server processes durable. A page that a killed server wrote
-// may exist only in the kernel's page cache, for up to 30 seconds, and InnoDB syncs only the writes
-// of its own process. The next server would read that page, find it newer than the redo log, and
-// assume that it is durable. A power failure would then lose changes that a checkpoint relies on.
+// syncData makes the writes of earlier server processes durable. InnoDB syncs only the writes of
+// its own process. A page that a killed server wrote can therefore exist only in the kernel's page
+// cache, for up to 30 seconds. Without syncData, the next server would read that page, find it
+// newer than the redo log, and assume that the page is durable. A later power failure would lose
+// changes that a checkpoint relies on.
 func (s *Server) syncData(ctx context.Context) error {
-	done := make(chan error, 1) // a hung disk blocks the sync, but must not block a canceled caller
+	done := make(chan error, 1) // sync in a goroutine, so that a canceled caller can return even if the disk hangs
 	go func() { done <- syncTree(s.cfg.path(dataName)) }()
 	select {
 	case err := <-done:

@@ -7,23 +7,27 @@ import (
 )
 
 const (
-	// unfencedGrace limits the shutdown time of a server that may still be writable. The server
-	// must be killed in time: about 8 s after SIGTERM, it would report success for commits that
-	// still wait for an acknowledgement.
+	// unfencedGrace limits the shutdown time of a server that is not known to be read-only. After
+	// this time, the server is killed. Otherwise, about 8 s after SIGTERM, the server would report
+	// success for commits that still wait for an acknowledgement.
 	unfencedGrace = 4 * time.Second
-	// shutdownStallTimeout is how long a read-only server may make no progress during its shutdown.
+	// shutdownStallTimeout applies to the shutdown of a read-only server. If the shutdown makes no
+	// progress for this long, the server is killed.
 	shutdownStallTimeout = 15 * time.Second
 )
 
-// Shutdown stops the server normally. The caller guarantees that no commit is waiting for an
-// acknowledgement, and that no commit can begin, because a shutdown reports waiting commits as
-// successful. A read-only server may continue its shutdown until it stops making progress or ctx
-// ends. It is then killed, which loses no data.
+// Shutdown stops the server normally. A normal shutdown reports commits that wait for a semi-sync
+// acknowledgement as successful. The caller must therefore guarantee that no commit is waiting, and
+// that no commit can begin.
+//
+// If the shutdown takes too long or ctx ends, Shutdown kills the server, which loses no data. A
+// writable server is killed after unfencedGrace. A read-only server gets more time, for as long as
+// its shutdown makes progress.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.work.Lock()
 	defer s.work.Unlock()
 	p := s.current()
-	if p == nil || s.Alters.Holding() { // a normal shutdown would end the sessions that block a HeldAlter, so its ALTER TABLE would commit
+	if p == nil || s.Alters.Holding() { // kill the server if an ALTER TABLE is held back (sqladmin.HeldAlter): a normal shutdown would end the blocking sessions and let that statement commit
 		return s.Kill()
 	}
 	ctx, cancel := s.prepareShutdown(ctx, p)

@@ -8,15 +8,16 @@ import (
 const (
 	// healthyRun is how long a server must run for the crash count to be reset.
 	healthyRun = time.Minute
-	// firstPause is the restart delay after the second consecutive crash. It doubles with each
-	// further crash. There is no delay after the first.
+	// firstPause is the restart delay after the second consecutive crash. The delay doubles with
+	// each further crash. After the first crash, there is no delay.
 	firstPause = 500 * time.Millisecond
 	// maxPause limits the restart delay, so the server restarts within this time once the cause of
 	// its crashes is removed.
 	maxPause = 30 * time.Second
 )
 
-// Crashes counts consecutive unexpected exits without a healthy run between them.
+// Crashes describes a series of unexpected server exits. A run that lasts for the duration
+// healthyRun ends the series.
 type Crashes struct {
 	Count  int
 	Retry  time.Time // Start is rejected before this time

@@ -19,12 +19,13 @@ import (
 // Before promotion, a replica that has prepared transactions is therefore restarted with a binary
 // log that lists them. The restart takes a second or two.
 
-// errNotQuiesced prevents the restart of a server that may still be written to.
+// errNotQuiesced is returned if AdoptPrepared cannot restart the server, because clients or
+// replication can still write to it.
 var errNotQuiesced = errors.New("the server is writable or replicating")
 
-// AdoptPrepared restarts the server so that its prepared XA transactions are in its own binary log.
-// The server must be read-only, with replication stopped. It does nothing if no transaction is
-// prepared. After an error, the server may no longer be running.
+// AdoptPrepared restarts the server with a binary log that lists the server's prepared XA
+// transactions. If no transaction is prepared, AdoptPrepared does nothing. The server must be
+// read-only, with replication stopped. After an error, the server might be stopped.
 func (s *Server) AdoptPrepared(ctx context.Context) (restarted bool, err error) {
 	list, err := s.Prepared(ctx)
 	if err != nil || len(list) == 0 {
