@@ -33,9 +33,9 @@ func (st queryStatus) utf8Of(name string) (string, bool) {
 // convertHeadToClientCharset makes the definition of a view, routine, trigger or event use a single
 // character set. The server logs the definer, and usually the name and the comment, in UTF-8. It
 // logs the rest as the client sent it, and labels the whole text with the client's character set.
-// Replicas would therefore create a view under the wrong name, and stop when the view is dropped.
-// The UTF-8 parts are converted to the client's character set, and padded with spaces because the
-// event must keep its length.
+// Without a correction, replicas would create a view under the wrong name, and replication would
+// fail when the view is dropped. This function converts the UTF-8 parts to the client's character
+// set. It pads them with spaces, because the event must keep its length.
 func convertHeadToClientCharset(text []byte, st queryStatus) {
 	e := charset.Client(binary.LittleEndian.Uint16(st.client))
 	if e == nil {
@@ -78,9 +78,9 @@ func (st queryStatus) escapeLetters(part string) string {
 }
 
 // unescapeHead removes the backslash escapes from the strings in a routine's return type and
-// comment, as NO_BACKSLASH_ESCAPES requires. It pads each string with spaces to its original
-// length. Set the parameter again if the text may have been processed before; unescapeHead then
-// skips strings that are already followed by a space.
+// comment, as NO_BACKSLASH_ESCAPES requires. It pads each string with spaces to the string's
+// original length. Pass true as the last argument if the text might have been processed before. In
+// that case, unescapeHead skips strings that are already followed by a space.
 func unescapeHead(text []byte, mode sqltext.Mode, again bool) {
 	head := sqltext.Head(string(text), mode, headTokens)
 	open := head.Find(0, "(")
@@ -113,7 +113,7 @@ func RepairEscapes(event binlog.Event) {
 	}
 }
 
-// span is a range of a text that may be padded with trailing spaces.
+// span is a byte range in a statement. Spaces can safely be added at the end of the range.
 type span struct{ from, to int }
 
 // serverParts returns the parts of a logged definition that the server has generated, rather than

@@ -8,9 +8,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// IsStatement reports whether a transaction consists of a single statement such as DDL, given its
-// first events. It is false for row changes between BEGIN and COMMIT, and for XA transactions. A
-// truncated query event counts as a statement.
+// IsStatement takes the first events of a transaction, and reports whether the transaction consists
+// of a single statement, such as DDL. The result is false for row changes between BEGIN and COMMIT,
+// and for XA transactions. A truncated query event counts as a statement.
 func IsStatement(events []byte) bool {
 	body, truncated := leadingQuery(events)
 	if truncated {

@@ -21,9 +21,9 @@ type Session struct {
 	TimeZone string
 	// Client and Collation are collation IDs; 0 stands for utf8mb4.
 	Client, Collation uint16
-	// Effective flags the statement as committed in the storage engine (atomic DDL). Without this
-	// flag, ReadEventChange treats the statement as a no-op, like CREATE EVENT IF NOT EXISTS for an
-	// existing event.
+	// Effective, if true, marks the statement as committed in the storage engine (atomic DDL).
+	// Without this mark, ReadEventChange assumes that the statement changed nothing, as when CREATE
+	// EVENT IF NOT EXISTS names an existing event.
 	Effective bool
 }
 
@@ -71,7 +71,8 @@ func replaceText(event binlog.Event, text string, utf8 bool) []byte {
 	return binlog.AppendEvent(nil, event.Header(), body, 0)
 }
 
-// AllowingZeroDates returns the event without NO_ZERO_DATE and NO_ZERO_IN_DATE in its sql_mode.
+// AllowingZeroDates returns a copy of the event, with NO_ZERO_DATE and NO_ZERO_IN_DATE removed from
+// its sql_mode.
 func AllowingZeroDates(event binlog.Event) []byte {
 	const noZeroDates = 3 << 23
 	body := bytes.Clone(event.Body())

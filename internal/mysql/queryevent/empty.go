@@ -55,9 +55,9 @@ func EmptyReplacement(events []byte, now time.Time) ([]byte, error) {
 	return buildEmpty(t, h.ServerID, now, max(h.LogPos, emptyGTIDSize)-emptyGTIDSize), nil
 }
 
-// These are the sizes of the parts of an empty transaction. To measure the GTID event, it is
-// encoded with a transaction length of zero. The size is the same as with the real length, because
-// both values take one byte.
+// These are the sizes of the parts of an empty transaction. The GTID event is measured with a
+// transaction length of zero. The real length gives an event of the same size, because both lengths
+// are encoded in one byte.
 var (
 	emptyGTIDSize   = uint32(len(binlog.AppendGTID(nil, binlog.Transaction{}, 0, time.Unix(1, 0), 0)))
 	beginCommitSize = uint32(len(appendBeginCommit(nil, 0, time.Unix(1, 0), 0)))

@@ -29,9 +29,9 @@ type Execution struct {
 	// Collations are the IDs for character_set_client, collation_connection, collation_server and
 	// default_collation_for_utf8mb4.
 	Collations [4]uint16 `json:"collations"`
-	// ClientCollations lists all collations of character_set_client. The server logs one of these
-	// collations, but it is not known in advance which. A logged event matches with any of them,
-	// because only the character set affects the statement.
+	// ClientCollations lists all collations of character_set_client. The server can log any one of
+	// these collations. The Difference method accepts all of them, because only the character set
+	// affects the statement.
 	ClientCollations []uint16 `json:"client_collations,omitempty"`
 	// AutoIncrement is auto_increment_increment and auto_increment_offset.
 	AutoIncrement [2]uint16 `json:"auto_increment"`
@@ -140,7 +140,7 @@ func (e *Execution) Transaction(g gtid.GTID, serverID uint32) []byte {
 
 	header := binlog.Header{Timestamp: uint32(e.Started / 1e6), Type: binlog.Query, ServerID: serverID}
 	t := binlog.Transaction{GTID: g, SequenceNumber: 1}
-	for { // repeat until the transaction length is stable, because it includes the variable-size field that stores it
+	for { // repeat until the transaction length is stable, because the length includes its own variable-size field
 		at := uint32(binlog.MagicSize)
 		b := binlog.AppendGTID(nil, t, serverID, time.UnixMicro(e.Started), at)
 		b = binlog.AppendEvent(b, header, body, at+uint32(len(b)))

@@ -24,9 +24,10 @@ const (
 const headTokens = 32
 
 // tokenize returns the first tokens of a logged statement, up to the given limit. The parameter cut
-// means that the text is only the beginning of the statement. The second result is true if cut is
-// set, or if the text ends inside a token or comment. In that case, tokenize omits a last token
-// that may be truncated.
+// is true if the text is only the beginning of the statement. The second result reports whether the
+// text is incomplete: either the parameter cut is true, or the text ends inside a token or comment.
+// If a token reaches the very end of an incomplete text, that token might be truncated, and is
+// omitted.
 func tokenize(text string, mode sqltext.Mode, cut bool, limit int) (s sqltext.Tokens, incomplete bool) {
 	l := sqltext.NewLexer(text, mode)
 	s = l.Take(limit)
