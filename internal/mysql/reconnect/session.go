@@ -92,8 +92,8 @@ func Discard(conn *sql.Conn) {
 // transientCodes are the MySQL error codes that a failover or a lock conflict can cause.
 var transientCodes = []uint16{1040, 1053, 1205, 1213, 1290, 1792, 1836, 1927}
 
-// IsTransient reports whether a retry may succeed, because the server was unreachable or returned a
-// transient error.
+// IsTransient reports whether an error is worth a retry. This is the case if the server was
+// unreachable, or returned one of the transientCodes.
 func IsTransient(err error) bool {
 	return !wire.IsServerError(err) || wire.HasCode(err, transientCodes...)
 }
