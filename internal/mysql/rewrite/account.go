@@ -6,9 +6,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// DropUserProcedure names the stored procedure that drops an account, given its user and host. The
-// procedure ignores a missing account. It never drops the caller's own account, which the session
-// needs to load the rest of a dump.
+// DropUserProcedure names the stored procedure that drops an account. Its arguments are the
+// account's user name and host. The procedure ignores a missing account. It never drops the
+// caller's own account, which the session needs to load the rest of a dump.
 const DropUserProcedure = "phxsql_drop_user"
 
 // reservedUsers are the accounts at localhost that belong to the server or to the agent.
@@ -74,8 +74,8 @@ func nativePassword(account sqltext.Tokens) (from, to int) {
 	return from, from + 3
 }
 
-// lockAccount appends ACCOUNT LOCK to the options of a CREATE USER, which overrides any earlier
-// ACCOUNT UNLOCK. The last parameter is the index of the first option token.
+// lockAccount appends ACCOUNT LOCK to the options of a CREATE USER. The added clause overrides any
+// earlier ACCOUNT UNLOCK. The last parameter is the index of the first option token.
 func (r *rewriter) lockAccount(s sqltext.Tokens, options int) {
 	end := len(s)
 	if end-2 >= options && s.Is(end-2, "comment", "attribute") {

@@ -2,11 +2,11 @@ package rewrite
 
 import "slices"
 
-// dumpMarkers are the system variables by which a dump is recognized. A dump saves them in user
-// variables in its header, and restores them in its footer. Options of mysqldump can suppress any
-// one marker, but not all at once. Ordinary scripts save the same variables. A marker therefore
-// counts only in an executable comment, or if its user variable has a name that only mysqldump
-// uses.
+// dumpMarkers are the system variables by which a dump is recognized. A dump's header saves these
+// variables in user variables, and the dump's footer restores them. Options of mysqldump can
+// suppress any one marker, but not all markers at once. Ordinary scripts save the same variables. A
+// marker therefore counts in only two cases: it is in an executable comment, or its user variable
+// has a name that only mysqldump uses.
 var dumpMarkers = [...]struct {
 	user, system string
 	plain        bool // the marker counts even outside an executable comment
@@ -39,10 +39,10 @@ func (s *Session) trackDump(item setItem, versioned bool) {
 	}
 }
 
-// pumpHeader describes the header of mysqlpump output: for each of the first statements, it lists
-// the variables that the statement sets. mysqlpump writes no executable comments, so dumpMarkers do
-// not detect its output. MySQL Workbench scripts begin similarly but do not match, because they
-// save and set sql_mode in one statement.
+// pumpHeader describes the first statements of mysqlpump output. Each entry lists the variables
+// that one statement sets. This list is needed because mysqlpump writes no executable comments, so
+// its output does not match dumpMarkers. MySQL Workbench scripts begin similarly, but do not match
+// pumpHeader, because they save and set sql_mode in one statement.
 var pumpHeader = [...][]string{
 	{"old_unique_checks", "unique_checks"},
 	{"old_foreign_key_checks", "foreign_key_checks"},

@@ -83,9 +83,9 @@ func (r *rewriter) revokeAll(s stmt, rest sqltext.Tokens) {
 }
 
 // RevokeDynamicProcedure names the stored procedure that executes a global REVOKE whose list has
-// only dynamic privileges. It is needed because the server refuses this REVOKE if only the revoking
-// account has partial revokes. The arguments are the text before ON, the remaining text, and the
-// accounts in the format of RevokeAllProcedure.
+// only dynamic privileges. The procedure is needed because the server refuses such a REVOKE if the
+// revoking account has partial revokes and the target account does not. The arguments are the text
+// before ON, the remaining text, and the accounts in the format of RevokeAllProcedure.
 const RevokeDynamicProcedure = "phxsql_revoke_dynamic"
 
 // revokeDynamic replaces a global REVOKE of dynamic privileges with a call of
@@ -218,9 +218,9 @@ func (r *rewriter) schemaPattern(s stmt, at int) {
 		r.Mode.Text(join(s.From(at+1), r.portable)))
 }
 
-// portable returns the text of a token in a form that is valid in any sql_mode, because a stored
-// procedure runs in its own mode. It quotes strings with backticks, which is correct because all
-// strings in GRANT and REVOKE are names.
+// portable returns the text of a token in a form that is valid in any sql_mode. This is needed
+// because a stored procedure runs in its own sql_mode. Strings are quoted with backticks, which is
+// correct because all strings in GRANT and REVOKE are names.
 func (r *rewriter) portable(t sqltext.Token) string {
 	if t.Kind == sqltext.String || t.Kind == sqltext.Quoted {
 		return r.Mode.Name(t.Value())
@@ -229,8 +229,8 @@ func (r *rewriter) portable(t sqltext.Token) string {
 }
 
 // literalSchema converts a schema pattern to a plain name by unescaping underscores. It reports
-// false if the result would still be a pattern. An unescaped underscore is taken literally, as
-// users nearly always intend.
+// false if the result would still be a pattern. An unescaped underscore is not treated as a
+// wildcard, because users nearly always mean a literal underscore.
 func literalSchema(pattern string, e sqltext.Encoding) (name string, ok bool) {
 	var b strings.Builder
 	for pattern != "" {

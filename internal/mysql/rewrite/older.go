@@ -11,7 +11,7 @@ import (
 // ALGORITHM and LOCK, whose support varies by release.
 func Older(text string, mode sqltext.Mode, version int) string {
 	text = sqltext.QuoteReserved(text, mode, version)
-	if version < NewUTF8MB4Default && sqltext.Tokenize(text, mode).DefinesProgram() { // only stored programs need an explicit collation: for tables, the replica itself applies the old default
+	if version < NewUTF8MB4Default && sqltext.Tokenize(text, mode).DefinesProgram() { // only stored programs need an explicit collation: for tables, the replica itself applies the old default collation
 		text = ExplicitCollation(text, mode)
 	}
 	for {

@@ -35,9 +35,9 @@ func newRewriter(text string, c Context, s Session) rewriter {
 	return rewriter{Context: c, session: s, lexer: sqltext.NewLexer(text, c.Mode), editor: sqltext.Editor{Text: text}}
 }
 
-// run rewrites the statements of the text. If it cannot find the end of a statement with certainty,
-// it stops there. If the session is loading a dump, run then treats the dump as finished, because
-// the dump's footer may be in the unread text.
+// run rewrites the statements of the text. It stops at the first statement whose end cannot be
+// found with certainty. If it stops early while the session is loading a dump, the dump is
+// considered finished, because the dump's footer might be in the unread text.
 func (r *rewriter) run() {
 	text := r.editor.Text
 	for from := 0; from < len(text); {

@@ -29,8 +29,9 @@ type Context struct {
 }
 
 // Rewrite returns the text that the server should execute, and one warning for each rule that
-// applied. A statement that is replaced with SIGNAL gets its warning from the server instead.
-// Rewrite does not allocate for queries and data changes outside the mysql schema.
+// applied. If a statement is replaced with SIGNAL, no warning is returned for it, because the
+// server raises the warning. Rewrite does not allocate memory for queries and data changes outside
+// the mysql schema.
 func (s *Session) Rewrite(text string, c Context) (rewritten string, warnings []string) {
 	if !s.inDump() && !mayRewrite(text, c) {
 		s.pump = 0

@@ -24,8 +24,8 @@ var systemTables = strings.Fields(`
 // systemTablePrefixes cover families of system tables, including those of managed services.
 var systemTablePrefixes = []string{"audit_log_", "aurora_", "firewall_", "gtid_", "help_", "ndb_", "rds_", "replication_", "slave_", "time_zone", "wsrep_"}
 
-// systemObject skips a dump's statement if it recreates part of the mysql schema. It reports
-// whether it has skipped the statement.
+// systemObject skips a statement in a dump if the statement recreates part of the mysql schema. It
+// reports whether it has skipped the statement.
 func (r *rewriter) systemObject(s stmt) (skipped bool) {
 	if !definesSystemObject(s.Tokens, r.Schema) && !loadsSystemTable(s.Tokens, r.Schema) {
 		return false

@@ -9,8 +9,8 @@ import (
 const Needless = "it has no effect in the cluster"
 
 // Followed rewrites a statement from the binary log of an external source server, so that the
-// members can execute it. If the statement would stop replication on the members, it must be
-// skipped, and the second result gives the reason.
+// members can execute the statement. If the members must skip the statement, the second result
+// gives the reason. For example, some statements would stop replication on the members.
 func Followed(schema, text string, mode sqltext.Mode) (instead, why string) {
 	s := sqltext.Head(text, mode, maxTokens)
 	switch d := ddl.Parse(s); {

@@ -7,9 +7,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// Settable lists the harmless session variables that MySQL lets only privileged users set, with
-// their SQL types. The required privilege would also cover harmful variables, so clients do not get
-// it. They set each listed variable through a procedure in the mysql schema instead.
+// Settable maps the names of harmless session variables to their SQL types. MySQL lets only
+// privileged users set these variables. Clients do not get the required privilege, because it also
+// covers harmful variables. Instead, clients set each listed variable through a procedure in the
+// mysql schema.
 var Settable = map[string]string{
 	"internal_tmp_mem_storage_engine": "VARCHAR(64)",
 	"max_error_count":                 "BIGINT",
@@ -32,7 +33,8 @@ var fixedVariables = map[string][]string{
 	"sql_require_primary_key":            {"0", "off", "false"},
 }
 
-// dumpVariables are the variables that dumps set, but that clients lack the privilege to set.
+// dumpVariables lists the variables that dumps set. Clients lack the privilege to set these
+// variables.
 var dumpVariables = map[scope][]string{
 	scopeSession: {"sql_log_bin", "innodb_strict_mode"},
 	scopeGlobal:  {"gtid_purged", "gtid_slave_pos", "innodb_stats_auto_recalc", "log_bin_trust_function_creators", "log_output", "general_log", "slow_query_log"},
