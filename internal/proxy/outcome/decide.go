@@ -94,9 +94,9 @@ func contains(t sqltext.Tokens, words ...string) bool {
 	return slices.ContainsFunc(t, func(one sqltext.Token) bool { return one.Is(words...) })
 }
 
-// rowsResult rebuilds the response to an INSERT, UPDATE or DELETE on one table. It requires that
-// all logged changes belong to that table. The changes then cannot come from a trigger, because a
-// trigger cannot modify its own table.
+// rowsResult rebuilds the response to an INSERT, UPDATE or DELETE on one table. It succeeds only if
+// all logged changes belong to that table. This condition rules out changes made by a trigger,
+// because a trigger cannot modify its own table.
 func (s Statement) rowsResult(t sqltext.Tokens, d Done) (r protocol.Result, ok bool) {
 	rest := t.From(1)
 	for rest.Is(0, "low_priority", "high_priority", "quick", "into", "from") {

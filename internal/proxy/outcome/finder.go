@@ -40,7 +40,8 @@ type Lost struct {
 // Done describes what a command has committed.
 type Done struct {
 	Transactions int
-	// Rows is set if all changes are to one table. Only then are the following fields valid.
+	// Rows is set if all changes affect the same table. The following fields are valid only if Rows
+	// is set.
 	Rows                       bool
 	Schema, Table              string
 	Inserted, Updated, Deleted uint64
@@ -161,8 +162,7 @@ func (f *Finder) evict(end paxos.Instance) {
 	}
 }
 
-// countRows records in d how a transaction changed the rows of its table, if that can be
-// determined.
+// countRows adds the row changes of a transaction to d, if they can be determined.
 func (f *Finder) countRows(ctx context.Context, g gtid.GTID, d *Done) {
 	one := &gtid.Set{}
 	one.Add(g)
@@ -194,7 +194,7 @@ func (f *Finder) countRows(ctx context.Context, g gtid.GTID, d *Done) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
-	if f.await(ctx, one.String()) != nil { // until the server has applied the transaction, it may have an older table definition
+	if f.await(ctx, one.String()) != nil { // wait until the server has applied the transaction, because the server's table definition might be outdated until then
 		return
 	}
 	d.Schema, d.Table = table.Schema, table.Table
@@ -212,12 +212,12 @@ func (f *Finder) countRows(ctx context.Context, g gtid.GTID, d *Done) {
 // row changes are treated as unknown.
 const applyTimeout = 3 * time.Second
 
-// maxExact is the smallest integer that a floating-point comparison may consider equal to another
-// integer.
+// maxExact is 2^53. From this value upward, different integers can compare as equal when they are
+// converted to floating point.
 const maxExact = 1 << 53
 
-// identifiesRow reports whether the AUTO_INCREMENT column is the row's only key column, and its
-// value is small enough that an equality comparison cannot also match another row.
+// identifiesRow reports whether an equality test on the AUTO_INCREMENT column matches only this
+// row. The column must be the whole primary key, and its value must be less than maxExact.
 func identifiesRow(c rowevent.Change, column string) bool {
 	if column == "" || len(c.Key) != 1 || !strings.EqualFold(c.Key[0], column) {
 		return false
