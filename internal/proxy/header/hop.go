@@ -69,8 +69,8 @@ type Hop struct {
 // ErrRefused is wrapped by errors about a malformed or unauthenticated header.
 var ErrRefused = errors.New("hop refused")
 
-// StartsV2 reports whether b can be the beginning of a PROXY protocol version 2 header. No packet
-// from a MySQL client begins with those bytes.
+// StartsV2 reports whether b can be the beginning of a PROXY protocol version 2 header. A packet
+// from a MySQL client never begins like such a header.
 func StartsV2(b []byte) bool {
 	n := min(len(b), len(hopSignature))
 	return n > 0 && string(b[:n]) == hopSignature[:n]
