@@ -1,9 +1,9 @@
-// Package freshness makes a read on a follower wait until its server has applied everything that
-// the master had acknowledged when the read began.
+// Package freshness delays a read on a follower until the follower's server is up to date. The
+// server must have applied every write that the master had acknowledged when the read began.
 //
 // Concurrent callers share one request to the master and one request to the local server. Wait
 // returns nil only if the server has executed every write that was acknowledged to any client
-// before the call, except for recent writes within the lag that the caller allows.
+// before the call. The only exception is recent writes within the lag that the caller allows.
 package freshness
 
 import (
@@ -64,7 +64,7 @@ type round struct {
 	err  error
 }
 
-// New returns Reads for the local server.
+// New returns a Reads value for the local server.
 func New(log Log, j Journal, server Server) *Reads {
 	return &Reads{log: log, journal: j, server: server}
 }
@@ -138,7 +138,7 @@ func (r *Reads) runRound() error {
 		if err := r.journal.WaitThrough(ctx, i); err != nil {
 			return err
 		}
-		through = r.journal.Through() // read before the GTID set, so that the set covers this position
+		through = r.journal.Through() // read the log position before the GTID set, so that the set covers this position
 		if err := r.server.AwaitExecuted(ctx, r.journal.Executed().String()); err != nil {
 			return err
 		}
