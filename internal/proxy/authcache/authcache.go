@@ -54,8 +54,8 @@ type Record struct {
 }
 
 const (
-	// maxPasswordUsers and maxPasswordsPerUser limit the size of the cache. A user name can have
-	// one password for each host, and two while a password is being rotated.
+	// maxPasswordUsers and maxPasswordsPerUser limit the size of the cache. One user name can have
+	// several passwords: one for each host, or two for a host whose password is being rotated.
 	maxPasswordUsers    = 10_000
 	maxPasswordsPerUser = 8
 	maxPassword         = 256 // maximum password length in bytes, as in caching_sha2_password

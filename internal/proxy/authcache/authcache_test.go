@@ -33,7 +33,7 @@ func TestCachedPasswordLookupRequiresValidScramble(t *testing.T) {
 	if _, ok := other.Find("app", []byte("abcdefghijklmnopqrst"), wire.Scramble("first", nonce)); ok {
 		t.Error("a response to another nonce was accepted")
 	}
-	for _, r := range records { // try each field of the record as its key
+	for _, r := range records { // try each field of the record as the decryption key
 		for _, key := range [][]byte{r.Verifier, r.Sealed[:min(32, len(r.Sealed))]} {
 			if got, err := unseal("app", key, r.Sealed); err == nil {
 				t.Errorf("decrypted without the client: %q", got)
