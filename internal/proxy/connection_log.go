@@ -8,8 +8,8 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
-// ConnectionEvent reports a client's login, failed login or disconnection. Only the member that the
-// client is connected to reports it.
+// ConnectionEvent describes a client's login, failed login or disconnection. The event is reported
+// only by the member that the client is connected to.
 type ConnectionEvent struct {
 	Kind   ConnectionEventKind
 	At     time.Time
@@ -18,9 +18,9 @@ type ConnectionEvent struct {
 	TLS    bool
 	// User, Schema and Plugin come from the login packet; they are empty if none was received.
 	User, Schema, Plugin string
-	// Server is the address of the member whose mysqld runs the session. It is empty for this
-	// node's own mysqld. Connection is the session's connection ID on that mysqld, or 0 if no ID is
-	// assigned yet.
+	// Server is the address of the member whose mysqld runs the session. The address is empty for
+	// this node's own mysqld. Connection is the session's connection ID on that mysqld, or 0 if no
+	// ID is assigned yet.
 	Server     string
 	Connection uint32
 	// Lasted is how long the client has been connected.
@@ -41,8 +41,8 @@ const (
 	SessionEnded
 )
 
-// loginState records whether a session has had a successful or a refused login. The session's mu
-// guards it.
+// loginState tracks whether a session has had a successful login, and whether it has had a refused
+// login. It is guarded by session.mu.
 type loginState struct{ loggedIn, refused bool }
 
 // reportEvent counts a connection event and passes it to Options.OnConnection. The caller holds mu.
@@ -68,8 +68,8 @@ func reportEvent(s *session, k ConnectionEventKind, f wire.Error) {
 	})
 }
 
-// reportEnd reports the end of a session as a connection event. If the session never tried to log
-// in, as with a health check, reportEnd reports it only if the connection was refused.
+// reportEnd reports the end of a session as a connection event. A session that never tried to log
+// in, such as a health check, causes an event only if its connection was refused.
 func reportEnd(s *session, why ending) {
 	v := &s.loginState
 	switch {

@@ -94,9 +94,9 @@ func (w resolvedRoute) greet(conn net.Conn, down *connReader, hop header.Hop, pr
 }
 
 // markedGreeting reads the server greeting from the member that a client is forwarded to. That
-// member sends a marker message before the greeting. Any packets before the marker are discarded,
-// because the member sent them before it recognized the connection as forwarded. If the member
-// sends an error packet instead of the greeting, no marker precedes it.
+// member sends a marker message before the greeting. Any packets before the marker are discarded:
+// the member had not yet recognized the connection as forwarded when it sent them. If the member
+// sends an error packet instead of the greeting, the error packet has no marker.
 func markedGreeting(down *connReader) ([]byte, error) {
 	var got []byte
 	marker := string(protocol.Marker.Append(nil))

@@ -29,7 +29,7 @@ type dispatcher struct {
 	waiting      bool   // the client has sent a command that has not yet been forwarded or answered
 	intercepting bool   // an Interceptor is responding
 	streaming    bool   // the Interceptor's response is an unbounded stream
-	peerOpaque   bool   // the member that forwards the session runs an earlier release, and has stopped parsing the session
+	peerOpaque   bool   // the session is forwarded by a member with an earlier release, and that member has stopped parsing the session
 	last         byte   // the code of the last command; 0 after the login
 	sentAt       uint64 // the newest chosen log position when the last command was sent
 
@@ -187,7 +187,7 @@ func (d *dispatcher) forward(payload []byte, o protocol.Observer) error {
 	s.mu.Lock()
 	if !d.connected() && (s.ending != nil || protocol.HasResponse(code) || len(payload) == wire.MaxPayload) {
 		s.mu.Unlock()
-		return errDetached // a command that expects no response is exempt, because the session state has already recorded it
+		return errDetached // a command without a response is not reported as failed, because the session state has already recorded its effect
 	}
 	switch code {
 	case wire.ComChangeUser:

@@ -46,9 +46,9 @@ func (p *Proxy) Drain(ctx context.Context, busy Busy) (left int, err error) {
 }
 
 // DrainAll drains the sessions of both ports, regardless of their route, before the node shuts
-// down. New connections to the read-write port wait, and those to the read-only port are refused.
-// An opaque session (TLS passthrough) that is forwarded to another member stays open until its
-// client or that member closes it. DrainAll returns the number of remaining sessions.
+// down. New connections to the read-write port wait, and new connections to the read-only port are
+// refused. If an opaque session (TLS passthrough) is forwarded to another member, it stays open
+// until its client or that member closes it. DrainAll returns the number of remaining sessions.
 func (p *Proxy) DrainAll(ctx context.Context, busy Busy) (left int) {
 	start := time.Now()
 	before := 0
@@ -97,7 +97,8 @@ func (p *Proxy) Resume() {
 }
 
 // startDrain starts drain d, and returns false if a drain is already in progress. During the drain,
-// new client connections must wait, including those that are already being connected to a server.
+// new client connections must wait, even if the proxy has already begun to connect them to a
+// server.
 func (pt *port) startDrain(d *drain) bool {
 	if !pt.drain.CompareAndSwap(nil, d) {
 		return false

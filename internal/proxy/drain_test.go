@@ -48,10 +48,10 @@ func startLoad(db *sql.DB, workers int, pause time.Duration) *load {
 	return l
 }
 
-// end stops the load and checks its failures. The callback mayRace receives the number of failures,
-// and reports whether races between a command and the close of its connection can explain that
-// number. A failure of this kind must be a lost connection, or an error that says that the command
-// was not executed.
+// end stops the load and checks its failures. A command is allowed to fail only if it raced with
+// the close of its connection. The callback receives the number of failures, and reports whether
+// such races can explain that number. The failure must be either a lost connection, or an error
+// that says that the command was not executed.
 func (l *load) end(t *testing.T, mayRace func(failures int64) bool) {
 	t.Helper()
 	close(l.stop)
@@ -182,8 +182,8 @@ func drainUnderLoad(t *testing.T, master *node, s *realServer, addr string, paus
 	}
 	// A command that races with the close of its connection is not executed. The race can occur
 	// after a client's pause, or in a forwarded session, where the close passes through two
-	// proxies. A busy client that is connected directly to the master is affected only if it is
-	// starved of CPU. The master then counts the command in PortStats.Late.
+	// proxies. A busy client that is connected directly to the master is affected only if the
+	// client is starved of CPU. In that case, the master counts the command in PortStats.Late.
 	l.end(t, func(failures int64) bool {
 		late := int64(master.Stats().RW.Late - before.Late)
 		return pause > 0 || addr != master.rw || failures <= late

@@ -25,7 +25,7 @@ type drainer struct {
 	inspected atomic.Bool // the session has been inspected during the current drain
 }
 
-// active reports whether a drain is in progress that requires the session to leave its server.
+// active reports whether a drain currently requires the session to leave its server.
 func (d *drainer) active() bool {
 	s := d.s
 	drain := d.s.port.drain.Load()
@@ -56,8 +56,8 @@ func (d *drainer) postpone(o *state.Obstacle) {
 	}
 }
 
-// counts reports whether a drain of this node must wait for the session. A session that is already
-// ending still counts until all its output has been sent to the client. That output can include a
+// counts reports whether a drain of this node must wait for the session. If the session is already
+// ending, the drain waits until all output has been sent to the client. That output can include a
 // response that is rebuilt from the log.
 func (d *drainer) counts() bool {
 	s := d.s
@@ -102,8 +102,8 @@ func (d *drainer) sweep(grace time.Duration) (ask bool) {
 }
 
 // responded is called before the last part of a response is written to the client. If a drain must
-// close the session, responded arranges for the connection to close together with that response.
-// The client's connection pool then notices the close before it sends another command.
+// close the session, this method makes the connection close together with that response. The
+// client's connection pool thus notices the close before it sends another command.
 func (d *drainer) responded() {
 	s := d.s
 	if cap(s.dispatcher.packet) > maxIdleBuffer {
@@ -135,8 +135,8 @@ func (d *drainer) ending() ending {
 }
 
 // returnsCommands reports whether the session's unexecuted commands must be sent back to the member
-// that forwarded them. They are sent back, after a marker message, if the session was drained and
-// the forwarding member runs an earlier release.
+// that forwarded them. This is necessary if the session was drained and the forwarding member runs
+// an earlier release. The commands are sent after a marker message.
 func (d *drainer) returnsCommands() bool {
 	s := d.s
 	return s.ending.kind == endDrained && (s.hop.Version == header.Markers || s.hop.Version == header.Positions) &&

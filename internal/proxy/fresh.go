@@ -50,8 +50,9 @@ func (p *Proxy) SetReads(r Reads) { p.reads.Store(&r) }
 // through the user variable @phxsql_reads.
 type readPolicy struct {
 	value string // the value of the user variable; "" selects the node's default
-	// changed is set after a command that may have assigned @phxsql_reads. direct is set if that
-	// command was a SET statement and did not run any stored program that has side effects.
+	// The field changed is set after a command that may have assigned @phxsql_reads. The field
+	// direct is set if that command was a SET statement, and ran no stored program with side
+	// effects.
 	changed, direct bool
 }
 
@@ -87,9 +88,9 @@ func (p *readPolicy) await(s *session, c *state.Command) error {
 }
 
 // settleGTIDs ensures that a command on the read-only port sees the server's complete GTID set.
-// Batched apply leaves temporary gaps in that set, so settleGTIDs waits until they are filled. The
-// set cannot change under a global read lock. settleGTIDs therefore also runs this wait before a
-// command that takes that lock, and before the next command.
+// Batched apply leaves temporary gaps in that set, so settleGTIDs waits until the gaps are filled.
+// Gaps cannot be filled under a global read lock. settleGTIDs therefore also waits before a command
+// that takes that lock, and again before the command that follows it.
 //
 // A command that only waits for a GTID set cannot see the gaps. While such a command runs, batched
 // apply continues, but the GTIDs of each batch are added to the set without delay.
@@ -132,9 +133,9 @@ func readsData(c *state.Command) bool {
 	return c.Analysis.Effects&statement.ReadsData != 0 || code == wire.ComStmtPrepare || code == wire.ComInitDB || code == wire.ComFieldList
 }
 
-// observe records whether a command may assign @phxsql_reads. It returns true if the command's
-// text, or a stored program that the command may run, contains an explicit assignment to that
-// variable.
+// observe notes whether a command might assign @phxsql_reads. It returns true if it finds an
+// explicit assignment to that variable, either in the command's text or in a stored program that
+// the command can run.
 func (p *readPolicy) observe(c *state.Command, programs state.Programs) bool {
 	if c.Code() == wire.ComReset {
 		*p = readPolicy{}

@@ -12,14 +12,14 @@ import (
 )
 
 // Guard checks statements before the local server executes them. It handles statements that
-// followers could not reproduce without its intervention. The Guard also checks the sessions that
-// other members forward to this node, regardless of which release those members run.
+// followers could not otherwise reproduce. The Guard also checks the sessions that other members
+// forward to this node, whichever release those members run.
 type Guard interface {
 	// Concerns reports whether Admit must be called for a statement. It is called for every query,
 	// and must be cheap.
 	Concerns(text []byte) bool
 	// Admit is called before the command is executed. It returns a *wire.Error to reject the
-	// command. Otherwise it may return a function done, which is called when the response is
+	// command. Otherwise it can return an optional callback, which is called when the response is
 	// complete and must not block. The context is canceled when the session ends.
 	Admit(ctx context.Context, c *GuardedCommand) (done func(), err error)
 }
@@ -140,8 +140,8 @@ func (d *dispatcher) countRows(sql string) (int, error) {
 	return len(r.Rows), nil
 }
 
-// guardObserver notifies the Guard when a response is complete. If its state field is not nil, it
-// also records each newly prepared statement in that guardState.
+// guardObserver notifies the Guard when a response is complete. If guardObserver.state is not nil,
+// each newly prepared statement is also recorded there.
 type guardObserver struct {
 	next     protocol.Observer // can be nil
 	state    *guardState

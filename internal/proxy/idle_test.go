@@ -13,8 +13,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/pki"
 )
 
-// 5,000 idle sessions fit into 100 MB. The other ends of the connections are kept as bare file
-// descriptors, so that they do not add to the measurement.
+// The proxy must hold 5,000 idle sessions in 100 MB. The test keeps its own ends of the connections
+// as bare file descriptors, so that they do not add to the measurement.
 func TestIdleSessionsUseLittleMemory(t *testing.T) {
 	const (
 		sessions = 200

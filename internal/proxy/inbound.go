@@ -220,7 +220,7 @@ func (in *inbound) loginDone() { in.loginOnce.Do(func() { close(in.loginSent) })
 func (in *inbound) login(packet, rest []byte) ([]byte, bool) {
 	s, h := in.s, &in.s.handshake
 	s.mu.Lock()
-	h.PassCompression = s.hopped() // do not terminate compression for a forwarded session: a forwarding member of an earlier release would pass compressed control messages on to its client
+	h.PassCompression = s.hopped() // do not terminate compression for a forwarded session: if the forwarding member runs an earlier release, it would pass compressed control messages on to its client
 	h.Track = s.port.rw && s.port.proxy.opt.Inspector != nil && s.hop.Version < header.Notices
 	step, err := h.FromClient(packet)
 	if _, compressed := s.client.(*wire.Compressed); h.Compression != 0 && !compressed {
@@ -289,7 +289,7 @@ func (in *inbound) skipLongCommand() (skipped byte) {
 	}
 }
 
-// linger reads and discards what the client still sends after the session has ended. Closing a
+// linger reads and discards any bytes that the client sends after the session has ended. Closing a
 // socket with unread bytes would reset the connection, and the client could lose the last response.
 // If the argument is true, linger sends the bytes back to the forwarding member instead of
 // discarding them.

@@ -53,7 +53,8 @@ func (in *inspections) inventory(s *session) (*state.Inventory, error) {
 	return inventory, nil
 }
 
-// encoded returns the session's inventory as JSON, for the response to protocol.ComInspect.
+// encoded returns the session's inventory (its locks and other resources) as JSON, for the response
+// to protocol.ComInspect.
 func (in *inspections) encoded(s *session) []byte {
 	b, err := json.Marshal(in.local(s))
 	if err != nil || len(b) >= wire.MaxPayload {

@@ -23,7 +23,8 @@ type Interceptor interface {
 	Answer(ctx context.Context, x *Exchange) error
 }
 
-// Interceptors is a chain in which the first interceptor that takes a command responds to it.
+// Interceptors is a chain of interceptors. A command is answered by the first interceptor whose
+// Takes method returns true.
 type Interceptors []Interceptor
 
 // Takes implements Interceptor.
@@ -49,8 +50,8 @@ func (a Interceptors) Answer(ctx context.Context, x *Exchange) error {
 // handles a command.
 const InterceptPrefix = 256 // some tools begin a statement with a long comment
 
-// Exchange is an intercepted command that awaits its response, together with its session. Only the
-// responding goroutine may call its methods.
+// Exchange holds an intercepted command and its session until the command is answered. Only the
+// goroutine that answers the command may call the methods of an Exchange.
 type Exchange struct {
 	Command  byte
 	Argument []byte // the payload after the command byte; for a query, its text
@@ -153,8 +154,9 @@ func (x *Exchange) Query(sql string) (columns []string, rows [][][]byte, err err
 	return columns, rows, nil
 }
 
-// Amend runs a statement in the session and responds with the server's result, after passing each
-// value through edit. If any value changes, the statement gets a warning with the given text.
+// Amend runs a statement in the session, passes each value of the result through the callback, and
+// sends the edited result to the client. If any value changes, the statement gets a warning with
+// the given text.
 func (x *Exchange) Amend(sql string, edit func(string) string, warning string) error {
 	r, err := x.execute(sql)
 	if err != nil {

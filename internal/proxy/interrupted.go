@@ -25,8 +25,9 @@ type Outcomes interface {
 type interruption struct {
 	lost outcome.Lost
 	seq  byte // sequence number of the response packet
-	// resolved is set once it is certain that the command has committed nothing. returned is set if
-	// the old master's proxy sent the command back to this node without passing it to a server.
+	// The field resolved is set once it is certain that the command has committed nothing. The
+	// field returned is set if the old master's proxy sent the command back to this node without
+	// passing it to a server.
 	resolved, returned bool
 }
 
@@ -79,8 +80,9 @@ func (i *interruption) retry(d *dispatcher) error {
 }
 
 // renamesTables reports whether the command is RENAME TABLE, which must not be retried on a new
-// master. A tool that swaps tables relies on its RENAME being queued ahead of blocked writers. On a
-// new master, the writers could run first, and write to the table that is being replaced.
+// master. Tools that swap tables need their RENAME to stay ahead of the blocked writers in the lock
+// queue. On a new master, the writers could run first, and write to the table that is being
+// replaced.
 func renamesTables(d *dispatcher) bool {
 	return ddl.ParseText(d.command.Text, d.command.Mode).Is(ddl.Rename, ddl.Table)
 }

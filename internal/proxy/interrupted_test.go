@@ -98,8 +98,8 @@ func (l *failoverFixture) checkVariable(t *testing.T, when, want string) {
 	}
 }
 
-// After a failover, the client gets an error at the next statement that depends on its lost
-// transaction, and the session continues.
+// A failover rolls back the client's open transaction. The next statement that depends on that
+// transaction gets an error, but the session continues.
 func TestFailoverRollsBackOpenTransaction(t *testing.T) {
 	for _, next := range []string{"INSERT INTO k (v) VALUES ('gone')", "COMMIT", "ROLLBACK"} {
 		l := startFailoverFixture(t)

@@ -34,9 +34,10 @@ type loginID struct {
 // errIDInUse means that the server assigned a connection ID that another client received at login.
 var errIDInUse = errors.New("the connection ID belongs to another session")
 
-// register records the connection ID from a server's greeting. If another client received the same
-// ID at login, register returns errIDInUse, unless the server offers that ID twice in a row. For a
-// migrating session, the new ID is checked but not recorded, because the client never sees it.
+// register records the connection ID from a server's greeting. It returns errIDInUse if another
+// client received the same ID at login. As an exception, an ID is accepted if the server offers it
+// to this session twice in a row. For a migrating session, the new ID is checked but not recorded,
+// because the client never sees it.
 func (l *loginIDs) register(s *session, greeting []byte, migrating bool) error {
 	if len(greeting) < wire.HeaderSize || len(greeting) < wire.HeaderSize+wire.PayloadLen(greeting) {
 		return nil
@@ -80,8 +81,8 @@ func (l *loginIDs) find(id uint32) *session {
 	return l.byID[id]
 }
 
-// Known looks up the client that received the given connection ID when it logged in on this node.
-// It returns that client only if its session has since migrated and now has a different ID.
+// Known returns the client that received the given connection ID at its login on this node. The
+// result is empty unless the client's session has since migrated and now has a different ID.
 func (p *Proxy) Known(id uint32) []Client {
 	s := p.rw.logins.find(id)
 	if s == nil {

@@ -44,8 +44,8 @@ type migration struct {
 	interrupted *interruption
 
 	// closedByServer is set if the old server has closed the connection. If that server is still
-	// the master, it ended the session deliberately (KILL, wait_timeout), and the session must not
-	// be reconnected.
+	// the master, the close was deliberate (KILL, wait_timeout), and the session must not be
+	// reconnected.
 	closedByServer bool
 	epoch          uint64 // a log position within the old master's epoch; 0 if unknown
 	version        uint64 // version of the route by which the session was connected to the old server
@@ -87,8 +87,9 @@ func (m *migration) detach() {
 	m.enter(detached)
 }
 
-// handOff detaches the session from a master that is draining, unless the session cannot migrate
-// yet. It returns errDetached if the session was detached. The caller has acquired the dispatcher.
+// handOff detaches the session from a master that is being drained, if the session is ready to
+// migrate. It returns errDetached if the session was detached. The caller has acquired the
+// dispatcher.
 func (m *migration) handOff() error {
 	s, d := m.s, &m.s.dispatcher
 	var inventory *state.Inventory
@@ -150,7 +151,7 @@ func (m *migration) detachFromLost() bool {
 }
 
 // evict detaches the session from a server that is no longer the master. If the session cannot
-// migrate, evict ends it and returns false. The caller holds mu.
+// migrate, evict ends the session and returns false. The caller holds mu.
 func (m *migration) evict(reason string) bool {
 	switch {
 	case m.detachFromLost():
@@ -179,9 +180,9 @@ func (m *migration) serverClosed() {
 
 var errLoginLost = &state.Obstacle{Reason: state.Authentication, Detail: "the connection to the master was lost during the login"}
 
-// handleDrainMarker handles the marker message with which a master of an earlier release ends a
-// drained session. The marker means that any unanswered command was not executed. The caller holds
-// mu, and must write the last response to the client afterward.
+// handleDrainMarker handles the marker message that ends a drained session. Only masters that run
+// an earlier release send this marker. It means that any unanswered command was not executed. The
+// caller holds mu, and must write the last response to the client afterward.
 func (m *migration) handleDrainMarker() {
 	s, c := m.s, &m.s.conversation
 	if !m.applies() || c.ClientBusy() && (!c.Unanswered() || len(s.dispatcher.packet) > wire.MaxPayload) || c.Streaming() {
@@ -201,7 +202,7 @@ func (m *migration) fail(err error) {
 	}
 }
 
-// failure counts a failed migration in the statistics, and returns how the session must end. The
+// failure adds a failed migration to the statistics, and returns how the session must end. The
 // caller holds mu.
 func (m *migration) failure(kind endKind, err error) ending {
 	o, ok := errors.AsType[*state.Obstacle](err)

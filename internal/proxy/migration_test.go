@@ -225,7 +225,8 @@ func work(conn *sql.Conn, i int) error {
 }
 
 // A session that cannot migrate delays a switchover, and its client is told which session state was
-// lost. As long as the session relies on a lock, no other session can acquire that lock.
+// lost. While the session believes that it holds a lock, other sessions must not be able to acquire
+// that lock.
 func TestUnmigratableSessionDelaysDrain(t *testing.T) {
 	n := startNodes(t)
 	for _, c := range []struct{ makes, held string }{
@@ -300,7 +301,8 @@ func TestUserLocksAreNotRestoredAfterFailover(t *testing.T) {
 	}
 }
 
-// After a migration, a statement still uses the default schema that it was prepared with, if any.
+// After a migration, a prepared statement still uses the default schema, if any, that was in effect
+// when the statement was prepared.
 func TestPreparedStatementsKeepTheirSchema(t *testing.T) {
 	n := startNodes(t)
 	for _, first := range []string{"t", ""} {
@@ -358,7 +360,7 @@ func TestPreparedStatementsKeepWeekFormatAfterSwitchover(t *testing.T) {
 }
 
 // A user variable with more than 30 decimal places cannot be copied to another server, because no
-// expression shows all its digits. The value must not be silently truncated.
+// SQL expression can read all digits of the value. The value must not be silently truncated.
 func TestLongDecimalIsNotTruncated(t *testing.T) {
 	n := startNodes(t)
 	conn, err := openDB(t, n.all[0].rw, "sha2", func(*mysql.Config) {}).Conn(t.Context())

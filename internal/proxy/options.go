@@ -20,12 +20,12 @@ import (
 type Options struct {
 	// Socket is the path of the local server's Unix socket.
 	Socket string
-	// Gate reports whether this node may currently respond as the master: it is the leader and its
-	// lease is valid. It is called for each chunk of data of a local read-write session, and must
-	// be cheap. If nil, the gate is always open.
+	// Gate reports whether this node is currently allowed to respond as the master, that is,
+	// whether it is the leader and has a valid lease. Gate is called for each chunk of data in a
+	// local read-write session, and must be cheap. If Gate is nil, the gate is always open.
 	Gate func() bool
-	// Key returns the local server's RSA key. Without it, plaintext clients cannot complete their
-	// first login to a caching_sha2_password account; TLS clients can.
+	// Key returns the local server's RSA key. Without the key, clients need TLS to complete their
+	// first login to a caching_sha2_password account.
 	Key protocol.KeySource
 	// TLS, if set, makes the proxy terminate client TLS. If it is nil, TLS passes through to the
 	// server. Such sessions are called opaque, because the proxy cannot parse them.
@@ -43,8 +43,8 @@ type Options struct {
 	// the member supports, and whether the member passes TLS through to its server. If Peer is nil,
 	// the proxy assumes the newest version and no passthrough.
 	Peer func(addr string) (v header.Version, passesTLS bool)
-	// Outcomes determines the outcome of commands whose master was lost. If nil, their outcome is
-	// unknown.
+	// Outcomes determines the outcome of commands whose master was lost. If Outcomes is nil, the
+	// outcome of these commands is reported as unknown.
 	Outcomes Outcomes
 	// Revocations, if set, delays the local server's response to a REVOKE statement until the
 	// statement has taken full effect.
@@ -62,20 +62,21 @@ type Options struct {
 	// without delay. It is called before a statement that waits for that set. The returned function
 	// is called when the statement has ended.
 	HurryGTIDs func() (done func())
-	// DialServer connects to the local server so that the server sees the client's own address. It
-	// is used after SetClientAddresses enables it. Otherwise the server sees every client as
-	// 'user'@'localhost'.
+	// DialServer connects to the local server in such a way that the server sees the client's own
+	// address. DialServer is used only if it is enabled with SetClientAddresses. Otherwise the
+	// server sees every client as 'user'@'localhost'.
 	DialServer func(ctx context.Context, client netip.AddrPort) (net.Conn, error)
 	// Member reports whether an IP address may belong to another member. If Member is nil, every
 	// address is treated as a possible member.
 	Member func(netip.Addr) bool
-	// Trusted lists the networks whose connections begin with a PROXY protocol header (version 1 or
-	// 2) that carries the client's address.
+	// Trusted holds the networks of trusted load balancers. Connections from these networks begin
+	// with a PROXY protocol header (version 1 or 2) that carries the client's address.
 	Trusted []netip.Prefix
 	// NativeHash returns the mysql_native_password hash of an account whose logins the proxy
 	// converts; see protocol.Config.NativeHash.
 	NativeHash func(user string) []byte
-	// Passwords caches the passwords that clients have logged in with. If nil, none are cached.
+	// Passwords is the cache of the passwords that clients have logged in with. If it is nil, no
+	// passwords are cached.
 	Passwords *authcache.Cache
 	// OnConnection, if set, is called for each login, failed login and end of a session. It must not
 	// block or call the proxy.
@@ -134,14 +135,14 @@ const (
 	// route is known.
 	minRetryDelay = 5 * time.Millisecond
 	maxRetryDelay = 100 * time.Millisecond
-	// masterLossTimeout is the longest time for which a failed master may still appear healthy to
-	// this node.
+	// masterLossTimeout is the longest time that this node can take to notice that the master has
+	// failed.
 	masterLossTimeout = 3 * time.Second
-	// epochTimeout is how long this node may take to learn of a new epoch after the new master has
+	// epochTimeout is how long this node waits to learn of a new epoch, after the new master has
 	// begun serving clients.
 	epochTimeout = 500 * time.Millisecond
-	// gateTimeout is how long a response is held back while the gate is closed. It is longer than
-	// the time that a master keeps mysqld running after its lease expires.
+	// gateTimeout is how long a response is held back while the gate is closed. A master whose
+	// lease has expired stops its mysqld in less than this time.
 	gateTimeout = 2 * time.Second
 	// errorWriteTimeout bounds the writing of an error packet to a client.
 	errorWriteTimeout = 200 * time.Millisecond
@@ -155,14 +156,15 @@ const (
 	lingerTimeout = 500 * time.Millisecond
 	// cutTimeout limits how long Cut waits for the sessions to close.
 	cutTimeout = time.Second
-	// minDrainAge is how long a session must have been connected before a drain may close it
-	// immediately after a response. Drivers do not expect a close right after the login.
+	// minDrainAge is the minimum age of a session that a drain closes immediately after a response.
+	// The minimum exists because drivers do not expect a close right after the login.
 	minDrainAge = 50 * time.Millisecond
-	// loginGrace is how long a draining session may be idle during its login. Some health checks
-	// connect and never log in.
+	// loginGrace is how long a drain waits for a session that is idle during its login. The wait is
+	// limited because some health checks connect and never log in.
 	loginGrace = 250 * time.Millisecond
-	// nextCommandGrace is the idle time after which a drain closes a session whose client is
-	// expected to send another command. On a busy machine, that command can be delayed.
+	// nextCommandGrace is how long a drain waits for an idle client that is expected to send
+	// another command. After this time, the session is closed. The wait is needed because a busy
+	// machine can delay the command.
 	nextCommandGrace = 500 * time.Millisecond
 	// opaqueGraceFactor multiplies DrainGrace for opaque sessions (TLS passthrough), which must be
 	// idle for longer before a drain closes them.

@@ -29,8 +29,8 @@ func (o *origin) address(socket net.Conn) netip.AddrPort {
 	return header.Unmapped(addrPort(socket.RemoteAddr()))
 }
 
-// hopHeader returns the header with which a client is forwarded to another member. The caller sets
-// its version.
+// hopHeader returns the header with which a client is forwarded to another member. The caller must
+// set the header's version.
 func (p *Proxy) hopHeader(client netip.AddrPort, socket net.Conn) header.Hop {
 	return header.Hop{Client: client, Local: addrPort(socket.LocalAddr()), Node: p.opt.Node, Sent: time.Now()}
 }

@@ -52,9 +52,9 @@ func (s *session) greet(b []byte) (again bool) {
 	}
 }
 
-// markGreeting sends the greeting marker that a forwarding member expects, followed by b. If the
-// server was given the wrong client address when the session connected, markGreeting sends nothing.
-// Its first result is then true, which means that the session must reconnect to the server.
+// markGreeting sends the greeting marker that a forwarding member expects, followed by b. It sends
+// nothing if the server connection was opened with the wrong client address. In that case, the
+// first result is true, and the session must reconnect to the server.
 func (s *session) markGreeting(b []byte) (again, ok bool) {
 	s.mu.Lock()
 	marks := s.hop.Version >= header.Markers
@@ -85,7 +85,7 @@ func (s *session) deliver(b []byte) bool {
 	if gated && !s.awaitRevocations() {
 		return false
 	}
-	chosen := s.port.chosen(gated) // read the position before checking the gate, so that it is certain to belong to this node's epoch as master
+	chosen := s.port.chosen(gated) // read the log position first: if the gate is open afterward, the position belongs to this node's epoch as master
 	if gated && !s.port.proxy.opt.Gate() && !s.awaitGate() {
 		return false
 	}
@@ -195,8 +195,8 @@ func (s *session) appendMessages(b []byte) []byte {
 // awaitGate holds a response back while this node cannot be sure that it is the master. It returns
 // false if the client must not get the response.
 //
-// If the gate opens again, the response is safe to send, because no other node was the master in
-// the meantime: all sessions are closed before the gate opens for a new epoch.
+// If the gate opens again, the response is safe to send. No other node can have been the master in
+// the meantime, because all sessions are closed before the gate opens for a new epoch.
 func (s *session) awaitGate() bool {
 	s.serverReader.leave()
 	for limit := time.Now().Add(gateTimeout); await(nil, s.done, minRetryDelay); {

@@ -86,8 +86,8 @@ func (pt *port) routeFor(forwarded bool) resolvedRoute {
 	return w
 }
 
-// gated reports whether responses on route r may be sent only while the gate is open, that is,
-// while this node holds the lease.
+// gated reports whether responses on route r require an open gate. The gate is open only while this
+// node holds the lease.
 func (pt *port) gated(r Route) bool { return pt.rw && r.Kind == RouteLocal }
 
 // chosen returns the newest log position that this node knows to be chosen. It returns 0 if its
@@ -114,8 +114,8 @@ func (pt *port) currentVersion() uint64 {
 	return pt.version
 }
 
-// setRoute changes the route. A session whose server is no longer the master ends only when another
-// master is known. Until then, the old master may still finish running statements.
+// setRoute changes the route. Sessions of the old master stay open until another master is known,
+// so that the old master can still finish running statements.
 func (pt *port) setRoute(r Route) {
 	pt.mu.Lock()
 	if pt.route == r {

@@ -120,8 +120,8 @@ func (p *Proxy) serve(pt *port, ln net.Listener) error {
 // current servers.
 func (p *Proxy) SetRoute(r Route) { p.rw.setRoute(r) }
 
-// SetLocal sets whether the local server may serve the read-only port. If not, new connections get
-// an error with the reason, and the port's open sessions end.
+// SetLocal sets whether the local server may serve the read-only port. If the first argument is
+// false, the port's open sessions end, and new connections get an error with the given reason.
 func (p *Proxy) SetLocal(ok bool, reason string) {
 	if ok {
 		p.ro.setRoute(Local())
@@ -162,7 +162,7 @@ func (p *Proxy) cut(pt *port, reason string) int {
 	return len(cut)
 }
 
-// Close closes the listeners, ends every session and waits for them.
+// Close closes the listeners, ends all sessions, and waits until the sessions have ended.
 func (p *Proxy) Close() error {
 	p.mu.Lock()
 	if p.closed {

@@ -19,8 +19,8 @@ import (
 // While a session is detached from its server, no goroutine acquires its dispatcher. The goroutine
 // of session.run can therefore use dispatcher.state without a lock.
 
-// review reports whether a detached session may be able to continue on another server. If it
-// cannot, review ends the session.
+// review checks whether a detached session still has a chance to continue on another server. If
+// not, review ends the session and returns false.
 func (m *migration) review() bool {
 	s := m.s
 	s.mu.Lock()
@@ -51,10 +51,10 @@ func (m *migration) timeLeft() time.Duration {
 	return m.s.port.proxy.limits.Load().hold - time.Since(m.since)
 }
 
-// checkEpoch decides whether a session may reconnect after its server has closed the connection
-// while the route stayed the same. The route stays the same if a node fails and then becomes the
-// master again. If the old epoch has ended, the close was caused by that failure rather than being
-// deliberate, so the session may reconnect.
+// checkEpoch handles a session whose server has closed the connection although the route is
+// unchanged. Normally such a close is deliberate, and the session must not reconnect. However, the
+// route is also unchanged if a node fails and then becomes the master again. checkEpoch recognizes
+// this case by the end of the old epoch, and allows the session to reconnect.
 func (m *migration) checkEpoch(w resolvedRoute) {
 	s := m.s
 	s.mu.Lock()
@@ -175,8 +175,8 @@ func (m *migration) secure(conn *client.Conn, server net.Conn, login *wire.Login
 }
 
 // restore recreates the session's state on the new server. If the client's first login was
-// interrupted, restore completes that login instead. It then dispatches any interrupted command. It
-// runs concurrently with the goroutine that reads from the server.
+// interrupted, restore completes that login instead. Afterward, restore dispatches any interrupted
+// command. It runs concurrently with the goroutine that reads from the server.
 func (m *migration) restore(login protocol.Step) (err error) {
 	s, d := m.s, &m.s.dispatcher
 	if login.LoggedIn {

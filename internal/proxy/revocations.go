@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Revocations tracks committed REVOKE statements that the agent must complete before they take
-// effect on the local server. It finds these statements in the binary log. It therefore also
+// Revocations tracks committed REVOKE statements that take effect on the local server only after
+// the agent has completed them. Revocations finds these statements in the binary log, so it also
 // detects a REVOKE in a stored program or in an opaque session (TLS passthrough).
 type Revocations interface {
 	// Pending reports whether a connection has executed a REVOKE statement that the agent must
@@ -20,7 +20,7 @@ type Revocations interface {
 const revocationTimeout = 10 * time.Second
 
 // awaitRevocations holds a response back until the session's REVOKE statements have taken effect.
-// If that fails or times out, it ends the session and returns false.
+// If the wait fails or times out, awaitRevocations ends the session and returns false.
 func (s *session) awaitRevocations() bool {
 	r := s.port.proxy.opt.Revocations
 	if r == nil {

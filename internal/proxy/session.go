@@ -42,11 +42,11 @@ type session struct {
 	viaMember bool               // the target is another member's proxy, which sends control messages
 	connected time.Time          // when the server connection was made
 	attempt   context.CancelFunc // interrupts the attempt to connect
-	shownAddr netip.AddrPort     // the client's address as the local server sees it
+	shownAddr netip.AddrPort     // the client address that the local server sees
 	greeted   bool               // the greeting is being sent to the client
 	// position is the newest chosen log position at the time of the local server's last response.
 	position    uint64
-	activity    uint64 // counts reads in both directions
+	activity    uint64 // number of reads in both directions
 	ending      *ending
 	certificate *x509.Certificate // the client's certificate, if the proxy terminates its TLS
 	loginID     loginID
@@ -74,9 +74,9 @@ const (
 // ending describes why a session ends, and which error its client receives.
 type ending struct {
 	kind endKind
-	// failure is the error that is sent to a client that is waiting for a response; an empty value
-	// means no error. If the always field is true, an idle client gets the error too, and reads it
-	// as the response to its next command.
+	// failure is the error for a client that is waiting for a response; an empty value means no
+	// error. If ending.always is true, an idle client gets the error too, and reads it as the
+	// response to its next command.
 	failure  wire.Error
 	always   bool
 	reported bool

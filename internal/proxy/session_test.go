@@ -223,8 +223,8 @@ func TestForgedHopHeaderIsRefused(t *testing.T) {
 	readEnd(t, client)
 }
 
-// The master's proxy closes a session together with a response. If another member forwards that
-// session, its client must still receive the EOF together with the response.
+// The master's proxy closes a session together with a response. Even if another member forwards
+// that session, the client must receive the EOF together with the response.
 func TestForwardedClientGetsEOFWithLastResponse(t *testing.T) {
 	f := newFakeServer(t)
 	master := startNode(t, testOptions(f.socket))

@@ -20,7 +20,8 @@ type sharedQueries[K comparable, V any] struct {
 	waiting map[K]func() V // queries that have not begun
 }
 
-// get returns the result of query, or of another caller's query with the same key.
+// get runs the given query function and returns its result. Concurrent callers with the same key
+// can share one execution.
 func (q *sharedQueries[K, V]) get(key K, query func() V) V {
 	q.mu.Lock()
 	result := q.waiting[key]

@@ -96,8 +96,8 @@ func (s *connReader) each(handle func(b []byte) bool) (stopped bool, err error) 
 	return stopped, err
 }
 
-// leave stops using the event loop's goroutine. The handler of connReader.each must call it before
-// blocking.
+// leave hands the event loop over to another goroutine. A handler that was passed to
+// connReader.each must call leave before it blocks.
 func (s *connReader) leave() {
 	if s.watched != nil {
 		s.watched.Leave()
@@ -238,8 +238,8 @@ func (s *connReader) endedLayered() bool {
 }
 
 // readAvailable reads without blocking. If the connection supports only blocking reads,
-// readAvailable uses an expired deadline to get the data that is already buffered. The caller must
-// then ensure that no other deadline is set meanwhile.
+// readAvailable sets an expired deadline to get the data that is already buffered. For such a
+// connection, the caller must ensure that no other deadline is set during the call.
 func (s *connReader) readAvailable(b []byte) (n int, err error) {
 	if t, ok := s.conn.(tlsConn); ok && s.raw != nil {
 		cerr := s.raw.Control(func(fd uintptr) { n, err = t.tryRead(fd, b) })

@@ -174,7 +174,7 @@ func (c tlsConn) CloseWrite() error {
 // idle session needs neither a buffer nor a deep goroutine stack inside crypto/tls.
 type tlsTransport struct {
 	readAhead
-	raw      syscall.RawConn // nil if it is not a socket
+	raw      syscall.RawConn // nil if the connection is not a socket
 	fd       uintptr
 	blocking bool
 }

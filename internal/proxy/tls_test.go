@@ -179,8 +179,9 @@ func TestPlaintextClientIsRefusedWhenTLSIsRequired(t *testing.T) {
 	}
 }
 
-// Some clients never send their password without TLS. Once another client has completed full
-// authentication, they can log in even if the server's password cache is empty.
+// Some clients never send their password without TLS, so they cannot complete full authentication.
+// These clients can still log in while the server's password cache is empty, provided that the
+// proxy has cached the password from another client's login.
 func TestPlaintextLoginSucceedsWithEmptyServerPasswordCache(t *testing.T) {
 	master, other, s := tlsNodes(t)
 	plain := []string{"--ssl-mode=DISABLED", "-e", "SELECT 1"}

@@ -59,11 +59,11 @@ func TestUnreplicableStatementsAreRefused(t *testing.T) {
 		{"XA START 'c', '', 2147483647; XA END 'c', '', 2147483647", "XA PREPARE 'c', '', 2147483647; XA COMMIT 'c', '', 2147483647", false},
 	} {
 		forms := []string{"text"}
-		if c.refused && !strings.Contains(c.before, "TEMPORARY") && !strings.Contains(c.before, "BACKSLASH") { // these setup statements must run as separate, earlier commands
+		if c.refused && !strings.Contains(c.before, "TEMPORARY") && !strings.Contains(c.before, "BACKSLASH") { // also send the setup and the statement as one command, unless the setup must run as a separate, earlier command
 			forms = append(forms, "together")
 		}
 		if c.refused && !strings.HasPrefix(c.before, "SET ROLE") && !strings.HasPrefix(c.before, "XA") &&
-			!strings.Contains(c.statement, "EVENT") { // the server cannot prepare these kinds of statements
+			!strings.Contains(c.statement, "EVENT") { // skip the prepared forms for statements that the server cannot prepare
 			forms = append(forms, "binary", "PREPARE")
 		}
 		for _, form := range forms {
