@@ -31,7 +31,7 @@ func local(tz, etc, zones string) (string, bool) {
 	}
 	file := filepath.Join(etc, "localtime")
 	if to, err := filepath.EvalSymlinks(file); err == nil && to != file {
-		if link, err := os.Readlink(file); err == nil { // prefer the configured name to the final link target
+		if link, err := os.Readlink(file); err == nil { // prefer the zone name in the first symbolic link, because that is the name that the user configured
 			if _, name, found := strings.Cut(link, "zoneinfo/"); found && Known(name) {
 				return name, true
 			}

@@ -28,8 +28,8 @@ type Database struct {
 // Zone is one time zone with all its names.
 type Zone struct {
 	Names []string
-	// Types are the local time types that the zone has used since 1970. The first applies before
-	// the first transition.
+	// Types are the local time types that the zone has used since 1970. Types[0] applies to times
+	// before the first transition.
 	Types []Type
 	// Transitions are in chronological order, from the last transition before 1970 up to the year
 	// 2100 (see horizon).
@@ -55,8 +55,8 @@ const (
 	// horizon is the year up to which transitions are generated for daylight saving rules that have
 	// no end date. For all later times, MySQL uses the offset of the last transition.
 	horizon = 2100
-	// maxTransitions keeps zones within MySQL's limit, which is 280 transitions for a zone with
-	// repeated or skipped hours.
+	// maxTransitions limits the transitions of a zone. MySQL allows at most 280 transitions in a
+	// zone that has repeated or skipped hours.
 	maxTransitions = 270
 	// earliest is the earliest time that MySQL's own loader writes.
 	earliest = -1 << 31
