@@ -43,7 +43,8 @@ func NewLogger(w io.Writer, o LogOptions) (*slog.Logger, error) {
 	return slog.New(newRepeats(h)), nil
 }
 
-// plainTimes formats record times in UTC and durations in human-readable form, in both log formats.
+// plainTimes converts a record's time to UTC, and formats durations in human-readable form. It is
+// used for both log formats.
 func plainTimes(groups []string, a slog.Attr) slog.Attr {
 	switch {
 	case len(groups) == 0 && a.Key == slog.TimeKey && a.Value.Kind() == slog.KindTime:
