@@ -19,8 +19,8 @@ const notifySocket = "NOTIFY_SOCKET"
 // notifications.
 type Socket string
 
-// Find returns systemd's notification socket and removes its variable from the environment.
-// Otherwise mysqld would inherit the variable and send its own notifications.
+// Find returns systemd's notification socket, and removes NOTIFY_SOCKET from the environment.
+// Otherwise mysqld would inherit that variable and send its own notifications.
 func Find() Socket {
 	s := Socket(os.Getenv(notifySocket))
 	_ = os.Unsetenv(notifySocket) // ignore the error, which occurs only for a malformed variable name
