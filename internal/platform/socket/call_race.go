@@ -5,8 +5,8 @@ package socket
 import "syscall"
 
 // Builds with the race detector use the regular calls of package syscall, as package net does. The
-// detector recognizes that a socket write happens before the matching read only if both use the
-// calls of the same package.
+// detector must know that a socket write happens before the matching read. It recognizes this order
+// only if the write and the read use the calls of the same package.
 
 func read(fd uintptr, b []byte) (int, error) { return syscall.Read(int(fd), b) }
 

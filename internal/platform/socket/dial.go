@@ -6,8 +6,8 @@ import (
 	"net"
 )
 
-// DialFirst connects to the first reachable address, applying the dialer's timeout to each. The
-// error includes the failure of every address.
+// DialFirst connects to the first reachable address. The dialer's timeout applies separately to
+// each address. If no address is reachable, the error includes every failure.
 func DialFirst(ctx context.Context, d *net.Dialer, addrs ...string) (net.Conn, error) {
 	if len(addrs) == 0 {
 		return nil, errors.New("there is no address to connect to")

@@ -104,7 +104,7 @@ type transfer struct {
 
 func (t *transfer) read(fd uintptr) bool {
 	t.n, t.err = Read(fd, t.b)
-	return t.err != unix.EAGAIN //nolint:errorlint // an errno as it is
+	return t.err != unix.EAGAIN //nolint:errorlint // the errno is never wrapped
 }
 
 func (t *transfer) write(fd uintptr) bool {
@@ -112,7 +112,7 @@ func (t *transfer) write(fd uintptr) bool {
 		n, err := Write(fd, t.b)
 		if err != nil {
 			t.err = err
-			return err != unix.EAGAIN //nolint:errorlint // an errno as it is
+			return err != unix.EAGAIN //nolint:errorlint // the errno is never wrapped
 		}
 		t.n += n
 		t.b = t.b[n:]
@@ -171,7 +171,7 @@ func (c *Conn) opError(op string, err error) error {
 func Read(fd uintptr, b []byte) (int, error) {
 	for {
 		n, err := read(fd, b)
-		if err != unix.EINTR { //nolint:errorlint // an errno as it is
+		if err != unix.EINTR { //nolint:errorlint // the errno is never wrapped
 			return max(n, 0), err
 		}
 	}
@@ -181,7 +181,7 @@ func Read(fd uintptr, b []byte) (int, error) {
 func Write(fd uintptr, b []byte) (int, error) {
 	for {
 		n, err := write(fd, b)
-		if err != unix.EINTR { //nolint:errorlint // an errno as it is
+		if err != unix.EINTR { //nolint:errorlint // the errno is never wrapped
 			return max(n, 0), err
 		}
 	}

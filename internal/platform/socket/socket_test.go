@@ -73,7 +73,8 @@ func testLargeTransfer(t *testing.T, pair func(t *testing.T, network, addr strin
 	}
 }
 
-// Errors must have the same types as those of package net, because callers inspect them.
+// Errors must have the same types as the errors of package net, because callers inspect these
+// types.
 func TestErrorTypesMatchStandardNetPackage(t *testing.T) {
 	for kind, pair := range pairs {
 		t.Run(kind, func(t *testing.T) {

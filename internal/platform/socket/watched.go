@@ -86,9 +86,8 @@ func (l *Loop) add(w *Watched) error {
 	return nil
 }
 
-// Pair declares that data read from either connection is written to the other connection. If one of
-// these writes blocks, another goroutine then takes over the event loop, so that the loop does not
-// stall.
+// Pair declares that data read from either connection is written to the other connection. When such
+// a write blocks, another goroutine takes over the event loop, so that the loop does not stall.
 func Pair(a, b net.Conn) {
 	x, y := watched(a), watched(b)
 	if x != nil && y != nil {
@@ -272,9 +271,9 @@ func (w *Watched) poll(d *direction, try func(fd uintptr) bool) error {
 	}
 }
 
-// awaitWritable hands the event loop to another goroutine, and subscribes to EPOLLOUT. EPOLLOUT is
-// normally disabled, because it would wake the loop each time the peer, such as mysqld, reads from
-// the socket.
+// awaitWritable hands the event loop to another goroutine, and subscribes to EPOLLOUT. That event
+// is normally disabled, because it would wake the loop whenever the peer (for example mysqld) reads
+// from the socket.
 func (w *Watched) awaitWritable() {
 	w.Leave()
 	if m := w.paired.Load(); m != nil {
