@@ -1,5 +1,5 @@
-// Package retry times repeated work: it provides a cancelable sleep, exponential backoff and periodic
-// ticks. Callers decide which errors to retry and when to give up.
+// Package retry provides a cancelable sleep, exponential backoff and periodic ticks, for work that
+// is repeated. Callers decide which errors to retry and when to give up.
 package retry
 
 import (
@@ -23,8 +23,9 @@ func Sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// Until polls a condition until it returns true: first immediately, and then after each interval.
-// Until returns ctx.Err() if ctx ends first.
+// Until calls the given function repeatedly until that function returns true. The first call is
+// immediate, and later calls follow at the given interval. If ctx ends first, Until returns
+// ctx.Err().
 func Until(ctx context.Context, interval time.Duration, done func() bool) error {
 	for !done() {
 		if err := Sleep(ctx, interval); err != nil {
