@@ -10,8 +10,8 @@ import (
 )
 
 // parentDeathSignal is the signal that this process receives when its parent dies, or zero. Only
-// the main thread has this setting, so it is read during package initialization, which runs on the
-// main thread.
+// the main thread has this setting. The value is therefore read during package initialization,
+// which runs on the main thread.
 var parentDeathSignal = currentParentDeathSignal()
 
 func currentParentDeathSignal() (signal int32) {

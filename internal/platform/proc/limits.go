@@ -33,8 +33,8 @@ func memory(proc fs.FS, limit int64) int64 {
 	return kib << 10
 }
 
-// noMemoryLimit is the threshold from which a limit counts as unlimited. Cgroup v1 reports "no
-// limit" as a number above this threshold.
+// noMemoryLimit is a threshold: a memory limit of this size or more is treated as unlimited. Cgroup
+// v1 reports "no limit" as a number above this threshold.
 const noMemoryLimit = 1 << 60
 
 // memoryLimit reads the memory limit at the root of the cgroup file system. In a container, that

@@ -45,7 +45,7 @@ func Relax(program string) error {
 // Tighten restores the default timer slack for the calling thread and the processes that it starts.
 // The caller must have locked the OS thread.
 func Tighten() {
-	_ = setSlack(kernelSlack) // an error is harmless: the kernel then also refused to raise the slack in Relax
+	_ = setSlack(kernelSlack) // ignore an error: if the slack cannot be set, Relax cannot have raised it either
 }
 
 func setSlack(d time.Duration) error {
