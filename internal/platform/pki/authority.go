@@ -22,8 +22,8 @@ const (
 	// lifetime is the validity period of issued certificates. Some clients reject longer periods. A
 	// certificate is renewed after two thirds of its lifetime.
 	lifetime = 397 * 24 * time.Hour
-	// backdate is how long before its issue time a certificate becomes valid. A client's clock may
-	// be behind by this much.
+	// backdate is subtracted from a certificate's issue time to give the start of its validity. A
+	// client thus accepts the certificate even if the client's clock is behind by this much.
 	backdate = 24 * time.Hour
 )
 

@@ -233,7 +233,7 @@ func TestClientCertificateIsVerifiedOnTLSResumption(t *testing.T) {
 	}
 }
 
-// mysqld keeps its certificate for as long as it runs, so the certificate must not expire.
+// mysqld does not reload its certificate while it runs, so the certificate must not expire.
 func TestServerCertificateIsStillValidAfterTenYears(t *testing.T) {
 	dir, now := t.TempDir(), time.Now()
 	p := newPorts(t, func(o *Options) { o.Now = func() time.Time { return now } })

@@ -23,8 +23,8 @@ import (
 // other. It is never resolved.
 const innerName = "client-port.phxsql.internal"
 
-// noClientCertURI marks the certificate that a member presents for a client that has no
-// certificate.
+// noClientCertURI marks a placeholder certificate. A member presents this placeholder on behalf of
+// a client that has no certificate.
 var noClientCertURI = &url.URL{Scheme: "phxsql", Host: "client-port", Path: "/no-client-certificate"}
 
 // Source is the input from which the CAs are derived; see Options.
@@ -60,9 +60,9 @@ type Options struct {
 	// Cert, Key and ClientCA are optional user-supplied PEM files. They are reloaded when they
 	// change.
 	Cert, Key, ClientCA string
-	// Made is the directory that holds the certificates that mysqld generated itself under an
-	// earlier PhxSQL release (server-cert.pem, server-key.pem, ca.pem). Those certificates are used
-	// as long as the files exist.
+	// Made is the directory with the certificates that mysqld generated under an earlier PhxSQL
+	// release (server-cert.pem, server-key.pem, ca.pem). Those certificates are used as long as the
+	// files exist.
 	Made string
 	// Lowest and Highest are the allowed TLS versions. Zero means 1.2 for Lowest, and no limit for
 	// Highest.
@@ -261,8 +261,8 @@ func renewed(c **tls.Certificate, now time.Time, issue func() (*tls.Certificate,
 
 // Client returns the certificate that a client presented to this node or to the forwarding member,
 // or nil if the client presented no certificate. An untrusted certificate is an error. Certificates
-// from the inner (member-to-member) CA are accepted only on forwarded connections, because former
-// members could also issue them.
+// from the inner (member-to-member) CA are accepted only on forwarded connections. The reason is
+// that a former member could also issue such a certificate.
 func (p *Ports) Client(cs tls.ConnectionState, forwarded bool) (*x509.Certificate, error) {
 	if len(cs.PeerCertificates) == 0 {
 		return nil, nil
@@ -337,7 +337,7 @@ func (p *Ports) ToMember(client *x509.Certificate) (*tls.Config, error) {
 }
 
 // issueProxyCert issues a certificate with the same subject and issuer as the client's certificate.
-// A member presents it on behalf of that client.
+// A member presents the new certificate on behalf of that client.
 func (a *authority) issueProxyCert(client *x509.Certificate, now time.Time) (*tls.Certificate, error) {
 	issuer, err := a.issue(&x509.Certificate{RawSubject: client.RawIssuer, IsCA: true, KeyUsage: x509.KeyUsageCertSign}, nil, now)
 	if err != nil {
