@@ -11,8 +11,9 @@ type Broadcast struct {
 	ch chan struct{} // nil if there are no waiters
 }
 
-// Wait returns a channel that the next Send closes. Call it before checking the condition, or while
-// holding the lock that guards the condition; otherwise a change after the check is missed.
+// Wait returns a channel that is closed by the next Send. Call Wait before checking the awaited
+// condition, or while holding the lock that guards the condition. Otherwise a change right after
+// the check could be missed.
 func (b *Broadcast) Wait() <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
