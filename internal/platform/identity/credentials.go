@@ -32,9 +32,9 @@ const (
 	MinCertificateLifetime = 15 * time.Second
 	// MaxCertificateLifetime is the longest allowed lifetime.
 	MaxCertificateLifetime = 10 * 365 * 24 * time.Hour
-	// backdate is how long before its issue time a certificate becomes valid. The issuer's clock
-	// may be ahead of a peer's clock by this much, which covers a clock that is wrongly set to
-	// local time.
+	// backdate is subtracted from a certificate's issue time to give the start of its validity.
+	// Peers thus accept the certificate even if the issuer's clock is ahead by this much. The
+	// margin is enough for a clock that is wrongly set to local time.
 	backdate = 24 * time.Hour
 )
 
@@ -173,8 +173,8 @@ func (c *Credentials) certificate() (*tls.Certificate, error) {
 }
 
 // CertificateFor returns a client certificate that the requesting server accepts, if possible. It
-// is meant for programs that connect on behalf of a node during a secret rotation. The server may
-// then be at a different step of the rotation, and trust a different CA.
+// is meant for programs that connect on behalf of a node during a secret rotation. The server might
+// be at a different step of the rotation, and therefore trust a different CA.
 func (c *Credentials) CertificateFor(info *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 	cert, err := c.certificate()
 	if err != nil || info.SupportsCertificate(cert) == nil {
@@ -191,7 +191,8 @@ func (c *Credentials) CertificateFor(info *tls.CertificateRequestInfo) (*tls.Cer
 
 // fresh reports whether a certificate can be used without renewal. A certificate needs renewal in
 // the last third of its lifetime. It also needs renewal if it is not yet valid, because peers would
-// reject it. That happens if the clock is set back by more than the constant backdate.
+// reject it. A certificate becomes "not yet valid" if the clock is set back by more than the
+// backdate margin.
 func fresh(leaf *x509.Certificate, now time.Time) bool {
 	life := leaf.NotAfter.Sub(leaf.NotBefore) - backdate
 	return !now.Before(leaf.NotBefore) && now.Before(leaf.NotAfter.Add(-life/3))

@@ -26,8 +26,8 @@ const (
 	labelShare = "node's exchange key"
 )
 
-// Key is a node's private key. Unlike the cluster secret, it distinguishes members from each other
-// and from former members. It is safe for concurrent use.
+// Key is a node's private key. Unlike the cluster secret, the key distinguishes members from each
+// other and from former members. A Key is safe for concurrent use.
 type Key struct {
 	own    *Secret // private to this node
 	sign   ed25519.PrivateKey
@@ -48,8 +48,9 @@ func LoadKey(dir string) (*Key, error) {
 	return k, nil
 }
 
-// MakeKey reads the key from a data directory, or creates it. It restricts the file's permissions
-// if they are too open, as they may be after the directory was copied.
+// MakeKey reads the key from a data directory, or creates the key if it is missing. If other users
+// can access the key file, MakeKey restricts its permissions. Copying the directory can leave the
+// permissions too open.
 func MakeKey(dir string) (*Key, error) {
 	k, err := LoadKey(dir)
 	if errors.Is(err, ErrSecretMode) {
@@ -158,7 +159,7 @@ func ProofOf(cs *tls.ConnectionState) Proof {
 	return Proof{key, strings.TrimPrefix(chain[len(chain)-1].Subject.CommonName, authorityName(""))}
 }
 
-// Proves reports whether the peer that a Proof describes authenticated with this key.
+// Proves reports whether the given Proof shows that a peer authenticated with this key.
 func (p PublicKey) Proves(by Proof) bool {
 	sign, _, err := p.parts()
 	return err == nil && sign.Equal(by.Key)

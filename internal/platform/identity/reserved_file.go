@@ -65,5 +65,5 @@ func (p *ReservedFile) Store(text string) error {
 // Close removes the temporary file.
 func (p *ReservedFile) Close() {
 	_ = p.file.Close()
-	_ = os.Remove(p.file.Name()) // a leftover is overwritten next time
+	_ = os.Remove(p.file.Name()) // ignore the error: the next ReserveFile overwrites a leftover file
 }

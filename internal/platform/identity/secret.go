@@ -68,8 +68,8 @@ func (s *Secret) Replace(first, second *Secret) {
 // secret.
 const SecondSuffix = ".second"
 
-// Second returns the secret that is additionally accepted during a rotation, or nil. A node does
-// not authenticate with it.
+// Second returns the secret that is additionally accepted during a rotation, or nil. A node accepts
+// this secret from its peers, but authenticates itself with the primary secret.
 func (s *Secret) Second() *Secret { return s.state.Load().second }
 
 // NewSecret creates a Secret from its bytes. Surrounding white space is ignored, so that a trailing
@@ -181,7 +181,7 @@ func (s *Secret) Fingerprint() string { return hex.EncodeToString(s.expand(label
 func (s *Secret) expand(info string) []byte {
 	b, err := hkdf.Expand(sha256.New, s.state.Load().prk, info, DerivedKey)
 	if err != nil {
-		panic(fmt.Sprintf("identity: expand key: %v", err)) // fails only for absurd lengths
+		panic(fmt.Sprintf("identity: expand key: %v", err)) // hkdf.Expand fails only if the requested key is too long
 	}
 	return b
 }

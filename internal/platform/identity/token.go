@@ -40,7 +40,7 @@ var ErrOtherCluster = errors.New("this node does not belong to the token's clust
 func (t Token) String() string {
 	b, err := json.Marshal(t)
 	if err != nil {
-		panic(fmt.Sprintf("identity: encode token: %v", err)) // plain values: cannot fail
+		panic(fmt.Sprintf("identity: encode token: %v", err)) // cannot happen, because every field of a Token can be encoded as JSON
 	}
 	return tokenPrefix + base64.RawURLEncoding.EncodeToString(b)
 }
@@ -92,7 +92,7 @@ func (t Token) ClientConfig() *tls.Config {
 	}
 }
 
-// validAt returns an error unless a certificate is valid at a time.
+// validAt checks that a certificate is valid at the given time.
 func validAt(leaf *x509.Certificate, now time.Time) error {
 	if now.Before(leaf.NotBefore) || now.After(leaf.NotAfter) {
 		return fmt.Errorf("verify server: %w", x509.CertificateInvalidError{Cert: leaf, Reason: x509.Expired,
