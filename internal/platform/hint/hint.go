@@ -27,7 +27,7 @@ func (h hinted) ErrorHint() string { return h.hint }
 // Add returns err with a hint.
 func Add(err error, hint string) error { return hinted{err, hint} }
 
-// Of returns the hint of the first error in err's chain that has one, or "".
+// Of returns the first hint in err's chain, or "" if the chain has no hint.
 func Of(err error) string {
 	var h interface{ ErrorHint() string }
 	if errors.As(err, &h) {
