@@ -23,7 +23,8 @@ func Prefix[T ~string](s T, limit int) T {
 	return s[:limit]
 }
 
-// Clip returns s if it has at most limit bytes, and otherwise its Prefix followed by "...".
+// Clip returns s unchanged if s has at most limit bytes. Otherwise it truncates s with Prefix, and
+// appends "...".
 func Clip[T ~string](s T, limit int) T {
 	if len(s) <= limit {
 		return s
