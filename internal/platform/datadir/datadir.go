@@ -111,8 +111,9 @@ func MakeDir(dir string) error {
 }
 
 // CheckDisk writes and syncs a small file on the log's disk, and returns how long the sync took. It
-// fails if the disk cannot sync, or if the sync exceeds the given limit. The limit is half the
-// lease duration, because a leader on a slower disk would lose its lease at every commit.
+// fails if the disk cannot sync, or if the sync exceeds the given limit. The caller passes half the
+// lease duration as the limit, because a leader on a slower disk would lose its lease at every
+// commit.
 func CheckDisk(dir string, limit time.Duration) (took time.Duration, err error) {
 	path := filepath.Join(dir, "sync.probe")
 	defer os.Remove(path) //nolint:errcheck // a leftover probe is harmless
@@ -120,7 +121,7 @@ func CheckDisk(dir string, limit time.Duration) (took time.Duration, err error) 
 	if err != nil {
 		return 0, fmt.Errorf("check disk: %w", err)
 	}
-	defer f.Close() //nolint:errcheck // synced before
+	defer f.Close() //nolint:errcheck // the file is already synced
 	best := time.Duration(1<<63 - 1)
 	for range 3 {
 		if _, err := f.WriteAt(make([]byte, 4096), 0); err != nil {

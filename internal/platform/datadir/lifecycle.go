@@ -10,9 +10,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// These are the names of the files and directories that a node keeps in its data directory if it
-// chooses its own ID. The names are hidden, so Claim still treats a directory with only these
-// entries as empty.
+// These files and directories exist in the data directory of a node that chooses its own ID. Their
+// names begin with a dot, so Claim treats a directory with only these entries as empty.
 const (
 	creatingName = ".creating" // marks that the node has decided to create a cluster
 	discardName  = ".discard"  // marks that the next Settle must move the directory's content aside
@@ -60,8 +59,8 @@ func Creating(dir string) bool { return has(dir, creatingName) }
 // EndCreation records that the node now belongs to a cluster, and is no longer creating one.
 func EndCreation(dir string) error { return os.RemoveAll(filepath.Join(dir, creatingName)) }
 
-// Discard marks a data directory so that the next Settle moves its content to a hidden
-// subdirectory. It deletes any content that was moved there earlier.
+// Discard marks a data directory, so that the next call of Settle moves the directory's content to
+// a hidden subdirectory. Discard also deletes any content that was moved there earlier.
 func Discard(dir string) error {
 	if err := errors.Join(RemoveFormer(dir), EndCreation(dir)); err != nil {
 		return err
@@ -75,8 +74,8 @@ func HasFormer(dir string) bool { return has(dir, formerName) }
 // RemoveFormer deletes the old content that Settle has moved aside.
 func RemoveFormer(dir string) error { return os.RemoveAll(filepath.Join(dir, formerName)) }
 
-// setAside moves the directory's content to the subdirectory formerName. It removes the discard
-// marker last, so it can be repeated after a crash.
+// setAside moves the directory's content to the subdirectory formerName. The discard marker is
+// removed last, so that the move is repeated after a crash.
 func setAside(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err == nil {
