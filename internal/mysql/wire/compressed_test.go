@@ -62,8 +62,8 @@ func TestCompressionRoundTrip(t *testing.T) {
 	}
 }
 
-// A Read that is already blocked when the login ends must decompress the next data that it
-// receives.
+// A Read may already be blocked when the login ends. That Read must decompress the next data that
+// arrives.
 func TestCompressionStartsDuringBlockedRead(t *testing.T) {
 	client, server := net.Pipe()
 	c := NewCompressed(server, CapCompress)

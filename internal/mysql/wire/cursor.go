@@ -100,7 +100,7 @@ func (c *Cursor) LenencBytes() []byte {
 	return c.Bytes(int(n))
 }
 
-// Field reads a field of a row: ok is false for NULL.
+// Field reads one field of a result row. The second result is false if the field is NULL.
 func (c *Cursor) Field() (value []byte, ok bool) {
 	if len(c.Rest) > 0 && c.Rest[0] == MarkNULL {
 		c.U8()

@@ -35,8 +35,8 @@ func IsServerError(err error) bool {
 }
 
 // IsTransientApplierError reports whether a replication applier's error is caused by the
-// environment rather than by the transaction or the data: lack of disk space or memory, I/O errors,
-// locks, KILL, or an unreadable relay log.
+// environment, rather than by the transaction or the data. Such causes are lack of disk space or
+// memory, I/O errors, locks, KILL, and an unreadable relay log.
 func IsTransientApplierError(code int) bool {
 	return slices.Contains([]int{3, 1021, 1026, 1030, 1037, 1038, 1041, 1053, 1114, 1180, CodeLockWaitTimeout, 1206, 1213, 1317, 1594, 13121}, code)
 }

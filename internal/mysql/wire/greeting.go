@@ -44,7 +44,7 @@ func ParseGreeting(p []byte) (Greeting, bool) {
 	return g, !c.Bad
 }
 
-// Append appends the payload of a greeting whose nonce has NonceSize bytes.
+// Append appends the greeting's payload to b. The nonce must have NonceSize bytes.
 func (g *Greeting) Append(b []byte) []byte {
 	le := binary.LittleEndian
 	b = append(append(append(b, greetingVersion), g.Version...), 0)

@@ -41,7 +41,8 @@ func Scramble(password string, nonce []byte) []byte {
 	return out
 }
 
-// NewNonce returns a random nonce without bytes that a client could treat as a string terminator.
+// NewNonce returns a random nonce. The nonce contains no byte that a client could treat as a string
+// terminator.
 func NewNonce() []byte {
 	b := make([]byte, NonceSize)
 	_, _ = rand.Read(b) // never fails
