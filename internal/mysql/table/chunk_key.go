@@ -67,8 +67,8 @@ func (d Definition) chunkKeyOf(key Key) chunkKey {
 }
 
 // chooseKey selects the key that divides a table into chunks. It prefers a complete unique index,
-// and falls back to the leading columns of the primary key. If extended is false, it applies the
-// restrictions of AscendingPrimaryKey.
+// and falls back to the leading columns of the primary key. If the parameter extended is false, it
+// uses only the primary key, in ascending order; see AscendingPrimaryKey.
 func chooseKey(keys []chunkKey, extended bool) (key chunkKey) {
 	if i := slices.IndexFunc(keys, func(k chunkKey) bool { return !k.partial && (extended || k.index == PrimaryKey) }); i >= 0 {
 		key = keys[i]
@@ -82,9 +82,9 @@ func chooseKey(keys []chunkKey, extended bool) (key chunkKey) {
 	return key
 }
 
-// throughPrefix truncates the key after the first column of which only a prefix is indexed. The
-// server cannot start a range scan from the later columns, so each chunk would read all earlier
-// rows with the same prefix.
+// throughPrefix finds the first column that has a prefix index, and drops all later columns from
+// the key. The server cannot use these later columns to start a range scan. If they were kept, the
+// query for each chunk would also read all earlier rows with the same prefix.
 func (k chunkKey) throughPrefix() chunkKey {
 	if i := slices.IndexFunc(k.parts, func(p keyColumn) bool { return p.prefix > 0 }); i >= 0 && i+1 < len(k.parts) {
 		k.parts, k.partial = k.parts[:i+1], true

@@ -8,8 +8,8 @@ import (
 	"sync"
 )
 
-// ErrOriginal is wrapped in an error from Matches if reading the original table failed, rather than
-// reading the copy.
+// ErrOriginal is wrapped in the error that Matches returns if the original table cannot be read. An
+// error in reading the copy does not wrap ErrOriginal.
 var ErrOriginal = errors.New("read the original rows")
 
 // Matches reports whether the selected rows are the same in the original table and in a copy. It

@@ -11,13 +11,13 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// MayBeInexact reports whether the given output of SHOW CREATE TABLE may misrepresent the table. In
-// that case, CreateStatement could return a different statement.
+// MayBeInexact reports whether the given output of SHOW CREATE TABLE might misrepresent the table.
+// If so, the exact statement from CreateStatement can differ from that output.
 func MayBeInexact(create string) bool {
 	return mayBeConverted(create) || strings.Contains(create, "` float")
 }
 
-// mayBeConverted reports whether the server's conversion to utf8mb3 can have changed a text.
+// mayBeConverted reports whether the server's conversion to utf8mb3 might have changed a text.
 func mayBeConverted(text string) bool {
 	return strings.ContainsFunc(text, func(r rune) bool { return r == '?' || r > unicode.MaxASCII })
 }

@@ -21,7 +21,7 @@ type Column struct {
 	Name      string
 	DataType  string // lowercase, for example "varchar"
 	Type      string // for example "varchar(20)"
-	Collation string // empty for types that have none
+	Collation string // empty for types without a collation
 	Key       int    // 1-based position in the primary key; 0 if the column is not part of it
 
 	AutoIncrement bool

@@ -17,9 +17,9 @@ import (
 const maxEnvironments = 256
 
 // Planner finds the session variables that reproduce the values of stored generated columns. Those
-// values can depend on the session that wrote the row: DATE(ts) depends on time_zone, and a / 3 on
-// div_precision_increment. The server does not record these variables, so the planner tries
-// candidate values in a temporary table. It caches the combinations that match.
+// values can depend on the session that wrote the row. For example, DATE(ts) depends on time_zone,
+// and a division depends on div_precision_increment. The server does not record these variables, so
+// the planner tries candidate values in a temporary table. It caches the combinations that match.
 type Planner struct {
 	table  Definition
 	known  []environment
@@ -42,8 +42,8 @@ func (g Group) Write(ctx context.Context, s Session, d Definition, verb Verb) er
 }
 
 // Commit inserts the group's rows in one transaction. The session variables stay set until the
-// transaction ends, because the agent reads them at commit time and stores them in the replicated
-// log.
+// transaction ends, because the agent reads these variables at commit time to store them in the
+// replicated log.
 func (g Group) Commit(ctx context.Context, s Session, d Definition) error {
 	return g.with(ctx, s, func() error {
 		if err := Exec(ctx, s, "START TRANSACTION"); err != nil {
@@ -83,9 +83,9 @@ func (d Definition) Divides() bool {
 	return d.HasStoredGenerated() && slices.ContainsFunc(d.Columns, func(c Column) bool { return c.Generated && strings.Contains(c.Expression, " / ") })
 }
 
-// Plan groups rows by the session variables that reproduce their stored generated values. It
-// returns ErrInexact if no combination of variables reproduces a row. The session must be outside a
-// transaction, on a server that has the table. The table is not changed.
+// Plan groups rows by the session variables that reproduce the rows' stored generated values. It
+// returns ErrInexact if some row cannot be reproduced with any combination of variables. The
+// session must be outside a transaction, on a server that has the table. The table is not changed.
 func (p *Planner) Plan(ctx context.Context, s Session, rows []Row) (groups []Group, err error) {
 	if len(rows) == 0 || !p.table.HasStoredGenerated() {
 		return []Group{{Rows: rows}}, nil

@@ -35,7 +35,7 @@ func (v Variables) With(ctx context.Context, s Session, f func() error) error {
 // the variables for each row, and prefers the server's defaults.
 //
 // It returns ErrInexact if a row needs a different sql_mode or div_precision_increment. Changing
-// the latter requires reopening the table, which is impossible within a transaction.
+// div_precision_increment requires reopening the table, which is impossible within a transaction.
 func (p *Planner) PlanEvents(ctx context.Context, s Session, rows []Row) ([]Variables, error) {
 	positions, rest, err := p.tryDefaults(ctx, s, rows)
 	list := make([]Variables, len(rows))
@@ -63,9 +63,9 @@ func (p *Planner) Replicates(ctx context.Context, s Session, rows []Row) (bool, 
 	return len(others) == 0, err
 }
 
-// tryDefaults returns the rows whose generated values the server's default variables do not
-// reproduce. It also returns a map that gives each of these rows' index in the input. The map is
-// keyed by the address of the row's first value.
+// tryDefaults computes the generated columns with the server's default variables, and returns the
+// rows that do not match. It also returns a map that gives the index of each such row in the input.
+// The map is keyed by the address of the row's first value.
 func (p *Planner) tryDefaults(ctx context.Context, s Session, rows []Row) (positions map[*[]byte]int, rest []Row, err error) {
 	if err := p.prepare(ctx, s); err != nil {
 		return nil, nil, err

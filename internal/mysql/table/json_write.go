@@ -145,7 +145,7 @@ func (b *statement) jsonBinary(text string) error {
 		return fmt.Errorf("decode a binary string in a JSON document: %w", err)
 	case fieldType == "15":
 		b.add("x'", fmt.Sprintf("%x", data), "'") // use a literal, because a statement parameter would get a different JSON type
-	case fieldType == "16" && (len(data) == 0 || len(data) > 8): // MySQL 5.7 creates a BIT value of this invalid length from a hexadecimal literal
+	case fieldType == "16" && (len(data) == 0 || len(data) > 8): // reject a BIT value of invalid length, which MySQL 5.7 can create from a hexadecimal literal
 		return fmt.Errorf("a JSON document holds a BIT value of %d bytes", len(data))
 	case fieldType == "16":
 		b.throughColumn(fmt.Sprintf("BIT(%d)", 8*len(data)), func() { b.add(new(big.Int).SetBytes(data).String()) })

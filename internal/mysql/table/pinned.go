@@ -7,10 +7,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// PinnedVariable is a session variable that must keep its global value in any session that uses a
-// table whose stored expressions depend on the variable. The replicated log cannot carry a pinned
-// variable along with the rows. The server takes the value from whichever session opens the table,
-// even for a read, and later sessions and the applier reuse that open table.
+// PinnedVariable is a session variable whose value the replicated log cannot carry along with the
+// rows. The server takes the value from whichever session opens a table, even for a read. Later
+// sessions and the applier then reuse that open table. If a table's stored expressions depend on
+// the variable, every session that uses the table must therefore keep the variable's global value.
 type PinnedVariable struct {
 	Name string
 
@@ -27,8 +27,8 @@ var PinnedVariables = [...]PinnedVariable{
 
 var localizedFormat = regexp.MustCompile(`%[MWab]`)
 
-// Affects reports whether the value of an expression depends on the variable. Text in double quotes counts
-// as a string, even if it was tokenized as an identifier.
+// Affects reports whether the value of an expression depends on the variable. Text in double quotes
+// is treated as a string, even if it was tokenized as an identifier.
 func (v PinnedVariable) Affects(expression sqltext.Tokens) bool {
 	isLocalized := func(t sqltext.Token) bool {
 		return (t.Kind == sqltext.String || t.Kind == sqltext.Quoted && t.Text[0] == '"') && localizedFormat.MatchString(t.Text)

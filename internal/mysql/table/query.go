@@ -27,8 +27,8 @@ func Each(ctx context.Context, s Queryer, query string, args []any, f func(*sql.
 }
 
 // Collect returns one T for each row of a query. The callback returns the destinations for the
-// columns, as for sql.Rows.Scan. Collect runs the query through Inspect, so the query may read the
-// process list. The same holds for the functions that call Collect.
+// columns, as for sql.Rows.Scan. Collect runs the query through Inspect, so the query can safely
+// read the process list. The same is true of the functions that call Collect.
 func Collect[T any](ctx context.Context, q Queryer, query string, args []any, fields func(*T) []any) ([]T, error) {
 	return collect(ctx, q, query, args, func(rows *sql.Rows) (item T, err error) {
 		err = rows.Scan(fields(&item)...)
@@ -76,7 +76,8 @@ func Records[R ~map[string]string](ctx context.Context, q Queryer, query string,
 	})
 }
 
-// FirstRecord returns the first row of a query in the form of Records, or nil if there are no rows.
+// FirstRecord returns the first row of a query as a map, as Records does. It returns nil if there
+// are no rows.
 func FirstRecord(ctx context.Context, q Queryer, query string) (map[string]string, error) {
 	records, err := Records[map[string]string](ctx, q, query)
 	if len(records) == 0 {

@@ -38,7 +38,7 @@ type KeyValue struct {
 	Descending bool `json:"descending,omitempty"`
 }
 
-// Rest returns the range of all rows that follow this one, which must have an upper bound.
+// Rest returns the range of all rows after r. The range r must have an upper bound.
 func (r Range) Rest() Range { return Range{Key: r.Key, After: r.Through} }
 
 // String describes the range for display.
@@ -81,7 +81,7 @@ func (v KeyValue) Arg() any {
 		if n, err := strconv.ParseInt(*v.Int, 10, 64); err == nil {
 			return n
 		}
-		n, _ := strconv.ParseUint(*v.Int, 10, 64) // ignore a parse error: all members turn an invalid number into the same bound
+		n, _ := strconv.ParseUint(*v.Int, 10, 64) // ignore a parse error: an invalid number still gives the same bound on all members
 		return n
 	case v.Text != nil:
 		return *v.Text

@@ -45,7 +45,7 @@ func Tablespace(ctx context.Context, s Session, t Name) (id, path string, err er
 // needs the privilege to set global variables.
 func ReadStopwords(ctx context.Context, s Session, t Name) (config Stopwords, err error) {
 	name := t.Schema + "/" + t.Name
-	if !plainName.MatchString(name) { // InnoDB encodes special characters in the name, as it does in the tablespace's file path
+	if !plainName.MatchString(name) { // InnoDB encodes special characters in table names, so take the encoded name from the tablespace's file path
 		_, path, err := Tablespace(ctx, s, t)
 		if err != nil {
 			return config, err
@@ -67,7 +67,7 @@ func ReadStopwords(ctx context.Context, s Session, t Name) (config Stopwords, er
 	}
 	err = Each(ctx, s, "SELECT MAX(IF(`key` = 'use_stopword', value, NULL)), MAX(IF(`key` = 'stopword_table_name', value, NULL)), "+
 		"@@GLOBAL.innodb_ft_aux_table FROM information_schema.innodb_ft_config", nil, func(rows *sql.Rows) error { return rows.Scan(&enabled, &list, &current) })
-	if _, failed := s.ExecContext(ctx, "SET GLOBAL innodb_ft_aux_table = ?", previous); failed != nil { // restoring the variable fails if the table that it previously named has been dropped
+	if _, failed := s.ExecContext(ctx, "SET GLOBAL innodb_ft_aux_table = ?", previous); failed != nil { // the variable cannot be restored if its previous value names a table that has been dropped
 		err = errors.Join(err, Exec(ctx, s, "SET GLOBAL innodb_ft_aux_table = DEFAULT"))
 	}
 	switch {

@@ -12,7 +12,7 @@
 //   - A stored generated column cannot be assigned. A Planner finds the session variables with
 //     which the server computes the same value again.
 //
-// Sessions must execute Settings first. Its SQL mode is not strict, because tables can hold values
+// Sessions must execute Settings first. The SQL mode is not strict, because tables can hold values
 // that strict mode rejects. A caller that writes rows must therefore compare checksums afterward.
 //
 // The physical layout of a JSON document is neither copied nor compared: the space freed by partial

@@ -17,7 +17,7 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// session starts a server with the schemas source and target.
+// session starts a server with two schemas, "source" and "target".
 func session(t *testing.T) *sql.Conn {
 	t.Helper()
 	conn, err := mysqltest.Start(t, mysqltest.Options{}).DB.Conn(t.Context())
@@ -27,7 +27,8 @@ func session(t *testing.T) *sql.Conn {
 	return conn
 }
 
-// copyTable copies a table from source to target, and returns the definitions of both.
+// copyTable copies a table from the schema "source" to the schema "target", and returns the
+// definitions of both tables.
 func copyTable(t *testing.T, conn *sql.Conn, name string) (source, target table.Definition) {
 	t.Helper()
 	ctx := t.Context()

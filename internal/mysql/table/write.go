@@ -160,7 +160,8 @@ func (b *statement) temporal(v []byte, offset string) error {
 	return nil
 }
 
-// binary adds a binary string, which the server stores in any character set without conversion.
+// binary adds a binary string. The server stores such a string without conversion, whatever the
+// column's character set is.
 func (b *statement) binary(v []byte) {
 	if len(v) > maxLiteral && !b.canonical {
 		b.add("CAST(? AS BINARY)")
