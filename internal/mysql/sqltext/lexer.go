@@ -9,7 +9,7 @@ import (
 // optimizer hints, but tokenizes the contents of the executable comments that the server would
 // execute. A copy of a Lexer continues independently, which allows lookahead.
 type Lexer struct {
-	// Mode may be changed between tokens. This mirrors the server, whose settings can change
+	// The caller may change Mode between tokens, because the server's settings can also change
 	// between the statements of one text.
 	Mode Mode
 

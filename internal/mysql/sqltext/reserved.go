@@ -13,7 +13,7 @@ var reservedSince = map[string]int{
 }
 
 // QuoteReserved quotes the identifiers that have become reserved words since the given server
-// version (see ParseVersion). The text must be valid for that version.
+// version (see ParseVersion). The text must be valid SQL for that server version.
 func QuoteReserved(text string, mode Mode, version int) string {
 	s, e := Tokenize(text, mode), Editor{Text: text}
 	for i, t := range s {
@@ -24,8 +24,8 @@ func QuoteReserved(text string, mode Mode, version int) string {
 	return e.String()
 }
 
-// isOldKeyword reports whether token i is used as a keyword that already existed in MySQL 5.7, but
-// was not reserved then. An example is ROW in FOR EACH ROW. These keywords must not be quoted.
+// isOldKeyword reports whether token i is a keyword in syntax that MySQL 5.7 already had, such as
+// ROW in FOR EACH ROW. Such a word became reserved only later, but it must not be quoted.
 func isOldKeyword(s Tokens, i int) bool {
 	switch s[i].Lower() {
 	case "row":

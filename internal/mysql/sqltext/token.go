@@ -134,8 +134,8 @@ func (s Tokens) Match(i int, sequence ...string) bool {
 	return s.At(i).Kind == Symbol || !s.Is(i-1, ".", "@", "@@")
 }
 
-// Skip returns the index after the given sequence of keywords or symbols, if that sequence begins
-// at token i. Otherwise it returns i.
+// Skip checks whether the given sequence of keywords or symbols begins at token i. If so, it
+// returns the index after the sequence. Otherwise it returns i.
 func (s Tokens) Skip(i int, sequence ...string) int {
 	if s.Match(i, sequence...) {
 		return i + len(sequence)
@@ -189,8 +189,8 @@ func (s Tokens) Split(separator string) []Tokens {
 	return append(parts, s)
 }
 
-// QualifiedName reads name or schema.name at i and returns the index after it. If there is no
-// identifier at i, next equals i.
+// QualifiedName reads an object name of the form "name" or "schema.name", starting at token i. It
+// also returns the index of the next token. If token i is not an identifier, that index is i.
 func (s Tokens) QualifiedName(i int) (schema, name string, next int) {
 	switch {
 	case !s.At(i).IsName():
