@@ -22,8 +22,8 @@ import (
 const (
 	// AgentUser is the agent's account. It has all privileges and its own random password.
 	AgentUser = "phxsql_agent"
-	// CopyUser is the account that another server uses to clone this one. It has no other privileges,
-	// and its password is handed out for each clone.
+	// CopyUser is the account with which another server clones this server. The account has only
+	// the privileges for cloning, and its password is handed out for each clone.
 	CopyUser = "phxsql_copy"
 	// AgentHost is the only host from which these accounts may log in. All sessions on the Unix socket
 	// count as "localhost".
@@ -44,8 +44,8 @@ type Config struct {
 	ServerID        uint32
 	// PerformanceSchema is set if the Performance Schema is enabled.
 	PerformanceSchema bool
-	// OwnsDigests is set if the agent may truncate the Performance Schema's table of statement
-	// digests.
+	// OwnsDigests is set if the agent is allowed to truncate the Performance Schema's table of
+	// statement digests.
 	OwnsDigests bool
 	// EventScheduler is set if scheduled events run on a master.
 	EventScheduler bool
@@ -61,8 +61,8 @@ type Config struct {
 
 // Supervisor gives access to the server process.
 type Supervisor struct {
-	// Work is held while the server is started or its data is replaced. Other operations hold this
-	// lock to keep the server running with unchanged data.
+	// Work is a lock that is held while the server is being started or its data is being replaced.
+	// Other operations hold this lock to prevent a restart or a replacement of the data.
 	Work *sync.Mutex
 	// PID returns the process ID of the running server, or 0.
 	PID func() int
@@ -87,7 +87,7 @@ func (p *ServerProcess) running() bool {
 	}
 }
 
-// lifecycle extends Supervisor. It records which server process, if any, may be executing a
+// lifecycle extends Supervisor with a record of the server process, if any, that may be executing a
 // HeldAlter.
 type lifecycle struct {
 	Supervisor
@@ -167,9 +167,10 @@ func (s *Admin) Recover(ctx context.Context) error {
 	return nil
 }
 
-// WriteLocally calls f with a connection that bypasses the binary log. On a replica, it clears
-// super_read_only during the call while read_only stays set, and kills the server if super_read_only
-// cannot be set again. The caller holds Supervisor.Work, and must ensure that there are no other writers.
+// WriteLocally calls f with a connection that bypasses the binary log. On a replica,
+// super_read_only is cleared during the call, while read_only stays set. If super_read_only cannot
+// be set again afterward, WriteLocally kills the server. The caller holds Supervisor.Work, and must
+// ensure that there are no other writers.
 func (s *Admin) WriteLocally(ctx context.Context, f func(*sql.Conn) error) error {
 	return s.local.write(ctx, f)
 }

@@ -175,9 +175,10 @@ func (h *HeldAlter) Release() {
 	}
 }
 
-// Close rolls the ALTER TABLE back unless it has committed, and removes its replication channel.
-// The table stays locked until the channel is removed or the server process exits. An unresponsive
-// server is killed, because a normal shutdown would wait for the statement forever.
+// Close rolls back the ALTER TABLE unless that statement has committed, and removes the statement's
+// replication channel. The table stays locked until the channel is removed or the server process
+// exits. An unresponsive server is killed, because a normal shutdown would wait for the statement
+// forever.
 func (h *HeldAlter) Close() {
 	backoff := retry.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
 	var failingSince time.Time
@@ -202,7 +203,7 @@ func (h *HeldAlter) Close() {
 }
 
 // removeChannel stops and removes AlterChannel. It kills the channel's workers first, because STOP
-// REPLICA would wait for the ALTER TABLE.
+// REPLICA would otherwise wait for the ALTER TABLE to finish.
 func (h *HeldAlter) removeChannel(ctx context.Context) error {
 	conn, end, err := h.client.Session(ctx)
 	if err != nil {

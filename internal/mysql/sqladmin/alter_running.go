@@ -13,9 +13,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// Alters observes ALTER TABLE statements on a master. On a follower, it executes the same
-// statements, but keeps them from committing (see HeldAlter). Both tasks need the Performance
-// Schema.
+// Alters supports concurrent ALTER TABLE. On a master, it observes the running ALTER TABLE
+// statements. On a follower, it executes the same statements, but keeps them from committing (see
+// HeldAlter). Both tasks need the Performance Schema.
 type Alters struct {
 	*Client
 	life     *lifecycle
@@ -78,8 +78,9 @@ func (a *Alters) Locks(ctx context.Context) ([]TableLock, error) {
 	return locks, nil
 }
 
-// Describe reads the statement that owns a lock. The session may move on to another statement
-// during the call, so the result is valid only if Locks still returns the same statement afterward.
+// Describe reads the statement that owns a lock. The lock's session might begin another statement
+// during the call. The result is therefore valid only if Alters.Locks still returns the same
+// statement afterward.
 func (a *Alters) Describe(ctx context.Context, l TableLock) (*queryevent.Execution, error) {
 	variables := map[string]string{}
 	err := eachRow(ctx, a.db, "SELECT VARIABLE_NAME, COALESCE(VARIABLE_VALUE, '') FROM performance_schema.variables_by_thread WHERE THREAD_ID = ?",

@@ -86,7 +86,7 @@ func (v *ApplierVariables) restart(ctx context.Context, values map[string]string
 	defer v.restarting.Unlock()
 	ctx = context.WithoutCancel(ctx)
 	err := v.replica.stopApplier(ctx)
-	if err != nil { // the applier may still be running with its former values
+	if err != nil { // the applier may still be running with its former values, so restart it with those values
 		values = v.requested
 	}
 	start := func() error {
@@ -154,7 +154,7 @@ func (v *ApplierVariables) startLocked(ctx context.Context, values map[string]st
 		defer cancel()
 		if !maps.Equal(wanted, afterward) {
 			failed := v.setGlobals(ctx, wanted, afterward)
-			if failed == nil { // after a failure, the next start or stop restores the globals
+			if failed == nil { // if the globals could not be restored, the applier's next start or stop tries again
 				maps.DeleteFunc(v.displaced, func(name, value string) bool { return afterward[name] == value })
 			}
 			err = errors.Join(err, failed, v.endClientsAfter(ctx, newest))
@@ -232,7 +232,7 @@ func (v *ApplierVariables) resolve(ctx context.Context, values map[string]string
 		return nil, nil, err
 	}
 	for name, own := range v.displaced {
-		if global[name] == v.current[name] { // if they differ, the variable has been reconfigured meanwhile
+		if global[name] == v.current[name] { // restore the original value only if the variable has not been reconfigured meanwhile
 			global[name] = own
 		}
 	}

@@ -62,9 +62,9 @@ type LockHolder struct {
 	Session uint64
 }
 
-// LockHolder finds the table for which the given session is waiting, and returns a session that
-// holds a lock on that table. It returns the zero value if the Performance Schema is disabled, or
-// if the awaited object is not a table.
+// LockHolder finds the table for which the given session is waiting, and returns another session
+// that holds a lock on that table. It returns the zero value if the Performance Schema is disabled,
+// or if the session is waiting for something other than a table.
 func (r *Replica) LockHolder(ctx context.Context, waiter uint64) (LockHolder, error) {
 	var h LockHolder
 	err := r.inspect(ctx, "find the holder of a lock", `SELECT wanted.OBJECT_SCHEMA, wanted.OBJECT_NAME, holder.PROCESSLIST_ID
@@ -90,7 +90,7 @@ func (c *Client) inspect(ctx context.Context, what, query string, args []any, ro
 
 // VariableColumns waits until the server has executed the GTID set. It then returns the table's
 // generated columns that depend on a session variable. If the table does not exist, it returns no
-// columns and no error; the applier reports the missing table.
+// columns and no error, because the applier will report the missing table.
 func (r *Replica) VariableColumns(ctx context.Context, executed string, name table.Name) ([]string, error) {
 	if err := r.AwaitExecuted(ctx, executed); err != nil {
 		return nil, err
@@ -106,9 +106,9 @@ func (r *Replica) VariableColumns(ctx context.Context, executed string, name tab
 const errUnknownDatabase = 1049
 
 // ApplierBusy reports whether the applier is executing a long statement or waiting for a lock. In
-// either case, super_read_only should not be cleared, because it could not be set again until the
-// applier finishes. A long statement is detected immediately, because the process list counts an
-// applier's time from the start of the statement on the source.
+// either case, the caller should not clear super_read_only, because the variable could not be set
+// again until the applier finishes. A long statement is detected as soon as it starts, because the
+// process list measures an applier's time from the start of the statement on the source.
 func (r *Replica) ApplierBusy(ctx context.Context) (bool, error) {
 	ids, err := r.ids(ctx, "SELECT id FROM information_schema.processlist WHERE "+isApplierSession+
 		" AND ("+waitsForLock+" OR time > 1 AND state NOT LIKE 'Waiting%' AND state NOT LIKE 'Replica has%')")

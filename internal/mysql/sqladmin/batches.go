@@ -22,8 +22,8 @@ const (
 	stalledAfter = 250 * time.Millisecond
 	// serialFor is how long batches run serially after a deadlock among workers.
 	serialFor = 10 * time.Minute
-	// settledFor is how long batching stays suspended after Settle, so that the client's query sees
-	// no gaps in gtid_executed.
+	// settledFor is how long batching stays suspended after Settle returns. During this time, a
+	// client can query gtid_executed without seeing gaps.
 	settledFor = 250 * time.Millisecond
 )
 
@@ -43,7 +43,7 @@ func (b *Batches) Ledger() *batch.Ledger { return &b.replica.batches }
 // that the replica has executed or received, the announced set contains only one GTID. Attach adds
 // the remaining GTIDs of those batches to the set.
 func (b *Batches) Attach(ctx context.Context, announced *gtid.Set) (batch.Stream, error) {
-	b.storing.Lock() // the announced set may lack the most recently stored GTIDs
+	b.storing.Lock() // block further stores, because the announced set may lack the most recently stored GTIDs
 	defer b.storing.Unlock()
 	executed, _, err := b.replica.executed(ctx)
 	if err != nil {
@@ -167,9 +167,9 @@ func (b *Batches) Renew(ctx context.Context, executed string) error {
 	return b.replica.restart(ctx, func(st ReplicaStatus) bool { return st.IO && st.SQL && b.Ledger().Stream() == stream }, nil)
 }
 
-// Settle closes the gaps in gtid_executed before a client queries it. It briefly suspends batching,
-// and waits for the batches in progress. It stops waiting if the applier is blocked, for example by
-// that client's global read lock.
+// Settle closes the gaps in gtid_executed before a client queries that variable. It briefly
+// suspends batching, and waits for the batches in progress. It stops waiting if the applier is
+// blocked, for example by the client's global read lock.
 func (b *Batches) Settle(ctx context.Context) error {
 	resume := b.Ledger().Pause()
 	defer func() { time.AfterFunc(settledFor, resume) }()
@@ -198,9 +198,9 @@ func (b *Batches) Drain(ctx context.Context) (drained bool, err error) {
 // of gtid_purged, and the rules drop both.
 const gtidMessageRules = "IF err_code == 10916 THEN drop. IF err_code == 10917 THEN drop."
 
-// SilenceGTIDMessages keeps the gtid_purged messages out of the error log. They are system
-// messages, which only log_filter_dragnet can remove. An operator's own rules for that filter are
-// left unchanged.
+// SilenceGTIDMessages keeps the messages about changes of gtid_purged out of the error log. These
+// are system messages, which only the filter log_filter_dragnet can remove. If an operator has
+// already enabled that filter, its rules are left unchanged.
 func (b *Batches) SilenceGTIDMessages(ctx context.Context) {
 	const filter = "log_filter_dragnet"
 	var services string

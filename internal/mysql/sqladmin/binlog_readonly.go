@@ -34,17 +34,17 @@ func (b *Binlog) recordReadOnlyPosition(ctx context.Context) error {
 	return nil
 }
 
-// Logged searches the binary log for the transactions in the set want, and returns the GTIDs of the
-// harmless ones. It considers only transactions that were logged after the server became read-only.
-// A transaction is harmless if it has no row events, and the given function accepts all of its
-// statements.
+// Logged searches the binary log for the given transactions, and returns the GTIDs of those that
+// are harmless. A transaction is harmless if it has no row events, and the callback accepts all of
+// its statements. The search covers only transactions that were logged after the server became
+// read-only.
 func (b *Binlog) Logged(ctx context.Context, want *gtid.Set, harmless func(statement string) bool) (*gtid.Set, error) {
 	b.mu.Lock()
 	from := b.readOnlyAt
 	b.mu.Unlock()
 	found := &gtid.Set{}
 	files, err := b.files(ctx)
-	for i := len(files) - 1; i >= 0 && err == nil && !found.ContainsSet(want); i-- { // the newest first
+	for i := len(files) - 1; i >= 0 && err == nil && !found.ContainsSet(want); i-- { // read the newest file first
 		at := binlogPosition{file: files[i].name, pos: 4}
 		if at.file == from.file {
 			at, i = from, 0
@@ -68,8 +68,9 @@ func (b *Binlog) files(ctx context.Context) ([]binlogFile, error) {
 	return files, nil
 }
 
-// read scans the binary log from the given position to the end of that file. It calls the function
-// pass once per transaction, with the GTID and a flag that is true if all statements are harmless.
+// read scans the binary log from the given position to the end of that file. It calls the first
+// callback once per transaction, with the GTID and a flag. The flag is true if the transaction is
+// harmless; see Binlog.Logged.
 func (b *Binlog) read(ctx context.Context, at binlogPosition, pass func(gtid.GTID, bool), harmless func(string) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()

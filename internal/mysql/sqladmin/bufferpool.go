@@ -42,9 +42,10 @@ type BufferPool struct{ *Client }
 // BufferPool returns the server's buffer pool.
 func (s *Admin) BufferPool() BufferPool { return BufferPool{s.Client} }
 
-// Available reports whether Save and Load may be called. It returns false if the user has disabled
-// the feature. It also returns false while the server is loading its list of cached pages or is
-// being cloned, because Save and Load overwrite that list.
+// Available reports whether the caller may use Save and Load. It returns false if the user has
+// disabled innodb_buffer_pool_load_at_startup or changed innodb_buffer_pool_filename. It also
+// returns false while the server is loading its list of cached pages or is being cloned, because
+// Save and Load overwrite that list.
 func (b BufferPool) Available(ctx context.Context) (bool, error) {
 	var available bool
 	err := b.QueryRow(ctx, "check the buffer pool options", `SELECT @@innodb_buffer_pool_load_at_startup AND @@innodb_buffer_pool_filename = '`+bufferPoolName+`'

@@ -84,7 +84,7 @@ func TestBufferPoolLoadsPagesByTablespaceName(t *testing.T) {
 	awaitWarm()
 
 	sqltest.SetWritable(t, s, true)
-	for name := range tables { // use the free pages that were loaded into the buffer pool, by making the tables grow
+	for name := range tables { // grow the tables, so that they use the free pages that were loaded into the buffer pool
 		sqltest.Exec(t, s, fmt.Sprintf("INSERT INTO shop.%s SELECT id + 1000, v FROM shop.%[1]s", name))
 		if row, err := table.FirstRecord(ctx, s.db, "CHECK TABLE shop."+name); err != nil || row["msg_text"] != "OK" {
 			t.Errorf("CHECK TABLE %s: %v, %v", name, row, err)

@@ -94,7 +94,7 @@ func (c *Client) TestLogin(ctx context.Context, user, password string) error {
 	return conn.Close()
 }
 
-// Exec runs a statement that may take as long as ctx allows.
+// Exec runs a statement. Only ctx limits its duration.
 func (c *Client) Exec(ctx context.Context, what, query string, args ...any) error {
 	if _, err := c.db.ExecContext(ctx, query, args...); err != nil {
 		return fmt.Errorf("%s: %w", what, err)
@@ -168,7 +168,7 @@ func (s *Admin) Flush(ctx context.Context) (executed string, err error) {
 	return executed, nil
 }
 
-// flush makes committed changes durable. This matters for changes that bypassed the binary log,
+// flush makes committed changes durable. Changes that bypassed the binary log need this flush,
 // because the replicated log cannot restore them after a power failure.
 func (c *Client) flush(ctx context.Context) error {
 	return c.Exec(ctx, "flush the engine's log", "FLUSH LOCAL ENGINE LOGS")
@@ -181,8 +181,9 @@ func (c *Client) AnyReadOnly(ctx context.Context) (bool, error) {
 	return on, err
 }
 
-// Session opens a dedicated session as the agent. The end function closes it instead of returning
-// it to the pool, so its settings and open state never affect another user of the pool.
+// Session opens a dedicated session as the agent. The returned function closes the session instead
+// of returning it to the pool. The session's settings and state therefore never affect another user
+// of the pool.
 func (c *Client) Session(ctx context.Context) (session *sql.Conn, end func(), err error) {
 	conn, err := c.db.Conn(ctx)
 	if err != nil {

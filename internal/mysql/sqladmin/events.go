@@ -55,7 +55,7 @@ type Events struct{ *Client }
 
 // Enable lets scheduled events run on this server. The server must be the writable master, with its
 // semi-sync replica (the relay's tail) attached. For each replicated event, Enable logs one ALTER
-// EVENT and waits for the acknowledgement. The function passed as disabled selects the events that
+// EVENT and waits for the acknowledgement. The callback selects the events that
 // must stay disabled. Enable can be called repeatedly.
 //
 // An event whose scheduled time has passed is left unchanged. If an event cannot be altered, the
@@ -88,8 +88,9 @@ func (e *Events) restoreStatus(ctx context.Context, disabled func(schema, name s
 	if err != nil {
 		return err
 	}
-	// Also select the events that are disabled on this server, but not according to the replicated
-	// log, as can happen after an upgrade. Disabling them again records their status in the log.
+	// Also select each event that is disabled on this server although the replicated log does not
+	// record it as disabled. This can happen after an upgrade. Disabling the event again records
+	// its status in the log.
 	events = slices.DeleteFunc(events, func(e Event) bool { return !e.replicated() && (e.Status != "DISABLED" || disabled(e.Schema, e.Name)) })
 	err = AlterEvents(ctx, conn, events, func(e Event) bool { return e.replicated() && !disabled(e.Schema, e.Name) })
 	if !start {
@@ -145,7 +146,7 @@ func ListEvents(ctx context.Context, conn *sql.Conn) ([]Event, error) {
 }
 
 // AlterEvents enables or disables each event, and continues if an event cannot be altered. The
-// caller must discard the session afterward, because it keeps the settings of the last event.
+// session keeps the settings of the last event, so the caller must discard the session afterward.
 func AlterEvents(ctx context.Context, conn *sql.Conn, events []Event, enable func(Event) bool) error {
 	texts, failed := make([]string, len(events)), make([]error, len(events))
 	for i, e := range events { // build all statements while the session still uses utf8mb4

@@ -22,12 +22,12 @@ import (
 )
 
 const (
-	// fullTextName is the file in the data directory that holds the fullTextRecord. A clone does
-	// not include this file.
+	// fullTextName is the name of the file that holds the fullTextRecord. The file is in the data
+	// directory, but a clone does not include it.
 	fullTextName = "phxsql_fulltext.json"
-	// minRebuildSize is the minimum size, in bytes, that each table counts toward
-	// Config.FullTextRebuildLimit. Small tables are not free to rebuild: each rebuild creates a
-	// dozen files.
+	// minRebuildSize is a lower bound, in bytes, on the size with which a table counts toward
+	// Config.FullTextRebuildLimit. Even a small table is costly to rebuild, because each rebuild
+	// creates a dozen files.
 	minRebuildSize = 1 << 20
 )
 
@@ -74,7 +74,8 @@ type fullTextTable struct {
 	err  error       // why the table was not rebuilt
 }
 
-// Unrepaired returns an error for each table whose searches may miss rows. It does not use the server.
+// Unrepaired returns an error for each table in which FULLTEXT searches may miss rows. It does not
+// query the server.
 func (f *FullTextIndexes) Unrepaired() (errs []error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -245,9 +246,9 @@ func (f *FullTextIndexes) rebuild(ctx context.Context, t fullTextTable) error {
 	})
 }
 
-// lockTimeout returns the SET statement that limits the lock waits of a rebuild. The limit is long
-// enough for an interrupted transaction to roll back. It is short if a prepared XA transaction
-// exists, because that transaction will not release its locks.
+// lockTimeout returns the SET statement that limits the lock waits of a rebuild. Normally, the
+// limit is long enough for an interrupted transaction to roll back. If a prepared XA transaction
+// exists, the limit is short, because that transaction will not release its locks.
 func lockTimeout(ctx context.Context, conn *sql.Conn) string {
 	if prepared, err := table.Records[map[string]string](ctx, conn, "XA RECOVER"); err != nil || len(prepared) > 0 {
 		return ShortLockWait + ", innodb_lock_wait_timeout = 1"

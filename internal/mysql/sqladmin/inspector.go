@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// blockedPoll is the interval at which an inspection checks whether it is waiting for a lock.
+	// blockedPoll is the interval at which Inspect checks whether its query is waiting for a lock.
 	blockedPoll = 20 * time.Millisecond
 	// inspectionTimeout limits an inspection that is slow but not waiting for a lock. Commits may
 	// be delayed for this long.
@@ -33,8 +33,8 @@ type Inspector struct {
 	blocked atomic.Int32 // number of abandoned inspections that still wait for a lock
 }
 
-// NewInspector returns an inspector that the caller must close. It remains valid when the server
-// restarts.
+// NewInspector returns an inspector, which the caller must close. The inspector remains valid when
+// the server restarts.
 func (a *Alters) NewInspector() (*Inspector, error) {
 	db, err := openPool(a.cfg, a.defaults)
 	if err != nil {
@@ -50,8 +50,8 @@ func (i *Inspector) Close() error { return i.db.Close() }
 // Enabled reports whether the server has the Performance Schema.
 func (i *Inspector) Enabled() bool { return i.cfg.PerformanceSchema }
 
-// Connect opens in advance the two connections that Inspect needs, because a lock may block logins
-// later.
+// Connect opens the two connections that Inspect needs. They are opened in advance, because a lock
+// might block logins later.
 func (i *Inspector) Connect(ctx context.Context) error {
 	conn, err := i.db.Conn(ctx)
 	if err != nil {
@@ -60,8 +60,9 @@ func (i *Inspector) Connect(ctx context.Context) error {
 	return errors.Join(i.Ping(ctx), conn.Close())
 }
 
-// Inspect calls f, which queries the server through the inspector, and returns its result. If f has
-// to wait for a lock, Inspect returns ErrBlocked, and f keeps running until the lock is free.
+// Inspect calls f and returns the result of f. The function must query the server through the
+// inspector. If f has to wait for a lock, Inspect returns ErrBlocked, and f keeps running until the
+// lock is free.
 func Inspect[T any](ctx context.Context, i *Inspector, f func(context.Context) (T, error)) (result T, err error) {
 	if i.blocked.Load() > 0 && i.waits(ctx) {
 		return result, ErrBlocked
@@ -132,7 +133,7 @@ func (i *Inspector) Activity(ctx context.Context, connection uint32) (schema, st
 	return schema, statement, err
 }
 
-// Written lists the tables that a connection has changed, or has locked for writing, in its open
+// Written returns the tables that a connection has changed, or has locked for writing, in its open
 // transaction.
 func (i *Inspector) Written(ctx context.Context, connection uint32) (tables []table.Name, err error) {
 	list, err := i.objectTexts(ctx, fmt.Sprintf(`SELECT OBJECT_SCHEMA, OBJECT_NAME, '' FROM performance_schema.metadata_locks
@@ -181,10 +182,10 @@ func (i *Inspector) objectTexts(ctx context.Context, query string) (list []Objec
 	return list, nil
 }
 
-// StoredExpressions lists the expressions of stored generated columns, functional indexes and check
-// constraints. It also lists the expressions of the virtual columns on which these may depend or,
-// if the parameter virtual is true, of all virtual columns. Quotes in the expressions are escaped
-// with a backslash.
+// StoredExpressions returns the expressions of stored generated columns, functional indexes and
+// check constraints. These expressions can depend on virtual columns, so the result also includes
+// the virtual columns that they might use. If the parameter virtual is true, it includes all
+// virtual columns. Quotes in the expressions are escaped with a backslash.
 func (i *Inspector) StoredExpressions(ctx context.Context, virtual bool) ([]ObjectText, error) {
 	return i.objectTexts(ctx, `SELECT table_schema, table_name, generation_expression FROM information_schema.columns
 		WHERE generation_expression <> '' AND (`+strconv.FormatBool(virtual)+` OR extra LIKE '%STORED%' OR (table_schema, table_name) IN
@@ -196,8 +197,8 @@ func (i *Inspector) StoredExpressions(ctx context.Context, virtual bool) ([]Obje
 		UNION ALL SELECT table_schema, table_name, expression FROM information_schema.statistics WHERE expression IS NOT NULL`)
 }
 
-// Uses lists the SQL text that may refer to other objects: the definitions of views, routines and
-// triggers, and the names of the tables that foreign keys connect.
+// Uses returns SQL texts that can refer to other objects. These texts are the definitions of views,
+// routines and triggers, and the names of the tables that foreign keys connect.
 func (i *Inspector) Uses(ctx context.Context) ([]ObjectText, error) {
 	const quoted = "CONCAT('`', REPLACE(%s, '`', '``'), '`.`', REPLACE(%s, '`', '``'), '`')"
 	return i.objectTexts(ctx, `SELECT table_schema, table_name, view_definition FROM information_schema.views WHERE table_schema <> 'sys'
@@ -207,7 +208,7 @@ func (i *Inspector) Uses(ctx context.Context) ([]ObjectText, error) {
 		UNION ALL SELECT constraint_schema, table_name, `+fmt.Sprintf(quoted, "unique_constraint_schema", "referenced_table_name")+` FROM information_schema.referential_constraints`)
 }
 
-// ProceduresWithDDL lists the procedures whose bodies contain ALTER or CREATE.
+// ProceduresWithDDL returns the procedures whose bodies contain ALTER or CREATE.
 func (i *Inspector) ProceduresWithDDL(ctx context.Context) ([]ObjectText, error) {
 	return i.objectTexts(ctx, `SELECT routine_schema, routine_name, routine_definition FROM information_schema.routines
 		WHERE routine_type = 'PROCEDURE' AND routine_schema NOT IN ('mysql', 'sys')

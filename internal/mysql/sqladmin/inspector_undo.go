@@ -41,7 +41,7 @@ func (i *Inspector) UndoRecords(ctx context.Context, connection uint32) (int, er
 	if !complete || strings.Contains(list, "\n... truncated...\n") || !strings.Contains(list, "\nEND OF INNODB MONITOR OUTPUT\n") {
 		return 0, errors.New("read the InnoDB status: the list of transactions is truncated")
 	}
-	var commits bool // a session that the InnoDB status omits either has no changes or has ended; find out which
+	var commits bool // the InnoDB status omits the session, so it has either made no changes or ended; the query checks whether it is still committing
 	err := i.QueryRow(ctx, "read the process list", fmt.Sprintf(`SELECT COUNT(*) > 0 FROM information_schema.processlist
 		WHERE id = %d AND state RLIKE 'semi-sync|handler commit'`, connection), &commits)
 	if err == nil && !commits {

@@ -18,9 +18,9 @@ const (
 )
 
 const (
-	// MaxRowWaits limits the lookup of blocking sessions, which is skipped if more transactions
-	// than this are waiting. The cost of the lookup is quadratic: the server lists every pair of
-	// transactions that wait for the same row.
+	// MaxRowWaits is a limit on the number of waiting transactions. Above this limit, the sessions
+	// that block them are not looked up. The cost of that lookup is quadratic, because the server
+	// lists every pair of transactions that wait for the same row.
 	MaxRowWaits = 300
 	// maxBlockers limits the length of LockWait.Blockers. maxMetadataLocks limits the number of
 	// metadata locks that are read.
@@ -33,8 +33,8 @@ type LockWait struct {
 	Lock string
 	// Object names the table, routine or schema, if the session waits for a metadata lock.
 	Object string
-	// Blockers are the connection IDs of the sessions that hold a conflicting lock. If no session
-	// holds one, Blockers lists the sessions that are ahead in the lock queue. ID 0 stands for a
+	// Blockers are the connection IDs of the sessions that hold a conflicting lock. If there is no
+	// such session, Blockers holds the sessions that are ahead in the lock queue. ID 0 stands for a
 	// prepared XA transaction without a session.
 	Blockers []uint32
 }
@@ -47,8 +47,8 @@ type Contention struct {
 	// Unattributed means that Blockers were not looked up, because more than MaxRowWaits
 	// transactions are waiting.
 	Unattributed bool
-	// Approximate means that the server could not list its transactions, so Transactions is empty and
-	// row lock waits can be missing or lack Blockers.
+	// Approximate is set if the server could not list its transactions. In that case, Transactions
+	// is empty, and Waits can omit row lock waits or their blockers.
 	Approximate bool
 }
 
@@ -173,7 +173,8 @@ func (o lockedObject) wait() LockWait {
 	return LockWait{Lock: MetadataLock, Object: strings.Trim(o.schema+"."+o.name, ".")}
 }
 
-// lockQueue holds the sessions that have or want a lock on one object, by lock type.
+// lockQueue holds the sessions that have been granted, or are waiting for, a lock on one object.
+// The maps are keyed by lock type.
 type lockQueue struct{ granted, pending map[string][]uint32 }
 
 func (s *Sessions) metadataWaits(ctx context.Context, waits map[uint32]LockWait) error {
@@ -228,8 +229,8 @@ func conflicting(byType map[string][]uint32, wanted string, waiter uint32) []uin
 	return firstBlockers(all, waiter)
 }
 
-// incompatible lists each pair of conflicting metadata lock types once. EXCLUSIVE is omitted,
-// because it conflicts with every type.
+// incompatible maps a metadata lock type to the types that conflict with it. Each pair appears only
+// once. EXCLUSIVE is omitted, because it conflicts with every type.
 var incompatible = map[string][]string{
 	"INTENTION_EXCLUSIVE": {"SHARED"},
 	"SHARED_UPGRADABLE":   {"SHARED_UPGRADABLE"},

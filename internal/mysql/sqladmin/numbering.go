@@ -57,7 +57,7 @@ func (i *Inspector) Layout(ctx context.Context, name table.Name) (l Layout, err 
 	return l, nil
 }
 
-// KeylessIn lists up to limit tables of a schema that have no key.
+// KeylessIn returns the tables without a key in a schema, up to the given number of tables.
 func (i *Inspector) KeylessIn(ctx context.Context, schema string, limit int) (list []table.Name, err error) {
 	err = table.Each(ctx, i.db, `SELECT table_name FROM information_schema.columns WHERE table_schema = ? AND table_name IN
 		(SELECT table_name FROM information_schema.tables WHERE table_schema = ? AND table_type = 'BASE TABLE')
@@ -110,8 +110,9 @@ type TableHold struct {
 }
 
 // Hold opens a TableHold on a table. It returns as soon as the lock is requested, even if the lock
-// is not granted yet. It fails if the table does not exist. The exception is a table name that
-// another statement has locked, because that statement may be creating the table.
+// is not granted yet. Hold normally fails if the table does not exist. However, it succeeds if
+// another statement has locked the table's name, because that statement might be creating the
+// table.
 func (i *Inspector) Hold(ctx context.Context, name table.Name) (*TableHold, error) {
 	h := &TableHold{tableLocker: tableLocker{i.Client, name.Schema, name.Name}}
 	var err error
@@ -200,8 +201,8 @@ func (s *Scratch) LogCounter(ctx context.Context) error {
 
 // LogRows writes the held table's rows to the binary log. It inserts them twice into the scratch
 // table, as rowevent.Reinsertion expects. Committing these inserts ends the TableHold. The rows
-// stay locked until that commit, because other sessions could otherwise change them if the DDL
-// fails.
+// stay locked until that commit. Without the row locks, other sessions could change the rows if the
+// blocked DDL statement failed.
 func (s *Scratch) LogRows(ctx context.Context) error {
 	insert := "INSERT INTO " + s.name + " SELECT " + strings.Join(s.layout.values, ", ") + " FROM " + s.hold.name().Quoted() + " USE INDEX () FOR SHARE"
 	err := table.Exec(ctx, s.hold.conn,
@@ -212,8 +213,8 @@ func (s *Scratch) LogRows(ctx context.Context) error {
 	return nil
 }
 
-// Drop drops the scratch table in the background, after the hold has ended. If that fails,
-// DropScratchTables removes the table later.
+// Drop drops the scratch table in the background, after the TableHold has ended. If the table
+// cannot be dropped, DropScratchTables removes it later.
 func (s *Scratch) Drop() {
 	go func() {
 		defer s.end()

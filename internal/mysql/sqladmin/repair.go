@@ -20,9 +20,10 @@ const pendingName = "phxsql_repair.json"
 
 func (c Config) pending() string { return filepath.Join(c.DataDir, pendingName) }
 
-// Promise is a function that durably records the statements that must still run to complete a
-// repair. An empty list clears the record. If statements are still recorded when the repair ends,
-// they are executed immediately afterward, or at the server's next start before the server is used.
+// Promise is a function that durably stores the remaining statements of a repair. An empty list
+// clears the stored statements. Any statements that are still stored when the repair ends are
+// executed immediately afterward. If the repair is interrupted, they are executed at the server's
+// next start, before the server is used.
 type Promise func(statements []string) error
 
 // Repairs changes data on this server only, bypassing the binary log.

@@ -15,7 +15,8 @@ import (
 const (
 	// heartbeatSeconds is the heartbeat period requested from the source.
 	heartbeatSeconds = 2
-	// retryCount is the number of reconnection attempts, one per second. It outlasts any outage.
+	// retryCount is the number of reconnection attempts, one per second. The number is large enough
+	// for any outage.
 	retryCount = 1_000_000_000
 	// waitStep limits each SQL statement that WaitForExecuted uses to wait. If the caller cancels,
 	// the waiting session on the server therefore ends within this time.
@@ -46,9 +47,10 @@ type Replica struct {
 // Start configures GTID-based replication from the source, and starts the receiver and the applier.
 // It replaces any earlier replication configuration.
 //
-// GTID_ONLY avoids updating the position tables in each transaction, which is a third of the
-// applier's work; the GTID set determines where to resume. It needs REQUIRE_ROW_FORMAT, which is
-// safe because no client account may change the binary log format.
+// With the option GTID_ONLY, the GTID set determines where replication resumes. The applier
+// therefore need not update the position tables in each transaction, which saves a third of its
+// work. GTID_ONLY needs REQUIRE_ROW_FORMAT, which is safe because client accounts cannot change the
+// binary log format.
 func (r *Replica) Start(ctx context.Context, src Source) error {
 	if err := r.Stop(ctx, true); err != nil {
 		return err
@@ -85,7 +87,7 @@ func (r *Replica) restart(ctx context.Context, wanted func(ReplicaStatus) bool, 
 }
 
 // startChannel configures and starts a replication channel. Every replication statement must name
-// its channel, because it would otherwise also affect the channel of a HeldAlter.
+// its channel. A statement without a channel name would also affect the channel of a HeldAlter.
 func (c *Client) startChannel(ctx context.Context, channel string, src Source) error {
 	err := c.Exec(ctx, "configure replication", `CHANGE REPLICATION SOURCE TO
 		SOURCE_HOST = ?, SOURCE_PORT = ?,
@@ -102,10 +104,10 @@ func (c *Client) startThreads(ctx context.Context, channel string, src Source) e
 	return c.Exec(ctx, "start replication", "START REPLICA USER = ? PASSWORD = ? FOR CHANNEL ?", src.User, src.Password, channel)
 }
 
-// Login changes the user name and password that the replica uses for its source. The receiver is
-// stopped briefly and reconnects, while the applier keeps running. If the server is not a replica,
-// or its receiver is not running, nothing is restarted. The receiver is started again even if ctx
-// is canceled.
+// Login changes the user name and password that the replica uses for its source. It restarts the
+// receiver, while the applier keeps running. Once stopped, the receiver is started again even if
+// ctx is canceled. Nothing is restarted if the server is not a replica, or if its receiver is not
+// running.
 func (r *Replica) Login(ctx context.Context, src Source) error {
 	r.variables.mu.Lock()
 	defer r.variables.mu.Unlock()
@@ -148,7 +150,7 @@ func (r *Replica) WithoutApplier(ctx context.Context, f func(context.Context) er
 }
 
 // stopApplier stops the applier. The caller must start the applier again even after an error,
-// because the server completes a STOP REPLICA that its client has abandoned.
+// because the server completes STOP REPLICA even if the client has stopped waiting.
 func (r *Replica) stopApplier(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
 	defer cancel()
@@ -249,9 +251,10 @@ func (r *Replica) status(ctx context.Context) (ReplicaStatus, error) {
 	return st, nil
 }
 
-// workerError returns the error message of the worker that stopped a replication channel. If it
-// finds no such message, it returns the coordinator's message, which does not name the failed
-// statement. The server fills the table of workers even if the Performance Schema is disabled.
+// workerError returns the error message of the worker that stopped a replication channel. If there
+// is no such message, it returns the coordinator's message, which does not name the failed
+// statement. The query works even if the Performance Schema is disabled, because the server always
+// fills the table of workers.
 func (c *Client) workerError(ctx context.Context, channel, coordinator string) (message string) {
 	err := c.db.QueryRowContext(ctx, `SELECT LAST_ERROR_MESSAGE FROM performance_schema.replication_applier_status_by_worker
 		WHERE CHANNEL_NAME = ? AND LAST_ERROR_NUMBER <> 0 ORDER BY LAST_ERROR_TIMESTAMP LIMIT 1`, channel).Scan(&message)
@@ -261,9 +264,10 @@ func (c *Client) workerError(ctx context.Context, channel, coordinator string) (
 	return message
 }
 
-// WaitForExecuted waits until the server has executed every transaction of the set, or returns
-// ctx's error. Clients can block replication with their locks indefinitely, so all client sessions
-// are killed if no transaction is executed for LockTolerance.
+// WaitForExecuted waits until the server has executed every transaction of the set. If ctx ends
+// first, it returns ctx's error. Client locks can block replication indefinitely. WaitForExecuted
+// therefore kills all client sessions if replication makes no progress for the duration
+// LockTolerance.
 func (r *Replica) WaitForExecuted(ctx context.Context, set string) error {
 	before := "none" // differs from every GTID set
 	for {
@@ -285,8 +289,8 @@ func (r *Replica) WaitForExecuted(ctx context.Context, set string) error {
 	}
 }
 
-// AwaitExecuted returns when the server has executed every transaction of the set, or with ctx's
-// error. Unlike WaitForExecuted it kills no sessions.
+// AwaitExecuted waits until the server has executed every transaction of the set. If ctx ends
+// first, it returns ctx's error. Unlike WaitForExecuted, it kills no sessions.
 func (r *Replica) AwaitExecuted(ctx context.Context, set string) error {
 	for {
 		if late, err := r.waitFor(ctx, set); err != nil || !late {

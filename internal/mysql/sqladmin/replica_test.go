@@ -288,8 +288,8 @@ func TestEventsRunOnlyOnMaster(t *testing.T) {
 	if diff := cmp.Diff(want, eventStatus(t, source)); diff != "" {
 		t.Error(diff)
 	}
-	// If an event is disabled on the server but not in the replicated log, its status is logged
-	// again, and it stays disabled.
+	// This event is disabled on the server, but the replicated log does not record it as disabled.
+	// Enable must log the event's status again, and the event must stay disabled.
 	want, before := eventStatus(t, replica), executedSet(t, replica).Count()
 	if err := replica.Events.Enable(sqltest.Context(t), func(_, name string) bool { return name != "now_off" }); err != nil {
 		t.Fatal(err)

@@ -12,8 +12,9 @@ import (
 // commit would wait for an acknowledgement that never arrives, and block replication. Semi-sync is
 // therefore disabled while the server is read-only, and enabled before it accepts writes.
 
-// semiSyncOff is a statement that disables semi-sync only if the server is read-only at the moment
-// of execution. It is therefore harmless if it is delayed until the server is writable again.
+// semiSyncOff is a statement that disables semi-sync, but only if the server is read-only when the
+// statement executes. The statement is therefore harmless even if its execution is delayed until
+// the server is writable again.
 const semiSyncOff = "SET GLOBAL rpl_semi_sync_source_enabled = IF(@@GLOBAL.super_read_only AND @@GLOBAL.read_only, 0, 1)"
 
 // ReleaseCommits stops commits from waiting for acknowledgements. The server must be read-only, and
@@ -48,7 +49,7 @@ type SemiSync struct {
 	Clients int64 // attached replicas
 	Waiting int64 // sessions that wait for an acknowledgement
 	Yes     int64 // commits that were acknowledged
-	No      int64 // commits that were not acknowledged; must always be 0
+	No      int64 // commits that completed without an acknowledgement; must always be 0
 }
 
 // SemiSync reads the server's semi-sync counters.

@@ -65,7 +65,7 @@ func (c agentConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	for name, value := range values {
 		assignments, args = append(assignments, name+" = ?"), append(args, driver.NamedValue{Value: GlobalValue(value)})
 	}
-	execer, _ := conn.(driver.ExecerContext) // the driver's connections implement it
+	execer, _ := conn.(driver.ExecerContext) // the driver's connections always implement this interface
 	if _, err := execer.ExecContext(ctx, "SET SESSION "+strings.Join(assignments, ", "), args); err != nil {
 		return nil, errors.Join(fmt.Errorf("set the defaults of a session: %w", err), conn.Close())
 	}

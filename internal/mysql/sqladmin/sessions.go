@@ -39,9 +39,8 @@ func (s *Sessions) InTransaction(ctx context.Context) (map[uint64]bool, error) {
 }
 
 // These SQL conditions classify sessions by properties that a client cannot imitate. The user name
-// alone is not enough, because a client can use almost any name; only the names of existing
-// localhost accounts are excluded. However, a client's host is never empty, and its command is
-// never Daemon.
+// alone is not enough, because a client can use any name that does not belong to an existing
+// localhost account. However, a client's host is never empty, and its command is never Daemon.
 const (
 	isApplierSession     = "(user = 'system user' AND COALESCE(host, '') = '')"
 	isReceiverSession    = "(user = 'system user' AND host = 'connecting host')"
@@ -51,8 +50,8 @@ const (
 )
 
 // KillClients kills all client sessions, and returns their number. It spares the agent's sessions
-// and the server's own threads. A killed session that is waiting in a commit loses its client, but
-// keeps waiting.
+// and the server's own threads. If a killed session is waiting in a commit, its client is
+// disconnected, but the commit keeps waiting.
 func (s *Sessions) KillClients(ctx context.Context) (int, error) {
 	ids, err := s.ids(ctx, "SELECT id FROM information_schema.processlist WHERE "+isClientSession)
 	if err != nil {
@@ -102,8 +101,8 @@ func (s *Sessions) end(ctx context.Context, ids []uint64) error {
 	return nil
 }
 
-// Committing counts the sessions that are committing but have not reached the binary log. It
-// excludes sessions that wait for an acknowledgement or for a client's lock.
+// Committing returns the number of sessions whose commits have begun but have not reached the
+// binary log. It excludes sessions that wait for an acknowledgement or for a client's lock.
 func (s *Sessions) Committing(ctx context.Context) (int, error) {
 	ids, err := s.ids(ctx, "SELECT id FROM information_schema.processlist WHERE state = 'waiting for handler commit'")
 	if err != nil {

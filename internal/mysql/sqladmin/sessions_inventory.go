@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// Inventory is the state of an idle session, as far as another connection can see it. Members
-// exchange it as JSON; see docs/format/proxy.md.
+// Inventory is the part of an idle session's state that is visible from another connection. Members
+// exchange inventories as JSON; see docs/format/proxy.md.
 type Inventory struct {
 	UserLock       string   `json:"user_lock,omitempty"` // name of one of the session's GET_LOCK locks
 	OtherLock      bool     `json:"other_lock,omitempty"`

@@ -196,7 +196,7 @@ func (s *SpatialIndexes) hide(ctx context.Context, name table.Name, indexes []st
 	if !slices.Contains(s.tables, name) {
 		s.tables = append(s.tables, name)
 	}
-	s.hidden.Store(true) // set the flag first, so that a caller that cancels ctx either sees the flag or prevents the index change
+	s.hidden.Store(true) // set the flag first: a caller that cancels ctx then either sees the flag, or has canceled in time to prevent the index change
 	if st, err := s.server.Replica.Status(ctx); err != nil || !st.IO && !st.SQL {
 		return err // hide nothing if replication has stopped, because the server may become the master at any time
 	}
@@ -227,9 +227,9 @@ func (s *SpatialIndexes) show(ctx context.Context) error {
 	return nil
 }
 
-// restore makes a table's hidden indexes visible again. It checks the record against the table's
-// actual indexes: if the table was loaded from a dump of a follower, the record may be outdated or
-// edited.
+// restore makes a table's hidden indexes visible again. It ignores indexes that the hiddenRecord
+// names but the table lacks. The record can be outdated or edited if the table was loaded from a
+// dump of a follower.
 func (s *SpatialIndexes) restore(ctx context.Context, name table.Name, record hiddenRecord) error {
 	parts, err := table.Records[map[string]string](ctx, s.server.db, "SHOW INDEX FROM "+name.Quoted())
 	if err != nil {

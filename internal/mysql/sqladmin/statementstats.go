@@ -48,7 +48,7 @@ func (s *Sessions) Digests(ctx context.Context, recent time.Duration) (all []Dig
 		all = append(all, d)
 		return err
 	})
-	if err == nil && len(all) == 0 { // an empty result means that digests are disabled; otherwise the agent's own statements would appear
+	if err == nil && len(all) == 0 { // digests must be disabled, because the result would otherwise include at least the agent's own statements
 		err = ErrNoDigests
 	}
 	return all, err
@@ -72,7 +72,8 @@ type CurrentStatement struct {
 	Completed, Estimated uint64
 }
 
-// CurrentStatements describes the statements of some sessions. It needs the Performance Schema.
+// CurrentStatements returns the current statement of each given session, by connection ID. It needs
+// the Performance Schema.
 func (s *Sessions) CurrentStatements(ctx context.Context, ids []uint32) (map[uint32]CurrentStatement, error) {
 	all := map[uint32]CurrentStatement{}
 	if len(ids) == 0 {

@@ -16,7 +16,7 @@ const (
 	// indexes.
 	selectivitySample = 2000
 	// moreSelective is the threshold for preferring another index to a table's first index. The
-	// other index must have this many times more distinct values.
+	// other index must have more distinct values by this factor.
 	moreSelective = 10
 )
 

@@ -35,7 +35,7 @@ func (b BufferPool) Describe(ctx context.Context, pages PageSet) (WorkingSet, er
 		return WorkingSet{}, err
 	}
 	set, budget := WorkingSet{maps.Clone(pages), map[string][]innodb.IndexRanges{}}, MaxRangeBytes
-	for _, id := range slices.Sorted(maps.Keys(spaces)) { // iterate in ID order, so that the same tablespaces always fit within MaxRangeBytes
+	for _, id := range slices.Sorted(maps.Keys(spaces)) { // iterate in ID order, so that MaxRangeBytes always cuts off the same tablespaces
 		space := spaces[id]
 		if len(pages[space.name]) <= smallBitmap {
 			continue

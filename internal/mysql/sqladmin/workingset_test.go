@@ -15,8 +15,8 @@ import (
 )
 
 // Each table has a twin with the same rows, inserted in a different order. The test starts with a
-// cold buffer pool, and reads the same rows from both tables. When the working set of one table is
-// applied to its twin, it must identify the twin's cached pages.
+// cold buffer pool, and reads the same rows from both tables. The working set of one table must
+// then identify the cached pages of that table's twin.
 func TestWorkingSetLocatesRowsDespiteDifferentPageLayout(t *testing.T) {
 	rows, seed := 8000, testenv.Seed(t, 1)
 	if testenv.Long() {

@@ -63,8 +63,8 @@ func (s *Admin) ReconcilePrepared(ctx context.Context, logged map[string]gtid.GT
 	return nil
 }
 
-// removeGTIDs returns statements that remove GTIDs from mysql.gtid_executed. The statements allow
-// for overlapping intervals in that table.
+// removeGTIDs returns statements that remove GTIDs from mysql.gtid_executed. The statements work
+// even if that table has overlapping intervals.
 func removeGTIDs(gtids map[string]gtid.GTID) []string {
 	// Rotating the binary log makes InnoDB move the GTIDs from its undo logs to
 	// mysql.gtid_executed.
@@ -105,8 +105,9 @@ func (s *Admin) WaitsForPrepared(ctx context.Context) (bool, error) {
 }
 
 // EvictPrepared rolls back the prepared XA transactions on this replica only, to release their
-// locks. The server must later restart to receive these transactions again. It must restart when
-// the applier stops at the first XA COMMIT or XA ROLLBACK, or before a promotion.
+// locks. The server receives these transactions again only after a restart. The restart is required
+// before a promotion, or as soon as the applier stops at the XA COMMIT or XA ROLLBACK of one of
+// these transactions.
 func (s *Admin) EvictPrepared(ctx context.Context) error {
 	if !s.life.Work.TryLock() {
 		return ErrBusy
@@ -123,7 +124,7 @@ func (s *Admin) EvictPrepared(ctx context.Context) error {
 		s.cfg.Logger.Warn("prepared XA transactions block replication; mysqld will restart to receive them again (hint: give their tables a primary key)")
 		s.evicted.Store(true)
 		for _, x := range prepared {
-			const errUnknownXID = 1397 // the applier has already committed or rolled it back
+			const errUnknownXID = 1397 // the error for a transaction that the applier has already committed or rolled back
 			if _, err := conn.ExecContext(ctx, "XA ROLLBACK "+x.String()); err != nil && !wire.HasCode(err, errUnknownXID) {
 				return fmt.Errorf("roll back prepared XA transaction %v: %w", x, err)
 			}
@@ -135,7 +136,7 @@ func (s *Admin) EvictPrepared(ctx context.Context) error {
 // Evicted reports whether EvictPrepared has rolled anything back since the server started.
 func (s *Admin) Evicted() bool { return s.evicted.Load() }
 
-// Prepared lists the prepared XA transactions.
+// Prepared returns the IDs of the prepared XA transactions.
 func (s *Admin) Prepared(ctx context.Context) ([]binlog.XAID, error) {
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()
