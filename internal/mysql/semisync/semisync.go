@@ -87,8 +87,8 @@ func (p Position) IsZero() bool { return p == Position{} }
 
 func (p Position) String() string { return fmt.Sprintf("%s:%d", p.File, p.Pos) }
 
-// AppendAck appends the payload of the packet that acknowledges everything up
-// to p. Its packet has sequence number 0.
+// AppendAck appends the payload of a packet that acknowledges everything up to p. The packet must
+// have sequence number 0.
 //
 //	+-----------+--------------+---------------------+
 //	| u8 = 0xef | position u64 | file name, the rest |

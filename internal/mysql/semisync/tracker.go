@@ -2,9 +2,9 @@ package semisync
 
 import "fmt"
 
-// Tracker tracks which binary log positions a server has sent, and which of them are chosen in the
-// replicated log. It spans all connections to one server process. It is not safe for concurrent
-// use.
+// Tracker records which binary log positions a server has sent, and which of these positions are
+// chosen in the replicated log. One Tracker covers all connections to one server process. It is not
+// safe for concurrent use.
 type Tracker struct {
 	sent   Position // newest position received from the server
 	chosen Position // newest position through which everything is chosen
@@ -81,10 +81,10 @@ func (t *Tracker) Next() (Position, bool) {
 	return t.acked, true
 }
 
-// Reconnected records a new connection to the same server process, so that the newest chosen
-// position is acknowledged again. The previous acknowledgement may have been lost with the old
-// connection. The server would not request it again: the replica reports the waiting transactions
-// as received, so the server does not resend them.
+// Reconnected notes a new connection to the same server process, so that the newest chosen position
+// is acknowledged again. The previous acknowledgement may have been lost with the old connection,
+// and the server would not request another acknowledgement. This is because the replica reports the
+// waiting transactions as received, so the server does not resend them.
 func (t *Tracker) Reconnected() { t.acked = Position{} }
 
 // Drained reports whether everything that the server has sent is chosen and
