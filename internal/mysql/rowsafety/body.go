@@ -35,8 +35,8 @@ type reference struct {
 	alias string // the alias, or else the table's name
 }
 
-// readBody summarizes the statements of a stored program. It does not parse them, but recognizes
-// them by their keywords, wherever these appear.
+// readBody summarizes the statements of a stored program. Instead of parsing the statements, it
+// searches the whole text for their keywords.
 func readBody(s sqltext.Tokens, schema string) *body {
 	b := &body{}
 	for i, t := range s {

@@ -24,8 +24,8 @@ func MayDefine(text string, mode sqltext.Mode) bool {
 }
 
 // CheckDefinitions returns the reason to reject the statements of a text, or "" if they are safe.
-// It detects DDL after which a BEFORE trigger could change its own row through a foreign key
-// cascade. The server would then log the change that fired the trigger with a stale before image.
+// It rejects DDL that would let a BEFORE trigger change its own row through a foreign key cascade.
+// If such a trigger fired, the server would log the triggering change with a stale before image.
 func (s Session) CheckDefinitions(text string) (reason string, err error) {
 	statements := rewrite.Split(sqltext.Tokenize(text, s.Mode))
 	if !slices.ContainsFunc(statements, mayCloseCycle) {
@@ -81,8 +81,8 @@ func (c *catalog) cycles() (found []cycle) {
 	return found
 }
 
-// follow traces the changes that a trigger causes. It returns the cycle if they lead back to the
-// trigger's own table in a way that cannot be replicated, and otherwise nil.
+// follow traces the changes that a trigger causes. It returns a cycle if these changes lead back to
+// the trigger's own table in a way that cannot be replicated. Otherwise it returns nil.
 func (c *catalog) follow(t trigger) *cycle {
 	w := walk{catalog: c, start: t, run: map[*body]bool{}, cascaded: map[change]bool{}}
 	w.execute(t.body)
@@ -122,8 +122,8 @@ func (w *walk) execute(b *body) {
 	}
 }
 
-// cascade follows a change through foreign keys to the child tables. It ignores the child tables'
-// triggers, which cascades do not fire.
+// cascade follows a change through foreign keys to the child tables. It ignores the triggers of the
+// child tables, because cascades do not fire triggers.
 func (w *walk) cascade(ch change) {
 	if w.cascaded[ch] {
 		return

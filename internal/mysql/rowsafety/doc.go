@@ -1,8 +1,9 @@
-// Package rowsafety detects statements whose row events no replica can apply correctly, so that the
-// proxy can reject them. Examples are definitions that let a trigger change its own row through a
-// foreign key, and changes that distinguish rows only by a JSON type.
+// Package rowsafety detects statements whose row events replicas cannot apply correctly, so that
+// the proxy can reject these statements. One example is DDL that lets a trigger change its own row
+// through a foreign key. Another is an UPDATE or DELETE that distinguishes rows only by a JSON
+// type.
 //
-// It reads the data dictionary through the client's session, so it sees only what that session may
-// see. It does not follow views, renamed tables or dynamic SQL. Package rowevent corrects the cases
-// that can be corrected from the log.
+// The package reads the data dictionary through the client's session, so it sees only the objects
+// that are visible to that session. It does not follow views, renamed tables or dynamic SQL.
+// Package rowevent corrects the cases that can be corrected from the log.
 package rowsafety

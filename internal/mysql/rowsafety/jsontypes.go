@@ -53,9 +53,9 @@ func typeCalls(s sqltext.Tokens) (calls []string) {
 	return calls
 }
 
-// hasAmbiguousRows reports whether a table has rows that a replica treats as equal, but for which
-// the given JSON_TYPE calls return different results. If the calls cannot be evaluated on that
-// table alone, it reports whether the table has any duplicate rows.
+// hasAmbiguousRows reports whether the given JSON_TYPE calls can distinguish rows that a replica
+// treats as equal. If the calls cannot be evaluated on the table alone, hasAmbiguousRows reports
+// whether the table has any duplicate rows.
 func (s Session) hasAmbiguousRows(r reference, calls []string) (bool, error) {
 	columns, err := s.columns(r.table)
 	if err != nil || slices.ContainsFunc(columns, func(c column) bool { return c.key }) || !slices.ContainsFunc(columns, func(c column) bool { return c.json }) {

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// FuzzChecks requires that no text causes a panic. The proxy's tests cover the
-// results, on a real server.
+// FuzzChecks checks that no SQL text causes a panic. The proxy's tests verify the results of this
+// package on a real server.
 func FuzzChecks(f *testing.F) {
 	add := func(text string) {
 		for n := range len(text) + 1 {
