@@ -11,8 +11,8 @@ import (
 
 const (
 	// maxTracked limits the size in bytes of each of the two maps in a rowHistory. When the recent
-	// map reaches the limit, the older map is dropped. If a dropped row later needs a correction,
-	// the replica stops with an error.
+	// map reaches the limit, the older map is dropped. A row that was in the dropped map can no
+	// longer be corrected; if it needs a correction, the replica stops with an error.
 	maxTracked = 16 << 20
 	// trackedOverhead is the memory that a rowHistory needs for a row in addition to its key.
 	trackedOverhead = 64
@@ -177,9 +177,9 @@ func (m *cascadeRewriter) keyedTable(id uint64) *Table {
 	return mapped.table
 }
 
-// correct records the rows of the current event in the statement's history. If any row needs a
-// correction, it returns the bodies of the events that replace the current event. The list is empty
-// if the correction removes all rows.
+// correct adds the rows of the current event to the statement's history. If any row needs a
+// correction, correct returns the bodies of the events that replace the current event. It returns
+// no bodies if the correction removes all rows.
 func (m *cascadeRewriter) correct(r rowsHead, body []byte) (bodies [][]byte, corrected bool) {
 	kind := m.header.Type
 	if m.history.size == 0 && (kind == binlog.WriteRows || isUpdate(kind) && r.flags&rowsEnd != 0) {
@@ -210,8 +210,8 @@ func (m *cascadeRewriter) correct(r rowsHead, body []byte) (bodies [][]byte, cor
 	return bodies, corrected && err == nil
 }
 
-// changedColumns returns the body of an UPDATE event for one row. Its after image contains only the
-// primary key and the columns that differ from the before image.
+// changedColumns returns the body of an UPDATE event for one row. The after image in that body
+// contains only the primary key and the columns that differ from the before image.
 func changedColumns(kind binlog.Type, prefix []byte, c *RawChange) []byte {
 	t, after := c.Table, slices.Clone(c.After)
 	var diffs []byte
@@ -292,9 +292,9 @@ func (h *rowHistory) put(key string, s rowState) {
 	h.size += len(key) + trackedOverhead
 }
 
-// rowKey returns a string that identifies a row by table ID and primary key. Key columns that the
-// first image omits are taken from the second image. It reports false if a key column is missing
-// from both.
+// rowKey returns a string that identifies a row by table ID and primary key. If the first image
+// omits a key column, the value is taken from the second image. rowKey reports false if a key
+// column is missing from both images.
 func (t *Table) rowKey(m, unchanged Image) (string, bool) {
 	key := binary.AppendUvarint(make([]byte, 0, 64), t.id)
 	for _, i := range t.key {
@@ -332,7 +332,7 @@ func (t *Table) hashKeyable(m Image) uint64 {
 	for i, cell := range m {
 		if t.Columns[i].keyable() {
 			maphash.WriteComparable(&h, len(cell.Bytes)<<2|int(cell.State))
-			_, _ = h.Write(cell.Bytes) // it never fails
+			_, _ = h.Write(cell.Bytes) // writing to a hash never fails
 		}
 	}
 	return h.Sum64()

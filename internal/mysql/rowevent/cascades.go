@@ -5,9 +5,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// RewriteCascades rewrites the events of a complete transaction, excluding its GTID event, so that
-// replicas accept them. It returns false if they should be sent unchanged. See cascadeRewriter and
-// DeleteMarker.
+// RewriteCascades rewrites the events of a complete transaction, so that replicas accept them. The
+// input excludes the GTID event. The second result is false if the events should be sent unchanged.
+// See cascadeRewriter and DeleteMarker.
 func RewriteCascades(events []byte) ([]byte, bool) {
 	events = binlog.Uncompressed(events)
 	rewritten, ok := rewriteStatements(events)
@@ -28,9 +28,9 @@ func rewriteStatements(events []byte) ([]byte, bool) {
 	return rewritten, err == nil && m.changed && m.held == nil && !m.split.Inside()
 }
 
-// mayNeedRewrite is a quick filter that runs for every transaction. It reports whether the
-// transaction has a statement that was logged with its cascades, and that changes several tables or
-// deletes rows.
+// mayNeedRewrite is a quick filter that runs for every transaction. It reports whether any
+// statement deletes rows or changes several tables. Only statements whose foreign key cascades are
+// logged can need a rewrite.
 func mayNeedRewrite(events []byte) bool {
 	first := uint64(0) // table ID of the current statement's first row event
 	for event, err := range binlog.Events(events) {

@@ -81,7 +81,7 @@ func (c *changes) events(t *testing.T, b []byte) {
 	}
 }
 
-// MySQL 9.7 logs some events for cascades and triggers that stop replicas with an error.
+// For cascades and triggers, MySQL 9.7 logs some events that make replicas stop with an error.
 // RewriteCascades must correct these events.
 func TestRewriteCascades(t *testing.T) {
 	out := &changes{}

@@ -4,10 +4,10 @@ package rowevent
 type Value struct {
 	Column string
 	// Text is the value in UTF-8. Binary strings and geometry are hexadecimal with the prefix 0x,
-	// and TIMESTAMP values are in UTC. It is empty if Null or Partial is set.
+	// and TIMESTAMP values are in UTC. Text is empty if Null or Partial is set.
 	Text string
 	Null bool
-	// Partial reports that the log has a partial JSON update instead of the value.
+	// Partial is set if the binary log has a partial JSON update instead of the value.
 	Partial bool
 }
 
@@ -19,10 +19,9 @@ type Row []Value
 type Change struct {
 	Schema, Table string
 	Before, After Row
-	// Whole reports whether the images contain all columns. Named reports whether the column names
-	// were logged.
+	// Whole is set if the images contain all columns. Named is set if the column names were logged.
 	Whole, Named bool
-	// Key names the primary key columns, if they are known.
+	// Key holds the names of the primary key columns, if they are known.
 	Key []string
 }
 

@@ -120,8 +120,8 @@ func (col *Column) convertMembers(old *Column, v uint64) ([]byte, error) {
 	return binary.LittleEndian.AppendUint64(nil, out)[:col.meta], nil
 }
 
-// convertString converts a string value of the old column. It fails unless the string has the same
-// bytes in both character sets and fits into the new column.
+// convertString converts a string value of the old column. The string must have the same bytes in
+// both character sets, and must fit into the new column; otherwise convertString fails.
 func (col *Column) convertString(old *Column, b []byte, from, to string) ([]byte, error) {
 	extendsASCII := func(set string) bool { return set == "ascii" || set == "latin1" || strings.HasPrefix(set, "utf8") }
 	sameBytes := from == to || from == "utf8mb3" && to == "utf8mb4" || extendsASCII(from) && extendsASCII(to) && charset.IsASCII(b)

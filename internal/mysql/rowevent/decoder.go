@@ -25,7 +25,7 @@ var ErrTooLarge = errors.New("a row is larger than 64 MiB")
 
 // Handler receives the content of a transaction, in order.
 type Handler interface {
-	// Begin receives the commit time. Returning false skips the transaction.
+	// Begin receives the commit time. If Begin returns false, the decoder skips the transaction.
 	Begin(at time.Time) bool
 	// Statement receives a statement that is logged as text: DDL or an XA statement.
 	Statement(schema, text string) error
@@ -50,7 +50,7 @@ type Decoder struct {
 	payload  payloadStream
 }
 
-// NewDecoder returns a decoder that reports to h. The caller must close it.
+// NewDecoder returns a decoder that passes its results to h. The caller must close the decoder.
 func NewDecoder(h Handler) *Decoder {
 	return &Decoder{h: h, checksum: binlog.ChecksumSize, tables: map[uint64]*Table{}}
 }
@@ -68,7 +68,7 @@ func (d *Decoder) Skip() { d.skip = true }
 // Close releases the resources used for decompression.
 func (d *Decoder) Close() { d.payload.close() }
 
-// Write decodes the next bytes.
+// Write decodes the next chunk of the current transaction.
 func (d *Decoder) Write(b []byte) error {
 	if d.skip {
 		return nil
@@ -121,8 +121,7 @@ func (d *Decoder) body(b []byte) error {
 	return nil
 }
 
-// buffered reports whether the decoder buffers the whole event with this header, and then decodes
-// it.
+// buffered reports whether an event with this header must be buffered completely and then decoded.
 func buffered(h binlog.Header) bool {
 	switch h.Type {
 	case binlog.GTID, binlog.GTIDTagged, binlog.Query, binlog.XAPrepare, binlog.TableMap,
@@ -174,8 +173,8 @@ func (d *Decoder) statement(body []byte) error {
 	return d.h.Statement(string(schema), text)
 }
 
-// prepare passes an XA_PREPARE event to the handler, as the statement that SHOW BINLOG EVENTS
-// displays for the event. binlog.PreparedFile documents the layout.
+// prepare converts an XA_PREPARE event to the statement that SHOW BINLOG EVENTS would display, and
+// passes that statement to the handler. See binlog.PreparedFile for the event's layout.
 func (d *Decoder) prepare(body []byte) error {
 	c := wire.Cursor{Rest: body}
 	onePhase, format, global, branch := c.U8(), c.U32(), c.U32(), c.U32()

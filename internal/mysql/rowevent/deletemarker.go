@@ -25,10 +25,10 @@ const rowsFlagsAt = rowsHeadEnd - 2
 type DeleteMarker struct {
 	header [binlog.HeaderSize]byte
 	at     int // offset in the current event
-	// logged and marked are running checksums of the event before and after marking, starting at
-	// the flags. They are equal if the event is left unchanged. Because a CRC is linear, the
-	// event's checksum is updated by XORing it with both values. Unlike recomputing the checksum,
-	// this keeps a corrupt event invalid.
+	// The fields logged and marked are running checksums of the event, from its flags onward. The
+	// first covers the original bytes, and the second the marked bytes. Because a CRC is linear,
+	// XORing the event's checksum with both values updates that checksum. A corrupt event thus
+	// stays invalid, whereas recomputing the checksum would hide the corruption.
 	logged, marked uint32
 	deleted        bool // the current statement has deleted rows
 }

@@ -1,6 +1,6 @@
-// Package rowevent decodes and encodes the row events of the MySQL binary log. It converts logged
-// values for columns that have been altered since. For replicas, it rewrites foreign key cascades,
-// and changes to tables without a key.
+// Package rowevent decodes and encodes the row events of the MySQL binary log. It converts a logged
+// value if its column has since been altered. For replicas, it rewrites two kinds of change:
+// foreign key cascades, and changes to tables without a key.
 //
 // It decodes table maps and rows of every column type, as written with binlog_row_metadata=FULL.
 // Missing metadata is not guessed: columns are then named @1, @2 and so on, and a row image reports

@@ -12,8 +12,8 @@ import (
 // encodedTableID is the table ID in the events of an Encoder.
 const encodedTableID = "\x01\x00\x00\x00\x00\x00"
 
-// Encoder builds the events of one statement that changes rows of one table. A server that applies
-// them fires no triggers and ignores foreign keys.
+// Encoder builds the events of one statement that changes rows of one table. When a server applies
+// these events, it fires no triggers and ignores foreign keys.
 type Encoder struct {
 	table   *Table
 	header  binlog.Header // header of the row event being built

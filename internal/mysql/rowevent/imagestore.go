@@ -37,7 +37,7 @@ func (s *imageStore) add(image []byte) imageRef {
 
 func (s *imageStore) get(r imageRef) []byte { return s.blocks[r.block][r.from:r.to] }
 
-// reset discards the images, and keeps blocks of up to the given total size for reuse.
+// reset discards the images. It keeps some blocks for reuse, up to the given total size in bytes.
 func (s *imageStore) reset(keep int) {
 	for i, b := range s.blocks {
 		if keep -= cap(b); keep < 0 || cap(b) > storeBlock {

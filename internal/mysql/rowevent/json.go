@@ -32,8 +32,8 @@ const (
 // maxJSONDepth is MySQL's limit on the nesting depth of a JSON document.
 const maxJSONDepth = 100
 
-// jsonText formats a binary JSON document as text. If the document is malformed, it stops the
-// output and sets the field bad.
+// jsonText formats a binary JSON document as text. If the document is malformed, the output stops
+// and jsonText.bad is set.
 type jsonText struct {
 	out    strings.Builder
 	budget int // number of bytes that may still be output; needed because malformed offsets could repeat data endlessly
@@ -251,5 +251,6 @@ func (j *jsonText) opaque(kind byte, b []byte) {
 	}
 }
 
-// zeroDate is a sample date. Only its length is used, because all formatted dates have that length.
+// zeroDate is a sample date. All formatted dates have the same length as this sample, and only that
+// length is used.
 const zeroDate = "0000-00-00"

@@ -127,7 +127,7 @@ func (k *KeylessRewriter) head(h binlog.Header, head []byte) error {
 			return err
 		}
 	}
-	if !h.Type.IsRows() && (h.Type != binlog.TableMap || k.header.Type != binlog.TableMap) { // the statement is over
+	if !h.Type.IsRows() && (h.Type != binlog.TableMap || k.header.Type != binlog.TableMap) { // this event is not part of the previous statement, so reset the statement's state
 		clear(k.tables)
 		k.referenced, k.maps = false, 0
 		k.store.reset(storeBlock)
@@ -161,8 +161,8 @@ func (k *KeylessRewriter) body(b []byte) error {
 }
 
 // readMap parses a table map, and returns its table ID and flags. It returns the table only if the
-// table is known to have no primary key. The server reports a unique key as the primary key if it
-// consists of complete NOT NULL columns.
+// table is known to have no primary key. The server can report a unique key as the primary key, if
+// that key consists of complete NOT NULL columns.
 func (k *KeylessRewriter) readMap(event binlog.Event) (id uint64, flags uint16, keyless *Table) {
 	if len(event) < rowsHeadEnd+binlog.ChecksumSize {
 		return 0, 0, nil
@@ -178,8 +178,8 @@ func (k *KeylessRewriter) readMap(event binlog.Event) (id uint64, flags uint16, 
 // with this column cannot be reinserted, because InnoDB never accepts the same ID twice.
 func isDocumentID(c Column) bool { return c.Name == "FTS_DOC_ID" }
 
-// rows handles the current row event: it either adds the event to its table's net change, or writes
-// it to the output.
+// rows handles the current row event. The event is either added to its table's net change, or
+// written to the output.
 func (k *KeylessRewriter) rows() error {
 	r, ok := readRowsHead(k.event)
 	n, end := k.tables[r.table], r.flags&rowsEnd != 0
@@ -234,8 +234,8 @@ func (k *KeylessRewriter) update(n *netChange, r rowsHead) error {
 	return nil
 }
 
-// collect adds the current event to the net change of its table, and reports whether it was added.
-// It leaves out an event that cannot be merged, or whose merging would not help the replica.
+// collect adds the current event to the net change of its table, and reports whether the event was
+// added. An event is not added if it cannot be merged, or if merging would not help the replica.
 func (k *KeylessRewriter) collect(n *netChange, r rowsHead) bool {
 	kind, body := k.header.Type, k.event.Body()
 	first := len(n.rows) == 0
@@ -244,9 +244,9 @@ func (k *KeylessRewriter) collect(n *netChange, r rowsHead) bool {
 			return false
 		}
 		n.scans++
-		// Also collect updates of tables with JSON columns. A replica can confuse rows that differ
-		// only in a JSON type. A later event could therefore match a row that this event has
-		// already updated.
+		// Collect even a small update if the table has JSON columns and the statement has more
+		// events. A replica can confuse rows that differ only in a JSON type. A later event could
+		// therefore match a row that this event has already updated.
 		many := r.flags&rowsEnd == 0 && (len(k.event) >= largeEvent || n.scans > maxScans || isUpdate(kind) && n.table.hasJSON())
 		if !many && (kind == binlog.DeleteRows || k.updatesInPlace(n, body)) {
 			return false
@@ -262,7 +262,8 @@ func (k *KeylessRewriter) collect(n *netChange, r rowsHead) bool {
 }
 
 // updatesInPlace reports whether the current UPDATE event can be kept, instead of being converted
-// to deletions and insertions. It can be kept if the replica can apply it correctly in a few scans.
+// to deletions and insertions. The event can be kept if the replica can apply it correctly in a few
+// scans.
 func (k *KeylessRewriter) updatesInPlace(n *netChange, body []byte) bool {
 	if k.inexact {
 		return false
@@ -271,7 +272,8 @@ func (k *KeylessRewriter) updatesInPlace(n *netChange, body []byte) bool {
 	return len(sizes) <= maxBatches && !ambiguous
 }
 
-// flush writes the collected changes. If end is true, they are the last changes of the statement.
+// flush writes the collected changes. The argument is true if they are the last changes of the
+// statement.
 func (k *KeylessRewriter) flush(end bool) error {
 	if k.store.size == 0 {
 		return nil

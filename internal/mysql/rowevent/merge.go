@@ -157,8 +157,8 @@ func (m *Merger) End(b []byte) []byte {
 }
 
 // mergedFlags returns the flags that a row event has within a merged statement. If the master logs
-// its cascades, foreign key checks are disabled for all events. This gives them the same flags as
-// the deletions that DeleteMarker has marked.
+// its cascades, mergedFlags disables foreign key checks. All events thus get the same flags as the
+// deletions that DeleteMarker has marked.
 func mergedFlags(flags uint16) uint16 {
 	if flags&rowsCascades != 0 {
 		flags |= rowsNoForeignKeys

@@ -15,7 +15,8 @@ import (
 
 const (
 	// minIdentical is the threshold for splitting a DELETE event. Up to this many identical rows
-	// always stay in one event; more may be spread over several events.
+	// always stay in one event. A larger number of identical rows can be spread over several
+	// events.
 	minIdentical = 100
 	// insertEventSize is the size in bytes at which an INSERT event is closed and a new one is
 	// started.
@@ -77,8 +78,8 @@ func (n *netChange) add(kind binlog.Type, body []byte) bool {
 	return len(n.rows) > old
 }
 
-// combine merges equal row images. The first of the equal images gets the sum of their net copy
-// counts, and the count of each later image becomes zero.
+// combine merges equal row images. It adds up their copy counts in the first of these images, and
+// sets the counts of the other images to zero.
 func (n *netChange) combine() {
 	seed := maphash.MakeSeed()
 	slots := make([]int32, 2*len(n.rows)) // hash table; a slot holds an index into rows plus one, or 0 if empty
@@ -104,8 +105,8 @@ type netEvent struct {
 	images []imageRef
 }
 
-// flush writes the net change as row events, and clears it. If end is true, the last event gets the
-// end-of-statement flag.
+// flush writes the net change as row events, and then clears the net change. If the parameter end
+// is true, the last event gets the end-of-statement flag.
 func (n *netChange) flush(out func([]byte) error, end bool) error {
 	n.combine()
 	events := append(n.deletions(), n.insertions()...)

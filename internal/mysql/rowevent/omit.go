@@ -20,7 +20,7 @@ type ColumnOmitter struct {
 	header   binlog.Header
 	buffered bool
 	event    binlog.Event
-	mapped   map[uint64]*omission // the tables without a key in the table maps since the last Query event, by table ID
+	mapped   map[uint64]*omission // the tables without a key that were mapped since the last Query event, by table ID
 	known    map[string]*omission // cache of omissions, by the table map's bytes after its ID and flags; nil for a table with a key
 	size     int                  // total size of the cache's keys, in bytes
 }

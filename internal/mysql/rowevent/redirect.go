@@ -34,20 +34,21 @@ func ReadMapHead(event binlog.Event) (MapHead, bool) {
 }
 
 // Reinsertion makes a replica store the rows of a table in a given order, without changing any row.
-// Its input is a transaction of two statements, each of which inserts all rows of the table into a
-// scratch table with the same columns. It rewrites the first statement to delete those rows from
-// the original table, and the second to insert them there again.
+// The input is a transaction of two statements. Each statement inserts all rows of the table into a
+// scratch table with the same columns. Reinsertion rewrites the first statement to delete those
+// rows from the original table, and the second statement to insert them there again.
 //
-// It reads a stream of events, and buffers only table maps.
+// Reinsertion reads a stream of events, and buffers only table maps.
 type Reinsertion struct {
 	schema, name string
 	split        binlog.Splitter
 	header       binlog.Header
 	maps         int    // number of table maps read so far
 	tableMap     []byte // the table map being read
-	// logged and rewritten are running checksums of the current event, before and after rewriting.
-	// Because a CRC is linear, the event's checksum is updated by XORing it with both values.
-	// Unlike recomputing the checksum, this keeps a corrupt event invalid.
+	// The fields logged and rewritten are running checksums of the current event, before and after
+	// rewriting. Because a CRC is linear, XORing the event's checksum with both values updates that
+	// checksum. A corrupt event thus stays invalid, whereas recomputing the checksum would hide the
+	// corruption.
 	logged, rewritten uint32
 	out               []byte
 }

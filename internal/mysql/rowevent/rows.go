@@ -45,10 +45,10 @@ type Image []Cell
 type RawChange struct {
 	Table         *Table
 	Before, After Image
-	// Whole reports whether the images contain all columns, as with binlog_row_image=FULL.
+	// Whole is set if the images contain all columns, as with binlog_row_image=FULL.
 	Whole bool
-	// UnloggedCascades reports that foreign key actions may have changed further rows, which are
-	// not in the binary log. Servers before MySQL 9.6 do not log cascaded changes.
+	// UnloggedCascades is set if foreign key actions may have changed further rows that are not in
+	// the binary log. Servers before MySQL 9.6 do not log cascaded changes.
 	UnloggedCascades bool
 
 	logged []byte // both images, as they are in the event
@@ -131,7 +131,7 @@ func rowsEvent(h binlog.Header, flags uint16, body []byte) []byte {
 	return binlog.AppendEvent(nil, h, body, 0)
 }
 
-// count returns the number of columns in the bitmap.
+// count returns the number of columns whose bit is set in the bitmap.
 func (t *Table) count(m bitmap) int {
 	n := 0
 	for i := range t.Columns {
@@ -166,7 +166,8 @@ func (t *Table) readImage(row Image, c *wire.Cursor, columns bitmap, partial boo
 	return row
 }
 
-// diffs reads which JSON columns hold a partial update instead of a value.
+// diffs reads the bitmap that marks JSON columns with a partial update instead of a value. It
+// returns the result by column index.
 func (t *Table) diffs(c *wire.Cursor, partial bool) map[int]bool {
 	if !partial || c.Lenenc()&1 == 0 {
 		return nil

@@ -63,7 +63,8 @@ type Column struct {
 type Table struct {
 	Schema, Name string
 	Columns      []Column
-	// Named reports whether the column names were logged; otherwise they are @1, @2 and so on.
+	// Named is set if the column names were logged. Otherwise the columns are named @1, @2 and so
+	// on.
 	Named bool
 	// Signature is equal for table maps that describe the same table with the same columns.
 	Signature string
@@ -173,8 +174,8 @@ func (col *Column) numeric() bool {
 	return false
 }
 
-// text reports whether table maps record a collation for the column. This is true of strings, BLOBs
-// and vectors.
+// text reports whether the column's type has a collation in table maps. Strings, BLOBs and vectors
+// have a collation.
 func (col *Column) text() bool {
 	switch col.kind {
 	case typeVector, typeVarchar, typeString, typeVarString, typeBlob, typeTinyBlob, typeMediumBlob, typeLongBlob:
@@ -241,8 +242,8 @@ func (t *Table) signedness(bits []byte) {
 	})
 }
 
-// defaultCharset reads a table map field that holds a default collation, followed by the column
-// number and collation of each column that differs from the default.
+// defaultCharset reads a character set field of a table map. The field begins with a default
+// collation. For each column with a different collation, the column's number and collation follow.
 func (t *Table) defaultCharset(c *wire.Cursor, which func(*Column) bool) {
 	most := uint16(c.Lenenc())
 	other := map[uint64]uint16{}

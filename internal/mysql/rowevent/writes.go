@@ -38,8 +38,8 @@ func MayCascade(events []byte, whole bool, recursive func(MapHead) bool) bool {
 	return referenced && (others && changes || maps > 1 && !whole || deletes && recursive(target))
 }
 
-// maxWritten limits the number of rows that a Writes remembers. Beyond the limit, it assumes that
-// the transaction has written the text columns of every row.
+// maxWritten limits the number of rows that a Writes remembers. Beyond the limit, the Writes
+// assumes that the transaction has written the text columns of every row.
 const maxWritten = 1 << 20
 
 // Writes infers from a transaction's row events how InnoDB has executed the changes: how many undo
@@ -47,8 +47,8 @@ const maxWritten = 1 << 20
 type Writes struct {
 	// UndoRecords is a lower bound on the number of undo log records that the changes needed.
 	UndoRecords int
-	// Unindexed lists the tables whose FULLTEXT indexes may lack a row. This happens if the
-	// transaction writes a row's text, and then changes the row's primary key to a value that sorts
+	// Unindexed holds the tables whose FULLTEXT indexes may lack a row. A row can be missing if the
+	// transaction writes the row's text, and then changes its primary key to a value that sorts
 	// earlier. At the commit, InnoDB finds the row's deleted old record first, and does not index
 	// the row.
 	Unindexed []*Table
@@ -86,7 +86,7 @@ func (writesHandler) WantsRows() bool             { return true }
 func (w writesHandler) Row(c *RawChange) error {
 	w.UndoRecords++
 	moved := c.changedKeyPart()
-	if moved >= 0 && !c.Table.prefixKey { // for a new key, InnoDB deletes the record and inserts another
+	if moved >= 0 && !c.Table.prefixKey { // when the primary key changes, InnoDB deletes the old record and inserts a new record
 		w.UndoRecords++
 	}
 	if c.After == nil || c.Table.key == nil {
