@@ -2,9 +2,9 @@
 // change or read session state. After a server crash, the proxy uses this catalog to decide whether
 // a session may have state that the session's own statements do not reveal.
 //
-// Definitions are loaded from the local server. New definitions are also read from the log, where
-// they appear before the server applies them. A dropped program is remembered for the sessions that
-// could have used it.
+// The catalog loads the definitions from the local server. It also reads new definitions from the
+// log, because they appear in the log before the server applies them. The catalog remembers the
+// effects of a dropped program, because a session may have run that program before it was dropped.
 package programs
 
 import (
@@ -42,7 +42,7 @@ type Catalog struct {
 	effects  effectsByName // combined effects of the loaded and observed definitions; nil if they must be recomputed
 	retired  map[object]retirement
 	gaps     int  // number of times that statements may have been missed; see Invalidate
-	complete bool // set if a successful load began after the last time that statements may have been missed
+	complete bool // the catalog lacks no program: a load has succeeded, and no statement was missed since that load began
 }
 
 type retirement struct {
@@ -83,7 +83,8 @@ func (c *Catalog) Observe(text string, mode sqltext.Mode) {
 	c.reload.Send()
 }
 
-// Invalidate reports that statements may have been committed without being observed.
+// Invalidate marks the catalog as incomplete until it is loaded again. Call it if a committed
+// statement may not have been passed to Observe.
 func (c *Catalog) Invalidate() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -147,7 +148,7 @@ func (c *Catalog) current() effectsByName {
 }
 
 // Effects returns the effects that a statement with the given identifiers can have through stored
-// programs. If the result complete is false, the catalog may be missing some programs.
+// programs. The second result is false if the catalog may be missing some programs.
 func (c *Catalog) Effects(names []statement.Name) (effects statement.Effects, complete bool) {
 	c.mu.Lock()
 	all, complete := c.current(), c.complete
@@ -161,8 +162,8 @@ func (c *Catalog) Effects(names []statement.Name) (effects statement.Effects, co
 }
 
 // EffectsSince returns the effects that a session may have had through stored programs since the
-// given time. The parameter used must hold the session's default schemas and the identifiers in its
-// statements. EffectsSince waits until the catalog is complete.
+// given time. The given NameSet must hold the session's default schemas and the identifiers in the
+// session's statements. EffectsSince waits until the catalog is complete.
 func (c *Catalog) EffectsSince(ctx context.Context, used *statement.NameSet, since time.Time) (statement.Effects, error) {
 	if err := c.source.CatchUp(ctx); err != nil {
 		return 0, fmt.Errorf("read the log: %w", err)
