@@ -7,8 +7,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// ComInspect asks the master's proxy for the inventory of a forwarded session: the resources that
-// it holds. It is not a MySQL command. The response is one packet.
+// ComInspect is a command code that only proxies use; MySQL does not know it. It asks the master's
+// proxy which resources a forwarded session holds. The response is one packet.
 const ComInspect = 0xf0
 
 // HasResponse reports whether the server responds to a command.

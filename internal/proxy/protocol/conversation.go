@@ -37,8 +37,8 @@ func NewConversation(caps uint32, status uint16, viaMember bool) Conversation {
 }
 
 // Begin registers the first packet of a command. The conversation must be idle. The observer can be
-// nil. If the capture argument is not nil, the response is stored in it instead of being returned
-// for the client.
+// nil. If a non-nil Response is given, the server's response is stored there, and is not passed on
+// to the client.
 func (c *Conversation) Begin(packet []byte, o Observer, capture *Response) {
 	p := &c.parser
 	p.command, p.observer, p.capture = 0, o, capture
@@ -69,9 +69,9 @@ func (c *Conversation) Continue(packet []byte) bool {
 	return true
 }
 
-// Renumber sets the correct sequence number in a packet that continues a command. Some clients do
-// not maintain sequence numbers inside compressed data. The server checks them, because it receives
-// the data uncompressed.
+// Renumber sets the correct sequence number in a packet that continues a command. This is necessary
+// because some clients send wrong sequence numbers inside compressed data. The server receives that
+// data uncompressed, and therefore checks the numbers.
 func (c *Conversation) Renumber(packet []byte) {
 	if c.uploading || c.parser.stage == stageFile {
 		packet[3] = c.seq + 1
@@ -79,7 +79,7 @@ func (c *Conversation) Renumber(packet []byte) {
 }
 
 // FromServer consumes bytes from the server, and returns the bytes to send to the client. It may
-// overwrite b. The result done is true if the bytes complete a response.
+// overwrite b. The second result is true if the consumed bytes complete a response.
 func (c *Conversation) FromServer(b []byte) (out []byte, done bool, err error) {
 	if len(c.held) > 0 {
 		if c.held = append(c.held, b...); len(c.held) < packetSize(c.held) {
@@ -140,8 +140,8 @@ func (c *Conversation) SkipMessages(b []byte) []byte {
 }
 
 // passData returns how many leading bytes of b are rows or column definitions, which go to the
-// client unchanged. It inspects only the first five bytes of each packet, which keeps large results
-// cheap.
+// client unchanged. To process large results quickly, it inspects only the first five bytes of each
+// packet.
 func (c *Conversation) passData(b []byte) int {
 	p, at := &c.parser, c.skip
 	for p.capture == nil && at+wire.HeaderSize <= len(b) {
@@ -221,8 +221,8 @@ func (c *Conversation) Ending() bool { return c.unsolicited || c.parser.command 
 func (c *Conversation) Status() uint16 { return c.parser.result.Status }
 
 // ErrorSeq returns the sequence number for an ERR packet that replaces the pending response. If no
-// command is in progress, the number is for the response to the next command. ErrorSeq returns
-// false in the middle of a result, where no ERR packet can be sent.
+// command is in progress, it returns the number with which the response to the next command begins.
+// It returns false in the middle of a result, where no ERR packet can be sent.
 func (c *Conversation) ErrorSeq() (byte, bool) {
 	if !c.ClientBusy() {
 		return 1, true

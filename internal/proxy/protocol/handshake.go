@@ -49,7 +49,8 @@ type Config struct {
 	// PassCompression leaves compression to the server. The proxy then cannot parse a compressed
 	// session; see PhaseOpaque.
 	PassCompression bool
-	// Track requests CLIENT_SESSION_TRACK from the server even if the client does not.
+	// Track makes the proxy request CLIENT_SESSION_TRACK from the server, even if the client has
+	// not requested that capability.
 	Track bool
 }
 
@@ -211,7 +212,7 @@ func (h *Handshake) adjust(packet []byte, tls bool) {
 	binary.LittleEndian.PutUint32(packet[wire.HeaderSize:], caps)
 }
 
-// TLSRequest builds the SSL request to send to the server from the client's handshake response. The
+// TLSRequest converts the client's handshake response into an SSL request for the server. The
 // server reads the session's capability flags from this request.
 func (h *Handshake) TLSRequest(login []byte) []byte {
 	request := wire.AppendPacket(nil, 1, login[wire.HeaderSize:][:wire.TLSRequestSize])
@@ -243,7 +244,8 @@ func (h *Handshake) Resumable() bool {
 }
 
 // Relogin returns the handshake response with which the proxy logs in to another server. The caller
-// must add the scramble. An established session logs in without a default schema.
+// must add the scramble. If the client has already completed its first login, the response names no
+// default schema.
 func (h *Handshake) Relogin() wire.Login {
 	l := h.Login
 	if l.Capabilities, l.Plugin = h.Caps&^wire.CapSSL, wire.CachingSHA2; h.Track {
@@ -255,8 +257,9 @@ func (h *Handshake) Relogin() wire.Login {
 	return l
 }
 
-// Moved records that the proxy has logged in to another server. The parameter ok is that server's
-// OK packet. If the client's login was Resumable, the returned step completes that login.
+// Moved records that the proxy has logged in to another server. The last argument is that server's
+// OK packet. If the client is still waiting for the result of its first login (see Resumable), the
+// returned step completes that login.
 func (h *Handshake) Moved(g wire.Greeting, serverTLS bool, ok []byte) (step Step) {
 	h.Greeting, h.serverTLS, h.in = g, serverTLS, Assembler{}
 	if !h.Resumable() {
@@ -269,7 +272,8 @@ func (h *Handshake) Moved(g wire.Greeting, serverTLS bool, ok []byte) (step Step
 	return Step{ToClient: wire.AppendPacket(step.ToClient, h.seq+1, h.loggedIn(ok)), LoggedIn: true}
 }
 
-// ErrorSeq returns the sequence number for an ERR packet, and whether the client waits for a packet.
+// ErrorSeq returns the sequence number for an ERR packet. It also reports whether the client is
+// waiting for a packet.
 func (h *Handshake) ErrorSeq() (byte, bool) {
 	if h.Phase == PhaseGreeting {
 		return 0, true

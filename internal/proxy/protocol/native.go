@@ -12,8 +12,8 @@ import (
 // see wire.BridgedPassword. The server decides whether the login succeeds.
 
 // bridgeServer handles a server packet when the proxy converts a mysql_native_password login to
-// caching_sha2_password. It reports whether the packet must be hidden from the client. It rewrites
-// an authentication switch request in place.
+// caching_sha2_password. It reports whether the packet must be hidden from the client. If the
+// packet is an authentication switch request, bridgeServer may change the plugin name in place.
 func (h *Handshake) bridgeServer(payload []byte, step *Step) (hidden bool) {
 	a := &h.auth
 	switch {
@@ -30,7 +30,7 @@ func (h *Handshake) bridgeServer(payload []byte, step *Step) (hidden bool) {
 	if payload[1] == wire.AskFull {
 		sent, err := h.sendPassword(h.seq+1, []byte(a.bridged))
 		if err != nil {
-			return false // forward the packet; the client does not expect it, so the login fails
+			return false // forward the server's packet; the client does not expect that packet, so the login fails
 		}
 		step.ToServer = sent.ToServer
 		a.shift--

@@ -30,7 +30,7 @@ const (
 	stageFile              // the client sends the file of LOAD DATA LOCAL
 )
 
-// maxColumns exceeds the number of columns in any result.
+// maxColumns is a sanity limit for the column count. No valid result has this many columns.
 const maxColumns = 1 << 20
 
 // parser parses the response to one command.
@@ -45,8 +45,8 @@ type parser struct {
 }
 
 // isData reports whether a packet of n bytes is a row or a column definition, given its first byte.
-// Both an EOF packet and a row can begin with 0xfe. Such a row has a field of 16 MiB or more, so
-// its packet has the maximum size.
+// The byte 0xfe can begin either an EOF packet or a row. The size tells them apart: a row that
+// begins with 0xfe has a field of 16 MiB or more, so its packet has the maximum size.
 func (p *parser) isData(first byte, n int) bool {
 	return (p.stage == stageRows || p.stage == stageColumns) && first != wire.MarkERR && (first != wire.MarkEOF || n == wire.MaxPayload)
 }
@@ -78,7 +78,8 @@ func (p *parser) expectColumns(n int) {
 }
 
 // packet consumes a complete, nonempty payload. It returns the payload for the client, or nil if
-// the packet is malformed. The returned payload reuses the memory of the argument if it fits there.
+// the packet is malformed. The result overwrites the argument, unless the result is too large for
+// that memory.
 func (p *parser) packet(payload []byte) []byte {
 	switch {
 	case payload[0] == wire.MarkERR:
@@ -178,7 +179,7 @@ func (p *parser) endResult(payload []byte) []byte {
 	if p.capture != nil {
 		p.capture.Result = *r
 	}
-	r.Info, r.Changes = nil, nil // an idle session must not keep the read buffer alive
+	r.Info, r.Changes = nil, nil // drop these references, so that an idle session does not keep the read buffer alive
 	if p.stage = stageFirst; r.Status&wire.StatusMoreResults == 0 {
 		p.finish(0)
 	}

@@ -21,7 +21,8 @@ type Result struct {
 	// ResultSet is set if the packet begins with 0xfe. EOF is set for a classic EOF packet, which
 	// cannot carry Changes.
 	ResultSet, EOF bool
-	// Failure can be set by an Observer on the last result of a response, to replace it with an error.
+	// Failure, if not nil, is an error that the client receives instead of this result. An Observer
+	// may set it, but only on the last result of a response.
 	Failure *wire.Error
 }
 
@@ -90,7 +91,8 @@ type Change struct {
 	Name, Value []byte
 }
 
-// FilterChanges calls keep for each change, and removes those for which it returns false.
+// FilterChanges calls the given function for each state change in r. It removes the change if the
+// function returns false.
 func (r *Result) FilterChanges(keep func(Change) bool) {
 	kept := r.Changes[:0]
 	for c := (wire.Cursor{Rest: r.Changes}); len(c.Rest) > 0 && !c.Bad; {
