@@ -11,9 +11,9 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// Command is one command from a client. It updates the Session only when its response is observed.
-// If a command gets no response, it can therefore be passed to Describe again and sent to another
-// server.
+// Command is one command from a client. The Session is updated only when the server's response to
+// the command arrives. A command that gets no response can therefore be passed to Describe again,
+// and sent to another server.
 type Command struct {
 	// Analysis describes the statements that the command executes. It is never nil.
 	Analysis *statement.Analysis
@@ -32,10 +32,10 @@ type Command struct {
 	rewriter rewrite.Session
 	notices  []string // warnings that tell the client how its statements were rewritten
 	recorded int      // number of statements that have been recorded in the session so far
-	late     bool     // set while statements are recorded after the fact, when the server has already executed later statements
+	late     bool     // the statement that is being recorded may not be the last statement that the server has executed
 	warnings uint16   // warning count of the last result
-	// rolledBack is set once the server has rolled back the transaction during a statement without
-	// reporting an error.
+	// rolledBack is set after a silent rollback: the server has rolled back the transaction during
+	// a statement, but has reported no error.
 	rolledBack bool
 }
 
@@ -285,8 +285,8 @@ func (c *Command) Send() (payload []byte, err error) {
 	return payload, nil
 }
 
-// Conditions returns the extra rows that the proxy must add to the result, if the command is SHOW
-// WARNINGS.
+// Conditions returns the extra rows that the proxy must add to the result of SHOW WARNINGS. For any
+// other command, it returns nil.
 func (c *Command) Conditions() [][]byte {
 	if c.Analysis.Kind() != statement.ShowWarnings {
 		return nil

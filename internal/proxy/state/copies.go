@@ -13,9 +13,9 @@ import (
 
 const createThenInsert = "use CREATE TABLE, then INSERT ... SELECT"
 
-// tableOfQuery refuses a CREATE TABLE ... SELECT that would not replicate exactly. The server logs
-// this statement as the output of SHOW CREATE TABLE. That output describes some columns inexactly,
-// and it omits the table options if sql_mode is ANSI.
+// tableOfQuery refuses a CREATE TABLE ... SELECT that would not replicate exactly. Instead of the
+// original statement, the server logs the output of SHOW CREATE TABLE. That output describes some
+// columns inexactly, and omits the table options if sql_mode is ANSI.
 func (r *review) tableOfQuery(t sqltext.Tokens, d ddl.Statement) error {
 	schema, at := d.Object().Schema, d.Next
 	options := t.From(t.SkipParentheses(at))
@@ -66,8 +66,8 @@ func (r *review) checkColumns(columns, query sqltext.Tokens) error {
 		}
 	}
 	slices.Sort(names)
-	// Search for question marks, because information_schema shows each 4-byte character as a
-	// question mark.
+	// Find ENUM and SET columns that may contain 4-byte characters. The query searches for question
+	// marks, because information_schema shows each 4-byte character as a question mark.
 	rows, err := r.query(selectClause + `CAST(CONCAT(table_name, '.', column_name) AS BINARY) FROM information_schema.columns
 		WHERE table_name IN (` + strings.Join(slices.Compact(names), ", ") + `) AND data_type IN ('enum', 'set') AND column_type LIKE '%?%'
 		AND character_set_name IN ('utf8mb4', 'utf16', 'utf16le', 'utf32', 'gb18030') LIMIT 1`)

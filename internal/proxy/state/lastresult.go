@@ -20,25 +20,25 @@ type lastResult struct {
 	// read. lost is the set of values that a migration has failed to carry over to the current
 	// server.
 	unknown, lost statement.Effects
-	// strayRows is set after a failed query. The server keeps the row count of that query
-	// internally. FOUND_ROWS() does not return the count yet, but may return it after a later
+	// strayRows is set after a failed query. The server remembers how many rows that query had
+	// found. FOUND_ROWS() does not return this count yet, but may return it after a later
 	// statement.
 	strayRows bool
 
-	// conditions holds the rows that the proxy adds to the result of SHOW WARNINGS: warnings from a
-	// former server, and notices about rewritten statements. captured is set if these rows include
-	// every warning that the server no longer has.
+	// conditions holds the rows that the proxy adds to the result of SHOW WARNINGS. These rows are
+	// warnings from a former server, and notices about rewritten statements. The flag captured is
+	// true if the rows include all warnings that the current server lacks.
 	conditions [][]byte
 	captured   bool
-	// warnings is the warning count of the last statement. The server repeats that count in its
-	// responses to commands such as COM_PING. repeat is set if the server has a different count, in
-	// which case the proxy must put the recorded count into those responses.
+	// warnings is the warning count of the last statement. The client expects that count again in
+	// the responses to commands such as COM_PING. If the server would send a different count, the
+	// flag repeat is true, and the proxy puts the recorded count into those responses.
 	warnings uint16
 	repeat   bool
 }
 
-// maxFoundRows is the largest value of FOUND_ROWS() that is restored. The time to restore the value
-// is proportional to the value.
+// maxFoundRows is the largest value of FOUND_ROWS() that the proxy restores. The limit exists
+// because a larger value takes proportionally longer to restore.
 const maxFoundRows = 10_000
 
 // afterReset returns the values that survive COM_RESET_CONNECTION.
@@ -94,8 +94,8 @@ func (l *lastResult) apply(s *statement.Statement, result outcome) {
 	}
 }
 
-// capture reads from the server the values that the proxy does not know. Its queries overwrite
-// those values in the server; the reinstate method sets them again.
+// capture asks the server for the values, such as FOUND_ROWS(), that the proxy does not know. The
+// queries overwrite those values in the server. Use lastResult.reinstate to set them again.
 func (l *lastResult) capture(server server) error {
 	if l.unknown&statement.ReadsDiagnostics != 0 {
 		r, err := server.query("SHOW WARNINGS LIMIT 65535")
@@ -115,14 +115,14 @@ func (l *lastResult) capture(server server) error {
 	if err != nil {
 		return fmt.Errorf("read the last result: %w: %w", err, protocol.ErrProtocol)
 	}
-	if l.unknown = 0; l.insertID != 0 { // the server returns 0 for a lost insert ID, so a nonzero ID was generated after the loss and is valid
+	if l.unknown = 0; l.insertID != 0 { // after a migration has lost LAST_INSERT_ID(), the server returns 0; a nonzero ID is therefore newer, and valid
 		l.overwritten(statement.ReadsInsertID)
 	}
 	return nil
 }
 
-// abandon is called when the session has left its server. It marks each value that only that server
-// knew as lost.
+// abandon is called when the session has left its server. It marks as lost all values that the
+// proxy had not read from that server.
 func (l *lastResult) abandon() {
 	if l.strayRows {
 		l.unknown |= statement.ReadsFoundRows
@@ -151,8 +151,8 @@ func (l *lastResult) restoreFoundRows(server server) error {
 	return err
 }
 
-// restoreRowCount restores ROW_COUNT(), or marks the value as lost if it is positive. The previous
-// command must have set ROW_COUNT() to 0.
+// restoreRowCount restores ROW_COUNT(). A positive count cannot be restored, and is marked as lost
+// instead. The previous command must have set ROW_COUNT() to 0.
 func (l *lastResult) restoreRowCount(server server) error {
 	l.repeat = true
 	if l.rowCount < 0 {

@@ -142,9 +142,9 @@ func restoreFailed(err error) error {
 	return err
 }
 
-// restoreResetSchema selects the default schema before Restore repeats COM_RESET_CONNECTION, if the
-// client originally used that order. The order matters, because the reset sets collation_database
-// to the global value.
+// restoreResetSchema selects the default schema before Restore repeats the client's
+// COM_RESET_CONNECTION. It acts only if the client also selected the schema before the reset. The
+// order matters, because the reset sets collation_database to the global value.
 func (s *Session) restoreResetSchema(e *environment) error {
 	if !s.wasReset || s.schemaChanged || s.settings.schema == "" || !charset.IsASCII(s.settings.schema) {
 		return nil
@@ -210,10 +210,10 @@ func (s *Session) restoreVariables(server server) error {
 	return nil
 }
 
-// restoreRestricted restores a system variable that the account may lack the privilege to set.
-// There are two ways in which such a variable gets into the session state. The session may have set
-// it through a statement that the proxy rewrote. Or a SET_VAR hint may have made the server report
-// the variable, although its value did not change.
+// restoreRestricted restores a system variable, even if the account lacks the privilege to set it.
+// The session state can contain such a restricted variable for two reasons. Either the client set
+// the variable through a statement that the proxy rewrote, or a SET_VAR hint made the server report
+// the variable's unchanged value.
 func (s *Session) restoreRestricted(server server, v variable) error {
 	err := server.exec("SET " + v.assignment())
 	if !refused(err) {

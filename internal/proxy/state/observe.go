@@ -33,7 +33,7 @@ func (c *Command) Result(r *protocol.Result) {
 	if kind != statement.Compound && (kind != statement.Call || !r.ResultSet) {
 		c.recordNext(succeeded)
 	}
-	if r.InsertID != 0 { // LAST_INSERT_ID() is now unknown: the reported ID may be an explicitly inserted value, which that function ignores
+	if r.InsertID != 0 { // LAST_INSERT_ID() is now unknown: r.InsertID may be an explicitly inserted value, which LAST_INSERT_ID() ignores
 		l.unknown |= statement.ReadsInsertID
 	}
 	c.recordRowCount(r, kind)
@@ -62,7 +62,7 @@ func (c *Command) recordRowCount(r *protocol.Result, kind statement.Kind) {
 		l.setRowCount(-1)
 	case kind == statement.GetDiagnostics: // GET DIAGNOSTICS leaves ROW_COUNT() unchanged
 	case kind == statement.Compound && c.Analysis.Effects&statement.ReadsDiagnostics != 0:
-		l.setRowCount(1) // ROW_COUNT() may be unchanged; a positive value ensures that it is never restored
+		l.setRowCount(1) // the real ROW_COUNT() is unknown; record a positive count, so that a migration marks it as lost
 	default:
 		l.setRowCount(int64(r.AffectedRows))
 	}
@@ -156,7 +156,8 @@ func (c *Command) recordDiagnostics(code uint16) {
 	}
 }
 
-// recordStatements records the statements of the command that have not been matched to a result.
+// recordStatements updates the session state for the command's remaining statements, which could
+// not be matched to a result.
 func (c *Command) recordStatements(code uint16) {
 	s, statements := c.session, c.Analysis.Statements
 	if s.rewriter = c.rewriter; s.tracked {
@@ -305,8 +306,9 @@ func (c *Command) recordPrepare(st *statement.Statement, result outcome, in *set
 		s.prepared.define(st.Name, nil)
 	case result == succeeded:
 		p := &prepared{settings: in}
-		// Record the text only if it is a literal. If it comes from a user variable, a stored
-		// program may have changed that variable, so the text must be read from the server later.
+		// Record the text of the prepared statement only if PREPARE gives it as a literal. If
+		// PREPARE takes the text from a user variable, a stored program may have changed that
+		// variable. In that case, the text must be read from the server later.
 		if st.Source.Kind == sqltext.String && in != nil && (charset.IsASCII(st.Source.Value) || in.mode.Encoding == sqltext.UTF8) {
 			p.text = st.Source.Value
 		}

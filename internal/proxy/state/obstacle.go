@@ -61,8 +61,8 @@ type Programs interface {
 	EffectsSince(ctx context.Context, used *statement.NameSet, since time.Time) (statement.Effects, error)
 }
 
-// Holds returns an Obstacle if the session's statements show that it may hold a resource that
-// cannot migrate, such as a lock or a cursor.
+// Holds returns an Obstacle if the session may hold a resource that cannot migrate, such as a lock
+// or a cursor. It judges by the session's statements.
 func (s *Session) Holds() error {
 	if s.prepared.hasCursor() {
 		return &Obstacle{Cursor, "it had an open cursor"}
@@ -92,8 +92,8 @@ func (s *Session) Check() error {
 }
 
 // CheckPrograms complements Check. It returns an Obstacle if the session may have run a stored
-// program that can change session state. It needs a master, and waits until the catalog of stored
-// programs is complete.
+// program that can change session state. It works only while the cluster has a master, and waits
+// until the catalog of stored programs is complete.
 func (s *Session) CheckPrograms(ctx context.Context, p Programs) error {
 	effects, err := s.programEffects(ctx, p)
 	if err != nil {
@@ -116,7 +116,8 @@ func (s *Session) programEffects(ctx context.Context, p Programs) (statement.Eff
 }
 
 // unexplained returns an Obstacle if the effects include a change of session state that the proxy
-// could not observe. The parameter cause names the origin of the effects in the message.
+// could not observe. The last argument says what had the effects, for example "a statement". It is
+// used in the Obstacle's message.
 func (s *Session) unexplained(effects statement.Effects, cause string) error {
 	if !s.trackers.pending {
 		effects &^= statement.SetsSystemVariables

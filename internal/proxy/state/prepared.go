@@ -47,8 +47,8 @@ type preparedStatements struct {
 	size    int
 }
 
-// keep adds the size of a statement's text to the total. It discards the text if the total would
-// exceed maxSize.
+// keep adds the size of a statement's text to ps.size. If the sum would exceed maxSize, keep
+// discards the text instead.
 func (ps *preparedStatements) keep(p *prepared) {
 	if ps.size+len(p.text) > maxSize {
 		p.text = ""
@@ -196,8 +196,9 @@ func sameText(text, inspected string) bool {
 	return text == inspected || len(inspected) >= maxInspectedText && strings.HasPrefix(text, inspected[:maxInspectedText])
 }
 
-// restore prepares all statements again on a new server. If preparing a statement fails, for
-// example because its table was dropped, it is retried when the client executes the statement.
+// restore prepares all statements again on a new server. Preparing a statement can fail, for
+// example because its table was dropped. In that case, the proxy tries again when the client
+// executes the statement.
 func (ps *preparedStatements) restore(e *environment) error {
 	ps.moved = true
 	all := slices.AppendSeq(slices.Collect(maps.Values(ps.byID)), maps.Values(ps.byName))

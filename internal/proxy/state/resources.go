@@ -7,9 +7,9 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// resources lists what a session may hold that exists only on its current server, such as locks and
-// temporary tables. The lists can have extra entries, for example a lock that was requested but not
-// granted.
+// resources lists the resources that tie a session to its current server, such as locks and
+// temporary tables. The lists can also include resources that the session does not hold, for
+// example a lock that was requested but not granted.
 type resources struct {
 	locks        []string
 	temporary    []statement.Table
@@ -29,9 +29,9 @@ type resources struct {
 // session's state unknown.
 const maxResources = 256
 
-// apply records the resources that a statement acquires or releases, and returns the effects that
-// it cannot record exactly. The last argument holds the settings under which the statement ran, and
-// is nil if they are unknown.
+// apply records the resources that a statement acquires or releases. It returns the statement's
+// effects that could not be recorded exactly. The last argument holds the settings under which the
+// statement ran, or nil if those settings are unknown.
 func (r *resources) apply(s *statement.Statement, result outcome, in *settings) (unknown statement.Effects) {
 	if s.Lock != "" && len(r.locks) == maxResources {
 		unknown = statement.TakesLocks

@@ -43,9 +43,9 @@ func (c *Command) checkRowSafety(server server) error {
 	return nil
 }
 
-// inspection runs the proxy's own queries in a session before a client's command. The queries
-// change FOUND_ROWS(), and the client's command would not overwrite that value, so inspection saves
-// and restores it.
+// inspection runs the proxy's own queries in a session, before a client's command. These queries
+// change FOUND_ROWS(), which the client could read later. An inspection therefore saves and
+// restores that value.
 type inspection struct {
 	session *Session
 	server  server
@@ -86,7 +86,7 @@ func (in *inspection) query(text string) ([][]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	in.session.deferReports(r.Result) // the query may have begun a transaction
+	in.session.deferReports(r.Result) // keep the state change reports for the client, because the query may have begun a transaction
 	in.session.absorb(&r.Result, nil)
 	rows := make([][]string, len(r.Rows))
 	for i, row := range r.Rows {

@@ -35,7 +35,8 @@ type Session struct {
 	schemaChanged bool // the default schema has changed since the login or the last reset
 
 	// unknown is the set of changes that may have happened since the last Capture without being
-	// observed. used holds the identifiers that have appeared in any statement since that Capture.
+	// observed. The field used holds the identifiers that have appeared in any statement since that
+	// Capture.
 	unknown statement.Effects
 	used    statement.NameSet
 	since   time.Time
@@ -72,8 +73,8 @@ func (s *Session) LoggedIn(h *protocol.Handshake, defaults TrackerSettings) {
 }
 
 // reset discards the state that the server discards at COM_RESET_CONNECTION. Active roles survive a
-// reset. The identifiers in Session.used are therefore kept too, because they may name stored
-// programs that changed the roles.
+// reset. Session.used is therefore kept too: its identifiers may name stored programs that changed
+// the roles.
 func (s *Session) reset(schema string) {
 	*s = Session{
 		connection: s.connection, role: s.role, used: s.used, since: s.since, settings: &settings{schema: schema, mode: sqltext.Mode{Version: s.version}},
@@ -103,8 +104,9 @@ func (s *Session) Status() uint16 {
 // InTransaction reports whether a transaction may be open.
 func (s *Session) InTransaction() bool { return s.tx.open() }
 
-// CanRollBack reports whether the loss of the session's transaction can correctly be reported to
-// the client as the error RolledBack.
+// CanRollBack reports whether the proxy may send the error RolledBack to the client, if the
+// session's transaction is lost. It returns false, for example, if the transaction may have
+// committed.
 func (s *Session) CanRollBack() bool { return s.tx.check() == nil }
 
 // UserVariable returns the literal that a statement has last assigned to a user variable.

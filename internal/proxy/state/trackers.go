@@ -19,8 +19,8 @@ const (
 	trackTransaction = "session_track_transaction_info"
 
 	enableTrackers = trackVariables + " = '*', " + trackSchema + " = ON, " + trackTransaction + " = CHARACTERISTICS"
-	// reportSettings is a list of SET assignments that assign variables to themselves, which makes
-	// the server report their values. A Session must always know these values.
+	// reportSettings is a list of SET assignments for the variables that a Session must always
+	// know. Each variable is assigned to itself, which makes the server report its value.
 	reportSettings = "sql_mode = @@sql_mode, autocommit = @@autocommit, completion_type = @@completion_type, character_set_client = @@character_set_client, " +
 		"collation_connection = @@collation_connection"
 	// clearDiagnostics is a statement that clears the diagnostics area. It changes neither
@@ -61,8 +61,8 @@ func isTrackerVariable(name string) bool {
 }
 
 // trackers is the state of the server's session trackers, which report changes of session state.
-// The proxy shares them with the client: it enables all trackers, and forwards only the reports
-// that the client expects.
+// The proxy and the client share these trackers. The proxy enables all of them, but forwards only
+// the reports that the client expects.
 type trackers struct {
 	client  TrackerSettings
 	enabled bool
@@ -76,7 +76,7 @@ type trackers struct {
 	// added to the client's next OK packet.
 	deferred []byte
 	stale    map[string]bool // variables whose current value is unknown and must be read from the server
-	failure  string          // if not empty, explains why state changes may have been missed permanently
+	failure  string          // if not empty, explains why the proxy may have missed state changes that it cannot read later
 	// staleSchema is set if a change of the default schema may not have been reported.
 	staleSchema bool
 }
@@ -121,7 +121,8 @@ func (t *trackers) syntaxUnknown() bool {
 }
 
 // settingsKnown reports whether the recorded settings are certain to apply to the next statement.
-// They remain certain if the client has assigned only tracker variables.
+// It can return true even after the client has overridden the session trackers, provided that the
+// client has assigned no other variables.
 func (t *trackers) settingsKnown() bool {
 	if !t.overridden {
 		return !t.outdated()
@@ -153,8 +154,8 @@ func (s *Session) absorb(r *protocol.Result, c *Command) {
 	if s.trackers.pending = r.EOF; !s.tracked || r.Changes == nil {
 		return
 	}
-	// A result set from inside a procedure reports the procedure's temporary settings, not the
-	// session's.
+	// Detect a result set that comes from inside a procedure. Its state change reports describe the
+	// procedure's temporary settings, not the session's settings.
 	transient := c != nil && r.ResultSet && r.Status&wire.StatusMoreResults != 0 && c.runsPrograms()
 	r.FilterChanges(func(change protocol.Change) bool {
 		switch change.Tracker {
@@ -211,9 +212,9 @@ func (s *Session) needsTracking() bool {
 // NeedsTracking reports whether Track must be called before the command. After Track, the caller
 // must call Describe again.
 //
-// Track runs queries that overwrite the warnings and values such as FOUND_ROWS(). It is therefore
-// postponed if the command reads those values. It is also postponed if the command is not an SQL
-// statement, because such a command must preserve the warnings for a later statement.
+// Track runs queries that overwrite the warnings and values such as FOUND_ROWS(). Track is
+// therefore postponed in two cases. Either the command reads the warnings or those values, or the
+// command is not an SQL statement and so must preserve the warnings for a later statement.
 func (c *Command) NeedsTracking() bool {
 	t := &c.session.trackers
 	switch code := c.Code(); {
@@ -227,9 +228,8 @@ func (c *Command) NeedsTracking() bool {
 	return len(c.Analysis.Statements) > 0 && (!c.NeedsThisServer() || c.runsPrograms())
 }
 
-// Track enables the session trackers. It also reads any variables that affect the parsing of
-// statements and that the server has not reported. It returns an error only if the connection
-// fails.
+// Track enables the session trackers. It also reads the variables that affect parsing, such as
+// sql_mode, if the server has not reported them. It returns an error only if the connection fails.
 func (s *Session) Track(conn Conn) error {
 	t := &s.trackers
 	if !s.needsTracking() {
@@ -259,7 +259,7 @@ func (s *Session) enableTrackers(server server) error {
 	if s.trackers.enabled = true; s.settings.client == "" {
 		s.trackers.failure = "the server does not report session state"
 	}
-	if r.Result.Warnings > 0 { // the warnings concern a deprecated character set or SQL mode
+	if r.Result.Warnings > 0 { // clear the warnings of the proxy's own SET, which concern a deprecated character set or SQL mode
 		return server.exec(clearDiagnostics)
 	}
 	return nil
@@ -336,7 +336,7 @@ func (t *trackers) addDeferred(r *protocol.Result, c *Command) {
 	if t.deferred == nil || r.EOF {
 		return
 	}
-	if c.Code() != wire.ComReset && !t.overridden && !c.assignsTracker() { // after a reset or a tracker assignment, the server would also discard pending reports
+	if c.Code() != wire.ComReset && !t.overridden && !c.assignsTracker() { // drop the reports after a reset or an assignment to a tracker variable, as the server itself would
 		r.AddChanges(t.deferred)
 	}
 	t.deferred = nil

@@ -28,9 +28,9 @@ type transaction struct {
 	// redefined is set if the session's default transaction characteristics have changed during the
 	// open transaction. That transaction keeps the former characteristics.
 	redefined bool
-	// changed is set if the transaction characteristics may have changed while the client had
-	// overridden the session trackers. untracked means that the characteristics are unknown; it
-	// stays set until a transaction ends.
+	// changed is true if the transaction characteristics may have changed while the client had
+	// overridden the session trackers. The flag untracked is true if the characteristics are
+	// unknown, and stays true until a transaction ends.
 	changed, untracked bool
 }
 
@@ -93,7 +93,7 @@ func (t *transaction) mayHaveSavepoint(effects statement.Effects) {
 	p.unknown = p.unknown || p.called && effects&statement.SetsSavepoint != 0
 }
 
-// failed records a command that ended with an error.
+// failed records how a command that ended with an error may have affected the transaction.
 func (t *transaction) failed(c *Command, code uint16) {
 	a := c.Analysis
 	t.mayBeRolledBack = t.mayBeRolledBack || !keepsTransaction(code)
@@ -162,7 +162,7 @@ func (t *transaction) rejects(c *Command) bool {
 	case !t.aborted, !protocol.HasResponse(code), code == wire.ComReset, code == wire.ComChangeUser:
 		return false
 	case code == wire.ComQuery, code == wire.ComStmtExecute:
-		return c.Analysis.Kind() != statement.Rollback || t.redefined // allow ROLLBACK, unless the defaults have changed: ROLLBACK could then have to chain a transaction with the former characteristics
+		return c.Analysis.Kind() != statement.Rollback || t.redefined // allow only ROLLBACK; reject even that if the default characteristics have changed, because a chained transaction would need the former characteristics
 	}
 	return t.mayHaveBegun || t.inexact || t.redefined // reject other commands only if the status flags of their response could be wrong
 }

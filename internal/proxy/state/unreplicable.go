@@ -46,9 +46,10 @@ func (c *Command) refuseUnreplicable(server server) error {
 	return cmp.Or(r.restore(), err)
 }
 
-// samePreparation refuses to execute prepared DDL if the session's current settings would parse its
-// text differently. The server executes the statement as it was parsed at preparation, but logs the
-// text with the current settings, so followers would execute a different statement.
+// samePreparation refuses to execute a prepared DDL statement if the session's current settings
+// would parse its text differently. The master executes the statement as it was parsed at
+// preparation, but logs the text with the current settings. Followers would therefore execute a
+// different statement.
 func (r *review) samePreparation(p *prepared) error {
 	then, now := p.settings, r.c.session.settings
 	if then == nil || then == now && r.assigned == nil || len(p.analysis.Statements) != 1 {
@@ -178,8 +179,8 @@ func checkSchedule(t sqltext.Tokens) error {
 	return nil
 }
 
-// values evaluates expressions in the session. If the server refuses the query, values returns nil
-// without an error, because the client's statement will report the cause.
+// values evaluates expressions in the session. If the server refuses the query, this method returns
+// nil and no error, because the client's own statement will report the cause.
 func (r *review) values(expressions ...string) ([]string, error) {
 	if err := r.save(); err != nil {
 		return nil, unlessRefused(err)

@@ -24,8 +24,8 @@ type userVariables struct {
 
 type value struct {
 	// sql is an SQL expression with the variable's value and type, or "" if the value is unknown.
-	// If the null field is set, the variable is restored by assigning that expression and then
-	// NULL, which preserves the variable's type.
+	// If the flag null is true, the variable's value is NULL. Such a variable is restored by
+	// assigning first the expression and then NULL, which preserves the type.
 	sql  string
 	null bool
 	// collation is the SET assignment for the connection collation under which the value was
@@ -166,8 +166,9 @@ func (u *userVariables) read(server server, names []string) error {
 	return nil
 }
 
-// inherit copies each variable's connection collation from an earlier record of the variables. This
-// is necessary because the server does not show the collation of a numeric value.
+// inherit sets the connection collation of each variable in u, taking it from an earlier record of
+// the same variables. This is necessary because the server does not show the collation of a numeric
+// value.
 func (u *userVariables) inherit(from userVariables, current *settings) {
 	for name, v := range u.values {
 		v.collation = cmp.Or(from.values[name].collation, current.connectionCollation())
