@@ -12,14 +12,16 @@ import (
 const (
 	// maxTokens limits the number of tokens that are stored for one statement; the tokens of
 	// queries and DML are not stored. maxStatements limits the number of statements in a text.
-	// Beyond either limit, the rest of the text is not analyzed, and is assumed to have any effect.
+	// Beyond either limit, the rest of the text is not analyzed, and is assumed to have all
+	// possible effects.
 	maxTokens     = 1 << 17
 	maxStatements = 1 << 14
 )
 
-// Analyze analyzes an SQL text and stores the result in a, reusing its memory. If multi is false,
-// the server accepts only one statement. If a statement cannot be tokenized with certainty, it and
-// all later statements are described as one Compound statement.
+// Analyze analyzes an SQL text and stores the result in the receiver, whose memory it reuses. The
+// parameter multi says whether the server accepts several statements in one text. If a statement
+// cannot be tokenized with certainty, Analyze describes that statement and all later statements as
+// one Compound statement.
 func (a *Analysis) Analyze(text string, mode sqltext.Mode, multi bool) {
 	*a = Analysis{Statements: a.Statements[:0], Names: a.Names[:0]}
 	s := scanner{lexer: sqltext.NewLexer(text, mode), names: a.Names}
@@ -47,11 +49,13 @@ func (a *Analysis) Analyze(text string, mode sqltext.Mode, multi bool) {
 	}
 }
 
-// assumeAll returns the possible effects of a text that cannot be tokenized with certainty, and
-// appends the text's words to the names slice. The text is assumed to change any session state. It
-// is assumed to read a value such as FOUND_ROWS() only if the corresponding keyword appears
-// somewhere in it. The effect ReadsPrepared covers any value that an earlier prepared statement may
-// read.
+// assumeAll returns the possible effects of a text that cannot be tokenized with certainty. It also
+// appends the text's words to the given slice.
+//
+// The text is assumed to change all session state. However, a read of a value such as FOUND_ROWS()
+// is assumed only if the text contains the corresponding keyword. If the text may execute a
+// statement that was prepared earlier, the effect ReadsPrepared stands for the reads of that
+// statement.
 func assumeAll(text string, names []Name) (Effects, []Name) {
 	effects := All &^ (ReadsInsertID | ReadsFoundRows | ReadsRowCount | ReadsDiagnostics | ReadsPrepared)
 	separates := func(r rune) bool {
@@ -134,7 +138,7 @@ type scanner struct {
 	previous, token sqltext.Token
 	current         Statement
 	names           []Name
-	outputs         bool // every user variable in the statement may be assigned
+	outputs         bool // the statement can assign each user variable that it names, as CALL can
 	into            bool // the last user variable was in an INTO list
 	locks           int  // number of calls of locking functions, such as GET_LOCK
 	unsure          bool
@@ -191,8 +195,8 @@ func (s *scanner) statement(multi bool) {
 }
 
 // definition consumes the definition of a stored program. Defining a program does not execute its
-// body. However, a semicolon in the body may instead end the definition and start further
-// statements. The rest of the text is then conservatively treated as executed.
+// body. However, a semicolon is ambiguous: it can belong to the body, or it can end the definition.
+// If more text follows a semicolon, that text is therefore assumed to be executed.
 func (s *scanner) definition(head sqltext.Tokens, multi, first bool) {
 	body := s.lexer
 	s.current = Statement{Effects: ReadsData}
@@ -231,8 +235,9 @@ func (s *scanner) inspect() {
 	case t.IsName():
 		name := NameOf(t.Value())
 		s.names = appendName(s.names, name)
-		// In some single-byte character sets, a byte above 0x7f is white space, so this word may
-		// really be several words.
+		// Mark a non-ASCII word as uncertain in a single-byte character set. Some of these
+		// character sets treat a byte above 0x7f as white space, so the word may really be several
+		// words.
 		s.unsure = s.unsure || name == nonASCII && t.Kind == sqltext.Word && s.lexer.Mode.Encoding == sqltext.OtherASCII
 		if slices.Contains(variableTables[:], name) {
 			s.current.Effects |= ReadsGTIDs

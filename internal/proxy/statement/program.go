@@ -8,7 +8,7 @@ import (
 )
 
 // Program is stored code that runs when a statement refers to its name: a routine, a view, or a
-// trigger. A trigger has the name of its table.
+// trigger. For a trigger, Name is the name of the trigger's table.
 type Program struct {
 	Name    Name
 	Effects Effects
@@ -36,9 +36,10 @@ func Programs(text string, mode sqltext.Mode) (defined []Program, relevant bool)
 	}
 	p := Program{Name: NameOf(name.Name)}
 	p.Effects, p.Uses = bodyEffects(sqltext.NewLexer(text, mode), nil)
-	// Remove two effects that never matter to the program's caller. A program cannot read the
-	// caller's diagnostics, because it starts with an empty diagnostics area. Only a procedure can
-	// change the caller's LAST_INSERT_ID(), and every CALL is already assumed to change it.
+	// Remove two effects that never matter to the program's caller. ReadsDiagnostics does not
+	// matter, because a program starts with an empty diagnostics area. SetsInsertID does not
+	// matter, because only a procedure can change the caller's LAST_INSERT_ID(), and every CALL is
+	// already assumed to change that value.
 	p.Effects &^= ReadsDiagnostics | SetsInsertID
 	defined = []Program{p}
 	if d.Kind == ddl.Procedure || d.Kind == ddl.Function {
@@ -122,8 +123,8 @@ func (b *body) keyword() {
 	}
 }
 
-// sessionStatement returns the effects on the session of a statement whose first two tokens are t
-// and next.
+// sessionStatement returns how a statement affects the session. The arguments are the statement's
+// first two tokens.
 func (b *body) sessionStatement(t, next sqltext.Token) Effects {
 	switch {
 	case t.Is("execute", "prepare") && next.IsName() && !b.prepares, t.Is("language") && next.Is("javascript"):

@@ -37,7 +37,7 @@ const (
 	ReadsData
 	RunsDynamicSQL // runs dynamic SQL, or any other text that is unknown
 
-	// SetsReadPolicy marks an assignment that names ReadPolicyVariable.
+	// SetsReadPolicy marks a statement that assigns the user variable ReadPolicyVariable.
 	SetsReadPolicy
 	// ReadsGTIDs marks a statement that may read the server's GTID set.
 	ReadsGTIDs
@@ -59,7 +59,7 @@ const (
 	Other  Kind = iota // any other statement; it may commit implicitly
 	Select             // SELECT, DO, TABLE and VALUES
 	Insert             // INSERT, REPLACE and LOAD
-	Update             // UPDATE, DELETE, and WITH, which can begin an UPDATE or a DELETE
+	Update             // UPDATE and DELETE; also a statement that begins with WITH, because it can be an UPDATE or a DELETE
 	Show               // SHOW, EXPLAIN, USE and other statements that do not affect the transaction
 	Call
 	Set
@@ -103,8 +103,9 @@ type Statement struct {
 	// name of a user-level lock that the statement certainly releases.
 	Lock, Unlock string
 	UnlockAll    bool
-	// Name is the prepared statement's name in Prepare, Execute and Deallocate, the name of a new
-	// savepoint, or the argument of SetRole.
+	// Name depends on Kind. For Prepare, Execute and Deallocate, it is the prepared statement's
+	// name. For SetRole, it is the argument of SET ROLE. For a statement that sets a savepoint, it
+	// is the savepoint's name.
 	Name string
 	// Source is the SQL text that a PREPARE statement prepares, if that text is a literal.
 	Source Assignment
@@ -136,8 +137,8 @@ type Table struct{ Schema, Name string }
 // Analysis describes a text, which can contain several statements.
 type Analysis struct {
 	Statements []Statement
-	// Effects combines the effects of all statements. If a statement reads a value, such as
-	// ROW_COUNT(), that an earlier statement of the same text has set, that read is omitted.
+	// Effects combines the effects of all statements. It omits the read of a value, such as
+	// ROW_COUNT(), if an earlier statement of the same text sets that value.
 	Effects Effects
 	// Names are the words and identifiers in the text.
 	Names []Name
