@@ -22,9 +22,9 @@ const (
 )
 
 // Anchor is a fingerprint of a log's history up to and including the instance Last. It is a digest
-// of a range of entries. The range ends at Last, and begins at the nearest entry that contains a
-// timestamp. An entry with a timestamp is unique to one history, so two logs with the same anchor
-// are equal through Last. The zero Anchor means that the history is unknown.
+// of a range of entries, which extends backward from Last to the nearest entry that contains a
+// timestamp. An entry with a timestamp is unique to one history. Two logs with the same anchor are
+// therefore equal up to Last. The zero Anchor means that the history is unknown.
 type Anchor struct {
 	First  paxos.Instance `json:"first"`
 	Last   paxos.Instance `json:"last"`

@@ -58,7 +58,7 @@ func Register(ctx context.Context, store Store, cluster string) error {
 
 // Current records how far the log has been archived.
 type Current struct {
-	// Through is the last instance that had been chosen at the time in the At field.
+	// Through is the last instance that had been chosen at the time Current.At.
 	Through paxos.Instance `json:"through"`
 	At      time.Time      `json:"at"`
 	// End is the last instance written to the archive. It lets readers detect that the newest log
@@ -108,14 +108,15 @@ func (a *Archive) Spans(ctx context.Context, from paxos.Instance) ([]Span, error
 	return spans, nil
 }
 
-// PutLog is like PutLogAfter, but does not link the entries to the preceding instance.
+// PutLog is like PutLogAfter, but does not store the anchor of the preceding instance in the
+// object.
 func (a *Archive) PutLog(ctx context.Context, entries []paxos.Entry, newest time.Time, to Recipients) (Span, error) {
 	return a.PutLogAfter(ctx, Anchor{}, entries, newest, to)
 }
 
-// PutLogAfter writes consecutive entries as one log object. The argument link is the anchor of the
-// instance before the first entry. The argument newest is an upper bound on the commit times
-// through the last entry; see Span.Newest.
+// PutLogAfter writes consecutive entries as one log object. The given Anchor must be the anchor of
+// the instance before the first entry. The given time must be an upper bound on all commit times up
+// to the last entry; see Span.Newest.
 func (a *Archive) PutLogAfter(ctx context.Context, link Anchor, entries []paxos.Entry, newest time.Time, to Recipients) (Span, error) {
 	s := Span{First: entries[0].Instance, Last: entries[len(entries)-1].Instance, Newest: newest}
 	name := s.path()

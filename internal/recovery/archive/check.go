@@ -47,13 +47,14 @@ type checker struct {
 	done, total int64
 	failed      map[string]error // by path
 	// wrongKey is the error from an object that could not be decrypted. The cause can be a wrong
-	// key or a damaged encryption header. If the keys decrypt other objects, the error therefore
-	// counts as damage.
+	// key or a damaged encryption header. If the same keys decrypt other objects, the keys are
+	// right, and the object counts as damaged.
 	wrongKey error
 	opened   bool
 }
 
-// record records the result of reading one object. It returns only errors that abort the check.
+// record notes the result of reading one object. It returns the given error only if that error must
+// abort the check.
 func (c *checker) record(size int64, err error) error {
 	object, ok := errors.AsType[*ObjectError](err)
 	switch {

@@ -103,8 +103,10 @@ func compareAnchor(log journal.Log, a Anchor) (Comparison, error) {
 
 // compareTimes compares the commit times in the spans' names with the commit times in the log. It
 // checks the spans that end after the given instance, newest first, until a comparison is
-// conclusive. A comparison can be inconclusive because the time in a span's name is not always the
-// span's own latest commit time. It may be a later time that was carried over from an earlier span.
+// conclusive.
+//
+// A comparison can be inconclusive, because the time in a span's name is only an upper bound. That
+// time can come from an earlier span, if the earlier span has a later commit time.
 func compareTimes(log journal.Log, spans []Span, after paxos.Instance) (Comparison, error) {
 	first, chosen := log.First(), log.Chosen()
 	for n, s := range slices.Backward(spans) {
@@ -130,8 +132,8 @@ func compareTimes(log journal.Log, spans []Span, after paxos.Instance) (Comparis
 // maxCompared limits the spans that compareTimes reads.
 const maxCompared = 1024
 
-// ownsTime reports whether a span's time is certain to come from a commit in that span, rather than
-// being carried over from an earlier span.
+// ownsTime reports whether s.Newest is certain to be the time of a commit in span s. Otherwise that
+// time may have been carried over from an earlier span.
 func ownsTime(s Span, earlier []Span) bool {
 	return slices.ContainsFunc(earlier, func(p Span) bool { return p.Last+1 == s.First }) &&
 		!slices.ContainsFunc(earlier, func(p Span) bool { return !p.Newest.Before(s.Newest) })

@@ -61,8 +61,8 @@ type Manifest struct {
 	Executed string `json:"executed"`
 	Engine   string `json:"engine"` // server version
 	Parts    int    `json:"parts"`
-	// Repaired is a log instance. The backup's data includes every row repair up to that instance;
-	// see Repair.
+	// Repaired is the log instance up to which the backup's data includes all row repairs; see
+	// Repair.
 	Repaired paxos.Instance `json:"repaired,omitempty"`
 	// Anchor is the fingerprint of the log at Copy.Through. It identifies the history that the
 	// backup belongs to. Earlier releases omit it.
@@ -79,9 +79,10 @@ func partName(copyName string, n int) string {
 	return fmt.Sprintf("%s/%s.%08d", dataFolder, copyName, n)
 }
 
-// PutCopy writes a full backup. It seals (compresses and encrypts) the stream that the data
-// callback produces, and uploads it. It then uploads the manifest, which makes the backup valid. It
-// generates a random c.ID and sets m.Parts. On failure, it tries to delete what it has uploaded.
+// PutCopy writes a full backup. It seals (compresses and encrypts) the stream that the callback
+// writes, and uploads the sealed stream. It then uploads the manifest, which makes the backup
+// valid. PutCopy itself sets c.ID, to a random value, and m.Parts. On failure, it tries to delete
+// the uploaded objects.
 func (a *Archive) PutCopy(ctx context.Context, c Copy, m Manifest, to Recipients, data func(io.Writer) error) (_ Copy, err error) {
 	c.ID = rand.Text()[:8]
 	p := &partWriter{ctx: ctx, store: a.store, name: c.name(), lastUpload: time.Now()}
@@ -140,8 +141,8 @@ func (p *partWriter) put(path string, data []byte) error {
 	return p.store.Put(p.ctx, path, data)
 }
 
-// abort deletes the uploaded objects, newest first, so that a backup target that has run out of
-// space regains it.
+// abort deletes the uploaded objects, newest first. This frees space on a backup target that is
+// full.
 func (p *partWriter) abort() {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(p.ctx), abortTimeout)
 	defer cancel()
@@ -208,8 +209,8 @@ func (a *Archive) Manifest(ctx context.Context, c Copy, keys Keys) (Manifest, er
 	return m, nil
 }
 
-// Data returns a reader of a full backup's data. The data is verified only once the reader returns
-// io.EOF.
+// Data returns a reader of a full backup's data. The caller must read to io.EOF before it trusts
+// the data, because the data is verified only at the end.
 func (a *Archive) Data(ctx context.Context, c Copy, m Manifest, keys Keys) (io.ReadCloser, error) {
 	keys, err := keys.forObject(dataFolder + "/" + c.name())
 	if err != nil {

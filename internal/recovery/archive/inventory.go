@@ -30,7 +30,7 @@ type Inventory struct {
 	receipts   []receipt
 	repairs    []Repair
 	longTerm   map[string]bool  // IDs of the full backups that are marked as long-term; see longTermPath
-	marks      []string         // paths of the objects that have a damage marker, including markers that are obsolete
+	marks      []string         // paths of the objects that have a damage marker, even if the marker is obsolete
 	damaged    map[string]error // the known damage, by object path
 	currentErr error
 }
@@ -44,9 +44,9 @@ func (a *Archive) Inventory(ctx context.Context) (*Inventory, error) {
 	return v, err
 }
 
-// list builds the inventory. Writers store an object only after the objects that it depends on, and
-// list reads the folders in the opposite order. Whenever the listing includes an object, it
-// therefore also includes that object's dependencies.
+// list builds the inventory. If the inventory includes an object, it also includes the objects on
+// which that object depends. This holds because writers store the dependencies first, and this
+// method lists the folders in the opposite order.
 func (a *Archive) list(ctx context.Context) (*Inventory, error) {
 	v := &Inventory{archive: a, parts: map[string][]Object{}, damaged: map[string]error{}, longTerm: map[string]bool{}}
 	if v.Current, v.currentErr = a.current(ctx); v.currentErr != nil && !IsLost(v.currentErr) {
@@ -90,8 +90,8 @@ func (v *Inventory) addCopy(o Object) {
 			v.damaged[c.path()] = ErrDamaged
 		}
 		v.Copies = append(v.Copies, c)
-		// Sort backups that end at the same instance by completion time, because their names do not
-		// sort chronologically. An idle cluster produces such backups.
+		// If several backups end at the same instance, as happens in an idle cluster, sort them by
+		// completion time. Their names do not sort chronologically.
 		for n := len(v.Copies) - 1; n > 0 && v.Copies[n-1].Through == c.Through && v.Copies[n-1].Made.After(c.Made); n-- {
 			v.Copies[n], v.Copies[n-1] = v.Copies[n-1], c
 		}
@@ -117,9 +117,9 @@ func (v *Inventory) addLog(o Object) {
 	}
 }
 
-// IgnoreDamageMarkers makes the inventory disregard the damage that earlier readers recorded. A
-// caller that reads the objects itself uses it, because an operator may have replaced a damaged
-// object since then.
+// IgnoreDamageMarkers makes the inventory disregard the damage that earlier readers recorded. It is
+// meant for a caller that reads the objects itself: an operator may have replaced an object after
+// it was marked as damaged.
 func (v *Inventory) IgnoreDamageMarkers() { clear(v.damaged) }
 
 // IgnoreRepairs makes the inventory disregard row repairs (see Repair). A restore is then allowed
@@ -198,7 +198,7 @@ func (v *Inventory) gaps(spans []Span, next paxos.Instance) []*GapError {
 	return gaps
 }
 
-// Needed returns the first log instance that any full backup needs, not counting long-term backups.
+// Needed returns the lowest log instance that a full backup needs. It ignores long-term backups.
 // The archived log must have no gap from that instance onward.
 func (v *Inventory) Needed() paxos.Instance {
 	needed := v.end() + 1
@@ -242,8 +242,8 @@ func (v *Inventory) Defects() []error {
 }
 
 // lostManifest reports whether the manifest of a completed backup has been lost. A receipt
-// (completion marker) without a manifest does not always mean a loss: earlier releases leave the
-// receipt behind when they expire the oldest backup.
+// (completion marker) without a manifest does not always mean a loss: earlier releases of this
+// program leave the receipt behind when they delete the oldest backup.
 func (v *Inventory) lostManifest(backup Copy) bool {
 	if slices.ContainsFunc(v.Copies, func(c Copy) bool { return c.ID == backup.ID }) {
 		return false

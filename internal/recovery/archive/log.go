@@ -40,7 +40,7 @@ type Log struct {
 	mu      sync.Mutex
 	ctx     context.Context // the context passed to Advance
 	chosen  paxos.Instance
-	last    *paxos.Entry // the last entry, truncated at the point in time; set only if that point falls within the entry
+	last    *paxos.Entry // a copy of the last entry, without its transactions after the point in time; nil unless that point falls within the entry
 	newest  time.Time
 	changed notify.Broadcast
 }
@@ -59,8 +59,9 @@ func (v *Inventory) Log(ctx context.Context, base journal.Base, m Moment, keys K
 	}
 }
 
-// Expect sets the anchor of the full backup that is being restored; see Manifest.Anchor. Reads then
-// fail if the log belongs to a different history. Expect must be called before Advance.
+// Expect sets the anchor of the full backup that is being restored; see Manifest.Anchor. From then
+// on, reading fails if the log and the backup belong to different histories. Expect must be called
+// before Advance.
 func (l *Log) Expect(backup Anchor) { l.history.backup = backup }
 
 // First implements journal.Log.
@@ -194,8 +195,8 @@ func (l *Log) publish(i paxos.Instance, last *paxos.Entry, newest time.Time) {
 	l.changed.Send()
 }
 
-// cut ends the log within the entry at instance i. The second argument is the number of that
-// entry's transactions that precede the point in time.
+// cut ends the log within the entry at instance i. The second argument says how many of the entry's
+// transactions precede the requested point in time, and are therefore kept.
 func (l *Log) cut(i paxos.Instance, keep int, newest time.Time) (paxos.Instance, error) {
 	if keep == 0 {
 		return i - 1, nil

@@ -45,7 +45,8 @@ func parseReceipt(name string) (receipt, bool) {
 }
 
 // Repair records that a consistency check has changed rows without writing the change to the log. A
-// restore from an earlier full backup therefore does not reproduce that change.
+// restore therefore lacks that change if it starts from a full backup that was taken before the
+// repair.
 type Repair struct {
 	Instance paxos.Instance // position of the log entry that started the repair
 	Exact    time.Time      // the last point in time before the rows diverged
@@ -63,8 +64,8 @@ func parseRepair(name string) (Repair, bool) {
 	return Repair{instance, exact}, ok && err1 == nil && err2 == nil
 }
 
-// PutRepair records a repair. It must be called before the log entry that started the repair is
-// archived.
+// PutRepair records a repair in the archive. The caller must record the repair first, and only then
+// archive the log entry that started the repair.
 func (a *Archive) PutRepair(ctx context.Context, r Repair) error {
 	return a.store.Put(ctx, r.path(), nil)
 }
@@ -117,9 +118,9 @@ func damageMarker(object string) string {
 	return path.Dir(object) + "/" + damagedPrefix + path.Base(object)
 }
 
-// MarkDamaged stores a damage marker if the read error reports a damaged object, so that every
-// later Inventory knows of the damage. It ignores other errors. The marker becomes obsolete when
-// the object is written again.
+// MarkDamaged stores a damage marker if the given error says that an object is damaged. Every later
+// Inventory then knows of the damage. MarkDamaged ignores other errors. The marker becomes obsolete
+// when the object is written again.
 func (a *Archive) MarkDamaged(ctx context.Context, readErr error) error {
 	if object, ok := errors.AsType[*ObjectError](readErr); ok && errors.Is(object, ErrDamaged) {
 		return a.store.Put(ctx, damageMarker(object.path), nil)

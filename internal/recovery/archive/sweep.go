@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// abandonedAfter is how long the parts of an unfinished full backup are kept after the last part
-// was written.
+// abandonedAfter is how long Sweep keeps the parts of an unfinished full backup, counted from the
+// time when the last part was written.
 const abandonedAfter = 12 * time.Hour
 
-// errUploadStalled aborts a full backup that has stalled for so long that Sweep could consider it
-// abandoned and delete its parts.
+// errUploadStalled aborts a full backup whose upload has stalled. If the upload continued, Sweep
+// could consider the backup abandoned, and delete its parts.
 var errUploadStalled = errors.New("the upload has stalled for too long")
 
 // Sweep deletes the objects that the retention policy no longer requires, and the parts of
@@ -48,7 +48,7 @@ func (a *Archive) deleteAll(ctx context.Context, paths []string) error {
 type expiry struct {
 	old      []Copy // backups to delete
 	longTerm []Copy // backups kept with only the log entries needed to make them consistent
-	recent   []Copy // backups kept with all later log entries; the first is the newest usable backup before the horizon
+	recent   []Copy // backups kept with all later log entries; the first of them is the newest usable backup before Retention.Horizon
 }
 
 func (v *Inventory) expiry(r Retention) (e expiry) {
@@ -99,7 +99,8 @@ func (v *Inventory) expired(e expiry) []string {
 	return append(paths, v.expiredLog(e)...)
 }
 
-// expiredLog returns the log objects and repair markers that none of the kept backups needs.
+// expiredLog returns the log objects and repair markers that can be deleted, because no retained
+// backup needs them.
 func (v *Inventory) expiredLog(e expiry) []string {
 	needed := e.recent[0].Next
 	for _, c := range e.recent {

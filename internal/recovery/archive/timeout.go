@@ -14,8 +14,8 @@ const (
 	// causes an error.
 	defaultTimeout = 30 * time.Second
 	minThroughput  = 128 << 10 // bytes per second
-	// maxInFlight limits concurrent operations, including those that have timed out but not
-	// returned.
+	// maxInFlight limits the number of concurrent operations. An operation that has timed out
+	// counts until it returns.
 	maxInFlight = 4
 )
 
@@ -29,8 +29,9 @@ func (p baseTimeout) bound(ctx context.Context, bytes int, cause error) (context
 var errFolderTimeout = hint.Add(errors.New("the directory does not respond in time"), "check that the mounted file system is reachable from this machine")
 
 // timeoutStore adds a timeout to each operation of a Store. If the server of a network file system
-// is down, a system call on that file system cannot be interrupted. After the timeout, the
-// goroutine that made the call is therefore abandoned. It exits when the server is back.
+// is down, a system call on that file system cannot be interrupted. After the timeout, timeoutStore
+// therefore abandons the goroutine that made the call. That goroutine exits when the file server
+// responds again.
 type timeoutStore struct {
 	Store
 	timeout  baseTimeout
@@ -41,7 +42,8 @@ func newTimeoutStore(s Store, p baseTimeout) *timeoutStore {
 	return &timeoutStore{s, p, make(chan struct{}, maxInFlight)}
 }
 
-// callWithTimeout calls do in a goroutine, and returns when it finishes or times out.
+// callWithTimeout runs the given function in a goroutine. It returns when the function returns, or
+// when the timeout expires.
 func callWithTimeout[T any](ctx context.Context, p *timeoutStore, bytes int, do func(context.Context) (T, error)) (T, error) {
 	ctx, cancel := p.timeout.bound(ctx, bytes, errFolderTimeout)
 	defer cancel()
