@@ -23,8 +23,8 @@ import (
 )
 
 const (
-	// pollInterval is how often the node checks whether it is the backup sender, and reads the
-	// master's last chosen instance.
+	// pollInterval is the interval at which the node checks whether it is the backup sender. The
+	// node reads the master's last chosen instance at the same interval.
 	pollInterval = time.Second
 	// batchDelay is how long log entries are batched into one object. A commit reaches the target
 	// after this delay plus the store's latency.
@@ -37,8 +37,8 @@ const (
 	// maxCopyBackoff is used instead of maxBackoff for full backups, because each attempt is
 	// expensive.
 	maxCopyBackoff = time.Minute
-	// problemDelay is how long a failure must last before it is reported, so that a restart of the
-	// target is not reported.
+	// problemDelay is how long a failure must last before it is reported. The delay keeps a restart
+	// of the backup target from being reported as a problem.
 	problemDelay = 15 * time.Second
 )
 
@@ -67,13 +67,13 @@ type Options struct {
 	Self    paxos.NodeID
 	// CredentialsFile holds the access keys of a bucket; see archive.Options.
 	CredentialsFile string
-	// StagingDir is this node's directory for staging full backups and trial restores. If it is
-	// empty, the data directory is used. Its parent must exist.
+	// StagingDir is this node's directory for staging full backups and trial restores. Its parent
+	// directory must exist. If StagingDir is "", the data directory is used.
 	StagingDir string
 	// UsedByOthers reports whether another member has written backups to a target.
 	UsedByOthers func(target string) bool
-	// Repaired returns a log instance. The local server has performed every row repair up to that
-	// instance; see archive.Repair.
+	// Repaired returns the log instance up to which the local server has performed all row repairs;
+	// see archive.Repair.
 	Repaired func() paxos.Instance
 	// Settle waits until no concurrent ALTER TABLE is running, and prevents new ALTERs from
 	// starting until the returned function is called. The returned function may be called more than
@@ -164,7 +164,7 @@ func (b *Backup) serve(ctx context.Context, c config.Backup, cluster string) {
 	cancel()
 }
 
-// open creates a session for a target without accessing it.
+// open creates a session for a backup target, without accessing the target.
 func (b *Backup) open(c config.Backup, cluster string) (*session, error) {
 	to, err := archive.ParseRecipients(c.PublicKey)
 	if err != nil {
@@ -177,8 +177,8 @@ func (b *Backup) open(c config.Backup, cluster string) (*session, error) {
 		return nil, err
 	}
 	if scope := c.Target + " " + c.PublicKey + " " + cluster; b.keyCacheScope != scope {
-		// Request a new full backup, because after a key change the existing backups cannot be
-		// decrypted with the new key alone.
+		// Request a new full backup, because the public key may have changed. The existing backups
+		// cannot be decrypted with a new key alone.
 		if b.keyCacheScope != "" {
 			b.requests.add(requestSet{copy: true})
 		}
@@ -206,7 +206,7 @@ func (b *Backup) repeat(ctx context.Context, what string, longest time.Duration,
 	}
 }
 
-// recordResult records the failure of a task, or clears it if err is nil.
+// recordResult records that a task has failed. If err is nil, it clears the task's failure instead.
 func (b *Backup) recordResult(what string, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -22,8 +22,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// cloneName is the directory in which a clone is staged for upload. It is in the staging directory,
-// or next to the server's data.
+// cloneName is the name of the directory that holds a clone until the clone is uploaded. That
+// directory is in the staging directory, or next to the server's data.
 const cloneName = "data.backup"
 
 func (b *Backup) serverDir() string { return filepath.Dir(b.o.Server.Socket()) }
@@ -88,8 +88,9 @@ func (s *session) cloneAndUpload(ctx context.Context, base journal.Base, dir str
 	if err != nil {
 		return err
 	}
-	// Take both values from the end of the archived log. This ensures that c.Through covers every
-	// commit up to the time c.Newest, and that no commit in the cloned data is later than c.Newest.
+	// Take c.Through and c.Newest from the end of the archived log. This gives two guarantees:
+	// every commit up to the time c.Newest is at or before the instance c.Through, and no commit in
+	// the cloned data is later than c.Newest.
 	c.Through, c.Newest = archived.Last, archived.Newest
 	if m.Anchor, err = archive.AnchorAt(o.Log, c.Through); err != nil {
 		return err
@@ -101,8 +102,8 @@ func (s *session) cloneAndUpload(ctx context.Context, base journal.Base, dir str
 	return err
 }
 
-// locate returns the log position that follows the server's current data. Replaying the log from
-// that position is also correct for a clone that is taken slightly later.
+// locate returns the log position from which the log must be replayed onto the server's current
+// data. That position is also correct for a clone that is taken slightly later.
 func (s *session) locate(ctx context.Context) (base journal.Base, err error) {
 	text, err := s.b.o.Server.GTIDExecuted(ctx)
 	if err != nil {
@@ -181,7 +182,7 @@ func clone(ctx context.Context, s Server, dir string) error {
 	if err := conn.QueryRowContext(ctx, "SELECT CONNECTION_ID()").Scan(&id); err != nil {
 		return fmt.Errorf("copy the data: %w", err)
 	}
-	stop := context.AfterFunc(ctx, func() { // kill the CLONE statement on cancellation, which the server does not detect by itself
+	stop := context.AfterFunc(ctx, func() { // kill the CLONE statement when ctx is canceled, because the server does not notice the cancellation
 		bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 		defer cancel()
 		if other, end, err := s.Session(bound); err == nil {

@@ -16,14 +16,16 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A consistency check repairs differing rows without writing the changes to the log. The typical
-// cause of the difference is an ALTER TABLE that each server evaluated differently. A restore
-// replays that statement, so its rows can differ in the same way, and the log does not repair them.
+// A consistency check repairs differing rows without writing the changes to the log. Rows typically
+// differ because each server evaluated an ALTER TABLE differently. A restore replays that ALTER
+// TABLE too, so the restored rows can also differ from the master's rows. Replaying the rest of the
+// log does not repair them.
+//
 // However, the log does contain the entry that starts the repair. The member that archives this
-// entry also records an archive.Repair. That record limits the points in time that earlier full
+// entry also stores an archive.Repair. That record limits the points in time that earlier full
 // backups can restore, and triggers a new full backup.
 
-// maxRepairScan limits the search for the cause of a repair, in bytes of the log.
+// maxRepairScan limits how many bytes of the log are searched for the cause of a repair.
 const maxRepairScan = 1 << 30
 
 // auditPass identifies one pass of a consistency check.
@@ -62,12 +64,12 @@ func (w *logWriter) recordRepair(ctx context.Context, e paxos.Entry, now time.Ti
 }
 
 // lastExact returns the last time at which a table's rows were presumably identical on all servers.
-// Starting at the entry that begins a repair, it searches the log backward for an ALTER of the
-// table. The search ends at the table's previous comparison. lastExact returns the time just before
-// the ALTER, or its last argument if it finds no ALTER.
+// It searches the log backward for an ALTER of the table, from the entry that begins a repair to
+// the previous consistency check of that table. If it finds an ALTER, it returns the time just
+// before that ALTER. Otherwise it returns the given time.
 func lastExact(log journal.Log, notice paxos.Instance, table consistency.Table, now time.Time) time.Time {
 	exact, altered, repairing := now, false, map[auditPass]bool{}
-	reachedEnd := map[auditPass]bool{} // the passes that reached the end of the table; tracked per pass, because passes interleave and only a pass over the whole table ends the search
+	reachedEnd := map[auditPass]bool{} // for each pass of a consistency check, whether it covered the table's end; passes interleave, and only a pass over the whole table ends the search
 	for i, size := notice, 0; i >= max(log.First(), 1) && size < maxRepairScan; i-- {
 		e, err := log.Read(i)
 		if err != nil {

@@ -16,8 +16,8 @@ const (
 	maxIdle = time.Hour
 )
 
-// makeCopies makes full backups and trial restores when they are due or requested. It returns at
-// the first error.
+// makeCopies takes full backups and runs trial restores when they are due or requested. It returns
+// at the first error.
 func (s *session) makeCopies(ctx context.Context) error {
 	if _, err := s.awaitThrough(ctx, 1); err != nil { // wait until archiving of the log has begun, because a full backup is useless without the log
 		return err
@@ -39,7 +39,7 @@ func (s *session) makeCopies(ctx context.Context) error {
 		s.b.recordResult("copy", nil)
 		if try, _ := s.planTrial(newest, asked.trial); try {
 			s.completeRequest(request, s.runTrial(ctx, newest))
-			continue // a failed trial is followed by a new full backup
+			continue // do not wait, because a failed trial restore calls for a new full backup
 		}
 		s.completeRequest(request, trialResult{err: errNoFollower})
 		if err := s.b.requests.await(ctx, s.idleFor(newest)); err != nil {
@@ -85,9 +85,9 @@ func (s *session) sweep(ctx context.Context) (*archive.Inventory, error) {
 	return s.survey(ctx)
 }
 
-// untilDue returns the time until the next scheduled full backup. It considers when the last backup
-// was made by this node's clock as well as by the store's clock. Otherwise, if the store's clock
-// were behind, the backup that backup.time schedules could run twice.
+// untilDue returns the time until the next scheduled full backup. The time of the last backup is
+// known from two clocks, this node's and the store's, and untilDue uses the later time. If it
+// relied on a store's clock that is behind, the backup scheduled by backup.time could run twice.
 func (s *session) untilDue(newest archive.Copy) time.Duration {
 	last := newest.Made
 	if s.copied.After(last) {
@@ -105,13 +105,14 @@ func (s *session) idleFor(newest archive.Copy) time.Duration {
 	return min(max(left, minIdle), maxIdle)
 }
 
-// replacementsPerHour limits how often an unusable full backup is replaced. Without the limit, a
-// store that loses every upload, or rows that need constant repair, could fill the target with full
-// backups.
+// replacementsPerHour limits how often an unusable full backup is replaced. Without the limit, full
+// backups could fill the target, for example if the store loses every upload, or if rows need
+// constant repair.
 const replacementsPerHour = 10
 
-// replacement tracks whether a new full backup is needed because the newest backup cannot restore
-// the latest archived point in time. It is safe for concurrent use.
+// replacement tracks whether the newest full backup must be replaced. A replacement is needed if
+// that backup cannot restore the latest archived point in time. The type is safe for concurrent
+// use.
 type replacement struct {
 	mu     sync.Mutex
 	needed bool

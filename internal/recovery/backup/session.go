@@ -71,7 +71,7 @@ func (s *session) followLog(ctx context.Context) error {
 		return err
 	}
 	s.b.o.Logger.Info("log archiving started", telemetry.KeyInstance, uint64(w.next))
-	stored, err := s.archive.Current(ctx) // start from the stored record, so that its position is preserved while no master is known
+	stored, err := s.archive.Current(ctx) // start from the stored record, so that the recorded position is not lost while this node knows no master
 	if err != nil {
 		return err
 	}

@@ -17,8 +17,8 @@ import (
 
 // usedTargetName is the name of a file in the data directory. The file records which backup target
 // is known to hold backups. If that target is later found empty, its file system is presumably not
-// mounted, and it must not be mistaken for a new target. Every member keeps the file, so that it
-// knows this after a restart or after becoming the sender.
+// mounted. The record keeps the empty directory from being mistaken for a new target. Every member
+// keeps the file, so that the record is available after a restart, and on a new sender.
 const usedTargetName = "backup-target"
 
 func (b *Backup) usedTargetFile() string { return filepath.Join(b.dataDir(), usedTargetName) }
@@ -41,10 +41,10 @@ func (b *Backup) setUsedTarget(target string) {
 	}
 }
 
-// trackTarget updates the record of which target holds backups. It does so when the configured
-// target changes, or when another member has written backups to the configured target. A change
-// from an empty setting is ignored, because the setting is temporarily empty while a node replays
-// its log.
+// trackTarget updates the record of which target holds backups. It records the configured target if
+// another member has written backups there. It clears the record when the setting changes from the
+// recorded target to another value. It ignores a change from an empty setting, because the setting
+// is temporarily empty while a node replays its log.
 func (b *Backup) trackTarget(previous, target string) {
 	switch {
 	case target != "" && b.o.UsedByOthers(target):

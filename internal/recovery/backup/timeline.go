@@ -16,11 +16,13 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// aheadConfirmDelay is how long the master must keep reporting a log that is shorter than the
-// archive, before the sender accepts that the archive is ahead. A single report may be stale.
+// aheadConfirmDelay applies when the master reports a log that is shorter than the archived log. A
+// single report may be stale. The sender therefore accepts that the archive is ahead only if such
+// reports continue for this long.
 const aheadConfirmDelay = 5 * time.Second
 
-// errDiverged ends a session when a different history has been written to its timeline.
+// errDiverged ends a session when another cluster has written a different history to the session's
+// timeline.
 var errDiverged = errors.New("another cluster with the same ID writes to the target")
 
 // enterTimeline selects the timeline whose archive matches this member's log. If no timeline
@@ -53,8 +55,8 @@ func (s *session) enterTimeline(ctx context.Context) error {
 }
 
 // findTimeline returns the newest timeline whose archive matches this member's log, or a new
-// timeline if no archive matches. If the log cannot be compared with the newest timeline,
-// findTimeline returns that timeline.
+// timeline if no archive matches. If the newest timeline cannot be compared with the log, it counts
+// as a match.
 func (s *session) findTimeline(ctx context.Context) (t archive.Timeline, isNew bool, err error) {
 	all, err := archive.Timelines(ctx, s.store, s.timeline.Cluster)
 	if err != nil || len(all) == 0 {
@@ -116,8 +118,8 @@ func (s *session) awaitChosen(ctx context.Context, i paxos.Instance) (lost bool,
 }
 
 // verifyTimeline checks that no other cluster has written to the archive. If the archive's anchor
-// has changed since this member last wrote it, verifyTimeline compares the archive with the log. It
-// ends the session if they differ.
+// differs from the anchor that this member last wrote, verifyTimeline compares the archive with
+// this member's log. If the two histories differ, it ends the session.
 func (s *session) verifyTimeline(ctx context.Context) error {
 	stored, err := s.archive.Anchor(ctx)
 	if err != nil || stored == s.anchor {

@@ -55,7 +55,7 @@ type Trials struct {
 	// returns the results so far.
 	Record func(ctx context.Context, timeout time.Duration) (*consistency.Recording, error)
 	// Follows reports whether this node is a follower that is not about to become the master. Only
-	// such a node may run a trial restore, because of the load that it causes.
+	// such a node may run a trial restore, because a trial restore causes load.
 	Follows func() bool
 	// Publish publishes an event, such as the result of a trial restore, to all members.
 	Publish func(events.Event)
@@ -68,7 +68,7 @@ var (
 )
 
 // planTrial reports whether a trial restore is due, and whether a new full backup must be taken
-// first. The argument decryptable says whether this process can decrypt the newest backup.
+// first. The third argument says whether this process can decrypt the newest backup.
 func planTrial(last archive.Trial, newest archive.Copy, decryptable bool, every time.Duration, now time.Time) (try, newBackup bool) {
 	since := now.Sub(last.At)
 	switch {
@@ -77,7 +77,7 @@ func planTrial(last archive.Trial, newest archive.Copy, decryptable bool, every 
 		return try, try
 	case last.Wrong != "", since >= every:
 		try = true
-	case last.Copy != newest.ID: // the newest backup is unverified; verify it now rather than shortly before the next backup replaces it
+	case last.Copy != newest.ID: // the newest backup is unverified; verify it after half the interval, rather than shortly before the next backup replaces it
 		try = since >= every/2
 	}
 	return try, try && !decryptable
@@ -95,7 +95,7 @@ func (s *session) planTrial(newest archive.Copy, asked bool) (try, newBackup boo
 		return true, !decryptable
 	case every == 0 || s.replacement.pending() || time.Now().Before(s.nextTrialAt):
 		return false, false
-	case s.config.Time != "" && s.trial.Wrong == "": // backup.time is set, so run a trial only right after a full backup; the trial then also runs near that time
+	case s.config.Time != "" && s.trial.Wrong == "": // backup.time is set, so run a trial restore only right after a full backup, which is near the configured time
 		return decryptable && s.trial.Copy != newest.ID && time.Since(s.trial.At) >= every/2, false
 	}
 	return planTrial(s.trial, newest, decryptable, every, time.Now())
@@ -276,8 +276,8 @@ func (s *session) guardTrial(ctx context.Context, cancel func(error)) {
 	}
 }
 
-// trialStore wraps a store for a trial restore. It throttles reads in the same way as the upload of
-// a full backup is throttled, and records whether the store has failed.
+// trialStore wraps a store for a trial restore. It throttles downloads with the same limit that
+// applies to the upload of a full backup. It also records whether the store has failed.
 type trialStore struct {
 	archive.Store
 	pace   func(ctx context.Context, bytes int)
