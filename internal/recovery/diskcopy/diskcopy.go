@@ -1,7 +1,7 @@
 // Package diskcopy assigns an identity to a data directory that was copied to another host. A node
-// refuses to start from a copy that has no such identity. Fork turns the copy into a separate
-// cluster, and Move turns it into the original member at a new address. Both require a stopped node
-// and are idempotent.
+// refuses to start from a copied directory until Fork or Move has been called. Fork turns the copy
+// into a separate cluster. Move turns the copy into the original member at a new address. Both
+// functions require a stopped node and are idempotent.
 //
 // Invariant: a fork never contacts the members of the original cluster, and never writes to a
 // backup target that holds the original cluster's backups. See ForkGuard.
@@ -83,8 +83,8 @@ func withDisk(cfg config.Config, f func(*disk) (Outcome, error)) (res Result, er
 type ForkOptions struct {
 	// From is the ID of the original cluster.
 	From string
-	// Keep names the host in bootstrap.members whose copy provides the fork's data. The default is
-	// the first host.
+	// Keep names one of the hosts in bootstrap.members. That host's copy provides the fork's data.
+	// The default is the first host.
 	Keep string
 	// SameHost confirms that the directory is a copy, even though this host has the same name as
 	// the host that the directory was copied from.
@@ -92,8 +92,8 @@ type ForkOptions struct {
 }
 
 // Fork turns the copy of a member's data directory into the only member of a new cluster. If
-// bootstrap.members lists several hosts, only one host does this; the other hosts set their copies
-// aside and join the new cluster.
+// bootstrap.members lists several hosts, only the host ForkOptions.Keep creates the cluster. The
+// other hosts set their copies aside and join the new cluster.
 func Fork(cfg config.Config, o ForkOptions) (Result, error) {
 	hosts := cfg.Bootstrap.Hosts()
 	switch {

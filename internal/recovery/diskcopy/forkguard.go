@@ -24,8 +24,9 @@ import (
 
 const (
 	pendingFileName = "fork.json"
-	// originalsKey is the replicated setting that lists the IDs of the clusters from which this
-	// cluster was forked, separated by commas. It cannot be set in a configuration file.
+	// originalsKey is the replicated setting that lists the clusters from which this cluster was
+	// forked. Its value is a comma-separated list of cluster IDs. It cannot be set in a
+	// configuration file.
 	originalsKey journal.Key[string] = "fork.originals"
 
 	pollInterval    = 500 * time.Millisecond
@@ -34,8 +35,8 @@ const (
 )
 
 // pendingFork is the stored record of a fork that still has the original cluster's settings. The
-// record is written before the log gets the fork's cluster ID. It is therefore valid only if the
-// log's cluster ID equals the Cluster field.
+// record is written before the log gets the fork's cluster ID, so a record can exist for a fork
+// that never happened. It is valid only if its Cluster field equals the log's cluster ID.
 type pendingFork struct {
 	Format  int            `json:"format"` // 1
 	From    string         `json:"from"`
