@@ -15,8 +15,8 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// reader holds the results of a first pass over the log files. It implements enough of the log
-// interface for replica.Recover to determine which entries are chosen.
+// reader holds the results of a first pass over the log files. It implements just enough of the log
+// interface that replica.Recover can determine which entries are chosen.
 type reader struct {
 	dir    string
 	states map[uint8][]byte
@@ -138,8 +138,8 @@ func describeRaw(d *api.Describer, r wal.Record, chosen paxos.Instance) api.LogE
 	if e.Instance <= chosen {
 		return d.Describe(e)
 	}
-	// Use a throwaway Describer, because an entry that may not be chosen must not change the
-	// current epoch.
+	// This entry is not known to be chosen, so it must not change the current epoch. Describe it
+	// with a temporary Describer.
 	var scratch api.Describer
 	le := scratch.Describe(e)
 	if le.Detail != "" {
