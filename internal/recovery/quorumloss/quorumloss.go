@@ -32,7 +32,8 @@ var ErrNoCluster = errors.New("belongs to no cluster")
 type Report struct {
 	Self    paxos.NodeID  `json:"self"`
 	Members paxos.Members `json:"members"`
-	// Changes are membership changes that were in flight. The other members may have chosen them.
+	// Changes lists the membership changes that this member has accepted, but does not know to be
+	// chosen. The other members may have chosen them.
 	Changes []paxos.Members `json:"changes,omitempty"`
 	// Last is the last instance in the member's log, and Ballot is the ballot under which that
 	// entry was accepted. When two members are compared, the member with the higher Ballot is more
@@ -142,15 +143,15 @@ func lastTransaction(e paxos.Entry) (string, time.Time) {
 	return t.GTID.String(), at
 }
 
-// Complete reports whether the log is certain to contain every acknowledged transaction. This
-// requires that the log is undamaged, and that the other members cannot form a majority on their
-// own. In that case, every quorum included this member.
+// Complete reports whether the log is certain to contain every acknowledged transaction. Two
+// conditions must hold. First, the log must be undamaged. Second, every possible quorum must
+// include this member, that is, the other members alone must be too few for a majority.
 func (r *Report) Complete() bool {
 	return r.Damaged == 0 && !r.majority(func(id paxos.NodeID) bool { return id != r.Self })
 }
 
-// majority reports whether the members for which the function returns true form a quorum, in the
-// current membership or in any in-flight membership.
+// majority reports whether the remaining members form a quorum, in the current membership or in any
+// in-flight membership. The given function says whether a member remains.
 func (r *Report) majority(remaining func(paxos.NodeID) bool) bool {
 	for _, ms := range append(r.Changes, r.Members) {
 		votes := 0
@@ -179,8 +180,8 @@ func (r *Report) others() []paxos.Member {
 	return list
 }
 
-// Refuse returns an error that explains why the member must not continue as a single-member
-// cluster. It returns nil if no such reason is visible from this machine.
+// Refuse returns an error if the member must not continue as a single-member cluster. A nil result
+// means only that no obstacle is visible from this machine.
 func (r *Report) Refuse() error {
 	m, ok := r.Members.Find(r.Self)
 	switch {
