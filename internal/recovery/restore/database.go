@@ -18,9 +18,9 @@ import (
 )
 
 // DatabaseLoader restores a database into a running cluster, as an ordinary client. The database
-// must be absent or empty. All tables become visible at once, after they have been verified, with
-// their AUTO_INCREMENT counters, foreign keys and triggers. Routines, views and events are created
-// afterward.
+// must be absent or empty. The tables are first loaded and verified. Then they all become visible
+// at once, with their AUTO_INCREMENT counters, foreign keys and triggers. Routines, views and
+// events are created last.
 type DatabaseLoader struct {
 	*staging
 	into    string
@@ -84,8 +84,8 @@ func (l *DatabaseLoader) requireEmpty(ctx context.Context) error {
 	return err
 }
 
-// abandon removes the staged tables. It also drops the database, if this loader created it and it
-// is empty.
+// abandon removes the staged tables. If this loader created the database, abandon also drops the
+// database, provided that the database is empty.
 func (l *DatabaseLoader) abandon(ctx context.Context) error {
 	if err := l.remove(ctx); err != nil || !l.created {
 		return err
@@ -161,8 +161,8 @@ func (l *DatabaseLoader) createAll(ctx context.Context, objects []object, collat
 }
 
 // create creates an object with its original session settings. The server stores the database's
-// collation with each stored program, so create temporarily sets the original collation if
-// necessary.
+// collation with each stored program. If necessary, this method therefore switches the database
+// temporarily to the collation with which the object was originally created.
 func (l *DatabaseLoader) create(ctx context.Context, o object, collation string) (err error) {
 	what := "create " + o.String()
 	if o.unusable != nil {

@@ -36,7 +36,7 @@ func (r *restorer) execute(ctx context.Context, from baseBackup, finish finisher
 		return res, cmp.Or(context.Cause(ctx), err)
 	}
 	_, _, res.Newest = p.log.Progress()
-	if from.Limit != nil && res.Newest.After(from.To) { // check the backup's coverage again: if the restore point is a GTID, its commit time is known only now
+	if from.Limit != nil && res.Newest.After(from.To) { // check again that the backup covers the restore point: for a point given as a GTID, the commit time is known only now
 		return res, from.Limit
 	}
 	err = finish(ctx, p, &res)
@@ -95,8 +95,9 @@ func (r *restorer) serve(ctx context.Context, p *replay, fail func(error)) (sqla
 		Batches: p.server.Batches, BatchedApply: func() bool { return r.batched },
 		Logger:   r.o.Logger,
 		CaughtUp: func() (paxos.Instance, bool) { return p.from.Through, true },
-		// Accept all errant GTIDs, which the server has but the log lacks. They come from
-		// statements that ran only on the backed-up server and changed no data.
+		// Accept all errant transactions, that is, transactions that the server has but the log
+		// lacks. They come from statements that ran only on the backed-up server and changed no
+		// data.
 		Errant:   func(_ context.Context, extra *gtid.Set) *gtid.Set { return extra },
 		OnRefuse: fail,
 	}

@@ -35,8 +35,8 @@ type Options struct {
 	AllowInexact bool
 	// Backup, if set, is the ID of the only full backup to use.
 	Backup string
-	// AtBackup, if set, restores the point in time at which the selected Backup was taken. Moment
-	// is then ignored.
+	// AtBackup, if true, selects the point in time at which the backup Options.Backup was taken.
+	// Options.Moment is ignored in that case.
 	AtBackup bool
 	Config   config.Config // configuration of the new node; its data directory must be empty or absent
 	Group    paxos.Group
@@ -69,8 +69,8 @@ type Result struct {
 	// Executed is the GTID set of the restored data.
 	Executed *gtid.Set
 	// Events is the number of scheduled events in the restored data; they are all paused. Prepared
-	// is the number of XA transactions that await a commit or rollback. Both fields are zero in a
-	// result of Aside.
+	// is the number of XA transactions that await a commit or rollback. The function Aside leaves
+	// both fields zero.
 	Events, Prepared int
 }
 
@@ -168,8 +168,8 @@ func (r *restorer) prepare(ctx context.Context, from baseBackup) error {
 }
 
 // checkEngine returns an error if the installed MySQL cannot open a backup that was made by the
-// given MySQL release. It also returns an error if the restore would upgrade the new cluster to a
-// later MySQL series, unless Options.Upgrade is set.
+// given MySQL release. Unless Options.Upgrade is set, it also rejects a restore that would upgrade
+// the new cluster to a later MySQL series.
 func (r *restorer) checkEngine(release string) error {
 	has, series := r.o.Install.Version, install.Series(release)
 	differs := fmt.Errorf("the backup was taken with MySQL %s, but the restore would use %s", release, has)

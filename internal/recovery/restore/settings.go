@@ -14,7 +14,7 @@ import (
 
 // Inherited returns the settings that carry over to the new cluster. It omits the old cluster's
 // tokens and accounts. It also omits the backup settings, because the backup target may have been
-// lost with the old cluster, or may still be in use by it.
+// lost, or the old cluster may still be using that target.
 func Inherited(s *journal.Settings) *journal.Settings {
 	n := &journal.Settings{At: s.At, Values: map[string]journal.Setting{}}
 	for key, v := range s.Values {
@@ -30,9 +30,9 @@ func pauseEvents(s *journal.Settings) {
 	s.Values[config.RunEventsKey] = journal.Setting{Value: "false", Instance: s.At, Time: time.Now().UTC(), By: "restore"}
 }
 
-// adoptDataOptions adds to the map the mysqld options with which the backup's data directory was
-// initialized. The server does not start if these options have other values. The second argument is
-// the value of the replicated setting settings.CommonKey, which records the options.
+// adoptDataOptions adds mysqld options to the given map: the options with which the backup's data
+// directory was initialized. The server starts only if these options keep their values. The second
+// argument is the value of the replicated setting settings.CommonKey, which records the options.
 func adoptDataOptions(options map[string]string, recorded string) error {
 	if recorded == "" {
 		return nil
@@ -49,10 +49,10 @@ func adoptDataOptions(options map[string]string, recorded string) error {
 	return nil
 }
 
-// firstCommon returns the value that the replicated setting settings.CommonKey has at the given log
-// position. A backup of a new cluster can be older than that setting. In that case, firstCommon
-// searches the following log for the value, and returns "" if it finds none. It ignores errors in
-// the log, because the replay may end before it reaches the affected entries.
+// firstCommon returns the value of the replicated setting settings.CommonKey at the given log
+// position. The setting can be absent there, if the backup was taken just after the cluster was
+// created. In that case, firstCommon returns the first value in the later log, or "" if the log has
+// no value. It ignores unreadable log entries, because the replay may end before those entries.
 func (r *restorer) firstCommon(ctx context.Context, base journal.Base) string {
 	if value := commonValue(base.Settings); value != "" {
 		return value

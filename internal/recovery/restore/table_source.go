@@ -20,8 +20,8 @@ type tableSource struct {
 	close func()
 }
 
-// sourceSession holds the session settings for reading from the restored server. Its timeouts are
-// long, because reading pauses during a failover of the cluster.
+// sourceSession holds the session settings for reading from the restored server. The timeouts are
+// long, because a failover of the target cluster pauses the reading.
 const sourceSession = table.Settings + `, sql_log_bin = 0, net_write_timeout = 86400, wait_timeout = 31536000, information_schema_stats_expiry = 0,
 	sql_generate_invisible_primary_key = OFF, sql_require_primary_key = OFF, show_gipk_in_create_table_and_information_schema = ON`
 
@@ -60,9 +60,10 @@ func (s *tableSource) describe(ctx context.Context, name table.Name) (*tableCopy
 	return &tableCopy{source: d, status: status}, err
 }
 
-// standaloneDefinition returns a CREATE TABLE statement for the staged table whose constraint names
-// do not conflict with the original table's. It derives the statement from CREATE TABLE ... LIKE,
-// which omits foreign keys and renames check constraints.
+// standaloneDefinition returns a CREATE TABLE statement for the staged table. The constraint names
+// in that statement must not conflict with the constraint names of the original table. The
+// statement is therefore derived from CREATE TABLE ... LIKE, which omits foreign keys and renames
+// check constraints.
 func (s *tableSource) standaloneDefinition(ctx context.Context, t *tableCopy) (string, error) {
 	clone := table.Name{Schema: "phxsql_restoring", Name: t.staged.Name}
 	statements := []string{

@@ -21,9 +21,9 @@ import (
 )
 
 // staging builds tables in a running cluster under temporary names, and then renames them all at
-// once. It continues across failovers. It also creates a marker table, which shows that the
-// temporarily named tables belong to a restore. A later restore can then safely remove the tables
-// that an interrupted restore left behind.
+// once. The work continues after a failover. An additional marker table shows that the temporarily
+// named tables belong to a restore. If the restore is interrupted, a later restore can therefore
+// safely remove the leftover tables.
 type staging struct {
 	marker  table.Name
 	db      *sql.DB
@@ -81,8 +81,8 @@ func (s *staging) exec(ctx context.Context, statements ...string) error {
 }
 
 // once makes f take effect exactly once, retrying it across failovers. A failed attempt may have
-// taken effect and only lost its response. Before each retry, once therefore calls the second
-// callback, which reports whether f has already taken effect.
+// taken effect and only lost its response. Before each retry, this method therefore calls the
+// second callback, which reports whether f has already taken effect.
 func (s *staging) once(ctx context.Context, what string, f func() error, done func() (bool, error)) error {
 	tried := false
 	return s.session.Retry(ctx, what, func(*sql.Conn) error {
@@ -104,7 +104,8 @@ func (s *staging) claim(ctx context.Context) error {
 	return s.exec(ctx, "CREATE TABLE "+s.marker.Quoted()+" (id INT PRIMARY KEY) COMMENT = "+sqltext.Text(markerComment))
 }
 
-// probe tests the account's privileges on the marker table.
+// probe tests whether the account has the privileges that a restore needs. It creates, changes and
+// drops the marker table.
 func (s *staging) probe(ctx context.Context) error {
 	if err := s.claim(ctx); err != nil {
 		return fmt.Errorf("create a test table in %s: %w", s.marker.Schema, err)
@@ -152,8 +153,8 @@ func (s *staging) cleanUp(ctx context.Context, remove func(context.Context) erro
 	return nil
 }
 
-// publish renames the staged tables to their final names in one atomic statement, which fails if a
-// name is taken.
+// publish renames the staged tables to their final names in one atomic statement. That statement
+// fails if a table with one of the final names already exists.
 func (s *staging) publish(ctx context.Context, tables []*tableCopy) error {
 	if len(tables) == 0 {
 		return nil
