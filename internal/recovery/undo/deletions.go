@@ -5,17 +5,17 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// maxDeletionBytes limits the memory that a deletions value uses. A cascade that exceeds the limit
-// is reported as a conflict.
+// maxDeletionBytes limits the memory that the type deletions uses for one transaction. A foreign
+// key cascade that exceeds the limit is reported as a conflict.
 const maxDeletionBytes = 16 << 20
 
-// deletions holds the keys of the rows that a transaction deletes later than the change that is
-// being examined.
+// deletions tracks which rows a transaction deletes after the change that is currently being
+// examined. It holds the keys of those rows.
 //
-// It is needed for foreign key cascades that lead back to the row that is being deleted. MySQL logs
-// the cascaded update or deletion of that row first. It then logs the original deletion, with an
-// outdated row image. The images of the two changes do not match. This is not a conflict, because
-// the transaction held the lock on the row throughout.
+// It is needed for a foreign key cascade that leads back to the row whose deletion started the
+// cascade. MySQL first logs the cascaded update or deletion of that row. It then logs the original
+// deletion, with an outdated row image. The images of the two changes therefore differ. This
+// difference is not a conflict, because the transaction held the lock on the row throughout.
 type deletions struct {
 	transaction uint64
 	keys        map[string]bool
@@ -35,7 +35,7 @@ func (d *deletions) mark(s *step, key []int) {
 		d.size += entryBytes + len(to)
 	case to:
 		s.superseded = d.keys[from]
-	default: // this change gave the row its key, so a later deletion of that key does not apply to earlier changes
+	default: // this change inserted the row or altered its key, so earlier changes under that key concern a different row
 		delete(d.keys, from)
 	}
 }

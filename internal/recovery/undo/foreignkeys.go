@@ -33,7 +33,7 @@ type reference struct {
 	// tuples holds the key values to check: values that the undo has written to the child table, or
 	// has removed from the parent table.
 	tuples stack
-	// displaced is set if the old key of a parent row could not be restored.
+	// displaced is set if the undo could not give a parent row its former key back.
 	displaced bool
 }
 

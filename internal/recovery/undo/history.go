@@ -10,9 +10,10 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/rowsearch"
 )
 
-// A marker is a text that an undo transaction writes to the log to name the transactions that it
-// reverts. It consists of one of these prefixes and a GTID set. It is not valid SQL, so no client's
-// statement can be mistaken for it. Markers are stored in the log, so the format must not change.
+// These are the prefixes of a marker. A marker is a text that an undo transaction writes to the
+// log, to name the reverted transactions. It consists of a prefix and a GTID set. It is not valid
+// SQL, so a client's statement cannot be mistaken for a marker. Markers are stored in the log, so
+// their format must not change.
 const (
 	completeMarker = "PHXSQL UNDO OF "
 	partialMarker  = "PHXSQL PARTIAL UNDO OF "
@@ -54,8 +55,8 @@ func inEffect(ctx context.Context, r logReader, selected *gtid.Set) (pending, re
 	return pending.Minus(&h.rolledBack), selected.Minus(pending), nil
 }
 
-// reverted returns the transactions that earlier undos have reverted. It ignores an undo that has
-// itself been reverted, or that the current request is about to revert.
+// reverted returns the transactions that earlier undos have reverted. An earlier undo does not
+// count if it has itself been reverted, or if the current request is about to revert it.
 func (h *history) reverted() (*gtid.Set, error) {
 	var complete, partial gtid.Set
 	for _, u := range slices.Backward(h.undos) {
@@ -107,8 +108,9 @@ func (h *history) Annotation(text string) error {
 	return nil
 }
 
-// WantsRows implements rowevent.Handler. It returns true for the selected transactions. Their rows
-// are not needed, but the statements that can follow the rows would otherwise be skipped.
+// WantsRows implements rowevent.Handler. It requests the rows of the selected transactions,
+// although history does not use rows. Otherwise the decoder would also skip the statements that
+// follow the rows.
 func (h *history) WantsRows() bool { return h.selected.Contains(h.current) }
 
 // Row implements rowevent.Handler.

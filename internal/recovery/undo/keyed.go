@@ -27,8 +27,8 @@ type keyed struct {
 // action is a step (the inverse of one row change), together with the decision to apply or skip it.
 type action struct {
 	*step
-	expected, restored row    // step.from and step.to, in comparable form
-	fromKey, toKey     string // empty if the image is nil
+	expected, restored row    // the row images step.from and step.to, converted for comparison
+	fromKey, toKey     string // the keys of step.from and step.to; "" for a nil image
 
 	conflict      string
 	skipped       bool
@@ -138,8 +138,9 @@ func (k keyed) lockRows(ctx context.Context, actions []action, columns []int) (m
 	return rows, nil
 }
 
-// decide either marks an action as skipped, or appends its edit to edits and applies that edit to
-// the in-memory rows.
+// decide determines whether to skip or apply an action. To skip the action, it only marks the
+// action. To apply the action, it appends an edit to the given list, and updates the in-memory
+// rows.
 func (k keyed) decide(a *action, rows map[string]row, edits *[]edit) error {
 	found, key := a.from, a.fromKey
 	if rows[key] == nil {
@@ -169,8 +170,8 @@ func (k keyed) decide(a *action, rows map[string]row, edits *[]edit) error {
 	return nil
 }
 
-// conflict describes how the current row differs from the after image of the logged change. It
-// returns "" if they are equal.
+// conflict describes how the current row differs from the row that the logged change produced. It
+// returns "" if the two rows are equal.
 func (k keyed) conflict(a *action, rows map[string]row) string {
 	switch {
 	case a.superseded && a.before != nil:
@@ -198,8 +199,8 @@ func (k keyed) conflict(a *action, rows map[string]row) string {
 	return "the row has changed since in " + strings.Join(names, ", ")
 }
 
-// skipReason returns the reason to skip an action, or "" if the action can be applied. The argument
-// key is the key under which the action's row is stored.
+// skipReason returns the reason to skip an action, or "" if the action can be applied. The last
+// argument is the current key of the action's row.
 func (k keyed) skipReason(a *action, key string) string {
 	if reason := k.excluded.reason(k.name, a.fromKey, a.toKey); reason != "" {
 		return reason
@@ -241,8 +242,8 @@ func (k keyed) reverts(a *action, i int) bool {
 	return a.changed[i] && (a.conflict != "" || !k.keepsTimestamp(a, i))
 }
 
-// keepsLaterChanges reports whether the reverted row keeps later changes to some columns, and
-// therefore differs from the logged before image.
+// keepsLaterChanges reports whether some columns of the row keep values from later changes after
+// the undo. If so, the reverted row differs from the logged before-image.
 func (k keyed) keepsLaterChanges(a *action) bool {
 	for i := range k.columns {
 		if !k.columns[i].Generated && !k.reverts(a, i) && a.before[i] != a.restored[i] {

@@ -15,12 +15,12 @@ import (
 type layout struct {
 	logged            *rowevent.Table
 	unloggedCascades  bool
-	removed, modified []string // columns that later DDL has dropped or renamed, and columns that it has redefined
+	removed, modified []string // removed lists the columns that later DDL has dropped or renamed; modified lists the redefined columns
 
-	// position and lost have one element per logged column. An element of position is the column's
-	// index in the current table definition, or -1. An element of lost, if not nil, explains why
-	// the column cannot be restored. If the index is -1 and the error is nil, the server computes
-	// the column.
+	// position and lost are slices with one element per logged column. An element of position is
+	// the column's index in the current table definition, or -1. An element of lost, if not nil,
+	// explains why the column cannot be restored. The index -1 with a nil error means that the
+	// server computes the column.
 	position []int
 	lost     []error
 }
@@ -50,14 +50,14 @@ func (t *target) schemaChanged(column string, how error) error {
 
 // step is the inverse of a logged row change, encoded for the table's current definition.
 type step struct {
-	// The step replaces the row image step.from with step.to. These are the after image and the
-	// before image of the logged change, respectively. If step.from is nil, the step inserts a row.
-	// If step.to is nil, it deletes a row.
+	// The step replaces the row image step.from with step.to. The image step.from shows the row
+	// after the logged change, and step.to shows the row before that change. If step.from is nil,
+	// the step inserts a row. If step.to is nil, the step deletes a row.
 	from, to rowevent.Image
-	// changed marks the columns that the change wrote.
+	// changed is true for each column that the logged change wrote.
 	changed []bool
-	// lost, if not nil, explains why the images lack a column that the logged change did not
-	// modify.
+	// lost, if not nil, explains why the row images lack a column. This can happen only for a
+	// column that the logged change left unmodified.
 	lost error
 	// transaction is a number that all steps of one transaction share.
 	transaction uint64
@@ -92,7 +92,7 @@ func (t *target) step(record []byte) (*step, error) {
 
 func isEmptyDiff(c rowevent.Cell) bool { return c.State == rowevent.Diff && len(c.Bytes) == 0 }
 
-// blank returns a row image for the current table definition in which no column has a value. It
+// blank returns an empty row image, with one cell for each of the table's current columns. It
 // returns nil if its argument is nil.
 func (t *target) blank(like rowevent.Image) rowevent.Image {
 	if like == nil {
@@ -101,8 +101,8 @@ func (t *target) blank(like rowevent.Image) rowevent.Image {
 	return make(rowevent.Image, len(t.columns))
 }
 
-// convert copies one column from a logged image to the column's position in the current image. The
-// argument old is the column's index in the logged image.
+// convert copies one column from a logged row image into a row image for the current table
+// definition. The integer argument is the column's index in the logged image.
 func (t *target) convert(l *layout, old int, logged, current rowevent.Image) error {
 	if logged == nil {
 		return nil

@@ -31,8 +31,8 @@ type target struct {
 	encoding   *rowevent.Table
 	charsets   rowevent.Charsets
 	key        []int  // columns of a unique NOT NULL key; nil if there is no such key
-	primary    bool   // the key above is the primary key
-	searched   []bool // marks the columns that belong to the key above or to a foreign key
+	primary    bool   // true if target.key is the primary key
+	searched   []bool // true for each column that belongs to target.key or to a foreign key
 	references []*reference
 }
 
@@ -146,7 +146,7 @@ func (t *target) rowOf(image rowevent.Image, columns []int) row {
 	return r
 }
 
-// stored returns the columns that are not virtual and satisfy a condition.
+// stored returns the indexes of the nonvirtual columns for which the given function returns true.
 func (t *target) stored(wanted func(i int) bool) []int {
 	var columns []int
 	for i := range t.columns {
@@ -175,9 +175,9 @@ func (t *target) read(ctx context.Context, s table.Session, columns []int, filte
 }
 
 // equals returns an SQL condition that tests a column for a value. For a literal with a positive
-// exponent, the condition is a range instead of an equality. The reason is that the server can
-// round the maximum value of FLOAT(M,D) up to a power of ten when storing it, and an index lookup
-// for that value fails as out of range.
+// exponent, the condition can be a range instead of an equality. This works around a problem with
+// FLOAT(M,D): when the server stores the type's maximum value, it can round that value up to a
+// power of ten. An index lookup for the rounded value then fails as out of range.
 func equals(column, literal string) string {
 	if !strings.Contains(literal, "e+") {
 		return column + "=" + literal

@@ -50,7 +50,7 @@ type environment struct {
 	// creates temporary tables outside of that transaction. Both connections must be discarded
 	// afterward. Discarding them also rolls back a failed undo.
 	conn, scratch *sql.Conn
-	logged        table.Variables // the non-default session variables that were most recently used to write rows
+	logged        table.Variables // the non-default session variables with which rows were last written; the COMMIT uses them too
 	// openLog returns a reader that starts at or before the first transaction of a set.
 	openLog       func(*gtid.Set) (logReader, error)
 	spoolDir      string
@@ -68,7 +68,7 @@ type undo struct {
 
 	// These fields hold the conflicts that earlier attempts have found.
 	excluded   exclusions
-	incomplete map[table.Name]bool // tables without a key in which a row is missing
+	incomplete map[table.Name]bool // the tables that have no key and lack a row that the undo expects
 }
 
 // run reverts transactions. If any rows conflict and the request does not allow a partial undo, run
@@ -121,7 +121,8 @@ func (u *undo) prepareSession(ctx context.Context) error {
 	if err := table.Exec(ctx, u.scratch, settings); err != nil {
 		return err
 	}
-	// After a format description event, the server expects an explicit GTID unless gtid_next is reset.
+	// Send a format description event, and then reset gtid_next. Without the reset, the server
+	// would expect an explicit GTID after that event.
 	format := binlog.AppendFormatDescription(nil, u.serverVersion, u.serverID, time.Now(), time.Time{}, 0, 0)
 	return table.Exec(ctx, u.conn, settings, binlogStatement(format), "SET gtid_next = 'AUTOMATIC'")
 }
@@ -202,9 +203,9 @@ func readCharsets(ctx context.Context, s table.Session) (rowevent.Charsets, erro
 	})
 }
 
-// revert reverts all changes and leaves the transaction open. When a partial undo finds a new
-// conflict, it may already have reverted another change of that row. It therefore starts over,
-// until an attempt finds no new conflicts.
+// revert reverts all changes and leaves the transaction open. A partial undo may find that a row
+// conflicts only after it has reverted another change of the same row. A partial undo therefore
+// starts over, until an attempt finds no new conflicts.
 func (u *undo) revert(ctx context.Context) (api.UndoResult, error) {
 	prefix := completeMarker
 	for n := 0; n < maxAttempts+len(u.incomplete); n++ {

@@ -42,8 +42,8 @@ func (a *attempt) write(ctx context.Context, t *target, edits []edit) error {
 	return err
 }
 
-// variables returns, for each edit, the session variables under which the server computes the
-// original values of the row's stored generated columns.
+// variables returns the session variables with which each edit must be written. With these
+// variables, the server computes the original values of the row's stored generated columns.
 func (a *attempt) variables(ctx context.Context, t *target, edits []edit) ([]table.Variables, error) {
 	all := make([]table.Variables, len(edits))
 	rows, positions := t.results(edits)
@@ -66,7 +66,7 @@ func (a *attempt) variables(ctx context.Context, t *target, edits []edit) ([]tab
 }
 
 // results returns the complete rows that the edits restore, and the indexes of those edits. It
-// returns nothing unless the table has stored generated columns.
+// returns nil for a table without stored generated columns.
 func (t *target) results(edits []edit) (rows []table.Row, positions []int) {
 	if !t.definition.HasStoredGenerated() {
 		return nil, nil
@@ -86,13 +86,13 @@ func (t *target) results(edits []edit) (rows []table.Row, positions []int) {
 }
 
 // encoder returns an encoder for the row events of one BINLOG statement. Every statement carries
-// the marker that names the reverted transactions. One statement would not be enough, because a
-// statement that changes nothing is not logged.
+// the marker that names the reverted transactions. Putting the marker into only one statement could
+// lose it, because the server does not log a statement that changes nothing.
 func (a *attempt) encoder(t *target) *rowevent.Encoder {
 	return rowevent.NewEncoder(t.encoding, a.marker, a.serverID, time.Now())
 }
 
-// apply executes one statement.
+// apply executes the encoder's events as one BINLOG statement.
 func (a *attempt) apply(ctx context.Context, t *target, e *rowevent.Encoder, v table.Variables) error {
 	events := e.Finish()
 	if events == nil {
