@@ -28,18 +28,18 @@ func (s *Server) statement(ctx context.Context, x Session, text string) error {
 	switch st.kind {
 	case statementPurged:
 		return writeResultSet(x, []column{{st.column, false}}, [][]string{{b.Purged.String()}})
-	case statementPort: // gh-ost compares the reported port with its configured port
+	case statementPort: // return the port that the client connected to, because gh-ost compares the result with its configured port
 		return writeResultSet(x, []column{{st.column, true}}, [][]string{{strconv.Itoa(int(x.Port()))}})
 	case statementServerID, statementGTIDMode:
 		return s.showHandshake(x, st)
-	case statementSnapshot: // return no rows, as MySQL does; Percona Server would return a position in mysqld's own binary log, not in the cluster's
+	case statementSnapshot: // return no rows, as MySQL does; Percona Server would return a position in its local binary log, which is not valid in the cluster's binary log
 		return writeResultSet(x, []column{{"Variable_name", false}, {"Value", false}}, nil)
 	case statementCutover:
 		return s.showCutover(x, st.column)
 	case statementReplicas, statementSlaveHosts:
 		return s.showReplicas(x, st.kind == statementSlaveHosts)
 	}
-	if _, _, err := x.Query("SHOW BINARY LOG STATUS"); err != nil { // run the statement on mysqld only so that it checks the client's privileges
+	if _, _, err := x.Query("SHOW BINARY LOG STATUS"); err != nil { // ignore the result; the statement only makes mysqld check the client's privileges
 		return err
 	}
 	var rows [][]string

@@ -20,7 +20,7 @@ const (
 )
 
 const (
-	// maxEdited is the number of bytes of a query or table map event that are buffered for
+	// maxEdited limits how many bytes of a query event or table map event are buffered for
 	// conversion. The text of a longer statement is passed on unchanged.
 	maxEdited = 1 << 20
 	// rowsHead is the size of the table ID (u48) and the flags (u16) at the start of table map and
@@ -41,7 +41,7 @@ const typeIgnorable binlog.Type = 28
 //
 //   - All events get the cluster's server ID. A replica silently skips events with its own ID, and a
 //     member may have the same ID as the former source.
-//   - A server without GTIDs gets anonymous transactions.
+//   - If the former source does not use GTIDs, the transactions become anonymous.
 //   - For a server before 9.6, foreign keys are disabled. That server would otherwise repeat the
 //     cascades that are already logged as rows.
 //   - The cluster's internal changes become empty transactions and ignorable events.
@@ -65,7 +65,7 @@ type downgrader struct {
 	ignored []uint64 // IDs of the cluster's internal tables in this transaction, whose rows are ignored
 }
 
-// write converts the next bytes of the stream, which may end anywhere.
+// write converts the next bytes of the stream. The slice b may end in the middle of an event.
 func (d *downgrader) write(b []byte) error { return d.split.Split(b, d.begin, d.body) }
 
 func (d *downgrader) begin(h binlog.Header, head []byte) error {

@@ -43,9 +43,9 @@ func (f *FormerSource) isHousekeeping(q queryevent.Query) bool {
 	return slices.Contains(f.InternalUsers, user) || user == "root" && host == "%" && makesDefiner(s)
 }
 
-// makesDefiner reports whether a statement is among those with which the agent sets up the locked
-// account root@'%'. The agent runs these statements whenever it creates an administrator. They must
-// not be applied on the former source, where they would change that server's own root account.
+// makesDefiner reports whether a statement is part of the agent's setup of the locked account
+// root@'%'. The agent repeats that setup whenever it creates an administrator. The former source
+// must not apply these statements, because they would change its own root account.
 func makesDefiner(s sqltext.Tokens) bool {
 	switch {
 	case s.Match(0, "create", "user", "if"):
@@ -56,9 +56,10 @@ func makesDefiner(s sqltext.Tokens) bool {
 	return s.Is(0, "grant") && slices.Equal(privileges(s[1:max(s.Find(1, "on"), 1)]), rewrite.AdminPrivileges)
 }
 
-// collation maps a collation ID to an ID that the former source knows. MySQL 5.7 lacks the IDs from
-// 255 on, which all belong to utf8mb4. The binary collation among them is mapped to utf8mb4_bin.
-// The others are mapped to utf8mb4_general_ci, which is the default for utf8mb4 in MySQL 5.7.
+// collation maps a collation ID to an ID that the former source knows. MySQL 5.7 lacks the
+// collations with an ID of 255 or higher, which all belong to utf8mb4. For that version,
+// utf8mb4_0900_bin becomes utf8mb4_bin. The other missing collations become utf8mb4_general_ci,
+// which is the default for utf8mb4 in MySQL 5.7.
 func (f *FormerSource) collation(id uint16) uint16 {
 	const firstUCA9, uca9Binary, generalCI, binary = 255, 309, 45, 46
 	switch {
@@ -71,8 +72,8 @@ func (f *FormerSource) collation(id uint16) uint16 {
 }
 
 // convert rewrites a statement for the former source. It removes what the cluster has added to the
-// user's text, and replaces the default collation with the former source's default. The argument
-// text holds a copy of q.Text, and is changed in place.
+// user's text, and replaces the default collation with the former source's default. The byte slice
+// must hold a copy of q.Text, and is changed in place.
 func (f *FormerSource) convert(q queryevent.Query, text []byte) {
 	if !sqltext.Head(q.Text, q.Mode, 1).Is(0, "grant", "revoke", "create", "alter") {
 		return
@@ -93,10 +94,10 @@ func (f *FormerSource) convert(q queryevent.Query, text []byte) {
 	}
 }
 
-// convertGrant rewrites a GRANT or REVOKE for the former source. It restores the global privileges
-// that the cluster has replaced with others. It also removes the grantor clause (AS account), which
-// mysqld logs because partial revokes are enabled. The former source has neither partial revokes
-// nor the cluster's administrator account.
+// convertGrant rewrites a GRANT or REVOKE for the former source. If the cluster has replaced global
+// privileges in the statement, convertGrant restores the original privileges. It also removes the
+// grantor clause (AS account), which mysqld logs because partial revokes are enabled. The former
+// source has neither partial revokes nor the cluster's administrator account.
 func (f *FormerSource) convertGrant(s sqltext.Tokens, text []byte) {
 	first, on := s.SkipIfExists(1), s.Find(1, "on")
 	if on <= first || !s.Match(s.Skip(on+1, "table"), "*", ".", "*") {
@@ -107,7 +108,7 @@ func (f *FormerSource) convertGrant(s sqltext.Tokens, text []byte) {
 	}
 	names := privileges(s[first:on])
 	original := rewrite.OriginalPrivileges(names)
-	if f.Version < versionRoles { // the cluster adds DROP ROLE to a REVOKE of dynamic privileges
+	if f.Version < versionRoles { // remove the role privileges, which this version lacks; the cluster adds DROP ROLE to a REVOKE of dynamic privileges
 		original = slices.DeleteFunc(slices.Clone(original), func(p string) bool { return p == "CREATE ROLE" || p == "DROP ROLE" })
 	}
 	if len(original) > 0 && !slices.Equal(original, names) {

@@ -35,7 +35,7 @@ func (e *midResponseError) Unwrap() error { return e.err }
 // reader holds the options that a client has set through its session variables.
 type reader struct {
 	Reader
-	checksum  bool // the first event must have a checksum too
+	checksum  bool // the reader expects a checksum even on the first event of the dump
 	heartbeat time.Duration
 	semisync  bool
 }
@@ -72,9 +72,9 @@ func queryReaderOptions(x Session, serverID uint32) (reader, error) {
 	return r, nil
 }
 
-// maxName is the length in bytes to which a reader's name is truncated. The log can be retained for
-// named readers, but their names have a lower limit, so a truncated name never matches them by
-// accident.
+// maxName is the length in bytes to which a reader's name is truncated. An operator can have the
+// log retained for a reader, by name. The names allowed for that purpose are shorter than maxName,
+// so a truncated name never matches one of them by accident.
 const maxName = 200
 
 func readerName(given []byte) string {
@@ -229,10 +229,10 @@ func (s *Server) containsReaderSet(set *gtid.Set) bool {
 // errAhead means that the wait for the log to catch up with a reader timed out.
 var errAhead = errors.New("the reader is ahead of this member's log")
 
-// await waits until this member's log has caught up with a reader that is ahead of it. A reader can
-// legitimately be ahead, because it may previously have read from a more up-to-date member. This
-// member cannot rule that out, because its knowledge of the other members' logs is always slightly
-// stale.
+// await waits until this member's log has caught up with a reader. A reader can legitimately be
+// ahead of this member, because the reader may have come from a more up-to-date member. This member
+// can never be sure that no other member is ahead, because its information about their logs is
+// always slightly stale.
 func (s *Server) await(ctx context.Context, done func() bool) error {
 	ok, err := retry.Within(ctx, s.o.CatchUpTimeout, min(s.o.CatchUpTimeout, 50*time.Millisecond), func() (bool, error) { return done(), nil })
 	if ok || err != nil {
@@ -330,8 +330,9 @@ func (d *dump) begin(pos uint64) error {
 }
 
 // open starts sending a file, from its beginning or from a position within it. It first sends an
-// artificial rotate event, and then the format description event. The latter has its real position
-// only if the reader starts at the beginning of the file; otherwise its position is zero.
+// artificial rotate event, and then the format description event. If the reader starts at the
+// beginning of the file, the format description event carries its real position. Otherwise it
+// carries the position zero.
 func (d *dump) open(f journal.Files, pos uint64) error {
 	o := &d.s.o
 	first := d.lastSent.IsZero()
@@ -370,7 +371,7 @@ func withoutChecksum(event []byte) []byte {
 // File implements journal.Visitor.
 func (d *dump) File(f journal.Files) error {
 	want := d.r.from
-	if !d.begun && want.File == d.file.Number { // the requested file has ended without reaching the start position, so that position must be the end of the file
+	if !d.begun && want.File == d.file.Number { // the requested file has ended before the dump began, so the requested position is valid only if it is the end of that file
 		if want != d.last.get() {
 			return fatal("Client requested source to start replication from position > file size")
 		}
@@ -418,8 +419,8 @@ func (d *dump) Events(b []byte) error {
 	return d.send(rest)
 }
 
-// Committed implements journal.Visitor. It sends a heartbeat if the dump has sent nothing for a
-// whole heartbeat period because it has been skipping transactions.
+// Committed implements journal.Visitor. It sends a heartbeat if nothing has been sent for a whole
+// heartbeat period. This happens while the dump skips transactions.
 func (d *dump) Committed(t *entry.Txn) error {
 	if d.out.split.Inside() {
 		return fmt.Errorf("transaction %v ends within an event: %w", t.GTID, entry.ErrMalformed)

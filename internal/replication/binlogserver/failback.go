@@ -14,9 +14,9 @@ import (
 type FormerSource struct {
 	// UUID is the former source's server_uuid, by which its requests for the log are recognized.
 	UUID string
-	// Users are the accounts with which the former source may log in. They are needed to recognize
-	// the former source early, because a replica asks for its source's server ID and GTID mode
-	// before it reveals its own UUID.
+	// Users are the accounts with which the former source may log in. The UUID alone would identify
+	// the former source too late: a replica queries the server ID and the GTID mode before it
+	// reveals its own UUID.
 	Users []string
 	// Version is the former source's MySQL version, as a number such as 50720.
 	Version int
@@ -58,9 +58,9 @@ func (s *Server) showCutover(x Session, name string) error {
 }
 
 // showHandshake answers a replica's query for server_id or gtid_mode. If the replica is the former
-// source, the answers are adjusted so that it accepts this member as its source. It would reject a
-// member that has the same server ID. If the former source does not use GTIDs, it would also reject
-// a member that uses them.
+// source, showHandshake adjusts the answers, so that the replica accepts this member. A replica
+// rejects a source that has the replica's own server ID. A replica that does not use GTIDs also
+// rejects a source that uses GTIDs.
 func (s *Server) showHandshake(x Session, st statement) error {
 	_, rows, err := x.Query("SELECT " + st.column + ", CURRENT_USER(), @master_binlog_checksum")
 	if err != nil {
@@ -88,8 +88,9 @@ func (f *FormerSource) uses(account string) bool {
 
 // admit prevents the former source from reading the part of the log that precedes the cut-over.
 // That part contains the initial copy of the former source's data, and replaying it would drop and
-// rewrite the original tables. With auto-positioning, admit adds the GTIDs of that part to the
-// request, so that the dump skips them. A request for an earlier file position is rejected.
+// rewrite the original tables. If the request uses auto-positioning, this method adds the GTIDs of
+// that part to the request, so that the dump skips them. If the request names a file position
+// before the cut-over, this method returns an error.
 func (f *FormerSource) admit(r *request) error {
 	if r.executed != nil {
 		if before, err := gtid.ParseSet(f.Executed); err == nil && !before.Empty() {

@@ -19,15 +19,15 @@ import (
 // response.
 type Session interface {
 	io.Writer // writes packets to the client
-	// Query executes a statement in the session. A server error is returned as a *wire.Error, and
-	// NULL as nil.
+	// Query executes a statement in the session. It returns a server error as a *wire.Error, and a
+	// NULL value as nil.
 	Query(sql string) (columns []string, rows [][][]byte, err error)
 	// Amend executes a statement and sends the result to the client, after passing each value
 	// through the edit function. If any value changes, the response carries the given warning.
 	Amend(sql string, edit func(string) string, warning string) error
 	// Stream marks the response as an unbounded stream.
 	Stream()
-	// Capabilities returns the negotiated capability flags, and Status the server status flags.
+	// Capabilities returns the negotiated capability flags. Status returns the server status flags.
 	Capabilities() uint32
 	Status() uint16
 	// Port returns the port to which the client connected.
@@ -43,9 +43,9 @@ type Options struct {
 	// Agent is the user name of the agent's MySQL account. The log contains no statement that
 	// creates this account.
 	Agent string
-	// CaughtUp returns the instance at which this member's log counts as complete. A reader is told
-	// that it is ahead of the log only after the journal has processed that instance. CaughtUp
-	// returns false if the instance is not known yet.
+	// CaughtUp returns the instance that the journal must reach before this member's log counts as
+	// complete. Until then, a reader that is ahead of the log gets no fatal error. The second
+	// result is false if that instance is not known yet.
 	CaughtUp func() (paxos.Instance, bool)
 	// FormerSource, if set, returns the server that the cluster was migrated from, or nil if there
 	// is no such server.
@@ -164,7 +164,8 @@ func (s *Server) answer(ctx context.Context, x Session, command byte, argument [
 }
 
 // readPrivilege is the privilege that clients actually get from GRANT REPLICATION SLAVE; see
-// package rewrite. Unlike REPLICATION SLAVE, it does not allow reading mysqld's own binary log.
+// package rewrite. The real REPLICATION SLAVE privilege is withheld, because it would allow reading
+// mysqld's own binary log.
 const readPrivilege = "GROUP_REPLICATION_STREAM"
 
 // mayRead asks the server whether the session may read the binary log.

@@ -33,8 +33,8 @@ type statement struct {
 	column string         // the column name of a SELECT
 }
 
-// statementPrefixes lists the keywords that identify each statement. MySQL before 8.4 has only the
-// forms with MASTER, and some tools use nothing else.
+// statementPrefixes lists the keywords that identify each statement. It includes the old forms with
+// MASTER, because MySQL before 8.4 has only those forms, and some tools still depend on them.
 var statementPrefixes = []struct {
 	words []string
 	kind  statementKind
@@ -63,7 +63,7 @@ func mayBeStatement(text []byte) bool {
 	if t.Is("select") {
 		t = l.Next()
 	}
-	return t.Is("show", "@@") || t.To() == peek // also true if the token reaches the end of the examined prefix, which is then too short to decide
+	return t.Is("show", "@@") || t.To() == peek // also return true if the token reaches the end of the examined prefix, because the prefix is then too short to decide
 }
 
 // maxTokens is greater than the number of tokens in any statement that this package handles.
@@ -93,9 +93,10 @@ func parseStatement(text string) statement {
 	return statement{}
 }
 
-// snapshotPattern matches the SHOW STATUS patterns that tools use to ask Percona Server for the
-// binary log position of their snapshot. It does not match the status variable for the snapshot's
-// GTID set, because a GTID set, unlike a position, is also valid for the cluster's binary log.
+// snapshotPattern matches the SHOW STATUS patterns with which tools ask Percona Server for the
+// binary log position of a snapshot. It deliberately omits the status variable for the snapshot's
+// GTID set. Unlike a position, that GTID set is also valid in the cluster's binary log, so mysqld
+// can answer the query.
 var snapshotPattern = regexp.MustCompile(`(?i)^binlog\\?_snapshot(\\?_)?(%|file|position)$`)
 
 // alone reports whether no other statement follows.
