@@ -46,7 +46,8 @@ type Pending struct {
 	path string
 }
 
-// Kept is the content of the evidence file that accompanies the preserved transactions.
+// Kept is the result of checking a binary log. It is stored in the file evidence.json, next to the
+// preserved transactions.
 type Kept struct {
 	Origin
 	Judged    time.Time `json:"judged"`
@@ -61,15 +62,15 @@ type Kept struct {
 	Read      string    `json:"read"`  // the shell command that displays the preserved transactions
 }
 
-// Folder is the directory of preserved binary logs. Its methods must not be called concurrently,
-// except that Take may run concurrently with the others.
+// Folder is the directory of preserved binary logs. Take may run concurrently with the other
+// methods. The other methods must be called one at a time.
 type Folder struct{ Dir string }
 
 // errFound ends a scan.
 var errFound = errors.New("found")
 
-// Take hard-links a binary log into the directory if the log contains transactions, and reports
-// whether it created the link. The original file may then be removed.
+// Take hard-links a binary log into the directory, if that binary log contains transactions. It
+// reports whether it created the link. After Take, the caller may remove the original file.
 func (f Folder) Take(file string, l Origin) (bool, error) {
 	r, err := os.Open(file)
 	if err != nil {
@@ -127,7 +128,8 @@ func (f Folder) Pending() ([]Pending, error) {
 
 func (p Pending) drop() error { return errors.Join(os.Remove(p.path+lifeExt), os.RemoveAll(p.path)) }
 
-// names lists the matching directory entries in ascending order. A missing directory has none.
+// names returns the names of the matching directory entries, in ascending order. It treats a
+// missing directory as empty.
 func (f Folder) names(want func(string) bool) ([]string, error) {
 	entries, err := os.ReadDir(f.Dir)
 	if errors.Is(err, os.ErrNotExist) {
@@ -145,8 +147,8 @@ func (f Folder) names(want func(string) bool) ([]string, error) {
 	return names, nil
 }
 
-// Judge checks a pending binary log. It preserves the unchosen transactions in a subdirectory, and
-// removes the rest. It returns the subdirectory's path, which is empty if all transactions were
+// Judge checks a pending binary log. It copies the unchosen transactions into a new subdirectory,
+// and removes the pending file. It returns the subdirectory's path, or "" if all transactions were
 // chosen.
 func (f Folder) Judge(p Pending, known Known, through uint64, now time.Time) (k Kept, path string, err error) {
 	r, err := os.Open(p.path)
@@ -184,9 +186,9 @@ func (f Folder) Judge(p Pending, known Known, through uint64, now time.Time) (k 
 	return k, path, errors.Join(p.drop(), f.prune())
 }
 
-// writeTail writes the header of a binary log to a new file, followed by the transactions that
-// start at offset j.From. It writes as many complete transactions as MaxOne allows, and returns
-// their size.
+// writeTail creates a file that holds the header of a binary log and the transactions from offset
+// j.From onward. It writes as many complete transactions as MaxOne allows, and returns their total
+// size.
 func writeTail(r *os.File, path string, j Comparison) (int64, error) {
 	end := j.From
 	if _, err := r.Seek(0, io.SeekStart); err != nil {
@@ -215,7 +217,8 @@ func writeTail(r *os.File, path string, j Comparison) (int64, error) {
 	return end - j.From, errors.Join(err, w.Sync(), w.Close())
 }
 
-// prune removes the oldest subdirectories that exceed the limits.
+// prune removes subdirectories, oldest first, until the limits MaxFolders and MaxAll are met. It
+// always keeps the newest subdirectory.
 func (f Folder) prune() error {
 	names, err := f.names(func(name string) bool {
 		_, err := os.Stat(filepath.Join(f.Dir, name, evidenceName))
