@@ -7,8 +7,8 @@ import (
 )
 
 // Builder builds one Transactions or Chunk value in a single buffer. The caller writes events
-// directly into the buffer. Finishing the value appends the transaction table and hands the buffer
-// to the caller. Call Start before using a zero Builder.
+// directly into the buffer. Finish and FinishChunk append the list of transactions, and hand the
+// buffer over to the caller. Call Start before using a zero Builder.
 type Builder struct {
 	buf  []byte
 	txns []Txn // reused across values
@@ -44,8 +44,8 @@ func (bl *Builder) Append(b []byte) { bl.buf = append(bl.buf, b...) }
 // modified.
 func (bl *Builder) Open() []byte { return bl.buf[bl.open:] }
 
-// Replace replaces the events that Open returns with the concatenated parts. The parts must not
-// share memory with those events.
+// Replace discards the events added since the last EndTxn, and appends the given parts instead. The
+// parts must not share memory with the discarded events.
 func (bl *Builder) Replace(parts ...[]byte) {
 	bl.buf = bl.buf[:bl.open]
 	for _, part := range parts {
@@ -53,7 +53,7 @@ func (bl *Builder) Replace(parts ...[]byte) {
 	}
 }
 
-// Len is the number of bytes of events.
+// Len returns the total size in bytes of the events added so far.
 func (bl *Builder) Len() int {
 	if bl.buf == nil {
 		return 0
@@ -61,8 +61,8 @@ func (bl *Builder) Len() int {
 	return len(bl.buf) - headerSize
 }
 
-// EndTxn marks the events that were added since the previous EndTxn as the complete transaction t.
-// Their size must equal t.Size.
+// EndTxn completes transaction t, which consists of the events added since the previous EndTxn. The
+// total size of those events must equal t.Size.
 func (bl *Builder) EndTxn(t Txn) {
 	if got := uint64(len(bl.buf) - bl.open); got != t.Size {
 		panic(fmt.Sprintf("entry: %v has %d bytes of events, but declares %d", t.GTID, got, t.Size))
