@@ -77,10 +77,11 @@ func EpochEnd(ctx context.Context, j *Journal, i paxos.Instance) (paxos.Instance
 }
 
 // Commits returns, in log order, the valid transactions that lie strictly between the two given
-// instances. The journal must already have processed the upper bound. The scan starts at a
-// checkpoint, so the list may also include earlier transactions. The first result is the instance
-// at which the scan started. Only transactions that originate on the master's own mysqld are
-// included.
+// instances. It includes only transactions that originate on the master's own mysqld. The journal
+// must already have processed the log up to the higher instance.
+//
+// The scan starts at a checkpoint, so the list may also include transactions before the lower
+// instance. The first result is the instance at which the scan started.
 func Commits(ctx context.Context, j *Journal, after, before paxos.Instance) (from paxos.Instance, list []Commit, err error) {
 	first := j.log.First()
 	j.mu.Lock()
@@ -115,8 +116,8 @@ func Commits(ctx context.Context, j *Journal, after, before paxos.Instance) (fro
 	return from, list, nil
 }
 
-// maxBefore limits how many events are scanned to find the connection ID. Events that set variables
-// for a statement can precede the event that holds the ID.
+// maxBefore limits how many events are scanned to find the connection ID. The ID is not always at a
+// fixed place, because events that set variables can come first.
 const maxBefore = 16
 
 // threadOf returns the ID of the connection that committed a transaction. The ID is in the

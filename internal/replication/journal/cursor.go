@@ -32,8 +32,8 @@ func Resume(j *Journal, executed *gtid.Set) (*Cursor, error) {
 	}, nil
 }
 
-// Forgotten returns the GTIDs that the replica lost in a crash although it had executed their
-// transactions. It covers only transactions that have been trimmed from the log.
+// Forgotten returns the GTIDs that the replica lost in a crash, although it had executed their
+// transactions. The result includes only transactions that have since been trimmed from the log.
 func (c *Cursor) Forgotten() *gtid.Set { return c.forgotten }
 
 // Next returns the instance that the next call of Read will consume.
@@ -63,7 +63,8 @@ func (c *Cursor) Read() (*entry.Value, error) {
 	return nil, nil
 }
 
-// Chunks returns all chunks of the transaction whose last chunk Read has just returned.
+// Chunks returns a reader for all chunks of a large transaction. Call it directly after Read has
+// returned that transaction's last chunk.
 func (c *Cursor) Chunks() *Chunks { return newChunks(c.log, c.fold, c.value.Txns[0], c.next-1) }
 
 // Pass advances the cursor past a transaction, and reports whether the replica already has that
@@ -76,8 +77,8 @@ func (c *Cursor) Pass(g gtid.GTID) (has bool) { return c.gaps.has(g) }
 func (c *Cursor) InGap() bool { return c.gaps.within() }
 
 // Undecided scans the log for XA transactions in the gaps of the replica's GTID set. It returns the
-// XA PREPAREs for which the replica has neither the prepare nor the commit or rollback. Only these
-// XA PREPAREs may be sent to the replica again.
+// GTID of an XA PREPARE if the replica lacks both that XA PREPARE and the matching XA COMMIT or XA
+// ROLLBACK. Other XA PREPAREs must not be sent to the replica again.
 func (c *Cursor) Undecided() (*gtid.Set, error) {
 	return findUndecided(c.log, c.start, c.gaps.have, c.gaps.proof)
 }

@@ -15,15 +15,15 @@ import (
 
 // The replicated log can be read like the binary log of a single server, with files and positions.
 // The files and positions are derived only from the valid transactions, so they are the same on all
-// members. A new file starts with the first transaction of each master, and with the first
-// transaction after the current file has reached fileSize.
+// members. The first transaction of each master starts a new file. A transaction also starts a new
+// file if the current file has reached fileSize.
 
 // fileSize is the size at which a file is rotated.
 const fileSize = 128 << 20
 
-// FilesKey is a setting that forces a new binary log file when it changes. Its value is the new
-// file's number, which is far above all earlier file numbers. A member that does not know the
-// binary log coordinates learns them from this change; see Files.
+// FilesKey is a setting whose change starts a new binary log file. Its value is the new file's
+// number, which is far above all earlier file numbers. The change also gives binary log coordinates
+// to members whose coordinates were unknown; see Files.
 const FilesKey Key[uint64] = "binlog.file"
 
 // FileName returns the name under which clients see a file.
@@ -47,9 +47,9 @@ func newFile(number, epoch uint64, previous *gtid.Set) Files {
 	return Files{Number: number, End: uint64(start), Epoch: epoch, Previous: previous, start: uint64(start)}
 }
 
-// FileHead appends the events that precede a file's first transaction: the format description and
-// the GTIDs of earlier files. They have no timestamps, because members generate them at different
-// times.
+// FileHead appends the events that precede a file's first transaction: the format description
+// event, and the event that lists the GTIDs of earlier files. These events have no timestamps,
+// because members generate them at different times.
 func FileHead(b []byte, serverVersion string, serverID uint32, previous *gtid.Set) []byte {
 	at := len(b)
 	b = binlog.AppendFormatDescription(b, serverVersion, serverID, time.Time{}, time.Time{}, uint32(binlog.MagicSize), 0)
@@ -100,8 +100,8 @@ type filesState struct {
 	Previous string `json:"previous"`
 }
 
-// Encode returns the form that is stored when the log is trimmed, or nil if the coordinates are
-// unknown.
+// Encode returns f in the form that is stored when the log is trimmed. It returns nil if the
+// coordinates are unknown.
 func (f Files) Encode() []byte {
 	if f.Number == 0 {
 		return nil
@@ -168,13 +168,13 @@ func (f Files) before(number uint64) bool {
 
 // Binlog describes the part of the cluster's binlog that this member can serve.
 type Binlog struct {
-	Files    []File // oldest first; if there is only one file, its beginning may have been trimmed
+	Files    []File // the files, oldest first; if the list has only one file, that file's beginning may have been trimmed
 	Executed *gtid.Set
 	Purged   *gtid.Set // transactions that this member can no longer serve
 }
 
-// Binlog returns the files that this member can serve. There are none while the coordinates are
-// unknown.
+// Binlog returns the files that this member can serve. The list of files is empty while this member
+// does not know the binary log coordinates.
 func (j *Journal) Binlog() Binlog {
 	first := j.log.First()
 	j.mu.Lock()

@@ -30,8 +30,8 @@ const (
 	numVerdicts    = iota
 )
 
-// fold is the state needed to classify the next log value as valid or void. It is computed by
-// applying all earlier values in order. It is small and is copied freely.
+// fold is the state needed to classify the next log value as valid or void. The state results from
+// applying all earlier values in order. A fold is small, so it is cheap to copy.
 type fold struct {
 	epoch Epoch
 
@@ -70,8 +70,9 @@ func (f *fold) apply(i paxos.Instance, v *entry.Value) verdict {
 }
 
 // chunk classifies a chunk that the current master has proposed. A chunk at offset 0 always starts
-// a new transaction, even if a transaction is unfinished, because the master's node starts over
-// after it loses the connection to its mysqld.
+// a new transaction, and discards any unfinished transaction. This is necessary because the
+// master's node proposes a transaction again from the start after it loses the connection to
+// mysqld.
 func (f *fold) chunk(i paxos.Instance, v *entry.Value) verdict {
 	if v.Offset == 0 {
 		f.open, f.txn, f.first, f.next = true, v.Txns[0], i, 0

@@ -10,21 +10,23 @@ import (
 // its GTID is stored only in the binary log, and the node removes that log before each start.
 // Examples are DROP TABLE IF EXISTS for a missing table, CREATE DATABASE IF NOT EXISTS for an
 // existing database, FLUSH TABLES, and XA PREPARE on a replica. After a crash, the server therefore
-// requests these statements again, although it has executed later transactions. Executing them
-// again would be harmful: a DROP TABLE that preceded a CREATE TABLE would drop the new table.
+// requests these statements again, although it has executed later transactions. Executing the
+// statements again would be harmful: a DROP TABLE that preceded a CREATE TABLE would drop the new
+// table.
 //
-// The master and the followers all commit in log order. If a server lacks the GTID of a statement
-// but has a later transaction, it has therefore executed the statement, and is sent only an empty
-// transaction with that GTID. A missing transaction with rows is sent unchanged, because a server
-// that has lost its GTID has also lost its rows. XA has its own rules; see undecided.
+// The master and the followers all commit in log order. A server that has a later transaction must
+// therefore have executed the statement whose GTID it lacks. Such a server is sent only an empty
+// transaction with that GTID. This reasoning does not apply to a transaction with rows: a server
+// that lacks the GTID also lacks the rows; see relay.ErrSkipped. XA has its own rules; see the type
+// undecided.
 
-// gaps tracks, while the log is sent to a replica, whether the replica has already executed a
-// transaction that comes later in the log.
+// gaps detects the gaps in a replica's GTID set while the log is sent to that replica. The log
+// reader is in a gap if the replica has already executed a transaction that comes later in the log.
 type gaps struct {
 	have   *gtid.Set // the replica's executed set
 	proof  *gtid.Set // the executed transactions that show how far the replica has applied the log; see Journal.proof
-	passed *gtid.Set // the transactions of the proof field that the log reader has already passed
-	left   uint64    // the number of transactions of the proof field that the log reader has yet to pass
+	passed *gtid.Set // the transactions in gaps.proof that the log reader has already passed
+	left   uint64    // the number of transactions in gaps.proof that the log reader has not passed yet
 }
 
 // newGaps returns a gap tracker for a replica. Its arguments are the replica's executed set, the
@@ -35,7 +37,8 @@ func newGaps(have, proof, before *gtid.Set) gaps {
 	return gaps{have: have, proof: proof, passed: before.Clone(), left: later.Count()}
 }
 
-// has advances past a transaction, and reports whether the replica has it.
+// has reports whether the replica has the given transaction. It also records that the log reader
+// has passed that transaction.
 func (h *gaps) has(g gtid.GTID) bool {
 	if !h.have.Contains(g) {
 		return false
@@ -50,8 +53,9 @@ func (h *gaps) has(g gtid.GTID) bool {
 // that comes later in the log.
 func (h *gaps) within() bool { return h.left > 0 }
 
-// proof returns the subset of a server's GTID set that proves how far it has executed the log. It
-// excludes empty and errant transactions. The caller holds mu.
+// proof returns the transactions in a server's GTID set that prove how far the server has executed
+// the log. It omits empty and errant transactions, because a server can have them out of log order.
+// The caller holds mu.
 func (j *Journal) proof(set *gtid.Set) *gtid.Set {
 	p := set.Minus(j.empty)
 	if !j.executed.ContainsSet(p) {

@@ -11,9 +11,9 @@ import (
 
 // Limits of the index.
 const (
-	// checkpointBytes and checkpointInstances are the distance between checkpoints, in bytes and in
-	// instances, while the index is small. When a replica resumes, at most that much of the log is
-	// read again.
+	// checkpointBytes and checkpointInstances are the initial distance between checkpoints, in
+	// bytes and in instances. The distance grows when the index reaches maxIndexCost. A replica
+	// resumes at a checkpoint, so the distance limits how much of the log is read again.
 	checkpointBytes     = 4 << 20
 	checkpointInstances = 4096
 	// maxIndexCost limits the memory of the index. The cost of an index is the number of intervals
@@ -31,8 +31,9 @@ type checkpoint struct {
 	executed *gtid.Set
 	members  []byte // the newest membership, encoded
 	bytes    uint64 // total size of the values processed so far
-	// undecided is the first instance of the oldest XA transaction that is prepared and undecided,
-	// or 0 if there is none.
+	// undecided is the instance at which the oldest undecided XA transaction begins, or 0 if there
+	// is no such transaction. An XA transaction is undecided if it is prepared, but not yet
+	// committed or rolled back.
 	undecided paxos.Instance
 	settings  *Settings // immutable
 	disabled  *DisabledEvents
@@ -48,8 +49,8 @@ func (c *checkpoint) base() Base {
 
 func (c *checkpoint) cost() int { return checkpointCost + c.executed.Intervals() }
 
-// index is a sparse index from a GTID set to the log position at which a replica with that set must
-// start reading. The first checkpoint is the journal's base.
+// index is a sparse list of checkpoints. Given a replica's GTID set, it finds the log position at
+// which that replica must start reading. The first checkpoint is the journal's base.
 type index struct {
 	list   []checkpoint
 	cost   int
@@ -103,20 +104,21 @@ func (x *index) forget(first paxos.Instance) {
 	x.list = slices.Delete(x.list, 0, n)
 }
 
-// within returns the number of checkpoints whose transactions are all in the given set. These
-// checkpoints are always at the start of the list.
+// within counts the checkpoints that the given GTID set has reached, which means that the set
+// contains all transactions before them. These checkpoints are always at the start of the list.
 func (x *index) within(set *gtid.Set) int {
 	return sort.Search(len(x.list), func(i int) bool { return !set.ContainsSet(x.list[i].executed) })
 }
 
-// find returns the newest untrimmed checkpoint whose transactions are all in the replica's GTID
-// set. The second argument is the subset of that set that shows the replica's position; see
-// Journal.proof.
+// find returns the newest untrimmed checkpoint that a replica has reached, which means that the
+// replica's GTID set contains all transactions before that checkpoint. The second argument holds
+// the GTIDs that prove the replica's position; see Journal.proof.
 //
-// If there is no such checkpoint, the replica lacks the GTIDs of some trimmed transactions. If it
-// has a later transaction, it must have executed the trimmed transactions and then lost their
-// GTIDs; see the types gaps and undecided. find then returns the oldest readable checkpoint and the
-// lost GTIDs. These never include undecided XA transactions, which are never trimmed.
+// If there is no such checkpoint, the replica lacks the GTIDs of some trimmed transactions. A
+// replica that also has a later transaction must have executed the trimmed transactions, and lost
+// only their GTIDs; see the types gaps and undecided. For such a replica, this method returns the
+// oldest readable checkpoint and the lost GTIDs. The lost GTIDs never include undecided XA
+// transactions, because those are never trimmed.
 func (x *index) find(set, proof *gtid.Set, first paxos.Instance) (at checkpoint, forgotten *gtid.Set, err error) {
 	n := x.within(set)
 	if n > 0 && x.list[n-1].next >= first {
@@ -147,7 +149,8 @@ func tagged(set *gtid.Set) bool {
 	return false
 }
 
-// missing returns the transactions that a replica lacks before the oldest readable checkpoint.
+// missing returns the transactions that precede the oldest readable checkpoint and are not in the
+// given GTID set.
 func (x *index) missing(set *gtid.Set, first paxos.Instance) *gtid.Set {
 	for _, c := range x.list {
 		if c.next >= first {

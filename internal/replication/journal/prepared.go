@@ -11,15 +11,15 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A replica without its own binary log does not persist the GTID of an XA PREPARE. At restart it
-// rolls back the prepared rows, because no binary log records them as prepared. The decision (XA
-// COMMIT or XA ROLLBACK) is persisted with its GTID, like any commit.
+// A replica without its own binary log does not persist the GTID of an XA PREPARE. At a restart,
+// the replica rolls back the prepared rows, because no binary log records them as prepared. In
+// contrast, the decision (XA COMMIT or XA ROLLBACK) is persisted with its GTID, like any commit.
 //
-// If the replica lacks an XA PREPARE but has later transactions, there are two cases. If the
-// replica has the decision, the transaction is complete, and resending the rows would stop
-// replication or change the data. Otherwise the prepared rows are gone and must be resent.
-// Resending is safe, because the later transactions do not touch the rows that the XA transaction
-// locks.
+// A replica can therefore lack an XA PREPARE although it has later transactions. There are two
+// cases. If the replica has the decision, the XA transaction is complete, and resending its rows
+// would stop replication or change the data. If the replica lacks the decision, the prepared rows
+// are gone and must be resent. Resending is safe, because the later transactions cannot have
+// touched the rows that the XA transaction had locked.
 //
 // On a master, both the XA PREPARE and the decision survive a restart with their GTIDs, so a master
 // never lacks an XA PREPARE in this way.
@@ -32,7 +32,7 @@ type undecided struct {
 	gaps gaps
 	xa   queryevent.XAReader
 
-	open map[string]gtid.GTID // missing PREPAREs without a decision so far, by XID
+	open map[string]gtid.GTID // GTIDs of the XA PREPAREs that the replica lacks, by XID; an entry is removed if the replica has the commit or rollback
 	set  *gtid.Set
 }
 
@@ -66,7 +66,8 @@ func (u *undecided) pass(g gtid.GTID, events io.Reader) error {
 	switch kind {
 	case queryevent.XAPrepared, queryevent.XAOnePhase:
 		// An XID can be reused only after its earlier transaction was committed or rolled back. If
-		// the XID is still open here, the replica lacks that commit or rollback.
+		// u.open still has the XID, the replica lacks that commit or rollback, and needs the
+		// earlier XA PREPARE again.
 		if old, ok := u.open[id]; ok {
 			u.set.Add(old)
 			delete(u.open, id)
@@ -89,8 +90,8 @@ type xaMark struct {
 	at   paxos.Instance // the first instance of the transaction
 }
 
-// examine finds the XA transactions in a value that has not been applied yet. It reads the log, so
-// the caller must hold j.advancing, but not j.mu.
+// examine finds the XA transactions in a log value, before the journal applies that value. It reads
+// the log, so the caller must hold j.advancing, and must not hold j.mu.
 func (j *Journal) examine(i paxos.Instance, v *entry.Value) []xaMark {
 	f := j.fold
 	verdict := f.apply(i, v)
@@ -139,8 +140,8 @@ func (x *openXA) decide(marks []xaMark) {
 	}
 }
 
-// undecided returns the first instance of the oldest undecided XA transaction, or 0 if there is
-// none.
+// undecided returns the instance at which the oldest undecided XA transaction begins, or 0 if no XA
+// transaction is undecided.
 func (x *openXA) undecided() paxos.Instance {
 	var first paxos.Instance
 	for _, at := range x.open {

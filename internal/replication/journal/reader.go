@@ -55,8 +55,8 @@ func newReader(j *Journal, c *checkpoint) *Reader {
 	return &Reader{journal: j, log: j.log, next: c.next, fold: c.fold, files: c.files, executed: c.executed.Clone(), settings: c.settings}
 }
 
-// ReadAt returns a reader that starts at p, or as close before it as possible. It returns a
-// *TrimmedError if p has been trimmed.
+// ReadAt returns a reader that starts at position p or shortly before p. It returns a *TrimmedError
+// if p has been trimmed.
 func (j *Journal) ReadAt(p Position) (*Reader, error) {
 	return j.readFrom(func(c *checkpoint) bool { return !c.files.Position().after(p) })
 }
@@ -71,8 +71,9 @@ func (j *Journal) ReadAfter(set *gtid.Set) (*Reader, error) {
 	return r, err
 }
 
-// ReadFor returns a reader that starts at or shortly before the first transaction of the set that
-// is in the log. For an empty set it reads the whole log.
+// ReadFor returns a reader for finding the given transactions in the log. The reader starts at or
+// shortly before the earliest of them. If the set is empty, the reader starts at the beginning of
+// the log.
 func ReadFor(j *Journal, set *gtid.Set) (*Reader, error) {
 	begun := false
 	return j.readFrom(func(c *checkpoint) bool {
@@ -86,8 +87,9 @@ func ReadFor(j *Journal, set *gtid.Set) (*Reader, error) {
 	})
 }
 
-// readFrom returns a reader that starts at the newest checkpoint that satisfies the predicate. If a
-// checkpoint satisfies the predicate, all earlier checkpoints must satisfy it too.
+// readFrom returns a reader that starts at the newest usable checkpoint. The given function says
+// whether a checkpoint is usable. If it accepts a checkpoint, it must also accept all earlier
+// checkpoints.
 func (j *Journal) readFrom(usable func(*checkpoint) bool) (*Reader, error) {
 	first := j.log.First()
 	j.mu.Lock()
@@ -123,8 +125,8 @@ func (r *Reader) Next() paxos.Instance { return r.next }
 // Wait returns when there is something to read, or with the context's error.
 func (r *Reader) Wait(ctx context.Context) error { return r.log.WaitChosen(ctx, r.next) }
 
-// Read passes all currently chosen transactions to a visitor. A transaction for which the visitor
-// returns an error is not read again.
+// Read passes all currently chosen transactions to a visitor. If the visitor returns an error for a
+// transaction, a later call of Read does not repeat that transaction.
 func (r *Reader) Read(ctx context.Context, v Visitor) error {
 	for end := r.log.Chosen(); r.next <= end; r.next++ {
 		if err := ctx.Err(); err != nil {
@@ -169,9 +171,9 @@ func (r *Reader) step(i paxos.Instance, v Visitor) error {
 	return nil
 }
 
-// transaction passes a valid transaction to the visitor, unless it is a duplicate. The
-// transaction's content is either in the events argument or, if it is chunked, in the chunks
-// argument.
+// transaction passes a valid transaction to the visitor, unless the transaction is a duplicate. The
+// byte slice holds the transaction's events. For a chunked transaction, the Chunks reader supplies
+// the events instead.
 func (r *Reader) transaction(t *entry.Txn, v Visitor, events []byte, chunks *Chunks) error {
 	if r.executed.Contains(t.GTID) {
 		return nil

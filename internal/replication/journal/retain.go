@@ -5,11 +5,11 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Held returns the last instance that a server no longer needs, given the GTID set that the server
-// has durably executed. The result is exact if the server has executed the whole processed log.
-// Otherwise it is too low by at most the distance between two checkpoints. The result always
-// precedes undecided XA transactions, because a killed replica rolls them back and needs them
-// again.
+// Held returns the instance up to which a server no longer needs the log. The argument is the GTID
+// set that the server has durably executed. The result is exact if the server has executed all
+// transactions that the journal has processed. Otherwise the result is too low, by at most the
+// distance between two checkpoints. The result always precedes all undecided XA transactions,
+// because a killed replica rolls them back and needs them again.
 func (j *Journal) Held(set *gtid.Set) paxos.Instance {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -29,17 +29,18 @@ func (j *Journal) Held(set *gtid.Set) paxos.Instance {
 	return held
 }
 
-// Undecided returns the first instance of the oldest prepared, undecided XA transaction, or 0 if
-// there is none.
+// Undecided returns the instance at which the oldest undecided XA transaction begins, or 0 if there
+// is no such transaction. An XA transaction is undecided if it is prepared, but not yet committed
+// or rolled back.
 func (j *Journal) Undecided() paxos.Instance {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.undecided()
 }
 
-// Cut returns the newest base to which the log may be trimmed. It trims nothing beyond the given
-// instance, and keeps at least the given number of bytes of values. It returns false if no such
-// base lies after the current start of the log.
+// Cut returns the newest base to which the log may be trimmed. Trimming to that base removes no
+// entry after the given instance, and keeps at least the given number of bytes of log values. Cut
+// returns false if these limits allow no trimming.
 func (j *Journal) Cut(through paxos.Instance, keep uint64) (Base, bool) {
 	first := j.log.First()
 	j.mu.Lock()
@@ -57,9 +58,9 @@ func (j *Journal) Cut(through paxos.Instance, keep uint64) (Base, bool) {
 }
 
 // Locate returns the newest base from which a server with the given GTID set can resume
-// replication, even after being killed. The log after that base is still retained. If possible, at
-// least one transaction of the set follows the base, so that this transaction can prove the
-// server's position; see index.find.
+// replication, even if the server is killed first. The log after that base has not been trimmed. If
+// possible, Locate chooses a base that precedes at least one of the server's transactions, because
+// such a transaction proves the server's position; see index.find.
 func (j *Journal) Locate(set *gtid.Set) (Base, error) {
 	first := j.log.First()
 	j.mu.Lock()

@@ -14,14 +14,17 @@ import (
 // A server executes DROP PROCEDURE, DROP FUNCTION and DROP LIBRARY in two steps. First, it drops
 // the routine in a storage engine transaction that has the statement's GTID. Then it removes the
 // grants on the routine, in an unlogged transaction without a GTID. If the server crashes between
-// the two steps, the statement counts as executed, but the grants remain. They would then apply to
-// the next routine of that name.
+// the two steps, the statement counts as executed, but the grants remain. Those grants would apply
+// to the next routine of the same name.
 //
-// A grant on a nonexistent routine does not prove such a crash, because DROP DATABASE leaves these
-// grants behind on every member. The log is conclusive, however. Nothing can be granted on a
-// nonexistent routine, so a grant is stale if the latest executed statement about the routine
-// dropped it. DROP IF EXISTS of a missing routine does not count, because it has no effect, even on
-// grants. The event of that statement is recognized by its lack of a storage engine transaction.
+// A grant on a nonexistent routine does not prove such a crash, because DROP DATABASE also leaves
+// grants behind, on every member. The journal therefore consults the log. A grant is stale if the
+// last statement that the server executed for the routine was a DROP. The grant cannot be newer
+// than that DROP, because privileges can be granted only on an existing routine.
+//
+// DROP IF EXISTS of a missing routine does not count, because it has no effect, even on grants.
+// Such a statement can be recognized in the log, because its event names no storage engine
+// transaction.
 
 const (
 	// maxRoutineScan is the number of log bytes, counted back from the server's position, that are
@@ -37,8 +40,8 @@ const (
 var ErrLogShort = errors.New("the server has transactions that are not yet in the log")
 
 // Dropped returns the routines that a server has dropped and not created again. A DROP of a missing
-// routine does not count. It scans only the last maxRoutineScan bytes of the log that the server
-// has executed, which also bounds the size of the result.
+// routine does not count. Dropped scans only the maxRoutineScan bytes of the log that precede the
+// server's position. That limit also bounds the size of the result.
 func (j *Journal) Dropped(ctx context.Context, have *gtid.Set) ([]queryevent.Routine, error) {
 	if err := j.WaitThrough(ctx, j.log.Chosen()); err != nil {
 		return nil, err
@@ -67,8 +70,8 @@ func (j *Journal) Dropped(ctx context.Context, have *gtid.Set) ([]queryevent.Rou
 	return list, nil
 }
 
-// checkpointBefore returns a checkpoint about the given number of bytes before a server's position,
-// or the oldest readable one if the log is shorter.
+// checkpointBefore returns a checkpoint that precedes a server's position by about the given number
+// of bytes. If the log does not reach back that far, it returns the oldest readable checkpoint.
 func (j *Journal) checkpointBefore(have *gtid.Set, bytes uint64) checkpoint {
 	first := j.log.First()
 	j.mu.Lock()
@@ -89,7 +92,7 @@ func (j *Journal) checkpointBefore(have *gtid.Set, bytes uint64) checkpoint {
 type dropped struct {
 	gaps  gaps
 	found map[queryevent.Routine]bool
-	head  []byte // maxRoutineHead bytes, reused
+	head  []byte // reused buffer for the first maxRoutineHead bytes of a transaction
 }
 
 func (d *dropped) pass(g gtid.GTID, events io.Reader) error {
