@@ -11,11 +11,11 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Alters applies ALTER TABLE statements to the replica while the master executes them; see package
-// alter. A Source calls these methods in log order, and goes back to an earlier log position
-// whenever the replica reconnects. The parameter named "given" holds the transactions that the
-// replica has executed or has been sent. Arguments are valid only during a call, and only Applied
-// may block.
+// Alters applies ALTER TABLE statements to the replica while the master is still executing them;
+// see package alter. A Source calls these methods in log order. However, whenever the replica
+// reconnects, the calls start again from an earlier log position. In each method, the GTID set
+// holds the transactions that the replica has executed or has been sent. Arguments are valid only
+// during a call. Only the method Applied may block.
 type Alters interface {
 	// Notice delivers a notice of kind entry.Alter, which is a log entry about a concurrent ALTER
 	// TABLE.
@@ -31,8 +31,8 @@ type Alters interface {
 	Applied(ctx context.Context, g gtid.GTID) (bool, error)
 }
 
-// appliedEarly reports whether the replica has already executed a transaction's statement, because
-// Alters applied it while the master was still executing it.
+// appliedEarly reports whether the replica has already executed a transaction's statement. This
+// happens if Alters has run the statement on the replica concurrently with the master.
 func (d *dump) appliedEarly(t *entry.Txn, events []byte) (bool, error) {
 	if d.s.o.Alters == nil || !queryevent.IsStatement(events) {
 		return false, nil

@@ -9,30 +9,30 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/entry"
 )
 
-// ErrRefused means that followers could not reproduce a transaction. The transaction is never
-// proposed, so the master's mysqld must be killed to roll it back.
+// ErrRefused means that a transaction was rejected, because followers would be unable to reproduce
+// it. The transaction is never proposed, so the master's mysqld must be killed to roll it back.
 var ErrRefused = errors.New("a transaction cannot be replicated, and is rolled back")
 
-// Amender adds to a master's transactions the information that followers need but MySQL does not
-// log.
+// Amender adds information to a master's transactions. Followers need this information, but MySQL
+// does not log it.
 type Amender interface {
-	// Amend receives the events that follow a transaction's GTID event, while the commit waits. If
-	// whole is false, the events are only the first part of the transaction. Amend must not modify
-	// them. An error rejects the transaction.
+	// Amend is called while a transaction waits to commit. It receives the events that follow the
+	// GTID event, and must not modify them. The last argument is false if these events are only the
+	// first part of the transaction. An error rejects the transaction.
 	Amend(ctx context.Context, events []byte, whole bool) (Amendment, error)
 }
 
 // Amendment is a change to a transaction. The zero value changes nothing.
 type Amendment struct {
-	// Events replace the events that Amend received.
+	// Events, if not nil, holds the replacement for the events that Amend received.
 	Events []byte
 	// Growth is the number of bytes by which the whole transaction grows.
 	Growth int
-	// Rest, if set, rewrites each chunk after the first, for a transaction that is split into
-	// chunks. The returned bytes are valid until the next call.
+	// Rest applies to a transaction that is split into chunks. If set, it rewrites each chunk
+	// except the first. The returned bytes are valid until the next call.
 	Rest func(part []byte) ([]byte, error)
-	// Observe, if set, receives each chunk after the first, as the master logged it. An error
-	// rejects the transaction.
+	// Observe, if set, receives each chunk except the first, before any rewriting. An error rejects
+	// the transaction.
 	Observe func(part []byte, last bool) error
 }
 

@@ -86,8 +86,8 @@ func (t *Tail) follow(ctx context.Context, c *client.Conn) (attached bool, err e
 }
 
 // checkSameProcess verifies that the socket still belongs to the mysqld process that this Tail
-// first connected to. A new process has a different binary log: it may reuse a GTID for another
-// transaction, and the saved positions do not apply to it.
+// first connected to. A new process would have a different binary log, in which the Tail's saved
+// positions are invalid. A new process could also reuse a GTID for another transaction.
 func (t *Tail) checkSameProcess(conn *net.UnixConn) error {
 	raw, err := conn.SyscallConn()
 	if err != nil {
@@ -110,9 +110,10 @@ func (t *Tail) checkSameProcess(conn *net.UnixConn) error {
 	return nil
 }
 
-// settings lists the system variable values that a master requires, each with a hint for the
-// operator. Semi-sync may stay disabled while the server is read-only. If semi-sync is enabled
-// after the tail has attached, the server receives the tail's acknowledgements without delay.
+// settings lists the values that a master's system variables must have, each with a hint for the
+// operator. Semi-sync is allowed to be disabled while the server is read-only. It can then be
+// enabled after the tail has attached, so that the server receives the tail's acknowledgements
+// without delay.
 var settings = []struct{ variable, or, want, hint string }{
 	{"gtid_mode", "", "ON", "every transaction needs a GTID"},
 	{"binlog_checksum", "", "CRC32", "events are stored and served with their checksums"},
@@ -122,10 +123,11 @@ var settings = []struct{ variable, or, want, hint string }{
 	{"rpl_semi_sync_source_timeout", "", "18446744073709551615", "commits would stop waiting after that many milliseconds"},
 }
 
-// inspect checks the server and returns its gtid_executed. It rejects a server whose settings could
-// lose commits, or that has transactions which are not in the log. The returned set contains only
-// transactions that were acknowledged earlier, and are therefore chosen. A dump request with this
-// set makes the server send all pending commits.
+// inspect checks the server and returns its gtid_executed. It rejects the server if the server's
+// settings could lose commits, or if the server has transactions that are not in the log.
+//
+// The returned set contains only transactions that were acknowledged earlier, and are therefore
+// chosen. A dump request with this set makes the server send all pending commits.
 func (t *Tail) inspect(ctx context.Context, c *client.Conn) (*gtid.Set, error) {
 	sql := "SELECT @@GLOBAL.gtid_executed"
 	for _, s := range settings {

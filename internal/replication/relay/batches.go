@@ -15,9 +15,9 @@ import (
 const (
 	// gatherTime is how long a busy source lets transactions accumulate.
 	gatherTime = 50 * time.Millisecond
-	// idleSpacing and idleBurst define when a source is busy. An idle source sends at most one
-	// transaction per idleSpacing. A source is busy once it exceeds that rate by idleBurst
-	// transactions.
+	// idleSpacing and idleBurst define when a source counts as busy. A source is idle while it
+	// sends at most one transaction per idleSpacing. It is busy once it has sent idleBurst more
+	// transactions than that rate allows.
 	idleSpacing = 5 * time.Millisecond
 	idleBurst   = 64
 	// renewAfter is the number of batches after which replication is restarted; see Batches.
@@ -28,8 +28,9 @@ const (
 type Batches interface {
 	Ledger() *batch.Ledger
 	// Attach begins a stream of batches for a replica, given the GTID set that the replica
-	// announced. A batch runs under a single GTID. Attach therefore adds the remaining GTIDs of
-	// each executed or received batch to the announced set.
+	// announced. That set can be incomplete, because the replica runs a whole batch under a single
+	// GTID. Attach therefore adds the other GTIDs of each batch that the replica has executed or
+	// received.
 	Attach(ctx context.Context, announced *gtid.Set) (batch.Stream, error)
 	// Renew waits until the replica has executed the given GTID set. It then restarts replication,
 	// to discard the state that the replica accumulates for each batch.
@@ -44,16 +45,16 @@ type batcher struct {
 	stream batch.Stream
 	window batch.Window
 	sent   int // batches since the last renewal
-	// due is used to measure the load. It is the time by which the transactions sent so far would
-	// have been sent at a rate of one per idleSpacing.
+	// due measures the load. It is the time at which the source would finish sending its
+	// transactions so far, if it sent only one transaction per idleSpacing.
 	due time.Time
 }
 
 // errRenewed ends a dump after replication was restarted. The replica then reconnects.
 var errRenewed = errors.New("replication was restarted to discard its relay logs")
 
-// gather tries to add a complete transaction to the transactions that are being collected for a
-// batch, and reports whether it succeeded.
+// gather tries to add a complete transaction to the pending batch, and reports whether it
+// succeeded.
 func (d *dump) gather(events []byte) bool {
 	o := &d.s.o
 	return o.Batches != nil && len(events) <= maxPacked && !d.cursor.InGap() && o.BatchedApply() && d.batcher.window.Add(events)

@@ -10,17 +10,18 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/entry"
 )
 
-// Even a read-only server writes some statements to its binary log: FLUSH STATUS and most other
-// kinds of FLUSH, REPAIR TABLE, and ANALYZE TABLE of a temporary table (observed on 9.7.4). They
-// change no data, but each creates an errant transaction, with a GTID that no other server has.
-// Adding an empty transaction with that GTID to the log makes the GTID sets of all servers equal
-// again.
+// Even a read-only server writes some statements to its binary log (observed on 9.7.4). These
+// statements are most kinds of FLUSH, such as FLUSH STATUS, as well as REPAIR TABLE, and ANALYZE
+// TABLE of a temporary table. They change no data, but each creates an errant transaction, with a
+// GTID that no other server has. To make the GTID sets of all servers equal again, an empty
+// transaction with that GTID is added to the log.
 //
-// The originating server has executed that GTID out of log order. An empty transaction therefore
-// does not prove that a server has executed the transactions before it; see journal.Cursor.
+// The server that ran the statement had that GTID before the empty transaction entered the log.
+// Having the GTID of an empty transaction therefore does not prove that a server has executed the
+// earlier log; see journal.Cursor.
 
-// ErrantFunc receives the errant transactions of a server, which it has executed but which are not
-// in the log. It returns the subset that is known to change no data.
+// ErrantFunc receives a server's errant transactions: the transactions that the server has
+// executed, but that are not in the log. It returns the subset that is known to change no data.
 type ErrantFunc func(ctx context.Context, extra *gtid.Set) *gtid.Set
 
 // harmless returns the errant transactions that are known to change no data. If f is nil, the

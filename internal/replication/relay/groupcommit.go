@@ -7,31 +7,33 @@ import (
 )
 
 const (
-	// groupSpacing limits the group commit delay. The longest wait after the previous group is
-	// groupSpacing divided by the number of CPUs.
+	// groupSpacing limits the group commit delay. A group stops waiting when the time since the
+	// previous group reaches groupSpacing divided by the number of CPUs.
 	groupSpacing = 64 * time.Millisecond
 	// groupRecheck is how often a waiting group checks whether the CPUs are still saturated.
 	groupRecheck = time.Millisecond
 	// groupSample is the period over which the writing sessions are counted.
 	groupSample = 100 * time.Millisecond
-	// writersPerWaiter limits group commit delays: at most one in this many writing sessions waits
-	// for a group to fill.
+	// writersPerWaiter limits how many sessions wait for a group to fill: at most the number of
+	// writing sessions divided by writersPerWaiter.
 	writersPerWaiter = 3
-	// After maxMisses consecutive waits time out without a new commit, the next few groups skip the
-	// wait. The number of those groups doubles with each further timeout, up to maxSkipped.
+	// A miss is a wait that times out without a new commit. After maxMisses consecutive misses, the
+	// next few groups do not wait. The number of those groups doubles with each further miss, up to
+	// maxSkipped.
 	maxMisses, maxSkipped = 3, 1024
 )
 
 // groupCommit decides how long commits wait for other commits, so that they share one round of
 // consensus. A round costs more CPU time than a small transaction, so waiting raises the throughput
-// if the CPUs are the bottleneck. Otherwise it only adds latency. Commits therefore wait only while
-// threads are queued for the CPUs, and stop waiting as soon as the queue is empty. An average of
-// the CPU load is not a sufficient signal: mysqld releases sessions in its own groups, so nearly
-// all sessions can be blocked behind a few waiting commits.
+// if the CPUs are the bottleneck. In all other cases, waiting only adds latency. Commits therefore
+// wait only while threads are queued for the CPUs, and stop waiting as soon as the queue is empty.
 //
-// The CPUs may also be busy because of other processes. Commits therefore wait only if two more
-// conditions hold: most writing sessions are still working, and recent waits have collected further
-// commits. Waits collect no commits if all sessions need the same lock.
+// The average CPU load would not be a sufficient signal. mysqld releases sessions in its own commit
+// groups, so a few waiting commits can block nearly all sessions.
+//
+// The CPUs can also be busy because of other processes. Commits therefore wait only if two more
+// conditions hold. First, most writing sessions must still be working. Second, further commits must
+// have arrived during recent waits. The second condition fails if all sessions need the same lock.
 type groupCommit struct {
 	saturated func() bool // nil disables waiting
 	spacing   time.Duration

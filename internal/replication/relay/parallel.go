@@ -2,25 +2,26 @@ package relay
 
 import "github.com/phxsql/phxsql/internal/mysql/binlog"
 
-// maxPacked is the maximum size, in bytes, of a transaction whose events are packed together to
-// reduce the replica's per-event overhead. Packing a larger transaction gains little, because
-// applying its contents costs more than that overhead.
+// maxPacked is the size in bytes of the largest transaction that is packed. Packing combines a
+// transaction's events, to reduce the replica's overhead per event. It gains little for a larger
+// transaction, because applying the contents costs more than that overhead.
 const maxPacked = 32 << 10
 
-// writeTxn writes the first events of a transaction, starting with its GTID event.
+// writeTxn writes the first events of a transaction, starting with its GTID event. It adjusts the
+// transaction in three ways.
 //
-// While all workers of a replica are busy, its coordinator spins on sched_yield until a worker is
-// free (Mts_submode_logical_clock::get_least_occupied_worker). This takes half of the CPU time of a
-// loaded replica. If a transaction depends on an uncommitted transaction, the coordinator sleeps
-// instead. writeTxn therefore makes each transaction depend on the transaction that is
-// SourceOptions.Workers positions earlier, so that a worker is free whenever the coordinator wakes
-// up.
+// First, it makes each transaction depend on the transaction that is SourceOptions.Workers
+// positions earlier. The replica's coordinator sleeps while it waits for a dependency, and finds a
+// free worker when it wakes up. Without the dependency, the coordinator would spin on sched_yield
+// while all workers are busy (Mts_submode_logical_clock::get_least_occupied_worker). That spinning
+// takes half of the CPU time of a loaded replica.
 //
-// A transaction that scans a table without a key runs alone. Otherwise it could deadlock with other
-// workers. MySQL ignores a deadlock error within a scan, so the transaction would be rolled back
-// but not retried.
+// Second, it makes a transaction run alone if the transaction scans a table without a key. Such a
+// transaction could deadlock with other workers. MySQL ignores a deadlock error within a scan, so
+// the transaction would be rolled back but not retried.
 //
-// A small transaction is packed, which saves a tenth of the replica's CPU time.
+// Third, it packs a small transaction (see maxPacked), which saves a tenth of the replica's CPU
+// time.
 func (d *dump) writeTxn(events []byte) error {
 	if err := d.writeGathered(); err != nil {
 		return err

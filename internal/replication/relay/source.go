@@ -26,8 +26,8 @@ import (
 const maxReplicas = 16
 
 // divergenceCheckTimeout applies when a replica has transactions that are not yet known to be
-// chosen. The source waits this long for those transactions to appear in the log. It then closes
-// the connection, and the replica reconnects.
+// chosen. The source waits this long for those transactions to appear in the log. If they do not
+// appear, the source closes the connection, and the replica reconnects.
 const divergenceCheckTimeout = 30 * time.Second
 
 // DivergenceError reports that a replica has transactions that are not in the log. The replica must
@@ -67,8 +67,8 @@ type SourceOptions struct {
 	// RewriteCascades rewrites the events of a complete transaction, excluding its GTID event, so that
 	// replicas can apply them. It returns false if no change is needed. See rowevent.RewriteCascades.
 	RewriteCascades func(events []byte) ([]byte, bool)
-	// OnRefuse, if set, is called when a replica is rejected permanently, with a *DivergenceError,
-	// a *TrimmedError or ErrSkipped. It must not block.
+	// OnRefuse, if set, is called when a replica is rejected permanently. Its argument is a
+	// *DivergenceError, a *TrimmedError or ErrSkipped. It must not block.
 	OnRefuse func(error)
 	// OmitSkipped, if set, reports whether an operator has accepted the loss of the row changes
 	// that the replica has skipped. If it returns true, the source replaces the skipped
@@ -76,10 +76,11 @@ type SourceOptions struct {
 	OmitSkipped func() bool
 
 	// HoldForAudit, if set, is called with the text of each audit notice, which marks a round of a
-	// consistency check. At that point, the replica has been sent exactly the transactions before
-	// the notice. Sending pauses until HoldForAudit returns, so it must return within seconds.
+	// consistency check. At the time of the call, the replica has been sent exactly the
+	// transactions before the notice. The function must return within seconds, because sending is
+	// paused meanwhile.
 	HoldForAudit func(ctx context.Context, text []byte)
-	// Alters, if set, may apply ALTER TABLE statements before they are sent.
+	// Alters, if set, can run an ALTER TABLE on the replica before the source sends that statement.
 	Alters Alters
 	// SpatialIndexes, if set, lets the replica apply row changes to tables that have a SPATIAL
 	// index but no key.
@@ -116,9 +117,9 @@ type Source struct {
 	mu        sync.Mutex
 	passwords []string // accepted passwords, newest first; at most two
 
-	endGuard atomic.Pointer[context.CancelFunc] // cancels the newest dump's changes to SPATIAL indexes; see guardSpatialIndexes
+	endGuard atomic.Pointer[context.CancelFunc] // stops the newest dump from hiding or showing SPATIAL indexes; see guardSpatialIndexes
 
-	defined atomic.Pointer[gtid.Set] // dump.defined of the newest dump, published for Settled
+	defined atomic.Pointer[gtid.Set] // the newest dump's value of the field dump.defined, for use by Source.Settled
 
 	ids      atomic.Uint32
 	replicas atomic.Int64
@@ -161,7 +162,8 @@ func (s *Source) accepted() []string {
 	return slices.Clone(s.passwords)
 }
 
-// Stats returns the source's counters. Through is the last instance that the newest dump has sent.
+// Stats returns the source's counters. In the result, the field Through is the last instance that
+// the newest dump has sent.
 func (s *Source) Stats() SourceStats {
 	return SourceStats{
 		Replicas: int(s.replicas.Load()), Dumps: s.dumps.Load(), Transactions: s.txns.Load(), Bytes: s.bytes.Load(),

@@ -11,9 +11,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// SpatialIndexes keeps a replica from searching SPATIAL indexes, because such a search never finds
-// the row; see sqladmin.SpatialIndexes. Hide and Show first wait until the replica has executed the
-// given GTID set.
+// SpatialIndexes keeps a replica from using a SPATIAL index to find the row that an event changes.
+// Such a search never finds the row; see sqladmin.SpatialIndexes. The methods Hide and Show first
+// wait until the replica has executed the given GTID set.
 type SpatialIndexes interface {
 	// Hide makes the indexes of these tables invisible, if the replica would search them.
 	Hide(ctx context.Context, executed string, tables []table.Name) error
@@ -32,9 +32,9 @@ type spatialGuard struct {
 	ready  map[table.Name]bool // tables for which Hide has already been called
 }
 
-// guardSpatialIndexes makes this dump the only dump that hides or shows indexes. This is needed
-// because the dump of a lost connection can still be running when the next dump starts and takes
-// over the hidden indexes.
+// guardSpatialIndexes makes this dump the only dump that hides or shows indexes. It takes the
+// hidden indexes over from the previous dump, which can still be running after its connection was
+// lost.
 func (d *dump) guardSpatialIndexes() (end func()) {
 	ctx, cancel := context.WithCancel(d.ctx)
 	if previous := d.s.endGuard.Swap(&cancel); previous != nil {
@@ -47,8 +47,9 @@ func (d *dump) guardSpatialIndexes() (end func()) {
 	}
 }
 
-// prepareIndexes hides or shows indexes as needed before a transaction is sent. The slice first
-// holds the transaction's first events. Each call of open returns a new reader of all its events.
+// prepareIndexes hides or shows SPATIAL indexes as needed before a transaction is sent. The byte
+// slice holds the transaction's first events. Each call of the given function returns a new reader
+// of all the transaction's events.
 func (d *dump) prepareIndexes(first []byte, open func() io.Reader) error {
 	indexes, g := d.s.o.SpatialIndexes, &d.spatial
 	if indexes == nil {
@@ -70,8 +71,8 @@ func (d *dump) prepareIndexes(first []byte, open func() io.Reader) error {
 	if len(tables) == 0 && !indexes.Hidden() {
 		return nil
 	}
-	// Check for XA before hiding indexes. A prepared XA transaction keeps its metadata locks, even
-	// across a promotion, which would prevent making the indexes visible again.
+	// Do not hide indexes for an XA PREPARE. A prepared XA transaction keeps its metadata locks,
+	// even across a promotion. Those locks would prevent making the indexes visible again.
 	if _, kind, err := d.xa.Read(open()); err != nil {
 		return err
 	} else if kind == queryevent.XAPrepared {
@@ -90,7 +91,7 @@ func (d *dump) hideIndexes(tables []table.Name) error {
 	if err != nil {
 		return err
 	}
-	if failed != nil { // send the transaction anyway; if it needs the indexes hidden, the replica stops with an error
+	if failed != nil { // send the transaction anyway; if the replica searches a SPATIAL index for it, replication stops with an error
 		d.s.logger.Warn("spatial_indexes_not_hidden", telemetry.KeyError, failed)
 		return nil
 	}

@@ -26,8 +26,8 @@ var (
 	// ErrServerGone means that the server process is unreachable or has been replaced. Its pending
 	// commits are not acknowledged.
 	ErrServerGone = errors.New("server process has exited")
-	// ErrUnfit means that the server's configuration could lose commits, or that it wrote an event
-	// that cannot be replicated.
+	// ErrUnfit means that the server's configuration could lose commits, or that the server wrote
+	// an event that cannot be replicated.
 	ErrUnfit = errors.New("server cannot be the master")
 	// ErrDiverged means that the server has transactions that are not in the log, or has reused one
 	// of the log's GTIDs for a different transaction. The server must be rebuilt.
@@ -35,8 +35,9 @@ var (
 )
 
 // Proposer queues values for the log. Propose may block to apply backpressure, and retains the data
-// slice. It calls the done callback once per accepted value, in proposal order, from any goroutine.
-// A nil error in the callback means that the value was chosen at instance i.
+// slice. For each value that it accepts, it calls the callback once. The calls are in proposal
+// order, but can come from any goroutine. A nil error in the callback means that the value was
+// chosen at instance i.
 type Proposer interface {
 	Propose(data []byte, done func(i paxos.Instance, err error)) error
 }
@@ -56,13 +57,14 @@ type TailOptions struct {
 	User     string // an account with all privileges
 	Password string
 
-	ReplicaID   uint32    // server id to register with; not the server's own
+	ReplicaID   uint32    // the server ID with which the tail registers as a replica; must differ from the server's own ID
 	ReplicaUUID gtid.UUID // replica UUID to register with
 
 	Epoch, Node uint64 // recorded in each proposed value
 
-	// GroupSize is the approximate maximum size of a Transactions value in bytes, and ChunkSize is
-	// the same limit for a Chunk value. Larger transactions are split. Both default to 1 MiB.
+	// GroupSize is the approximate maximum size of a Transactions value, in bytes. ChunkSize is the
+	// approximate maximum size of a Chunk value. A transaction that exceeds ChunkSize is split into
+	// chunks. Both sizes default to 1 MiB.
 	GroupSize, ChunkSize int
 	// ConnectTimeout is how long the Tail keeps trying to connect to an unreachable server. The
 	// default is 5 s.
@@ -73,8 +75,8 @@ type TailOptions struct {
 	Errant ErrantFunc
 	// Amender, if set, sees each transaction before it is proposed.
 	Amender Amender
-	// Saturated, if set, reports whether threads are queued for the CPUs. Commits then wait briefly for
-	// each other; see groupCommit.
+	// Saturated, if set, reports whether threads are queued for the CPUs. While it returns true,
+	// commits wait briefly for each other; see groupCommit.
 	Saturated func() bool
 
 	Logger *slog.Logger
@@ -148,7 +150,8 @@ func NewTail(p Proposer, ledger Ledger, o TailOptions) *Tail {
 }
 
 // Run attaches to the server and stays attached until ctx is done, the node loses leadership or the
-// server exits. It never returns nil. The package's sentinel errors identify the reason.
+// server exits. It always returns an error. Use errors.Is with this package's errors, such as
+// ErrServerGone, to identify the reason.
 func (t *Tail) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -182,9 +185,9 @@ func isPermanent(err error) bool {
 	return slices.ContainsFunc(permanent, func(target error) bool { return errors.Is(err, target) })
 }
 
-// propose submits a value to the log. The argument end is the binary log position after the value's
-// last complete transaction; it may be acknowledged once the value is chosen. That position is zero
-// for every chunk except a transaction's last chunk.
+// propose submits a value to the log. The given position is where the value's last complete
+// transaction ends in the binary log. The tail may acknowledge that position once the value is
+// chosen. For a chunk that does not complete its transaction, the position is zero.
 func (t *Tail) propose(data []byte, txns []entry.Txn, end semisync.Position, size int) error {
 	t.mu.Lock()
 	t.stats.Values++
