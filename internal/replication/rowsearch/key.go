@@ -19,8 +19,8 @@ type Match struct {
 }
 
 // matchKey reports whether the row matches all values of the key, either before or after the
-// change. If there is no match but the row may still be what the user is looking for, the result
-// named doubt gives the reason.
+// change. A row that does not match might still be the row that the user is looking for. In that
+// case, the second result explains why.
 func matchKey(c *rowevent.Change, key []Match) (match bool, doubt string) {
 	for _, row := range []rowevent.Row{c.Before, c.After} {
 		if row == nil {
@@ -54,8 +54,9 @@ func matchRow(c *rowevent.Change, row rowevent.Row, key []Match) (match bool, do
 	return doubt == "", doubt
 }
 
-// similar reports whether a displayed value may be the value that the user means. A binary string
-// also counts as similar to its text form, and to a UUID with the same hexadecimal digits.
+// similar reports whether a displayed value might be the value that the user is looking for. A
+// binary string also counts as similar to its text form, and to a UUID with the same hexadecimal
+// digits.
 func similar(shown, wanted string) bool {
 	if digits, ok := strings.CutPrefix(shown, "0x"); ok {
 		for _, form := range []string{hex.EncodeToString([]byte(wanted)), strings.ReplaceAll(strings.TrimPrefix(wanted, "0x"), "-", "")} {

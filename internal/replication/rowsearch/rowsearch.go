@@ -197,8 +197,9 @@ func (s *search) Statement(schema, text string) error {
 	return s.report(Found{Schema: schema, Statement: strings.ToValidUTF8(text, string(utf8.RuneError))})
 }
 
-// selects reports whether a statement belongs in the results. The statement must mention one of the
-// query's tables. In a search by key, it must also be able to change or remove rows.
+// selects reports whether a statement belongs in the results. If the query names tables, the
+// statement must mention one of them. In a search by key, the statement must also be able to change
+// or remove rows.
 func (s *search) selects(schema, text string) bool {
 	tables := s.q.Tables
 	if len(tables) == 0 {

@@ -75,7 +75,8 @@ func (s Statement) EffectOn(schema, table string) Effect {
 	return e
 }
 
-// mentions reports whether any name in the statement matches, regardless of where the name appears.
+// mentions reports whether the given function accepts any name in the statement, regardless of
+// where the name appears.
 func (s Statement) mentions(r reading, matches func(ddl.Name) bool) bool {
 	for i := r.ddl.Keyword + 1; i < len(r.tokens); {
 		in, name, next := r.tokens.QualifiedName(i)
