@@ -58,9 +58,9 @@ func (a *acceptor) follow(b Ballot) {
 // lead switches the acceptor to this member's own ballot, when the member becomes the leader.
 func (a *acceptor) lead(b Ballot) { a.ballot, a.held = b, a.log.chosen }
 
-// accept stores the entries of m that come after instance a.held. The result named gap is true if
-// entries before m.First are missing. The result named fresh is true if at least one entry was
-// stored.
+// accept stores the entries of m that come after instance a.held. The first result is true if
+// entries before m.First are missing, or if the entries of m are not contiguous. The second result
+// is true if at least one entry was stored.
 func (a *acceptor) accept(m *Message) (gap, fresh bool) {
 	if m.First > a.held+1 {
 		return true, false
@@ -158,9 +158,9 @@ func (a *acceptor) provenChosen() Instance {
 // learned advances a.held to include all chosen entries. It is called after entries become chosen.
 func (a *acceptor) learned() { a.held = max(a.held, a.log.chosen) }
 
-// preempted reports whether another leader may have superseded this leader's proposals. That is the
-// case if one of the given entries is not known to be chosen, and has a higher ballot than this
-// member's ballot.
+// preempted reports whether another leader may have superseded this leader's proposals. It looks
+// among the given entries for an entry that is not known to be chosen and has a higher ballot than
+// this leader's ballot.
 func (a *acceptor) preempted(es []Entry) bool {
 	for i := range es {
 		if es[i].Instance > a.log.chosen && a.ballot.Less(es[i].Ballot) {

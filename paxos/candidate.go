@@ -118,9 +118,9 @@ func (d *candidate) begin(s stage) {
 	d.try = attempt{stage: s, ballot: d.env.nextBallot(), first: d.log.chosen + 1, sentAt: d.env.now}
 }
 
-// resendPrepare repeats the Prepare request to the members that have not promised. It uses the same
-// ballot, so that responses delayed by a slow disk or network still count. It gives up and returns
-// false if a ballot with a higher round has been seen.
+// resendPrepare repeats the Prepare request to the members that have not promised. The request
+// keeps its ballot, so that responses still count if a slow disk or network has delayed them. If
+// this member has seen a ballot with a higher round, resendPrepare sends nothing and returns false.
 func (d *candidate) resendPrepare() bool {
 	if d.env.round > d.try.ballot.Round {
 		return false
@@ -142,9 +142,9 @@ func (d *candidate) request(k MessageKind, to NodeID) Message {
 	return Message{Kind: k, From: d.env.cfg.Self, To: to, Ballot: d.try.ballot, First: d.try.first, Chosen: d.log.chosen, Consent: d.consent}
 }
 
-// recordVote counts a vote and reports whether the current election stage is won. Winning requires
-// a majority. In phase 1, the majority must include this member's own promise: that promise is
-// durable, so a restarted candidate cannot lead twice with the same ballot.
+// recordVote counts a vote and reports whether this member has won the current election stage.
+// Winning requires a majority. In phase 1, the majority must include this member's own promise.
+// That promise is durable, so a restarted candidate cannot lead twice with the same ballot.
 func (d *candidate) recordVote(from NodeID) bool {
 	if m, ok := d.log.members.Find(from); !ok || !m.Votes() || slices.Contains(d.try.votes, from) {
 		return false
@@ -184,8 +184,8 @@ func (d *candidate) onPromise(m *Message) bool {
 		d.onRejection(m)
 		return false
 	}
-	// Ignore duplicate promises. Also ignore promises for a different range of instances, which may
-	// answer a request that was sent before a restart.
+	// Ignore duplicate promises. Also ignore a promise for a different range of instances, because
+	// it might answer a request that this member sent before a restart.
 	if m.First != d.try.first || slices.Contains(d.try.votes, m.From) {
 		return false
 	}
@@ -211,9 +211,9 @@ func (d *candidate) onRejection(m *Message) {
 	}
 }
 
-// retryIfCaughtUp restarts an election attempt once this member has caught up. It applies if the
-// attempt was rejected because this member lacked entries. The member may have found those entries
-// on its own disk, in which case no MsgLearn arrives to trigger the retry.
+// retryIfCaughtUp restarts an election attempt that was rejected because this member lacked
+// entries, once the member has those entries. A MsgLearn normally triggers the retry, but no
+// MsgLearn arrives if the member finds the entries on its own disk.
 func (d *candidate) retryIfCaughtUp() {
 	if d.try.behind != 0 && d.try.behind <= d.log.chosen && !d.try.raising {
 		d.abandon()

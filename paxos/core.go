@@ -12,9 +12,9 @@
 //     chosen. Acceptors answer phase 1 with everything they accepted from there.
 //   - An acceptor accepts instances of one ballot in order and without gaps, so
 //     one number, Through, acknowledges all of them.
-//   - "Chosen through i" is always announced together with a ballot. A member counts
-//     an accepted value as chosen only when it accepted it at exactly that
-//     ballot, or learned it from a member that knew it to be chosen.
+//   - "Chosen through i" is always announced together with a ballot. A member treats
+//     an accepted value as chosen only if it accepted the value at exactly that
+//     ballot, or learned the value from a member that knew the value to be chosen.
 //   - A membership value is a barrier. It is proposed alone, and after it is
 //     chosen, phase 1 runs again under the new members.
 //
@@ -274,8 +274,8 @@ func (c *Core) Take() Effects {
 	return eff
 }
 
-// learnChosen marks everything through instance i as chosen; those entries must already be stored.
-// If they include a membership change, the current election attempt is aborted, because the
+// learnChosen marks all entries through instance i as chosen. The entries must already be stored.
+// If they include a membership change, a candidate abandons its election attempt, because the
 // attempt's votes came from the previous membership.
 func (c *Core) learnChosen(i Instance) {
 	for c.log.learn(i) {
@@ -320,7 +320,7 @@ func (c *Core) onPreVote(m *Message) {
 
 func (c *Core) onPrepare(m *Message) {
 	c.env.sawRound(m.Ballot)
-	c.grants.renounce(m.Consent) // record that the old leader renounced its lease; this holds even if the request is rejected
+	c.grants.renounce(m.Consent) // record that the old leader renounced its lease, even if this member goes on to reject the request
 	if r := c.rejectReason(m); r != RejectNone {
 		c.env.send(Message{Kind: MsgPromise, To: m.From, Ballot: m.Ballot, Reject: r, Promised: c.acceptor.promised, Chosen: c.log.chosen})
 		if r == RejectBehind {
@@ -368,8 +368,9 @@ func (c *Core) onAccept(m *Message) {
 	c.env.send(a)
 }
 
-// follow accepts the sender as leader, grants it a lease and returns the lease duration. The
-// duration may be sent to the leader only after all records so far are durable.
+// follow accepts the sender of m as the leader, grants that leader a lease, and returns the lease
+// duration. The caller must not send the duration to the leader until all records so far are
+// durable.
 func (c *Core) follow(m *Message) time.Duration {
 	c.stepDown()
 	c.candidate.abandon()
@@ -420,8 +421,9 @@ func (c *Core) onAccepted(m *Message) {
 	}
 }
 
-// onHigherBallot handles a rejection by a member that promised a higher ballot. While the lease is
-// valid, no other member can lead, so the leader raises its ballot. Otherwise it steps down.
+// onHigherBallot handles a rejection by a member that promised a higher ballot. If this leader's
+// lease is still valid, no other member can lead, so this leader raises its ballot. If the lease
+// has expired, this leader steps down.
 func (c *Core) onHigherBallot(m *Message) {
 	c.env.sawRound(m.Promised)
 	switch {
@@ -480,9 +482,9 @@ func (c *Core) prepare(raising bool) {
 	c.onPrepare(&own)
 }
 
-// win completes phase 1. A leader that was raising its ballot may find that another leader has
-// meanwhile proposed values for the same instances. In that case, this member's term is already
-// over, and it steps down.
+// win completes phase 1. If this member was already the leader and was raising its ballot, phase 1
+// can reveal that another leader has proposed values for the same instances. In that case, this
+// member's term is already over, and the member steps down.
 func (c *Core) win() {
 	if try := &c.candidate.try; try.raising && c.acceptor.preempted(try.found) {
 		c.stepDown()
@@ -510,12 +512,12 @@ func (c *Core) stepDown() {
 	c.candidate.postpone(c.env.now.Add(c.grants.grace()))
 }
 
-// transfer renounces leadership immediately, and then names a successor, which need not wait for
-// the lease to expire. If no successor is given (0), it picks the best eligible member.
+// transfer renounces leadership immediately, and then names a successor. The successor need not
+// wait for the lease to expire. If the argument is 0, transfer picks the best eligible member.
 //
-// The renounced ballot is always the one under which the leases were granted, even while the leader
-// is raising its ballot. The higher ballot may not be durable yet, so this member could win it
-// again after a restart.
+// The leader always renounces the ballot under which its leases were granted, even while it is
+// raising its ballot. It must not renounce the new, higher ballot: that ballot might not be durable
+// yet, so this member could win with that ballot again after a restart.
 func (c *Core) transfer(to NodeID) {
 	if to == 0 {
 		to = c.lead.successor()

@@ -17,7 +17,7 @@ type peer struct {
 	match      Instance // last instance that is durable on the member under the leader's ballot
 	next       Instance // next instance to send
 	chosenSent Instance // highest chosen instance that was announced to the member
-	shipped    Instance // last instance that was read from disk and sent; the next disk read waits for its acknowledgment
+	shipped    Instance // last instance that was read from disk and sent; the next disk read waits until the member acknowledges this instance
 	sentAt     Time     // send time of the newest MsgAccept that the member has answered
 	granted    Time     // send time of the newest message for which the member granted the lease
 	asked      Time     // when the leader last sent a separate lease renewal, which does not queue behind entries
@@ -42,12 +42,12 @@ type leadership struct {
 type term struct {
 	won            Ballot // the ballot with which the term began
 	since          Time
-	start          Instance // first instance of the term; 0 until phase 1 completes under the final membership. Once this instance is chosen, the leader knows all earlier instances.
+	start          Instance // first instance of the term, or 0 until phase 1 completes without finding an unchosen membership change; once this instance is chosen, the leader knows all earlier instances
 	last           Instance // newest proposal
 	peers          []peer
 	raising        bool     // phase 1 is running for a higher ballot; no new proposals
 	barrier        Instance // instance of a membership entry that is proposed but not yet chosen, or 0
-	pendingMembers *Members // to be proposed once all earlier entries are chosen
+	pendingMembers *Members // the membership to propose once all earlier entries are chosen
 	baseMembers    *Members // the membership from which pendingMembers was derived, or nil
 	lease          Time     // end of the lease
 	lapsed         Time     // when the leader noticed that its lease had expired; 0 while the lease is valid

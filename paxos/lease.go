@@ -27,8 +27,8 @@ const minHeartbeats = 3
 // ErrLease reports a lease duration that is out of range.
 var ErrLease = errors.New("length of leases out of range")
 
-// CheckLease returns ErrLease unless leases of length d are long enough for the heartbeat
-// and not longer than MaxLease.
+// CheckLease returns ErrLease if the lease duration d is too short for the heartbeat interval, or
+// is longer than MaxLease.
 func (c Config) CheckLease(d time.Duration) error {
 	if low := minHeartbeats * c.Heartbeat; d < low || d > MaxLease {
 		return fmt.Errorf("check lease of %v: %w: from %v (%d heartbeats) to %v", d, ErrLease, low, minHeartbeats, MaxLease)
@@ -42,8 +42,9 @@ type grants struct {
 	barred Time   // no promises are made before this time, because a lease granted before the restart may still be valid
 	to     Ballot // newest ballot of the member that holds the current lease
 	end    Time
-	// earlierTo and earlierEnd are the holder's ballot and the expiry of an earlier lease. That
-	// lease was still valid when this member granted a lease to another leader; see grant.
+	// earlierTo and earlierEnd describe an earlier lease, which was still valid when this member
+	// granted a lease to another leader; see grant. earlierTo is the ballot of the earlier lease's
+	// holder, and earlierEnd is when that lease expires.
 	earlierTo  Ballot // zero if there are several holders
 	earlierEnd Time
 	renounced  Ballot // the holder renounced its leases up to and including this ballot
@@ -52,13 +53,14 @@ type grants struct {
 	// bound is the duration in the newest RecordLease, or 0 if there is no such record yet. It is
 	// an upper bound on the duration of every lease that may still be valid.
 	bound time.Duration
-	// durableBound is the lowest lease bound (see RecordLease) that could be on disk after a crash,
-	// whichever unsynced records survive. A response that is sent without waiting for a sync must
-	// not grant a lease longer than durableBound.
+	// durableBound is the shortest duration that the newest surviving RecordLease could hold after
+	// a crash. A response that is sent without waiting for a sync must not grant a lease longer
+	// than durableBound.
 	durableBound time.Duration
 	records      uint64 // sequence number of the newest RecordLease since the start
-	// longUntil is when the last lease that may exceed the current duration expires. Such a lease
-	// was granted before the duration was reduced, or before the restart.
+	// longUntil is the time by which all leases that are longer than the current duration have
+	// expired. Longer leases can remain from before the duration was reduced, or from before the
+	// restart.
 	longUntil Time
 }
 
@@ -194,8 +196,9 @@ func (g *grants) renounce(b Ballot) {
 	}
 }
 
-// reserve blocks all candidates for the grace period, except the successor to which this member has
-// transferred leadership. The argument b is the ballot under which this member led.
+// reserve makes this member reject all candidates for the grace period. The only exception is the
+// successor to which this member has transferred leadership. The argument b is the ballot under
+// which this member led.
 func (g *grants) reserve(b Ballot) { g.to, g.end = b, g.env.now.Add(g.grace()) }
 
 // release ends the newest lease if the given member holds it.
@@ -205,9 +208,9 @@ func (g *grants) release(of NodeID) {
 	}
 }
 
-// renewDue returns when to send a member a separate lease renewal, which is after a heartbeat
-// interval without a new grant. Renewals are sent separately from entries, because entries may keep
-// a connection or disk busy for longer than the lease.
+// renewDue returns when the leader must send a member a separate lease renewal. A renewal is due
+// after a heartbeat interval without a new grant. Renewals are sent separately from entries,
+// because entries can keep a connection or disk busy for longer than the lease.
 func (l *leadership) renewDue(p *peer) Time { return max(p.asked, p.granted).Add(l.env.cfg.Heartbeat) }
 
 func (l *leadership) renew(p *peer) {
@@ -226,8 +229,8 @@ func (l *leadership) onRenewed(m *Message) {
 	}
 }
 
-// noteGrant records when a member's grant expires. A member that does not state a duration is
-// assumed to have the same Config.Lease.
+// noteGrant records when the lease that a member has granted expires. If the member's response
+// states no duration, noteGrant uses the leader's own Config.Lease.
 func (l *leadership) noteGrant(p *peer, m *Message) {
 	if m.Sent == 0 {
 		return // not a response to a message from this leader
@@ -247,8 +250,8 @@ func (l *leadership) safeDuration(length time.Duration) time.Duration {
 }
 
 // countGrants computes when the leader's lease expires: the latest time at which a majority of the
-// grants is still valid. The leader counts its own grant as a full lease starting now, because it
-// makes no promise to other members while its lease is valid.
+// grants is still valid. The leader's own grant always counts as a full lease that starts now,
+// because the leader makes no promise to other members while it holds the lease.
 func (l *leadership) countGrants() {
 	var buf [MaxMembers]Time
 	n := 0
@@ -268,8 +271,8 @@ func (l *leadership) countGrants() {
 	l.lease = ends[n-l.log.members.Quorum()]
 }
 
-// leaseEnd returns when the leader's lease expires. It returns 0 until phase 1 has completed under
-// the final membership.
+// leaseEnd returns when the leader's lease expires. It returns 0 until the leader has completed a
+// phase 1 that found no unchosen membership change.
 func (l *leadership) leaseEnd() Time {
 	if l.start == 0 {
 		return 0

@@ -5,9 +5,10 @@ import (
 	"time"
 )
 
-// TestLeaseGrantNeverExceedsPersistedDuration raises, lowers and raises the lease duration, and syncs only
-// the first of the three records. A crash could leave the second, shorter duration on disk, so
-// grants must not exceed that duration.
+// TestLeaseGrantNeverExceedsPersistedDuration raises the lease duration, lowers it, and raises it
+// again. Each change writes a record, but only the first record is synced. A crash could leave the
+// second record, with the short duration, on disk. No grant may therefore exceed the short
+// duration.
 func TestLeaseGrantNeverExceedsPersistedDuration(t *testing.T) {
 	const short, long = time.Second, 10 * time.Second
 	now := Time(time.Minute)

@@ -8,7 +8,7 @@ type log struct {
 	chosen   Instance // all entries up to this instance are chosen and stored on this member
 	recorded Instance // instance that the newest RecordChosen stores
 	members  Members  // the membership in effect after the chosen prefix
-	lacking  Instance // after another member has trimmed entries that this member needs: the oldest instance that it still has
+	lacking  Instance // oldest instance that another member still has; set when that member has trimmed entries that this member needs
 	asked    Time     // when this member last asked the other members for the trimmed entries
 }
 
@@ -27,9 +27,9 @@ func (l *log) store(e Entry) {
 	l.env.record(Record{Kind: RecordAccept, Entry: e})
 }
 
-// adoptFirstMembers puts the membership in instance 1 into effect before it is known to be chosen.
-// This is safe because only the bootstrap proposes a value for instance 1, and it proposes only one
-// value.
+// adoptFirstMembers activates the initial membership, which is stored in instance 1, before that
+// instance is known to be chosen. This is safe because only one value is ever proposed for instance
+// 1: the value with which the group is bootstrapped.
 func (l *log) adoptFirstMembers() {
 	e := l.win.get(1)
 	if !l.members.Blank() || e.Kind != Membership {
@@ -129,8 +129,8 @@ func (l *log) askAll(except NodeID) {
 }
 
 // onAsk responds to a MsgAsk with chosen entries. If the sender is ahead of this member, onAsk
-// instead requests entries from the sender. This helps a new voter, which may not yet know any
-// other member to ask.
+// instead requests entries from the sender. That request lets a new voter catch up even if it does
+// not yet know any other member.
 func (l *log) onAsk(m *Message) {
 	if m.First > l.chosen+1 {
 		l.ask(m.From)
@@ -183,9 +183,9 @@ func (c *Core) Accepted(i Instance) (Entry, bool) {
 // first membership.
 func (c *Core) Members() Members { return c.log.members }
 
-// Lacking detects that another member has trimmed entries which this member needs. It returns the
-// oldest instance that the other member can still send, or 0 if there is no such gap. If the result
-// stays nonzero, this member needs an application snapshot through instance Lacking-1 or later.
+// Lacking returns 0 unless another member has trimmed entries that this member needs. In that case,
+// Lacking returns the oldest instance that the other member can still send. If the result stays
+// nonzero, this member needs an application snapshot through instance Lacking-1 or later.
 func (c *Core) Lacking() Instance {
 	if c.log.lacking <= c.log.chosen+1 {
 		return 0

@@ -30,8 +30,8 @@ type Member struct {
 	// Moves counts how often Addr has changed. If an outdated copy of the member's disk runs at an
 	// earlier address, this count distinguishes the copy from the real member.
 	Moves uint64 `json:"moves,omitempty"`
-	// Recovery is the token of the member's latest request to resume voting after it lost its
-	// state; see EventAbstain.
+	// Recovery identifies the member's latest request to resume voting. A member makes this request
+	// after it has lost its stored promises or votes; see EventAbstain.
 	Recovery uint64 `json:"recovery,omitempty"`
 }
 

@@ -71,7 +71,7 @@ const (
 	RejectBallot Reject = 2 // a higher ballot is promised: see Promised
 	RejectBehind Reject = 3 // the candidate lacks chosen instances: see Chosen
 	RejectGap    Reject = 4 // entries before First are missing: see Received
-	RejectBlank  Reject = 5 // the sender does not know any membership yet, so it may vote only on the first instance
+	RejectBlank  Reject = 5 // the sender of the rejection knows no membership yet, so it is allowed to vote only on the first instance
 )
 
 var rejectNames = [...]string{"none", "lease", "ballot", "behind", "gap", "blank"}
@@ -97,14 +97,14 @@ type Message struct {
 	Consent  Ballot   // in MsgPreVote and MsgPrepare: the ballot that a leader renounced with MsgHandover; leases granted under that ballot are ignored
 	First    Instance // in MsgPrepare, MsgPromise, MsgLearn and MsgAsk: the start of the range; in MsgAccept: the instance of Entries[0], or the next instance to send; in MsgAccepted: the leader's next instance to send
 	Through  Instance // in MsgAccepted: all entries up to this instance are durable under Ballot
-	Received Instance // in MsgAccepted: all entries up to this instance were received under Ballot, but may not be durable
+	Received Instance // in MsgAccepted: all entries up to this instance were received under Ballot, but might not be durable yet
 	Chosen   Instance // all entries up to this instance are chosen, as far as the sender knows
 	Sent     Time     // in MsgAccept: the leader's send time, which MsgAccepted echoes; in MsgReadIndex and MsgReadAt: a token
-	// Lease is a lease duration. In Accepted and Renewed, it is the duration that the sender
-	// grants, measured on the sender's clock from when it received the request. In Accept and
-	// Renew, a nonzero value signals that the leader honors the durations stated in grants. An
-	// older release sends zero: it always uses Config.Lease, which must be the same on all members
-	// of its cluster.
+	// Lease is a lease duration. In MsgAccepted and MsgRenewed, it is the duration that the sender
+	// grants. The duration counts from when the sender received the request, on the sender's clock.
+	// In MsgAccept and MsgRenew, a nonzero value signals that the leader honors the durations
+	// stated in grants. An older release sends zero and always uses Config.Lease, which must then
+	// be the same on all members.
 	Lease   time.Duration
 	Entries []Entry
 }
@@ -220,8 +220,8 @@ func AppendEntryHeader(b []byte, e *Entry) []byte {
 	return le.AppendUint32(b, uint32(len(e.Data)))
 }
 
-// DecodeMessage reads one message that fills b exactly. The entries' data point
-// into b, which must not be changed afterwards.
+// DecodeMessage decodes one message that fills b exactly. The Data of each entry points into b, so
+// the caller must not change b afterward.
 func DecodeMessage(b []byte) (Message, error) {
 	le := binary.LittleEndian
 	if len(b) < messageHeader {
@@ -300,7 +300,7 @@ func cutEntry(b []byte) (Entry, []byte, error) {
 // in the log.
 func AppendEntry(b []byte, e Entry) []byte { return appendEntry(b, &e) }
 
-// DecodeEntry reads one entry that fills b exactly. Its data points into b.
+// DecodeEntry decodes one entry that fills b exactly. The entry's Data points into b.
 func DecodeEntry(b []byte) (Entry, error) {
 	e, rest, err := cutEntry(b)
 	if err == nil && len(rest) != 0 {

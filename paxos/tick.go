@@ -43,10 +43,12 @@ func (c *Core) tickFollower() {
 // idleHeartbeats is the interval between ticks, in heartbeats, when there is no work to do.
 const idleHeartbeats = 10
 
-// Deadline returns when the next tick is due. The result may change with each event. The interval
-// since the last tick is at least a tenth of a heartbeat. It is at most one heartbeat on a leader,
-// or while the chosen instance has yet to be recorded; otherwise it is at most idleHeartbeats
-// heartbeats. An early tick is harmless; a late tick delays heartbeats or an election.
+// Deadline returns when the next tick is due. The result can change with each event. An early tick
+// is harmless; a late tick delays heartbeats or an election.
+//
+// The interval between ticks is at least a tenth of a heartbeat, and at most idleHeartbeats
+// heartbeats. It is at most one heartbeat if this member leads, or has yet to record its newest
+// chosen instance.
 func (c *Core) Deadline() Time {
 	heartbeat := c.env.cfg.Heartbeat
 	at := c.tickedAt.Add(heartbeat)

@@ -78,8 +78,8 @@ type Entry struct {
 func (e Entry) size() int { return len(e.Data) + entryOverhead }
 
 // entryOverhead is the number of bytes added to each entry's size for memory and message limits.
-// With the default Config.MaxInflight, this keeps a promise within MaxMessageEntries entries, even
-// if the entries are tiny.
+// With the default Config.MaxInflight, the overhead ensures that a MsgPromise has at most
+// MaxMessageEntries entries, even if the entries are tiny.
 const entryOverhead = 64
 
 // RecordKind is the type of a Record.
