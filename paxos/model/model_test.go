@@ -90,7 +90,7 @@ func TestSpinModelChecksProtocol(t *testing.T) {
 			if r.large && !*full {
 				testenv.RunBy(t, "model")
 			}
-			if !*full { // a large search takes gigabytes of memory
+			if !*full { // run in parallel only without the large searches, each of which takes gigabytes of memory
 				t.Parallel()
 			}
 			check(t, r)
