@@ -13,9 +13,9 @@ import (
 // This file implements membership changes. They run on the leader, one at a time. Unless forced, a
 // change is rejected if it would leave the group without a working majority.
 
-// maxBehind is how many instances a member may lag and still count as caught up. It applies to the
-// majority check before a membership change. A member can close a gap of this size almost
-// immediately.
+// maxBehind is the largest lag, in instances, at which a member still counts as caught up. A member
+// can close a gap of this size almost immediately. The majority check before a membership change
+// uses this limit.
 const maxBehind = 10_000
 
 // AddMember adds a member to a group, or changes the role and address of an existing member, and
@@ -263,7 +263,7 @@ func (g *group) checkLiveMajority(ctx context.Context, want paxos.Members) error
 	return nil
 }
 
-// progressTimeout is how long a new leader may take to learn the progress of live members, which
+// progressTimeout is how long a new leader waits to learn the progress of live members, which
 // normally takes a few heartbeats. progressPoll is the interval between checks.
 const (
 	progressTimeout = 2 * time.Second

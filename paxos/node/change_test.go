@@ -87,7 +87,7 @@ func TestChangesThatLoseQuorumAreRejected(t *testing.T) {
 		t.Fatalf("all was refused, and members are %v", roles)
 	}
 	testenv.Eventually(t, "forced removal", func() bool {
-		if n := c.leading(0); n != nil { // if the leader is the member to remove, it first transfers leadership
+		if n := c.leading(0); n != nil { // if the leader is the member to remove, the leader first transfers leadership
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			defer cancel()
 			if err := n.RemoveMemberEvenIfNoMajorityIsLeft(ctx, 0, up); err != nil && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrUnknown) {

@@ -85,9 +85,10 @@ func decodeChunk(b []byte) (p chunk, isChunk bool) {
 }
 
 // assemble returns the application's value for a chosen entry. If the entry is the last chunk of a
-// large value, assemble joins the chunks. ok is false if the entry is an earlier chunk, or if the
-// value is void. The backward search for chunks stops at the given instance, because that instance
-// and all earlier instances belong to other values.
+// large value, assemble searches the log backward for the other chunks, and joins them. The search
+// covers only instances after the given instance, because the rest of the log belongs to other
+// values. The result ok is false if the entry is a chunk other than the last, or if the value is
+// void.
 func (g *group) assemble(e paxos.Entry, through paxos.Instance) (value []byte, ok bool, err error) {
 	p, isChunk := decodeChunk(e.Data)
 	switch {
@@ -189,5 +190,5 @@ func (g *group) proposeChunk(ctx context.Context, p *chunk, lost chan error) err
 }
 
 // errVoid reports that a chunked value is void because other values came between its chunks. It
-// wraps ErrNotLeader, because that error tells the caller that the value has had no effect.
+// wraps ErrNotLeader, because ErrNotLeader tells the caller that the value has had no effect.
 var errVoid = fmt.Errorf("another leader's values came between its chunks: %w", ErrNotLeader)

@@ -14,17 +14,17 @@
 //
 // # What it guarantees
 //
-//   - Each instance has one value, forever and on all members, whatever crashes or pauses, and
-//     whatever messages are lost, duplicated or reordered.
-//   - When Propose returns without error, a majority has the value on disk (fdatasync), and it was
-//     applied here.
+//   - Each instance has one value, forever and on all members, even if nodes crash or pause, and
+//     even if messages are lost, duplicated or reordered.
+//   - When Propose returns without error, a majority has the value on disk (fdatasync), and this
+//     node has applied the value.
 //   - While a Node is open, Apply is called once for each value, in the order of instances, starting
 //     after StateMachine.Applied. After a restart, the new value of Applied decides what is applied
 //     again.
 //   - While LeaseValid is true, no other member can get a value chosen. After Barrier, reading the
 //     local state machine is linearizable.
-//   - Members refuse a node whose disk was replaced, as its promises are lost. Remove it, and add it
-//     again under another id.
+//   - Members refuse a node whose disk was replaced, because that node has lost its promises. Remove
+//     the node, and add it again under another ID.
 //
 // # Membership changes
 //

@@ -14,8 +14,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// gateWidth is the total weight of the semaphore group.gate. A proposer acquires all of this weight
-// to keep other proposers from queuing values.
+// gateWidth is the total weight of the semaphore group.gate. The proposer of a chunked value
+// acquires the whole weight, to keep other proposers from queuing values.
 const gateWidth = 1 << 30
 
 // callSize is the approximate memory use of a proposal, excluding its value.
@@ -39,7 +39,7 @@ type outcome struct {
 	instance paxos.Instance
 	result   any
 	err      error
-	apply    bool // marks a request instead of a result: the proposer must apply the chosen values, then wait again
+	apply    bool // if true, this is not a result: the proposer must apply the chosen values itself, and then wait again
 }
 
 var calls = sync.Pool{New: func() any { return &call{done: make(chan outcome, 1)} }}
@@ -355,7 +355,7 @@ func (g *group) applyEntry(e paxos.Entry) (outcome, error) {
 		return outcome{}, err
 	}
 	if !ok {
-		return outcome{err: errVoid}, nil // only the last chunk has a waiting proposer
+		return outcome{err: errVoid}, nil // no value is complete here; a proposer sees this error only if the entry is its last chunk
 	}
 	result := g.opt.Machine.Apply(e.Instance, value)
 	g.machineAt.Store(uint64(e.Instance))

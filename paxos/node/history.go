@@ -8,8 +8,8 @@ import (
 )
 
 // history records the memberships that a group has had since its state machine was opened or
-// restored. It is kept because a snapshot must include the membership that was in effect at the
-// snapshot's instance.
+// restored. The group needs this history because a snapshot must include the membership that was in
+// effect at the snapshot's instance.
 type history struct {
 	base   paxos.Instance // the state machine's applied instance when the history began
 	known  paxos.Instance // the log's last chosen instance when the history began
@@ -55,9 +55,9 @@ func (h *history) readAhead(read func(paxos.Instance) (paxos.Entry, error)) erro
 	return nil
 }
 
-// add records a membership change that was applied at instance i. The change may already have been
-// chosen when the history began. In that case, the history's initial membership was not yet in
-// effect at h.base, so add drops it.
+// add records a membership change that was applied at instance i. If that change was already chosen
+// when the history began, the history's initial membership was not yet in effect at h.base. In that
+// case, add drops the initial membership.
 func (h *history) add(i paxos.Instance, data []byte) {
 	ms, err := paxos.DecodeMembers(data)
 	if err != nil {

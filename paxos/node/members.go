@@ -52,10 +52,10 @@ func (g *group) followMembers() {
 	}
 }
 
-// bootstrap writes the first membership of the group. Only the first voter writes it, once all
+// bootstrap writes the first membership of the group. Only the first voter does this, once all
 // initial members are up and blank (without a membership). If some members already have a
-// membership, a blank node waits instead. Those members then send the membership to the blank node,
-// or refuse the node because it originally joined with a different log.
+// membership, the first voter waits instead. Those members either send it the membership, or refuse
+// it because it originally joined with a different log.
 func (g *group) bootstrap() {
 	n := g.node
 	list := n.opt.Members

@@ -147,8 +147,8 @@ func (c *cluster) stop(id paxos.NodeID) {
 // testTimeout bounds every wait in these tests, and allows for a busy machine.
 const testTimeout = 3 * time.Minute
 
-// longLease outlasts scheduling delays on a busy machine. It is for tests in which no leader fails
-// without transferring leadership.
+// longLease is a lease duration that outlasts scheduling delays on a busy machine. It suits tests
+// that never have to wait for a lease to expire.
 const longLease = 30 * time.Second
 
 func testContext(t *testing.T) context.Context {
@@ -174,7 +174,7 @@ func (c *cluster) leading(g paxos.Group) *Node {
 }
 
 // propose proposes the given number of values, one after the other, and waits until each is chosen.
-// It returns an instance at or after the last value.
+// It returns the instance of the last value, or a later instance.
 func (c *cluster) propose(g paxos.Group, from, count uint64) paxos.Instance {
 	c.t.Helper()
 	var last paxos.Instance
@@ -354,7 +354,7 @@ func TestCheckpointsTrimOnlyEntriesThatAllMembersHave(t *testing.T) {
 	}
 	c.propose(0, next, 30)
 	got, err := lead.Trim(0, st.Chosen+25)
-	has := lead.durable.of(down, 0) // allow for the stopped node's last announcement, which may have only just arrived
+	has := lead.durable.of(down, 0) // read this after Trim, because the stopped node's last announcement might have only just arrived
 	if err != nil || got > has {
 		t.Fatalf("trimmed through %d (%v), the stopped node has %d", got, err, has)
 	}

@@ -118,7 +118,7 @@ func (g *group) describeSnapshot(s Snapshotter) (offer, error) {
 // the other members have trimmed.
 func (g *group) restoreWhenStuck(s Snapshotter) {
 	n := g.node
-	var stuck paxos.Instance // first missing instance, if the previous check found it trimmed on other members; otherwise 0
+	var stuck paxos.Instance // the first instance that this member lacks, if the previous poll found that other members have trimmed it; otherwise 0
 	for range retry.Every(n.ctx, announceEvery) {
 		st, err := g.log.Status(n.ctx)
 		switch {
@@ -126,7 +126,7 @@ func (g *group) restoreWhenStuck(s Snapshotter) {
 			stuck = 0
 			continue
 		case stuck != st.Chosen+1:
-			stuck = st.Chosen + 1 // wait for one more check: a member that still has the entries may send them
+			stuck = st.Chosen + 1 // wait for one more poll, because another member might still have the entries and send them
 			continue
 		}
 		if err := g.restoreFromAny(s, st.Leader, st.Chosen); err != nil {
@@ -197,9 +197,9 @@ func (g *group) restore(s Snapshotter, from paxos.NodeID, o offer) error {
 	if err := s.Restore(n.ctx, o.Through, o.Reference); err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
-	// Install the snapshot in the log before publishing the applied instance, so that a reader that
-	// sees an instance as applied also sees its membership. Record the state machine's position
-	// even if Install fails, so that nothing is applied twice.
+	// Install the snapshot in the log before publishing the applied instance. A reader that sees an
+	// instance as applied then also sees the membership at that instance. Record the state
+	// machine's position even if Install fails, so that nothing is applied twice.
 	err := g.log.Install(n.ctx, o.Through, o.Members)
 	g.history.begin(o.Through, o.Through, o.Members)
 	g.saved.Store(uint64(o.Through))

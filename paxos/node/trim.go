@@ -97,7 +97,7 @@ func (n *Node) Trim(id paxos.Group, through paxos.Instance) (paxos.Instance, err
 func (g *group) trim(through paxos.Instance) paxos.Instance {
 	n := g.node
 	through = min(through, paxos.Instance(g.machineAt.Load()), n.durable.of(n.opt.ID, g.opt.ID))
-	held := through // the trim point, which is lowered below to keep the values that other members still lack
+	held := through // the trim point; the loop below lowers it, to keep the values that other members still lack
 	for _, m := range g.log.Leader().Members.List {
 		held = min(held, n.durable.of(m.ID, g.opt.ID))
 	}
