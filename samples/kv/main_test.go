@@ -137,7 +137,7 @@ func TestLaggingNodeFetchesSnapshot(t *testing.T) {
 	if _, v := all[2].do("GET", all[2].http[2], "/key4?stale", ""); v != "64"+value {
 		t.Fatalf("after the snapshot the node has %.10q", v)
 	}
-	all[1].end() // from here on, a quorum needs the restored node
+	all[1].end() // stop another node, so that the restored node is needed for a quorum
 	put(65, 70)
 	all[1].start()
 	all[2].want("GET", all[2].http[2], "/key3", "", 200, "68"+value)

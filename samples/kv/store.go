@@ -92,7 +92,7 @@ func (s *store) Apply(i paxos.Instance, value []byte) any {
 	defer s.mu.Unlock()
 	s.at = i
 	if err != nil {
-		return changed{} // invalid values are never proposed, and every member would ignore them in the same way
+		return changed{} // ignore an invalid value, as every member does; this sample never proposes one
 	}
 	before := s.data[c.Key]
 	switch {
@@ -131,8 +131,8 @@ func (s *store) Snapshot() (paxos.Instance, []byte, error) {
 	return s.saved, []byte(s.url), nil
 }
 
-// Restore implements node.Snapshotter by fetching another node's snapshot file. It fails if that
-// node has replaced the file with a newer snapshot since it returned the reference.
+// Restore implements node.Snapshotter by fetching another node's snapshot file. Restore fails if
+// the other node has meanwhile replaced that file with a newer snapshot.
 func (s *store) Restore(ctx context.Context, through paxos.Instance, reference []byte) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, string(reference), nil)
 	if err != nil {
