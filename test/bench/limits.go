@@ -18,8 +18,8 @@ import (
 )
 
 // memoryOptions returns the mysqld options that determine how a server caches data. If memory is
-// limited, all systems use the page cache, as PhxSQL does. With O_DIRECT, a server would leave part
-// of its memory allowance unused.
+// limited, the options make every system use the page cache, as PhxSQL does. With O_DIRECT, a
+// server would leave part of its memory allowance unused.
 func (e *environment) memoryOptions() string {
 	options := fmt.Sprintf("innodb_buffer_pool_size=%d\n", int64(e.bufferPool))
 	if e.memory > 0 {
@@ -103,8 +103,8 @@ func ownCgroup(controller string) (string, error) {
 	return "", fmt.Errorf("find the %s controller: it is not mounted as cgroup v1", controller)
 }
 
-// within calls f in a thread that belongs to the cgroups, so that any process that f starts is
-// limited from its first allocation.
+// within calls f in a thread that belongs to the cgroups. If f starts a process, the limits
+// therefore apply to that process from its first memory allocation.
 func (groups cgroups) within(f func() error) (err error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

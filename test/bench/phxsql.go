@@ -197,9 +197,9 @@ func (s *phxsql) pids() ([][]int, error) {
 	return all, nil
 }
 
-// drain waits until the followers have applied all transactions. As for the other systems, it
-// queries the MySQL servers directly. The agents' status is not used, because it can be a second
-// old.
+// drain waits until the followers have applied all transactions. It queries the MySQL servers
+// directly, as the benchmark does for the other systems. The agents' status is not used, because it
+// can be a second old.
 func (s *phxsql) drain(ctx context.Context) error {
 	if self, err := s.master.Self(ctx); err != nil || !self.Master {
 		return errors.Join(fmt.Errorf("node %d is no longer the master:\n%s", s.master.ID, s.master.LogTail()), err)

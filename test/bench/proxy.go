@@ -31,10 +31,10 @@ type cost struct {
 	cpu     float64 // microseconds of CPU time per query
 }
 
-// runProxyComparison compares a node's agent with HAProxy, by their CPU time per point select.
+// runProxyComparison compares the agent's proxy with HAProxy, by their CPU time per point select.
 // HAProxy forwards TCP to a standalone server. Both proxies are measured without TLS and with TLS
-// termination. The benchmark then measures the agent's memory use for idle sessions, and its effect
-// on write throughput.
+// termination. The benchmark then measures the agent's memory use for idle sessions, and the
+// agent's effect on write throughput.
 func runProxyComparison(ctx context.Context, e *environment) error {
 	s, dir := e.settings, e.dir
 	path, err := findHAProxy()

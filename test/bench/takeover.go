@@ -88,8 +88,8 @@ func (e *environment) takeOver(ctx context.Context, name string) error {
 	return measure("restart", first)
 }
 
-// refill makes each server store the rows on different pages, by replacing the cloned rows with
-// concurrently inserted rows. It then restarts the cluster with empty caches.
+// refill replaces the cloned rows with concurrently inserted rows, so that the page layout differs
+// between the servers. It then restarts the cluster with empty caches.
 func (e *environment) refill(ctx context.Context, s *phxsql) error {
 	const clients, batch = 16, 50
 	for table := 1; table <= e.tables; table++ {
