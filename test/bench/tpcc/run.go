@@ -67,7 +67,8 @@ type terminal struct {
 	err  error
 }
 
-// errUnusedItem rolls back one New-Order transaction in a hundred (clause 2.4.2.3).
+// errUnusedItem is the deliberate error with which 1% of the New-Order transactions are rolled back
+// (clause 2.4.2.3).
 var errUnusedItem = errors.New("the item number is not valid")
 
 const (

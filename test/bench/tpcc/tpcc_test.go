@@ -11,8 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// Concurrent transactions keep an unmodified MySQL server consistent, and Check detects a violation
-// of each condition.
+// The consistency conditions must hold after concurrent transactions on an unmodified MySQL server.
+// Check must also detect a deliberate violation of each condition.
 func TestConsistencyConditions(t *testing.T) {
 	ctx, seed := t.Context(), testenv.Seed(t, 1)
 	server := mysqltest.Start(t, mysqltest.Options{})
