@@ -12,8 +12,8 @@ import (
 	"github.com/phxsql/phxsql/test/mysqlsuite"
 )
 
-// startServers starts a cluster and a single server. The returned function stops them, even if only
-// one of them was started.
+// startServers starts a cluster and a single server. The returned function stops whatever was
+// started, and is safe to call after an error.
 func startServers(ctx context.Context, dir string) (both []target, end func(), err error) {
 	end = func() {}
 	program := filepath.Join(dir, "phxsql")
