@@ -184,7 +184,8 @@ func (b *bench) switchOver(ctx context.Context) error {
 	return b.cluster.WaitServing(ctx)
 }
 
-// kill kills the master. If the clients are connected to that node, it switches over first.
+// kill kills the master. If the master is the node to which the clients are connected, kill first
+// runs a switchover, and then kills the new master.
 func (b *bench) kill(ctx context.Context) error {
 	if err := b.cluster.WaitServing(ctx); err != nil {
 		return err

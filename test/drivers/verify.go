@@ -134,7 +134,7 @@ func (p *pool) readResults(out io.Reader) error {
 	return lines.Err()
 }
 
-// awaitProgress waits until each client has completed five more operations, as many as there are
+// awaitProgress waits until each client has completed five more operations. Five is the number of
 // operation types.
 func awaitProgress(ctx context.Context, pools []*pool) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)

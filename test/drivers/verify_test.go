@@ -16,7 +16,7 @@ func TestVerifyComparesResultsWithStoredRows(t *testing.T) {
 	for _, x := range []struct {
 		id            int64
 		result        string
-		stored, valid []string // lists of stored part numbers to try, and the lists among them that verify must accept
+		stored, valid []string // each item is a list of part numbers; the test tries every item of the first field, and verify must accept only the items of the second
 	}{
 		{5, "", []string{"", "1", "1,1"}, []string{"1"}},
 		{5, carriedOut, []string{"", "1", "1,1"}, []string{"1"}},
