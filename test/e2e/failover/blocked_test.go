@@ -75,7 +75,7 @@ func failOverWithLock(t *testing.T, ctx context.Context, c *drill.Cluster, lock 
 // XA transaction has locked. The follower must still apply a write to the first table, and the XA
 // ROLLBACK that follows that write.
 func TestAbandonedLockWaitDoesNotBlockFollower(t *testing.T) {
-	testenv.OnlyLong(t) // it lasts until the client's lock wait times out
+	testenv.OnlyLong(t) // the test lasts until the client's lock wait times out
 	c := fixture.Start(t, drill.Options{})
 	ctx := fixture.Timeout(t, 4*time.Minute)
 	if err := c.Exec(ctx, "CREATE DATABASE w", "CREATE TABLE w.a (id INT PRIMARY KEY)", "CREATE TABLE w.b (id INT PRIMARY KEY)"); err != nil {

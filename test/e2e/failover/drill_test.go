@@ -28,7 +28,7 @@ const (
 // a bug, add its seed here.
 var drillSeeds = []uint64{
 	4,
-	1750505289, // a COMMIT loses its response, and no master is elected within proxy.connect_timeout
+	1750505289, // with this seed, the response to a COMMIT is lost, and no master is elected within proxy.connect_timeout
 }
 
 // drillLength is the number of faults that each drill injects.

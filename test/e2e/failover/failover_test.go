@@ -32,7 +32,7 @@ func TestNothingAcknowledgedIsLost(t *testing.T) {
 		s.Run(k.fault.Name, func(t *testing.T, c *drill.Cluster) { fixture.InjectUnderLoad(t, c, k.fault, k.times) })
 	}
 	s.Run("readers of the binary log", func(t *testing.T, c *drill.Cluster) {
-		fixture.InjectUnderLoad(t, c, drill.KillMaster, 1) // ensures that the readers experience a failover, even on a new cluster
+		fixture.InjectUnderLoad(t, c, drill.KillMaster, 1) // kill the master, so that the readers experience a failover even if the shared cluster is new
 		binlogReaders(t, c, replica, reader)
 	})
 }

@@ -143,7 +143,7 @@ func outageWithTwoElections(t *testing.T, c *drill.Cluster) {
 	err := drill.Eventually(ctx, func() error {
 		asked := time.Now()
 		st, err := c.Status(ctx)
-		if err != nil || st.Outage == nil { // a slow poll can miss the outage, because the promotion ends the session that holds the lock
+		if err != nil || st.Outage == nil { // the outage might be over before a slow poll sees it, because the promotion ends the session that holds the lock
 			return errors.Join(err, c.MasterBesides(ctx, old))
 		}
 		lasted = asked.Sub(killed)

@@ -9,8 +9,8 @@ import (
 )
 
 // TestNoAcknowledgementWithoutQuorum kills both followers, and checks that a commit waits until a
-// follower returns. The commit must wait even beyond ten seconds, after which MySQL by default
-// falls back to asynchronous replication. The test uses a lease longer than ten seconds, so that
+// follower returns. By default, MySQL falls back to asynchronous replication after ten seconds; the
+// commit must keep waiting beyond that time. The test uses a lease longer than ten seconds, so that
 // only the missing quorum keeps the commit waiting.
 func TestNoAcknowledgementWithoutQuorum(t *testing.T) {
 	fixture.Parallel(t)

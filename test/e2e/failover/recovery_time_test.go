@@ -140,7 +140,7 @@ func (k recoveryCase) inject(ctx context.Context, t *testing.T, c *drill.Cluster
 	if k.statement == "" {
 		check(w.AtFullSpeed(ctx, fault))
 	} else {
-		check(fault()) // inject at once: a burst of writes first would give the followers time to apply the statement
+		check(fault()) // inject the fault without the usual burst of writes, which would give the followers time to apply the statement
 	}
 	check(drill.Eventually(ctx, func() error { return c.MasterBesides(ctx, old) }))
 	check(w.WaitAck(ctx, time.Now()))

@@ -178,8 +178,8 @@ func TestSwitchoverPause(t *testing.T) {
 			w.lap()
 			_, err = c.Run(ctx, "switchover", "--to", strconv.Itoa(fixture.OtherNode(c, master).ID))
 			if err != nil && strings.Contains(err.Error(), "has not executed enough") && refused < times/5 {
-				// Tolerate a refused switchover. On a busy machine, the followers fall behind the
-				// clients' writes, so the refusal is correct.
+				// Tolerate a refused switchover. On a busy machine, the followers cannot keep up
+				// with the clients' writes, so the refusal is correct.
 				refused++
 				stop()
 				fixture.RequireConverged(t, c)

@@ -12,9 +12,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// warmFollowers waits until each server's buffer pool dump lists the pages of a new table. A
-// follower's mysqld never writes a dump itself, so a follower's dump must have come from the
-// master.
+// warmFollowers checks that the followers receive the master's buffer pool dump. It creates a
+// table, and waits until each server's dump lists the table's pages. A follower's mysqld never
+// writes a dump itself, so a follower's dump must have come from the master.
 func warmFollowers(t *testing.T, c *drill.Cluster) {
 	fillTable(t, c, "cached", "id INT PRIMARY KEY, k INT, c VARCHAR(200)", 2000)
 	ctx := fixture.Timeout(t, 3*time.Minute)
