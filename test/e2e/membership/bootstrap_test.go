@@ -72,8 +72,8 @@ func autoNodes(t *testing.T) ([]*autoNode, []string) {
 }
 
 // startBlank starts the node without a node ID. To save CPU time, the node gets an initialized
-// MySQL data directory, except in the long suite. A real node is in the same state if it crashes
-// just before it creates a cluster.
+// MySQL data directory, except in the long suite. This starting state is realistic: a crash just
+// before a node creates a cluster leaves the same state.
 func (n *autoNode) startBlank() {
 	fixture.NoError(n.t, os.RemoveAll(n.dir))
 	if !testenv.Long() {
@@ -179,7 +179,7 @@ func TestClusterBootstrapsAndHealsAutomatically(t *testing.T) {
 	c.await("/readyz", `"ok":false`)
 
 	// Restore one of the two lost disks, which gives the cluster a quorum again. The node whose
-	// disk is still lost then joins as a new member, and replaces its own former membership.
+	// disk is still lost must join under a new ID, and replace the member that it used to be.
 	a.kill()
 	b.kill()
 	fixture.NoError(t, os.RemoveAll(b.dir))

@@ -36,8 +36,8 @@ func TestMembershipChangesUnderLoad(t *testing.T) {
 	w := fixture.Load(t, c)
 	ctx := fixture.Timeout(t, 5*time.Minute)
 	fixture.FillAndPurgeLog(t, c, 8)
-	// Restart the node to clear its in-memory log cache. The log on disk is purged, so new nodes
-	// must then clone the data.
+	// Restart the node to clear its in-memory log cache. The log on disk is already purged, so
+	// after the restart a new node can get the data only by cloning.
 	if err := w.AtFullSpeed(ctx, c.Nodes[0].KillAll); err != nil {
 		t.Fatal(err)
 	}
@@ -197,7 +197,7 @@ func joinTokens(t *testing.T, c *drill.Cluster) {
 		_, err := ask(c.Nodes[0], &made, "token", "create", "--role", "learner")
 		return err
 	})
-	eventually(func() error { // waits until the other node has applied the log entry
+	eventually(func() error { // retry until the second node has applied the log entry that creates the token
 		var list api.TokenList
 		out, err := ask(c.Nodes[1], &list, "token", "list")
 		if err != nil {

@@ -103,8 +103,8 @@ func TestClusterIsForkedOrMovedFromDiskCopies(t *testing.T) {
 	startNodes(nodes)
 	awaitVoters(t, nodes, 1, 2, 3)
 
-	// The copied disks may start only after they are forked into a separate cluster. The fork must
-	// not affect the original cluster or its backups.
+	// Nodes on the copied disks must refuse to start until the copies are forked into a separate
+	// cluster. The fork must not affect the original cluster or its backups.
 	for i, c := range copies {
 		c.requireOutput("phxsql fork --from "+original, "server")
 		c.requireOutput("is still up", "member", "move", "--from", hosts[i])
@@ -168,9 +168,10 @@ func TestClusterIsForkedOrMovedFromDiskCopies(t *testing.T) {
 	moved[0].await("/readyz", "creation_refused")
 }
 
-// A member's disk is reverted to a snapshot, and no running member can detect the reversion. The
-// cluster therefore writes a second history that conflicts with the original history. When the
-// member with the original history returns, it must be fenced.
+// The test reverts a member's disk to a snapshot, at a time when no running member can detect the
+// reversion. The running members therefore write a second history of the log, which conflicts with
+// the original history. Another member, which was down, still has the original history. When that
+// member returns, it must be fenced.
 func TestMemberWithConflictingHistoryIsFenced(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
@@ -192,7 +193,7 @@ func TestMemberWithConflictingHistoryIsFenced(t *testing.T) {
 	unaware := first.Dir() + ".snapshot"
 	fixture.NoError(t, drill.SaveDisk(ctx, first, unaware))
 	for round := range 3 {
-		if round == 1 { // make the node forget that it is fenced; the other members now refuse it, so it cannot compare the histories itself
+		if round == 1 { // revert the node's disk, so that it forgets that it is fenced; it must be fenced again, although the other members refuse its connections and it cannot compare histories itself
 			fixture.NoError(t, drill.RevertDisk(ctx, first, unaware))
 		}
 		fixture.NoError(t, first.Start())

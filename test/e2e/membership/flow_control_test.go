@@ -14,9 +14,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestFlowControlThrottlesCommits lets the mysqld of both followers run for only 5% of the time.
-// Commits on the master slow down but continue, and the throttling ends when the followers keep up
-// again.
+// TestFlowControlThrottlesCommits suspends the mysqld of both followers for 95% of the time.
+// Commits on the master must slow down but continue. The throttling must end when the followers
+// keep up again.
 func TestFlowControlThrottlesCommits(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := fixture.Start(t, drill.Options{Extra: "[flow]\nmax_lag = \"2s\"\n"})

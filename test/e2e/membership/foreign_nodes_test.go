@@ -248,7 +248,8 @@ func duplicateNode(t *testing.T, c *drill.Cluster, n *drill.Node) {
 		t.Fatal(err)
 	}
 	// Remove the address that is recorded in the copied directory. This simulates a second machine
-	// with the same host name, a case that the address check cannot detect.
+	// with the same host name, where the recorded address would not reveal that the directory is a
+	// copy.
 	fixture.NoError(t, os.Remove(filepath.Join(dir, "address.json")))
 	s := newForeignNode(t, n.ID, dir, filepath.Join(filepath.Dir(n.Config()), "cluster.secret"))
 	end := s.run(t, "server")
@@ -260,7 +261,8 @@ func duplicateNode(t *testing.T, c *drill.Cluster, n *drill.Node) {
 	}
 }
 
-// wiped starts a member with an empty disk.
+// wiped restarts a member with an empty disk. Both that member and the cluster status must report
+// the problem wrong_log.
 func wiped(t *testing.T, c *drill.Cluster, n *drill.Node) {
 	if err := n.KillAll(); err != nil {
 		t.Fatal(err)

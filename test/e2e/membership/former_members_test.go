@@ -122,7 +122,7 @@ func (f *formerMember) checkPeerPortRejects(t *testing.T, who string, at *drill.
 	}
 	err = drill.Eventually(fixture.Timeout(t, time.Minute), func() error {
 		p := tr.Status().Peers[0]                  // the only peer
-		if p.Connected && int(m.ID) != f.node.ID { // a member that was just removed may connect to learn of its removal
+		if p.Connected && int(m.ID) != f.node.ID { // a just-removed member is allowed to connect under its own ID, so that it can learn of its removal
 			t.Fatalf("%s, the peer port accepts the connection", who)
 		}
 		if p.Reason != want {

@@ -73,7 +73,7 @@ func TestDamagedMemberIsRebuilt(t *testing.T) {
 }
 
 // TestBothFollowersAreRebuilt makes both followers need a rebuild at the same time. Only the master
-// has good data, so neither follower may wait to clone the other follower.
+// has good data, so both followers must clone the master instead of waiting for each other.
 func TestBothFollowersAreRebuilt(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})

@@ -107,10 +107,10 @@ func watchReads(t *testing.T, c *drill.Cluster, n *drill.Node) func() int {
 	return func() int { cancel(); return <-seen }
 }
 
-// TestUnverifiedCloneServesNoReadsWhileMasterIsDown kills the master while the only other data node has cloned data
-// that is not yet verified. That node has a quorum with the witness, but must serve no reads and
-// must report the reason. When the killed node returns, it becomes the master again, and the cloned
-// data is verified.
+// TestUnverifiedCloneServesNoReadsWhileMasterIsDown kills the master while the data on the only
+// other data node is an unverified clone. That node has a quorum with the witness, but must serve
+// no reads and must report the reason. When the killed node returns, it becomes the master again,
+// and the clone is verified.
 func TestUnverifiedCloneServesNoReadsWhileMasterIsDown(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := fixture.Start(t, drill.Options{Nodes: 2, Extra: fixture.SmallLog + "[audit]\nprove_rate = 100\n"}) // verification takes about 40 seconds
@@ -174,9 +174,9 @@ func expectState(t *testing.T, n *drill.Node, want api.State) {
 	}
 }
 
-// TestJoinChoosesFasterOfCloneAndReplay joins two nodes while nothing has been purged from the log.
-// The node with a low estimated replay rate must clone a member, and the node with a high rate must
-// replay the log. Both nodes end up with the same data.
+// TestJoinChoosesFasterOfCloneAndReplay adds two nodes to a cluster that has purged nothing from
+// its log. One node is configured with a low estimated replay rate, and must clone a member. The
+// other node has a high rate, and must replay the log. Both nodes must end up with the same data.
 func TestJoinChoosesFasterOfCloneAndReplay(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := fixture.Start(t, drill.Options{Nodes: 1, Extra: "[copy]\nreplay_rate = \"16KiB\"\n"})
