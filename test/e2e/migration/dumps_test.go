@@ -81,7 +81,7 @@ func dumpEverything(t *testing.T, ctx context.Context, c *drill.Cluster) {
 		if got := fixture.MySQLClient(t, ctx, c, c.Nodes[0].RW, text+"\nCALL zzz.p(); SHOW EVENTS IN zzz;", tls); !strings.HasPrefix(got, "7\nzzz\te\t") {
 			t.Errorf("%s: %q", tls, got)
 		}
-		if tls == tlsModes[1] { // the dump's DROP USER must remove this privilege
+		if tls == tlsModes[1] { // grant an extra privilege, which must disappear when the dump runs DROP USER
 			fixture.MySQLClient(t, ctx, c, c.Nodes[0].RW, "CREATE USER mover; GRANT INSERT ON *.* TO mover;")
 		}
 		if got := fixture.MySQLClient(t, ctx, c, c.Nodes[0].RW, accounts+"\nSHOW GRANTS FOR mover;", tls); !strings.Contains(got, "GRANT SELECT, PROCESS ON *.*") {
@@ -192,8 +192,8 @@ func lostPassword(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	}
 }
 
-// noLocalStatements checks statements that would make members diverge. Unless they are part of a
-// dump, they must be rejected rather than ignored.
+// noLocalStatements runs statements that would make members diverge. Outside a dump, the cluster
+// must reject these statements rather than ignore them.
 func noLocalStatements(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	for _, ask := range []string{"SET sql_log_bin = 0; DROP DATABASE aaa", "SET GLOBAL gtid_purged = ''"} {
 		cmd := fixture.Engine.Command(ctx, "mysql", append(fixture.ClientArgs(t, c, c.Nodes[0].RW), tlsModes[0], "-e", ask)...)

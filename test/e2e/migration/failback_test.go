@@ -18,8 +18,8 @@ import (
 )
 
 // After a migration, the former source server replicates from the cluster, during a normal workload
-// and a failover. Its replication stops at a statement that it cannot apply. Finally, the source
-// server becomes the writable server again, with the same data as the cluster.
+// and a failover. The server's replication then stops at a statement that the server cannot apply.
+// Finally, the source server becomes the writable server again, with the same data as the cluster.
 func TestFailback(t *testing.T) {
 	fixture.Parallel(t)
 	for _, series := range []string{"5.7", "8.0", "8.4"} {
@@ -87,7 +87,7 @@ func (r *failbackRun) run() {
 	r.refusedAfterApplyError(to)
 	fixture.MustRun(t, r.ctx, r.cluster, "failback", "start", "--to", to) // the source server resumes from its current position
 	r.write("INSERT INTO shop.t (id) VALUES (4)")
-	if r.legacy { // by default, a replica without GTIDs is not crash-safe
+	if r.legacy { // stop replication before the restart, because by default a replica without GTIDs is not crash-safe
 		r.source.Exec(t, "STOP SLAVE")
 	} else if !r.gtids {
 		r.source.Exec(t, "STOP REPLICA")
@@ -140,9 +140,9 @@ func (r *failbackRun) write(statements ...string) {
 }
 
 // replicateManually sets up replication from the cluster to the source server, as the manual
-// describes. The log from before the cut-over holds the initial copy, so the cluster must never
-// send it. The cluster refuses a start position in that part of the log, and GTID auto-positioning
-// skips that part.
+// describes. The cluster must never send the part of its log from before the cut-over, because that
+// part holds the initial copy of the source server's data. The cluster refuses a start position in
+// that part, and GTID auto-positioning skips that part.
 func (r *failbackRun) replicateManually() {
 	st, err := api.GetFollowStatus.Call(r.ctx, r.cluster.API())
 	if err != nil {

@@ -16,7 +16,7 @@ type faultProxy struct {
 
 	mu          sync.Mutex
 	cut         bool
-	remaining   int64         // bytes that the server must still send to fire the trigger; 0 if no trigger is set
+	remaining   int64         // bytes that the server must still send before the channel done is closed; 0 if no countdown is running
 	cutWhenDone bool          // cut the connections when remaining reaches 0
 	done        chan struct{} // closed when remaining reaches 0
 	conns       map[net.Conn]bool

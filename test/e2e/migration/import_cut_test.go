@@ -100,7 +100,8 @@ func (m *partitionedImport) awaitOtherLeader(than *drill.Node) {
 	}
 }
 
-// partitionTime is the duration of a partition when there is no event to wait for.
+// partitionTime is how long a partition lasts if the test has no event to wait for before healing
+// it.
 const partitionTime = 2 * time.Second
 
 // TestImportSurvivesPartitions injects partitions in each step of a migration. It separates the

@@ -14,7 +14,7 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// A table may be altered after the cut-over has run its checks, but before writes on the source
+// The test alters a table after the cut-over has run its checks, but before writes on the source
 // server stop. The cut-over must also compare the rows of that altered table.
 func TestCutOverComparesTablesAlteredAfterInitialChecks(t *testing.T) {
 	fixture.Parallel(t)

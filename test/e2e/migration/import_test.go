@@ -42,7 +42,7 @@ func TestImportWithOneCommand(t *testing.T) {
 	w := startWriter(t, old.Addr)
 	run(`"name": "fewer_privileges"`, "import", "--from", from, "--exclude", "shop.cache", "--check", "-o", "json")
 	run("phxsql import finish", "import", "--from", from, "--exclude", "shop.cache")
-	old.exec("INSERT INTO shop.cache VALUES (1)") // this table is neither replicated nor compared
+	old.exec("INSERT INTO shop.cache VALUES (1)") // the import excludes this table, so the row is neither replicated nor compared
 	run("following", "import", "status")
 	w.end()
 	before := w.acked.Load()

@@ -52,9 +52,10 @@ func (m *migration) failBack(events inventory.Inventory) {
 }
 
 // startFailback starts the failback. If the failback is refused because the source server has
-// committed transactions since the cut-over, startFailback retries with --force. These transactions
+// committed transactions since the cut-over, startFailback retries with --force. Some transactions
 // are expected: even a read-only server logs FLUSH statements, and logs the emptying of its MEMORY
-// table after a restart. The comparison after the failback finds any other change.
+// table after a restart. If the source server has made any other change, the comparison after the
+// failback finds it.
 func (m *migration) startFailback() {
 	args := []string{"failback", "start", "--to", authorUser + "@" + m.from.addr}
 	out, err := m.to.Run(m.ctx, args...)

@@ -34,8 +34,8 @@ var (
 )
 
 var forMySQL57 = strings.NewReplacer(
-	"CAST(y AS JSON)", "CAST(id AS JSON)", "x''", "x'00'", // later releases cannot create these values, so the initial copy refuses them
-	"CHARACTER SET ascii", "CHARACTER SET latin1", // MySQL 5.7 accepts non-ASCII bytes in such columns, which the import's check refuses
+	"CAST(y AS JSON)", "CAST(id AS JSON)", "x''", "x'00'", // replace values that later releases cannot create, because the initial copy refuses those values
+	"CHARACTER SET ascii", "CHARACTER SET latin1", // avoid ascii columns: MySQL 5.7 accepts non-ASCII bytes in them, and the import's check refuses those bytes
 	"DEFAULT ENCRYPTION 'N'", "", // MySQL 5.7 can lose a table in crash recovery after a RENAME TABLE into a missing database
 )
 
@@ -204,13 +204,13 @@ func (l *sourceLoad) omits(text string) bool {
 	if omit, _ := regexp.MatchString(*migrationOmit, text); omit && *migrationOmit != "" {
 		return true
 	}
-	if l.source.cluster != nil && strings.Contains(text, "DISABLE ON") { // the next promotion of a master would enable this event
+	if l.source.cluster != nil && strings.Contains(text, "DISABLE ON") { // omit this statement, because the next promotion of a master would enable the disabled event
 		return true
 	}
 	if strings.Contains(text, "SPATIAL KEY") && !strings.Contains(text, "PRIMARY KEY") { // MySQL's applier cannot find the rows of this kind of table
 		return true
 	}
-	// Also omit statements whose object names MySQL's own replication would change; see
+	// Also omit a statement if MySQL's own replication would change an object name in it; see
 	// statements.Letters.
 	return neverOnSource.MatchString(text) || !utf8.ValidString(text) && strings.Contains(text, statements.Letters+".`")
 }

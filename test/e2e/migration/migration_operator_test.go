@@ -39,7 +39,7 @@ func (m *migration) check() {
 	m.dropInvalidViews()
 	out, err := m.to.Run(m.ctx, m.importArgs("--check")...)
 	if err != nil && (len(m.load.divided) > 0 || strings.Contains(out, "."+statements.Evaluated)) {
-		out, err = m.to.Run(m.ctx, m.importArgs("--check", "--accept", "generated_values")...) // if rows differ as a result, importAgain repeats the import
+		out, err = m.to.Run(m.ctx, m.importArgs("--check", "--accept", "generated_values")...) // if the generated values turn out to differ, importAgain repeats the import
 	}
 	m.mustRun(out, err)
 }
@@ -199,8 +199,8 @@ func (m *migration) leader() (leader *drill.Node) {
 }
 
 // catchUp waits until the cluster has applied all transactions that the source server has committed
-// so far. The whole load must replicate without operator intervention, except for rows that each
-// server computes differently; see pausedAtComputedRows.
+// so far. The whole load must replicate without operator intervention. The only exception is a row
+// that the source server and the cluster compute differently; see pausedAtComputedRows.
 func (m *migration) catchUp() {
 	arrived := m.ledger.has(fixture.OpenAs(m.t, m.to.Nodes[0].RO, m.to.User, m.to.Password), m.ledger.awaitWrite(m.from.addr))
 	for range retry.Every(fixture.Timeout(m.t, 3*time.Minute), 250*time.Millisecond) {
@@ -277,10 +277,10 @@ func (m *migration) resetPasswords() {
 	}
 }
 
-// importAgain aborts and repeats the import. This is the remedy for rows that the cluster has
-// computed differently, which can happen with generated columns and ALTER TABLE. Clients stop using
-// the cluster's port meanwhile, because after an abort the port no longer forwards to the source
-// server.
+// importAgain aborts and repeats the import. This is the remedy if the cluster has computed
+// different rows than the source server, which can happen with generated columns and ALTER TABLE.
+// Clients stop using the cluster's port meanwhile, because after an abort the port no longer
+// forwards to the source server.
 func (m *migration) importAgain() {
 	m.reimports++
 	m.load.idle()

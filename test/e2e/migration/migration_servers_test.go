@@ -125,7 +125,7 @@ func (s *migrationSource) start(ctx context.Context) {
 		s.t.Fatal(err)
 	}
 	testenv.EventuallyNil(s.t, "the source server", func() error { return s.own.PingContext(ctx) })
-	if s.server != nil { // after a restart, MySQL logs the emptying of a MEMORY table only when the table is first used
+	if s.server != nil { // read the MEMORY table now: a restart empties it, but MySQL logs the deletion only when the table is first used
 		s.server.Exec(s.t, "SELECT * FROM "+statements.MemoryTable)
 	}
 }

@@ -60,7 +60,7 @@ func TestPlannedSiteSwitchover(t *testing.T) {
 	fixture.ImportPassword(primary, "secret-1")
 	fixture.ImportPassword(standby, "secret-1")
 	fixture.MustRun(t, ctx, standby, "import", "--from", from(primary))
-	w := startWriter(t, primary.Nodes[0].RW) // these writes are forwarded to the other site while this site is the standby
+	w := startWriter(t, primary.Nodes[0].RW) // whenever this node's cluster is the standby, the node forwards these writes to the other cluster
 	progress := func() {
 		orders, ticks := w.acked.Load(), count(primary, "ticks")
 		testenv.Eventually(t, "writes of the client and the event", func() bool { return w.acked.Load() > orders+20 && count(primary, "ticks") > ticks })
@@ -90,7 +90,7 @@ func TestPlannedSiteSwitchover(t *testing.T) {
 	}
 	progress()
 	w.end()
-	locker := fixture.OpenAs(t, primary.Nodes[0].RW, "mover", "secret-1") // turning on read-only mode must end this session, which holds a table lock
+	locker := fixture.OpenAs(t, primary.Nodes[0].RW, "mover", "secret-1") // this session will hold a table lock, so turning on read-only mode must end the session
 	if _, err := locker.ExecContext(ctx, "LOCK TABLES shop.orders WRITE"); err != nil {
 		t.Fatal(err)
 	}

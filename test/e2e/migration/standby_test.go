@@ -140,9 +140,9 @@ func startWriter(t *testing.T, addr string) *writer {
 	return w
 }
 
-// finishWhenCaughtUp requests the cut-over, and retries while it is refused because of replication
-// lag. It does not wait for the rows to be compared, because a table lock would block that
-// comparison.
+// finishWhenCaughtUp requests the cut-over, and retries while the request is refused because of
+// replication lag. It does not wait for the rows to be compared, because a table lock would block
+// that comparison.
 func finishWhenCaughtUp(ctx context.Context, c *drill.Cluster) (res api.FollowResult, err error) {
 	_ = drill.Eventually(ctx, func() error {
 		res, err = api.FinishFollow.Call(ctx, c.API(), api.FollowFinish{Accept: []string{api.NotCompared}})
@@ -174,7 +174,7 @@ func TestMigrationWithoutGTIDsSurvivesKills(t *testing.T) {
 		"CREATE TABLE shop.big (id INT PRIMARY KEY AUTO_INCREMENT, text LONGTEXT)", "CREATE TABLE shop.other (id INT PRIMARY KEY) ENGINE=MyISAM",
 		"CREATE TABLE shop.child (id INT PRIMARY KEY, parent INT, FOREIGN KEY (parent) REFERENCES shop.orders (id) ON DELETE CASCADE)")
 	ctx := fixture.Timeout(t, 5*time.Minute)
-	// Accounts are not replicated here, so the operator creates them.
+	// This test's import does not replicate accounts, so create them as an operator would.
 	if err := c.Exec(ctx, "CREATE USER mover IDENTIFIED BY 'secret-1'", "GRANT ALL ON *.* TO mover"); err != nil {
 		t.Fatal(err)
 	}
@@ -426,8 +426,8 @@ func importLeader(t *testing.T, c *drill.Cluster) *drill.Node {
 }
 
 // A standby cluster replicates from a primary cluster, and takes over when the primary is lost. The
-// former primary can return as the standby without copying the data again, unless it has
-// transactions that the new primary lacks.
+// former primary can return as the standby without copying the data again. It cannot return in this
+// way if it has transactions that the new primary lacks.
 func TestStandbyClusterTakesOver(t *testing.T) {
 	fixture.Parallel(t)
 	first, second := fixture.Start(t, drill.Options{Nodes: 1}), fixture.Start(t, drill.Options{Nodes: 1})
