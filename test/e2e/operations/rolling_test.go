@@ -86,7 +86,7 @@ func rotateAccounts(t *testing.T, c *drill.Cluster) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	victim := c.Nodes[2] // spare the first node, because it receives the command
+	victim := c.Nodes[2] // never kill the first node, because the test sends the command to that node
 	if victim == m {
 		victim = c.Nodes[1]
 	}

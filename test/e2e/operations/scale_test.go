@@ -111,8 +111,8 @@ func (s *scaleRun) run(args ...string) error {
 	return err
 }
 
-// await polls the members' status until the given condition holds. It polls rarely, so that it does
-// not add to the measured CPU time.
+// await polls the members' status until the given condition holds for some member. The polls are
+// infrequent, so that they do not add to the measured CPU time.
 func (s *scaleRun) await(reached func(api.MemberStatus) bool) error {
 	for {
 		if st, err := s.c.Status(s.ctx); err == nil && slices.ContainsFunc(st.Members, reached) {
@@ -202,9 +202,9 @@ func (s *scaleRun) checksumTables() error {
 	return nil
 }
 
-// bareClone provides a baseline for cloning. It returns a stock server, and a function that makes
-// this server clone the master over unencrypted TCP. The function does not start the server on the
-// cloned data.
+// bareClone provides a baseline for cloning. It returns a stock MySQL server and a function. The
+// function makes this server clone the master over unencrypted TCP, but does not restart the server
+// on the cloned data.
 func (s *scaleRun) bareClone() (*mysqltest.Server, func() error) {
 	donor := filepath.Join(s.c.Nodes[0].Dir(), drill.DataPart)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")

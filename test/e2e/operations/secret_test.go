@@ -14,8 +14,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// rotateSecret rotates the cluster secret while the cluster serves clients. One node is down at the
-// start, and the others wait for it. Afterward, the old secret is rejected.
+// rotateSecret rotates the cluster secret while the cluster serves clients. One node is down when
+// the rotation starts, and the other nodes wait for that node. Afterward, the old secret must be
+// rejected.
 func rotateSecret(t *testing.T, c *drill.Cluster) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 2*time.Minute)
