@@ -23,14 +23,14 @@ func TestCommonClientProgramsAndToolsWork(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{})
 	ctx := fixture.Timeout(t, 5*time.Minute)
-	for _, n := range c.Nodes { // each server must report the port that the client used, or gh-ost refuses it
+	for _, n := range c.Nodes { // each server must report the port that the client connected to; otherwise gh-ost refuses to use the server
 		if port := strings.TrimSpace(fixture.MySQLClient(t, ctx, c, n.RW, "select @@global.port")); !strings.HasSuffix(n.RW, ":"+port) {
 			t.Errorf("%s reports the port %s", n.RW, port)
 		}
 	}
-	// Lengthen the lease, because CPU contention alone can make a 900 ms lease expire, and no
-	// client may lose its connection here. The test still detects starved heartbeats: the 200 MB
-	// transaction would delay them for many seconds, which exceeds even the longer lease.
+	// Lengthen the lease, because CPU contention alone can make a 900 ms lease expire, and clients
+	// must keep their connections in this test. The test still detects starved heartbeats: the 200
+	// MB transaction would delay them for many seconds, which exceeds even the longer lease.
 	if _, err := c.Run(ctx, "config", "set", "consensus.lease", "4s"); err != nil {
 		t.Fatal(err)
 	}

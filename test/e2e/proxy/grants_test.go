@@ -24,7 +24,7 @@ type grantServer struct {
 	open  func(with drill.Setting) *sql.DB
 }
 
-// revokeRoutes maps a name to each way in which a client can send a statement to the server.
+// revokeRoutes lists, by name, the ways in which a client can send a statement to the server.
 var revokeRoutes = map[string]func(ctx context.Context, s grantServer, q string) error{
 	"text": func(ctx context.Context, s grantServer, q string) error { return inOneSession(ctx, s.admin, q) },
 	"protocol": func(ctx context.Context, s grantServer, q string) error {
@@ -144,8 +144,8 @@ func revokePatterns(t *testing.T, ctx context.Context, cluster, stock grantServe
 			}
 		}
 	}
-	// If a schema name has an escaped underscore, the server does not find the grant under the name
-	// that GRANT used. REVOKE must then either fail or actually remove the access.
+	// This schema name has an escaped underscore, so REVOKE does not find the grant under the name
+	// that GRANT used. REVOKE must either fail or actually remove the access.
 	for _, verb := range []string{"REVOKE", "REVOKE IF EXISTS"} {
 		script := "GRANT SELECT ON `app\\_a`.* TO u; " + verb + " SELECT ON `app\\_a`.* FROM u"
 		for route := range revokeRoutes {

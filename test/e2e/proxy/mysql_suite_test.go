@@ -117,8 +117,8 @@ func runSuite(t *testing.T, ctx context.Context, c *drill.Cluster, dir string, w
 	}
 	tests = slices.DeleteFunc(tests, func(one mysqlsuite.Test) bool { return !wanted(one.Name) })
 
-	// The tests log in as root@localhost. Both servers treat clients that connect through a Unix
-	// socket as localhost.
+	// The tests log in as root@localhost. Both the cluster and the standalone server treat a client
+	// as localhost if it connects through a Unix socket.
 	seeAddresses := func(yes string) {
 		if _, err := c.Run(ctx, "config", "set", "proxy.client_addresses", yes); err != nil {
 			t.Error(err)

@@ -52,7 +52,7 @@ func TestFollowerHealthAndScheduledEventsSurviveReadOnlyClients(t *testing.T) {
 		if err := old.KillAll(); err != nil {
 			t.Fatal(err)
 		}
-		flushFollowers(t, ctx, c, old) // there is no master now, or one has just been promoted
+		flushFollowers(t, ctx, c, old) // flush during the failover: there is no master yet, or a new master has just been promoted
 		if err := drill.Eventually(ctx, func() error { return c.MasterBesides(ctx, old) }); err != nil {
 			t.Fatal(err)
 		}
@@ -89,8 +89,8 @@ func flushFollowers(t *testing.T, ctx context.Context, c *drill.Cluster, master 
 	}
 }
 
-// awaitEqualGTIDs waits until all servers have the same gtid_executed. Equal sets matter because a
-// client may wait on one server for a GTID that it got from another server.
+// awaitEqualGTIDs waits until all servers have the same gtid_executed. The sets must be equal
+// because a client can get a GTID from one server, and then wait for that GTID on another server.
 func awaitEqualGTIDs(t *testing.T, c *drill.Cluster) {
 	t.Helper()
 	ctx := fixture.Timeout(t, time.Minute)
