@@ -33,7 +33,7 @@ func TestBackupUsesConfiguredMemberAndStagingDirectory(t *testing.T) {
 	ctx := fixture.Timeout(t, 10*time.Minute)
 	master, err := c.Master(ctx)
 	check(err)
-	member := c.Nodes[2] // differs from the default, which is the follower with the lower ID
+	member := c.Nodes[2] // do not select the default member, which is the follower with the lower ID
 	if member == master {
 		member = c.Nodes[1]
 	}
