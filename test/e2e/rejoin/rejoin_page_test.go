@@ -27,7 +27,7 @@ func allCells() []cell {
 	for _, fl := range allWork {
 		for _, role := range []string{asMaster, asFollower} {
 			if role == asFollower && fl.name == manyGroups.name {
-				continue // a follower has no unconfirmed transactions
+				continue // skip this work on a follower, because only a master has transactions that wait for a quorum
 			}
 			for _, d := range failureModes {
 				list = append(list, cell{role, fl, d})

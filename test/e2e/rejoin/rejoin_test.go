@@ -259,8 +259,9 @@ func (a *attempt) launch() bool {
 	return true
 }
 
-// awaitChosen waits until the given number of log entries (at least one) have been chosen after the
-// given instance. It also returns when all sessions have ended.
+// awaitChosen waits until log entries have been chosen after the given instance. The second
+// argument is the number of entries to wait for; 0 counts as 1. awaitChosen returns early if all
+// sessions have ended.
 func (a *attempt) awaitChosen(from, more paxos.Instance) {
 	a.t.Helper()
 	err := drill.Eventually(a.ctx, func() error {

@@ -32,8 +32,8 @@ func TestPreparedXATransactionsSurviveNodeKills(t *testing.T) {
 		},
 	}
 	for n, f := range []drill.Fault{killFollowers, drill.KillMaster, drill.KillMasterServer, drill.KillAll} {
-		// Give longer XA names lower format IDs, a combination that MySQL's crash recovery handles
-		// incorrectly.
+		// The longer an XA transaction's name, the lower its format ID. The test uses this
+		// combination because MySQL's crash recovery handles it incorrectly.
 		id := func(name string) string { return fmt.Sprintf("'%s%d','',%d", name, n, 100-10*n-len(name)) }
 		fixture.PrepareXA(t, ctx, c, id("commit"), id("back"), id("open"), id("done"), id("gone"))
 		if err := c.Exec(ctx, "XA COMMIT "+id("done"), "INSERT INTO xa.t (v) VALUES ('between')", "XA ROLLBACK "+id("gone")); err != nil {
@@ -97,7 +97,7 @@ func preparedLocksDoNotBlockFollowers(t *testing.T, ctx context.Context, c *dril
 		"XA START 'table'", "INSERT INTO xa.places VALUES (POINT(3, 3))", "XA END 'table'",
 		"XA PREPARE 'table'", "UPDATE xa.places SET g = POINT(4, 4) WHERE ST_X(g) = 1",
 		"XA COMMIT 'row'", "XA COMMIT 'table'")
-	for _, statements := range [][]string{ // the last XA PREPARE of each list must be refused, because its locks would keep any follower from being promoted
+	for _, statements := range [][]string{ // the last XA PREPARE of each list must be refused, because its locks would block the promotion of every follower
 		{"XA START 'a'", "DELETE FROM xa.places", "XA END 'a'", "XA PREPARE 'a'"},
 		{
 			"SET transaction_isolation = 'READ-COMMITTED'", "XA START 'b'", "INSERT INTO xa.keyless VALUES (5)", "XA END 'b'", "XA PREPARE 'b'",
