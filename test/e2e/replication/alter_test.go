@@ -286,12 +286,12 @@ func (r *alterRound) reach(phase alterPhase, holder *alterSession) (reached bool
 	if reached = r.await(r.follower, alterChannel); !reached || phase == phaseRunning {
 		return reached, end
 	}
-	if r.inPlace { // the follower also waits before it alters the table, so first let that work start; it may be too brief to observe
+	if r.inPlace { // wait until the follower starts altering the table, because it also waits for a lock before that stage; the stage can be too brief to observe
 		r.awaitFor(10*time.Second, r.follower, alterChannel+" AND (PROCESSLIST_STATE = 'altering table' OR PROCESSLIST_STATE LIKE 'alter table (%')")
 	}
 	if phase == phaseReleased {
 		reader := r.connect(r.follower.RO, "SET lock_wait_timeout = 1", "BEGIN")
-		reader.try("SELECT 1 FROM alt." + r.table + " LIMIT 0") // this lock comes too late to block a copying ALTER, which is already waiting
+		reader.try("SELECT 1 FROM alt." + r.table + " LIMIT 0") // this read cannot block a copying ALTER, because that ALTER is already waiting for its lock
 		end = reader.end
 	}
 	if reached = r.await(r.follower, waiting); !reached || phase == phaseHeld {
@@ -343,8 +343,9 @@ func (r *alterRound) awaitFor(longest time.Duration, n *drill.Node, condition st
 	return false
 }
 
-// startTimeout returns how long a follower may take to start the ALTER TABLE. The follower may
-// never start an in-place ALTER, because the master announces only statements that run long enough.
+// startTimeout returns how long the test waits for a follower to start the ALTER TABLE. A follower
+// might never start an in-place ALTER, because the master announces only statements that run long
+// enough.
 func (r *alterRound) startTimeout() time.Duration {
 	if r.inPlace {
 		return 4 * time.Second
@@ -433,7 +434,8 @@ func (r *alterRound) background(args ...string) {
 	r.after = append(r.after, func() { <-ended })
 }
 
-// backUp starts a full backup, and later restores it.
+// backUp starts a full backup. At the end of the round, the backup is restored and compared with
+// the cluster's data.
 func (r *alterRound) backUp() error {
 	s := fixture.EnableBackups(r.T, r.c, fixture.TempDir(r.T))
 	_ = retry.Sleep(r.ctx, time.Duration(r.random.IntN(1500))*time.Millisecond)
@@ -452,7 +454,8 @@ func (r *alterRound) backUp() error {
 	return nil
 }
 
-// join adds a member, which is compared with the others and then removed.
+// join adds a member. At the end of the round, the new member's data is compared with the other
+// members' data, and the new member is removed.
 func (r *alterRound) join() error {
 	token, err := r.c.Run(r.ctx, "token", "create")
 	r.must(err)
@@ -466,8 +469,9 @@ func (r *alterRound) join() error {
 		fixture.AwaitEqualData(r.T, r.c, r.ctx)
 		_, err := r.c.Run(r.ctx, "member", "remove", fmt.Sprint(n.ID))
 		r.must(errors.Join(err, r.c.Forget(n), os.RemoveAll(n.Dir())))
-		// Restart the members, so that the clone's donor runs concurrent ALTER TABLE statements
-		// again. A member starts no such statement while it may be cloned.
+		// Restart the members, so that the clone's donor executes ALTER TABLE statements
+		// concurrently again. A member starts no concurrent ALTER TABLE while another node might be
+		// cloning it.
 		_, err = r.c.Run(r.ctx, "rolling-restart")
 		r.must(err)
 	})

@@ -35,10 +35,10 @@ func TestAuditDuringConcurrentAlter(t *testing.T) {
 	rig.checkNoRepairs()
 }
 
-// After an ALTER TABLE, members may have to compare the altered table. A switchover must be refused
-// while a long comparison is running. It must not be delayed if the ALTER TABLE needs no
-// comparison. It must also not wait for a member that is down; that member is repaired when it
-// returns.
+// After an ALTER TABLE, members might have to compare the altered table. A switchover must be
+// refused while a long comparison is running. If the ALTER TABLE needs no comparison, the
+// switchover must not be delayed. The switchover must also not wait for a member that is down; that
+// member is repaired when it returns.
 func TestSwitchoverAfterAlter(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)

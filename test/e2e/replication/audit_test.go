@@ -109,9 +109,9 @@ func requireCleanAudit(t *testing.T, c *drill.Cluster, ctx context.Context) {
 }
 
 // awaitDifferences runs consistency checks until the event history reports differences on the given
-// number of nodes. It reads the history, and not the result of its own checks, because the
-// cluster's automatic check of new tables may find the differences first. Several checks may be
-// needed, because a node may be too busy to take part.
+// number of nodes. Several checks might be needed, because a node can be too busy to take part. The
+// function reads the history instead of each check's result, because the cluster's automatic check
+// of new tables might find the differences first.
 func awaitDifferences(t *testing.T, c *drill.Cluster, ctx context.Context, m *drill.Node, nodes int) (found map[paxos.NodeID]events.Event, advice []string) {
 	t.Helper()
 	found = map[paxos.NodeID]events.Event{}

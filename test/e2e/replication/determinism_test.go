@@ -210,7 +210,7 @@ func TestMembersComputeSameValuesAsStandaloneServer(t *testing.T) {
 			ctx, schema := fixture.Timeout(t, 2*time.Minute), fmt.Sprint("computed", i)
 			db, err := stock.Open("multiStatements=true")
 			conn := sessionOn(t, ctx, db, err, schema)
-			execAll(t, ctx, conn, "SET innodb_parallel_read_threads = 1") // otherwise the AUTO_INCREMENT values vary
+			execAll(t, ctx, conn, "SET innodb_parallel_read_threads = 1") // use one read thread, because parallel reads make the AUTO_INCREMENT values vary between runs
 			computation.run(t, ctx, conn)
 			want, err := queryResult(ctx, db, schema, computation.query)
 			if err != nil {

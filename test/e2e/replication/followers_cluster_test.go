@@ -76,9 +76,9 @@ func (r *followerRound) catchUp() {
 	}
 }
 
-// checkHistory fails the round if a member was repaired, was rebuilt, crashed or stopped
-// replicating, because any of these events could hide a difference. A member that the round damaged
-// on purpose is exempt.
+// checkHistory fails the round if a member has crashed, has stopped replicating, or has been
+// repaired or rebuilt. Any of these events could hide a difference between the members' data. A
+// member that the round has damaged on purpose is exempt.
 func (r *followerRound) checkHistory() {
 	for _, n := range r.Nodes {
 		text, err := os.ReadFile(n.Log())

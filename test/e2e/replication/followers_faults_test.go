@@ -13,9 +13,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// longestBacklog limits how long a reader's lock may block a follower. The lock is released after
-// this time even if the test has not yet failed the master over, because a statement on the master
-// may be waiting for the followers.
+// longestBacklog limits how long a reader's lock blocks a follower. The test releases the lock
+// after this time even if the failover has not happened yet, because a statement on the master
+// might be waiting for the followers.
 const longestBacklog = 4 * time.Second
 
 // delayFollowers makes followers lag, as the round's plan specifies. It returns a function that
@@ -80,9 +80,10 @@ func (r *followerRound) removeMaster() (restore func()) {
 	return restart
 }
 
-// beginRepair corrupts a follower and starts a consistency check. It returns once the check has
-// visibly detected the damage: the follower has repaired a row, or no longer serves reads. It must
-// wait that long, because a failover avoids the damaged follower only after the damage is known.
+// beginRepair corrupts a follower's data and starts a consistency check. It returns once the
+// follower has repaired a row or no longer serves reads, which shows that the check has detected
+// the damage. This wait is necessary because a failover avoids the damaged follower only after the
+// damage is known.
 func (r *followerRound) beginRepair() {
 	r.catchUp()
 	r.findRoles()

@@ -135,9 +135,9 @@ func (r *followerRound) ports() []*sql.DB {
 	return ports
 }
 
-// compareMembers compares the master with the results that clients recorded, and the other members
-// with the master. The other members include the old master, which still has the rows and index
-// entries exactly as it wrote them.
+// compareMembers compares the new master's data with the results that clients recorded. It then
+// compares each other member with the new master. One of those members is the old master, which
+// still has the rows and index entries exactly as it wrote them.
 func (r *followerRound) compareMembers() {
 	m := fixture.Master(r.t, r.Cluster, r.ctx)
 	want := r.read(m.RW, r.plan.Scenes)

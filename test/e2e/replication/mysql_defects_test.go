@@ -19,7 +19,7 @@ import (
 func deadlocksInCascades(t *testing.T, c *drill.Cluster) {
 	for _, test := range []struct {
 		name, statement string
-		restarts        bool // MySQL changes more rows after the deadlock, and only a restart rolls them back
+		restarts        bool // mysqld must restart: in this case it changes more rows after the deadlock, and only a restart rolls those changes back
 	}{
 		{"delete", "DELETE FROM parent WHERE k < 3", false},
 		{"update", "UPDATE parent SET k = 9 WHERE k = 2", false},
