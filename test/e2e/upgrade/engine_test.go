@@ -26,7 +26,7 @@ func TestUpgradeToNewerSeries(t *testing.T) {
 	if *engines == "" {
 		testenv.RunBy(t, "upgrade")
 	}
-	testenv.OnlyLong(t) // nodes must initialize their data with the old series
+	testenv.OnlyLong(t) // only the long suite lets nodes initialize their own data, which they must do here with the old series
 	newest := fixture.Engine.Basedir
 	if fixture.Engine.Private() {
 		newest = fixture.Engine.Root

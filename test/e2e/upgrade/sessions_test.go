@@ -55,7 +55,7 @@ func TestSessionsDuringUpgrade(t *testing.T) {
 		})
 	}
 	for _, to := range []*drill.Node{upgraded, old, upgraded, old} {
-		testenv.EventuallyNil(t, "a switchover", func() error { // retry, because the old release fails the switchover while the target is not electable yet
+		testenv.EventuallyNil(t, "a switchover", func() error { // retry, because the old release fails a switchover if the target cannot be elected yet
 			_, err := c.Run(ctx, "switchover", "--to", fmt.Sprint(to.ID))
 			return errors.Join(err, c.WaitServing(ctx))
 		})
