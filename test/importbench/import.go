@@ -54,7 +54,8 @@ func (p *progress) Write(text []byte) (int, error) {
 	return p.all.Write(text)
 }
 
-// finish runs the cut-over once all rows have been compared and are equal.
+// finish waits until the import has compared all rows with the source server and found them equal.
+// It then runs the cut-over.
 func (b *bench) finish(ctx context.Context, w *writers) error {
 	began, printed := time.Now(), time.Now()
 	rows := int64(0)
