@@ -96,7 +96,7 @@ func TestKubernetes(t *testing.T) {
 	l.step(t, "scale to 5 on the volumes of removed members", scale(5))
 	l.step(t, "scale to 3", scale(3))
 
-	l.stop() // stop the load, or the last writes could be missing from the surviving member and from the backup
+	l.stop() // stop the load; otherwise the last writes could be missing from the surviving member and from the backup
 	awaitReplicated(t)
 	t.Run("lose two volumes", func(t *testing.T) {
 		ids := map[string]paxos.NodeID{}
@@ -139,7 +139,7 @@ func awaitReplicated(t *testing.T) {
 			return err
 		}
 		for _, m := range st.Members {
-			if m.Master && end == 0 { // only the master's own status is current
+			if m.Master && end == 0 { // take the log's end from the master's own response, because another node's view of the master can be stale
 				if m.ID != st.Self {
 					c.Close()
 					return errors.New("a follower responds")
