@@ -52,8 +52,8 @@ type requirement struct {
 	reason  string
 }
 
-// requirements are test prerequisites that an already running server cannot meet. Their patterns
-// are matched against a test and all files that it includes.
+// requirements are test prerequisites that an already running server cannot meet. Each requirement
+// has a pattern, which is matched against the test's file and all files that the test includes.
 var requirements = []requirement{
 	{regexp.MustCompile(`have_debug(_sync)?\.inc|debug_sync\s*=|(global|session)\s+debug\s*=`), "needs a debug build"},
 	{regexp.MustCompile(`(restart|start|shutdown|kill)_mysqld|expect_crash\.inc|force_restart\.inc|shutdown_server|(?m)^\s*(shutdown|restart)\s*;`),
@@ -114,8 +114,9 @@ var onFailure = []string{
 	"disable_hypergraph.inc",
 }
 
-// need searches a file and all files that it includes, and returns the index of the first
-// requirement that applies. It does not follow an include whose file name is given by a variable.
+// need searches a file, and all files that it includes, for the patterns in the list named
+// requirements. It returns the lowest index of a matching requirement. It does not follow an
+// include whose file name is given by a variable.
 func (s *scripts) need(file string, seen map[string]bool) (int, error) {
 	if seen[file] {
 		return len(requirements), nil
