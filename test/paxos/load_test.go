@@ -28,7 +28,7 @@ const (
 
 var pad = strings.Repeat(".", padding)
 
-// padded returns the value as it is stored, with the padding of a put.
+// padded returns the value as it is stored. Only values that a put writes get padding.
 func padded(value string) string {
 	if strings.HasPrefix(value, "p") {
 		return value + pad
@@ -122,7 +122,7 @@ func (c *client) do(o op) (a response, ok bool) {
 		case err != nil && unsent(err), code == http.StatusServiceUnavailable:
 			return a, false
 		case err != nil, code == http.StatusGatewayTimeout:
-			return response{unknown: true}, o.kind != get // a read has no effect
+			return response{unknown: true}, o.kind != get // omit a failed read from the history, because a read has no effect
 		case code == http.StatusTemporaryRedirect: // the node redirected the request without proposing it
 			at = to
 		case o.kind == get && code == http.StatusNotFound:

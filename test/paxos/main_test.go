@@ -181,7 +181,7 @@ func TestHistoriesOfFiveProcessesAreLinearizable(t *testing.T) {
 func TestCheckerDetectsStaleReads(t *testing.T) {
 	t.Parallel()
 	long := isolateLeader
-	long.served = longerThanALease // the old leader's clients keep reading while others write
+	long.served = longerThanALease // prolong the fault, so that the old leader's clients keep reading while other clients write
 	c, l := runWithFaults(t, 3, "?stale", long)
 	if result := porcupine.CheckOperationsTimeout(model, l.ops, time.Minute); result != porcupine.Illegal {
 		t.Fatalf("%d operations with stale reads give the result %v, want %v; the nodes' files are in %s", len(l.ops), result, porcupine.Illegal, c.dir)
