@@ -172,8 +172,8 @@ func (p *plan) floors(r *report) {
 	}
 }
 
-// settle is the delay before a new cluster is measured, after it has created its files and elected
-// its leaders.
+// settle is how long the benchmark waits between the election of a new cluster's leaders and the
+// first measurement.
 const settle = 500 * time.Millisecond
 
 // session starts a new cluster of one system, and measures it once for each configured number of

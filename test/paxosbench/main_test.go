@@ -88,8 +88,8 @@ func TestReportOmitsRatioWithoutOtherLibraries(t *testing.T) {
 	}
 }
 
-// TestReportComparesResultsWithGoals checks that each goal lists its cells, and that the memory
-// goal names the worst cell.
+// TestReportComparesResultsWithGoals checks that the report lists, for each performance goal, the
+// results that the goal applies to. For the memory goal, the report must name the worst result.
 func TestReportComparesResultsWithGoals(t *testing.T) {
 	r := &report{systems: []string{"ours", "b"}, samples: map[cell]map[string][]sample{},
 		floors: map[string][]result{floorAppend: {{Commits: 1, Time: time.Second, P50: 200 * time.Microsecond}}}}
