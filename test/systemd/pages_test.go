@@ -117,7 +117,7 @@ func (c *cluster) install(t *testing.T) {
 	for _, m := range []*machine{c.db1, c.db2, c.db3, c.db4} {
 		m.run(t, blocks(t, "setting-up.md#1. Install the package")[0])
 	}
-	c.db1.refuse(t, blocks(t, "setting-up.md#Choosing the MySQL series")[0], "sha256sum -c") // this block installs micromamba, so it must fail without Internet access
+	c.db1.refuse(t, blocks(t, "setting-up.md#Choosing the MySQL series")[0], "sha256sum -c") // these commands from the manual install micromamba, so they must fail without Internet access
 	download(t, "8.4", c.db1, c.db2, c.db4)
 	setup := blocks(t, "setting-up.md#2. Set up the nodes")
 	c.db1.run(t, setup[0])
@@ -195,9 +195,9 @@ func (c *cluster) addAndRemove(t *testing.T) {
 	c.healthy(t, 3, "8.4")
 }
 
-// upgradeSeries upgrades the cluster to the later MySQL series. For db2, it follows the procedure
-// for a node whose old MySQL installation has been removed, as after a package upgrade. It upgrades
-// the other members online.
+// upgradeSeries upgrades the cluster to the later MySQL series. On db2, it removes the old MySQL
+// installation, as a package upgrade would, and follows the manual's procedure for that case. The
+// other members are upgraded online.
 func (c *cluster) upgradeSeries(t *testing.T) {
 	if c.master(t) != c.db1 {
 		c.db1.run(t, "phxsql switchover --to db1")
@@ -211,7 +211,8 @@ func (c *cluster) upgradeSeries(t *testing.T) {
 	c.healthy(t, 3, c.later.Series())
 }
 
-// replaced checks a member that has replaced a former member at the same address.
+// replaced checks that a new member is a healthy voter, after it has replaced a former member at
+// the same address.
 func (c *cluster) replaced(t *testing.T, m *machine, id int) {
 	t.Helper()
 	c.db1.await(t, fmt.Sprintf("phxsql status | grep '^%d .* voter '", id))
