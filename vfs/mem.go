@@ -43,7 +43,7 @@ type memNode struct {
 	syncSize int64
 	writes   []memWrite // writes since the last Sync, in order
 	arena    []byte     // data of the unsynced writes
-	phantom  bool       // reads see bytes that a failed sync has dropped
+	phantom  bool       // reads return bytes that will never reach the disk, because a sync has failed
 }
 
 // memWrite is an unsynced write. If its field n is negative, it represents a change of the file

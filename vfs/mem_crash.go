@@ -112,7 +112,7 @@ func (n *memNode) crash(rng *rand.Rand) {
 // tear decides for each sector of a write whether it survives.
 func (n *memNode) tear(w memWrite, rng *rand.Rand) {
 	if w.n < 0 {
-		return // a size change is atomic and cannot be torn, so it is lost
+		return // a size change cannot be torn, so treat it as lost
 	}
 	for at := 0; at < w.n; {
 		off := w.off + int64(at)

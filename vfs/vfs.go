@@ -9,7 +9,7 @@
 // more:
 //
 //   - Bytes written before a successful File.Sync are intact.
-//   - Bytes written after it may be present, absent, or partly present. The unit is a
+//   - Bytes written after the last Sync may be present, absent, or partly present. The unit is a
 //     512-byte sector: each sector of a write survives or not, independently of the others.
 //     Bytes of a sector that the write did not cover keep their value.
 //   - Creating, renaming or removing a file is durable only after SyncDir of its
