@@ -188,8 +188,8 @@ func (a *appender) nextFile() (number uint64, filled float64) {
 }
 
 // takeOldest removes the oldest segment from the list and returns it, or returns nil if that
-// segment is still needed. A segment is no longer needed once all its entries are durably trimmed
-// and the next segment has durable copies of all states.
+// segment is still needed. A segment is needed until all its entries are durably trimmed and the
+// next segment has durable copies of all state records.
 func (a *appender) takeOldest() *segment {
 	if len(a.segments) < 2 || !a.segments[1].durable || a.groups.needs(a.segments[0], a.durable) {
 		return nil

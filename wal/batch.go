@@ -140,10 +140,10 @@ func (c *blankCounter) total() uint32 {
 // cachePage is the unit in which the system caches files: 4 KiB, or up to 64 KiB on arm64.
 var cachePage = int64(os.Getpagesize())
 
-// padding returns how many zeros to write after the batch, to fill the batch's last page. It
-// returns 0 if an earlier batch has already written to that page. Without padding, the kernel would
-// read the uncached page from disk before the partial write, which would delay the commit. The
-// padding does not change the file, which already contains zeros there.
+// padding returns how many zeros to write after the batch, to fill the batch's last page. Without
+// padding, the kernel would read the uncached page from disk before the partial write, which would
+// delay the commit. The padding does not change the file, which already contains zeros there. The
+// result is 0 if an earlier batch has already written to the page.
 func (b *batch) padding() int64 {
 	if page := (b.end() - 1) / cachePage * cachePage; page >= b.off {
 		return min(page+cachePage, b.seg.size) - b.end()

@@ -46,5 +46,5 @@ func (c *pageCache) dropRange(newest uint64, bulk bool) (from, through uint64) {
 }
 
 // keep prevents the segments up to the given number from being dropped from the page cache. Open
-// uses it for the segments that already existed.
+// calls keep for the segments that it finds on disk.
 func (c *pageCache) keep(through uint64) { c.decided = through }

@@ -126,7 +126,8 @@ func TestSegmentsWrittenWithSmallSyncsStayCached(t *testing.T) {
 }
 
 // TestPreexistingSegmentsStayCached checks that segments from before Open stay in the page cache.
-// They may be read again soon, and they cannot fill the memory, because their number does not grow.
+// These segments might be read again soon. They cannot fill the memory, because the set of these
+// segments never grows.
 func TestPreexistingSegmentsStayCached(t *testing.T) {
 	l := newCacheLog(t, true)
 	l.fill(4)
@@ -149,8 +150,8 @@ func TestPreexistingSegmentsStayCached(t *testing.T) {
 // explicit call.
 func TestSegmentsAreDroppedFromPageCacheInBackground(t *testing.T) {
 	l := newCacheLog(t, false)
-	l.prep.bulk.Store(true) // report large syncs from the start, because the first check may run before they are detected
-	l.fill(8)               // write many segments: they are so small that some do not trigger a check
+	l.prep.bulk.Store(true) // preset this flag, because the background goroutine might run before the log has detected large syncs
+	l.fill(8)               // write many segments, because they are so small that not every segment wakes the background goroutine
 	for n := uint64(1); n <= 4; n++ {
 		select {
 		case got := <-l.dropped:

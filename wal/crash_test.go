@@ -249,7 +249,8 @@ func (w *world) trim() {
 	index := first + w.rng.Uint64N(last-first+3)
 	if index > w.base.trims[g] {
 		w.log.TrimBelow(g, index)
-		// Stop here if the trim changed nothing, because the log then appends no record.
+		// Return if the trim changed nothing, because the log appends no record for a trim without
+		// effect.
 		if lsn, err := w.log.Append(); err != nil || int(lsn) == len(w.done) {
 			return
 		}

@@ -2,7 +2,7 @@
 // fdatasync makes the records of all of them durable.
 //
 // It stores entries, by group and index, and states, which are small values by group and key. For
-// each index and key, the latest record wins. The log does not interpret them. In memory it keeps
+// each index and key, the latest record wins. The log interprets no payload. In memory it keeps
 // the location of each entry (12 bytes) and the states themselves.
 //
 // Append encodes records into memory. Sync writes everything appended with one write and one

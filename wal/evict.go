@@ -9,8 +9,8 @@ import (
 // With Options.Index, a log's memory use barely grows with its length: the locations of the entries
 // in complete segments are evicted, and Read loads them from the index files.
 
-// evictable lists the pages of the in-memory index that begin in one segment, that is, whose first
-// entry is stored there. These pages can be evicted once the segment has an index file.
+// evictable lists the pages of the in-memory index whose first entry is stored in a particular
+// segment. These pages can be evicted once that segment has an index file.
 type evictable []recordHead
 
 func (e *evictable) add(r foundRecord) {

@@ -131,8 +131,8 @@ func TestIndexOfCompleteSegmentsIsEvicted(t *testing.T) {
 		m.extend(0, 1000)
 	}
 	for _, when := range []string{"after appending", "after Open"} {
-		// Only these index pages may stay in memory: for each segment, one page that crosses its
-		// end, and at most 11 pages for the last segment.
+		// Only these index pages may stay in memory: one page at each segment boundary, and at most
+		// 11 pages for the last segment.
 		if resident, all := m.residentPages(); resident > len(m.appender.segments)+11 {
 			t.Errorf("%s, %d of %d pages are in memory", when, resident, all)
 		}

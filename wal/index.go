@@ -6,9 +6,9 @@ import (
 )
 
 // location is the disk address of the latest record of an entry. The zero value means that there is
-// no entry. A segment number with position 0 means that the real position and length must be read
-// from the segment's index file. No record can be at position 0, because the segment header is
-// there.
+// no entry. If the segment number is set but the position is 0, the real position and length must
+// be read from the segment's index file. Position 0 can serve as this marker because the segment
+// header occupies that position.
 type location struct {
 	segment  uint32
 	position uint32 // offset in the file divided by 8
@@ -42,9 +42,9 @@ func (s *segment) locationAt(offset int64, length int) location {
 // page holds the locations of consecutive entries.
 type page struct {
 	locations *[pageSize]location // nil if all locations in the page are zero
-	// evictedTo says what a zero location in this page means. If evictedTo is nonzero, the location
-	// was evicted from memory, and evictedTo is the segment that holds the entry. Otherwise the
-	// entry does not exist.
+	// evictedTo determines the meaning of a zero location in this page. If evictedTo is 0, the
+	// entry does not exist. Otherwise the entry's location was evicted from memory, and evictedTo
+	// is the number of the segment that holds the entry.
 	evictedTo uint32
 }
 

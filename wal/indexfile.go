@@ -144,9 +144,9 @@ func (r *recovery) fromIndex(seg *segment) (bool, error) {
 	return true, nil
 }
 
-// requireStates returns an error if the states have been lost. Index files contain no states, so
-// the last segment recovered from an index file must be followed by a durable batch with copies of
-// the states.
+// requireStates returns an error if the state records have been lost. Index files contain no state
+// records. After the last segment that was recovered from an index file, the next segment must
+// therefore begin with a durable batch that has copies of the state records.
 func (r *recovery) requireStates() error {
 	if r.indexed == 0 || r.indexed < r.appender.active().number && r.appender.segment(uint32(r.indexed+1)).durable {
 		return nil

@@ -136,7 +136,7 @@ func (l *Log) Bounds(group Group) (first, last uint64) {
 }
 
 // Trimmed returns a group's trim point: the lowest index that TrimBelow has not removed, or 0 if
-// nothing was trimmed. A first entry above the trim point indicates that entries have been lost.
+// nothing was trimmed. If the group's first entry is above the trim point, entries have been lost.
 func (l *Log) Trimmed(group Group) uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

@@ -40,13 +40,13 @@ type recovery struct {
 	indexed  uint64 // number of the last segment that was recovered from its index file; 0 if there is no such segment
 
 	// last is the most recently read batch, which is not applied yet. If a valid batch follows, any
-	// flaws in this batch are damage. Otherwise the flaws may come from a torn write.
+	// flaws in this batch count as damage. Otherwise the flaws might come from a torn write.
 	last    *foundBatch
 	lastSeg *segment
-	// The start and end offsets, in lastSeg, of the newest applied batch.
+	// lastOff and lastEnd are the start and end offsets, in lastSeg, of the newest applied batch.
 	lastOff, lastEnd int64
 
-	// The most recently read segment, and the offset at which its batches end.
+	// tailSeg is the most recently read segment, and tail is the offset at which its batches end.
 	tailSeg *segment
 	tail    int64
 
@@ -175,8 +175,8 @@ func (r *recovery) segment(seg *segment) error {
 	return nil
 }
 
-// batch processes the next batch that the scan has found. Finding it proves that the previous batch
-// was synced.
+// batch processes the next batch that the scan has found. The existence of this batch proves that
+// the previous batch was synced.
 func (r *recovery) batch(seg *segment, b *foundBatch) error {
 	if err := r.accept(); err != nil {
 		return err
@@ -419,11 +419,11 @@ func rewrite(seg *segment, from, end int64) error {
 }
 
 // cleanTail fills the space after the last batch of a segment with zeros, so that no record of a
-// truncated batch can reappear. It then syncs the segment, whose data may be only in the page
-// cache.
+// truncated batch can reappear. It then syncs the segment, because the segment's data might be only
+// in the page cache.
 //
-// Unless the log was closed cleanly, cleanTail overwrites the length of one batch even if that
-// range already reads as zeros. An earlier attempt may have written those zeros and failed to sync
+// If the log was not closed cleanly, cleanTail writes zeros over the next maxBatch bytes even if
+// they already read as zeros. An earlier Open might have written those zeros and failed to sync
 // them.
 func (r *recovery) cleanTail(seg *segment, clean bool) error {
 	s, err := r.scanner(seg)
@@ -488,7 +488,7 @@ func (r *recovery) resolved(d Damage) bool {
 	}
 	switch d.Record.Kind {
 	case KindState:
-		return g.state(d.Record.Key) != nil // older versions were dropped, so an existing state is newer than the damage
+		return g.state(d.Record.Key) != nil // recovery dropped the older versions of this state, so any existing version was written after the damaged record
 	case KindTrim:
 		return g.trim >= d.Record.Index
 	case 0:

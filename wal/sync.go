@@ -138,8 +138,9 @@ func (l *Log) Close() error {
 	return err
 }
 
-// markClosed writes an empty batch at the end of the log. A valid batch proves that all earlier
-// batches were synced, so damage to those batches is never mistaken for a torn write.
+// markClosed writes an empty batch at the end of the log, as a close marker. A valid batch proves
+// that all earlier batches were synced. With the marker, Open therefore never mistakes damage to
+// the last records for a torn write.
 func (l *Log) markClosed() error {
 	l.mu.Lock()
 	if err := l.usable(); err != nil {
@@ -149,7 +150,7 @@ func (l *Log) markClosed() error {
 	b := l.appender.closeMarker()
 	l.mu.Unlock()
 	if b == nil {
-		return nil // records were appended meanwhile, or there is no space; the marker is optional
+		return nil // skip the optional close marker, because records were appended meanwhile or the segment has no space
 	}
 	if err := l.write(b); err != nil {
 		return fmt.Errorf("close log: %w", err)
