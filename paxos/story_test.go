@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 )
 
-// TestStories runs the data-driven scripts ("stories") in testdata. Each covers one rule of the
+// TestProtocolScenarios runs the data-driven scripts ("stories") in testdata. Each covers one rule of the
 // protocol and begins with the reason for that rule. Time, messages and disks advance only by
 // command.
 //
@@ -35,7 +35,7 @@ import (
 //	show [n=..]             print the members' state
 //
 // With the argument quiet, a command prints nothing.
-func TestStories(t *testing.T) {
+func TestProtocolScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		if !strings.HasSuffix(path, ".txt") {
 			return

@@ -12,9 +12,9 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// TestConcurrentAppendSyncReadAndTrim appends to several groups, syncs, reads and trims at the same
+// TestLogIsSafeForConcurrentUse appends to several groups, syncs, reads and trims at the same
 // time, over many segments; run it with -race.
-func TestConcurrentAppendSyncReadAndTrim(t *testing.T) {
+func TestLogIsSafeForConcurrentUse(t *testing.T) {
 	for _, fs := range []struct {
 		name string
 		fs   vfs.FS

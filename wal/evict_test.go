@@ -141,7 +141,7 @@ func TestIndexOfCompleteSegmentsIsEvicted(t *testing.T) {
 	}
 }
 
-func TestIndexFileLossNeverExposesSupersededEntry(t *testing.T) {
+func TestLossOfIndexNeverExposesSupersededEntry(t *testing.T) {
 	for _, damaged := range []int{0, -recordHeader} { // damage either the payload or the header
 		m := newModelLog(t)
 		m.extend(0, 1000)

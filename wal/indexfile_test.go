@@ -92,9 +92,9 @@ func TestDamagedIndexIsReplaced(t *testing.T) {
 	}
 }
 
-// TestDamageInIndexedSegmentIsNeverServed corrupts bytes throughout an indexed segment. Reading an
+// TestReadFromIndexedSegmentNeverReturnsDamagedData corrupts bytes throughout an indexed segment. Reading an
 // entry must either return the correct data or report damage. A damaged entry must be repairable.
-func TestDamageInIndexedSegmentIsNeverServed(t *testing.T) {
+func TestReadFromIndexedSegmentNeverReturnsDamagedData(t *testing.T) {
 	reported := 0
 	for off := int64(4096); off < 8<<10; off += 29 {
 		fs, _ := indexedLog(t, true)

@@ -130,7 +130,7 @@ func TestConfigCheckRejectsInvalidEnvironment(t *testing.T) {
 
 // 'config check' must refuse the same peer addresses that membership.Bind refuses when the node
 // starts.
-func TestConfigCheckAndStartupRejectSamePeerAddresses(t *testing.T) {
+func TestConfigCheckAgreesWithStartupOnPeerAddresses(t *testing.T) {
 	var c config.Config
 	c.Node.ID, c.Node.DataDir = 1, t.TempDir()
 	l, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: datadir.LogDir(c.Node.DataDir)})

@@ -23,7 +23,7 @@ const (
 // these prefixes is a name or an identifier.
 var notCommands = []string{"phxsql alias ", "phxsql cluster secret ", "phxsql node "}
 
-func TestDocumentedCommandsParse(t *testing.T) {
+func TestDocumentedCommandsAreValid(t *testing.T) {
 	checked := 0
 	for _, page := range manualPages(t) {
 		for _, s := range snippets(readPage(t, page)) {

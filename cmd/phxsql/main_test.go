@@ -63,7 +63,7 @@ func backlogged() Status {
 	return st
 }
 
-func TestStatusNotesDoNotAffectExitCode(t *testing.T) {
+func TestNotesInStatusDoNotAffectExitCode(t *testing.T) {
 	if code, out, _ := phxsql(t, "", "status", "--exit-code", "--config", node(t, &fakeNode{status: backlogged()})); code != 0 {
 		t.Errorf("exit %d:\n%s", code, out)
 	}
@@ -480,7 +480,7 @@ func TestClusterSettingsCommands(t *testing.T) {
 
 // The configuration check before a restart must run the executable that is now on disk, because the
 // restart will start that executable.
-func TestConfigCheckBeforeRestartRunsInstalledExecutable(t *testing.T) {
+func TestInstalledExecutableValidatesConfigBeforeRestart(t *testing.T) {
 	dir := t.TempDir()
 	s := self{program: filepath.Join(dir, "phxsql"), config: filepath.Join(dir, "node.toml")}
 	if err := s.check(t.Context()); err == nil {

@@ -24,7 +24,7 @@ func (busyNode) EndSession(_ context.Context, req api.EndSessionRequest) (api.En
 	return api.EndSessionResult{Session: api.Session{Server: req.Server, ID: req.ID, User: "app", Client: "10.0.0.7:51234"}}, nil
 }
 
-func TestCommandsListAndEndClientSessions(t *testing.T) {
+func TestSessionCommands(t *testing.T) {
 	var n busyNode
 	cfg := node(t, &fakeNode{}, apiserver.HandleResource(api.ListSessions, n.Sessions), apiserver.HandleEndSession(n.EndSession))
 	for _, c := range []struct {

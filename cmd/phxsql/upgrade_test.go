@@ -12,7 +12,7 @@ import (
 
 // Package versions must increase with each commit, because apt treats a version that sorts lower as
 // a downgrade. Commit hashes alone would sort randomly.
-func TestPackageVersionsIncreaseWithCommits(t *testing.T) {
+func TestPackageVersionIncreasesWithEachCommit(t *testing.T) {
 	script, err := filepath.Abs("../../packaging/version")
 	if err != nil {
 		t.Fatal(err)

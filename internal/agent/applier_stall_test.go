@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
-func TestStallCheckIsDueWhenApplierMakesNoProgress(t *testing.T) {
+func TestApplierWithoutProgressIsCheckedForStall(t *testing.T) {
 	set := func(text string) *gtid.Set {
 		s, err := gtid.ParseSet(text)
 		if err != nil {

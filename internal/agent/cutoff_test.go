@@ -94,7 +94,7 @@ func TestPartitionIsDetectedWhenOnlyLeaderIsUnreachable(t *testing.T) {
 
 // If the status shows a master, a member that cannot reach that master must not be listed with the
 // problem "there is no leader".
-func TestNoLeaderMessageNamesUnreachableMaster(t *testing.T) {
+func TestUnreachableMasterIsNotReportedAsMissing(t *testing.T) {
 	announced := []api.Problem{{Name: "disk_low"}, {Name: "no_leader", Reason: "there is no leader"}}
 	members := []api.MemberStatus{{ID: 1, Problems: announced}, {ID: 2}}
 	clarifyNoLeader(members)

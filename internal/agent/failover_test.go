@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-func TestNoMasterMessageExplainsOutage(t *testing.T) {
+func TestStatusExplainsWhyClusterHasNoMaster(t *testing.T) {
 	alter := &api.Backlog{Transactions: 2, Operation: &api.Operation{Kind: "ALTER TABLE", Table: "d.t", Progress: new(0.4)}}
 	for want, leader := range map[string]api.MemberStatus{
 		"no member has been elected yet":                        {ID: 3},

@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func TestSwitchoverFindsTargetByIDNameOrHost(t *testing.T) {
+func TestSwitchoverResolvesTargetToMember(t *testing.T) {
 	s := switchovers{members: func() []api.MemberStatus {
 		return []api.MemberStatus{{ID: 1, Name: "db3", PeerAddr: "db1:3308"},
 			{ID: 2, Name: "b", PeerAddr: "db2:3308"}, {ID: 3, PeerAddr: "db3:3308"}, {ID: 4, PeerAddr: "db2:4308"}}

@@ -61,7 +61,7 @@ func TestServerIsDialedWithClientAddress(t *testing.T) {
 
 // The server sees the address of a forwarded client even if the hop header arrives after the
 // greeting has been sent.
-func TestLateForwardingHeaderStillSetsClientAddress(t *testing.T) {
+func TestClientAddressIsKeptWhenHeaderArrivesLate(t *testing.T) {
 	s := realMysqld(t)
 	seen := &dialRecorder{}
 	master, _ := masterNode(t, func(o *Options) { s.withTLSTermination(o); o.DialServer = seen.dial(s.socket) })

@@ -271,7 +271,7 @@ func TestNewSessionsWaitForTheEndOfADrain(t *testing.T) {
 
 // A node that is shutting down closes each session once the session has no open transaction. This
 // includes sessions that it forwards to the master, and sessions of the read-only port.
-func TestShutdownDrainWaitsForForwardedAndReadOnlyTransactions(t *testing.T) {
+func TestShutdownWaitsForForwardedAndReadOnlyTransactions(t *testing.T) {
 	master, s := masterNode(t, nil)
 	other := startNode(t, testOptions(s.socket))
 	other.SetRoute(Remote(master.rw))
@@ -317,7 +317,7 @@ func TestShutdownDrainWaitsForForwardedAndReadOnlyTransactions(t *testing.T) {
 // A client that has just logged in or prepared a statement is about to send another command, which
 // can be delayed on a busy machine. The drain must wait for that command, so that the client does
 // not lose its connection.
-func TestShutdownDrainAwaitsCommandAfterLoginOrPrepare(t *testing.T) {
+func TestShutdownWaitsForImminentCommand(t *testing.T) {
 	master, s := masterNode(t, nil)
 	other := startNode(t, testOptions(s.socket))
 	other.SetRoute(Remote(master.rw))

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestGTIDWaitQueryDoesNotSuspendBatchedApply(t *testing.T) {
+func TestWaitingForGTIDsDoesNotSuspendBatching(t *testing.T) {
 	var settled, hurried atomic.Int32
 	done := make(chan struct{}, 2)
 	n, server := masterNode(t, func(opt *Options) {

@@ -101,9 +101,9 @@ func TestLoginsOfMySQLCommandLineClient(t *testing.T) {
 	}
 }
 
-// TestMySQLClientDisplaysConnectionRefusalReason checks that the mysql client displays an error
+// TestMySQLClientShowsWhyConnectionWasRefused checks that the mysql client displays an error
 // packet that the proxy sends instead of the server greeting.
-func TestMySQLClientDisplaysConnectionRefusalReason(t *testing.T) {
+func TestMySQLClientShowsWhyConnectionWasRefused(t *testing.T) {
 	s := realMysqld(t)
 	n := startNode(t, testOptions(s.socket))
 	n.SetLocal(false, "it is being rebuilt")

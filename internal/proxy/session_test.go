@@ -282,7 +282,7 @@ func TestHalfClosedClientGetsResponse(t *testing.T) {
 }
 
 // A connection reset by the client leaves no session behind.
-func TestClientResetClosesSession(t *testing.T) {
+func TestSessionEndsWhenClientResetsConnection(t *testing.T) {
 	n, f := fakeMaster(t, nil)
 	client, server := f.logIn(t, n.rw)
 	_ = client.(*net.TCPConn).SetLinger(0)

@@ -182,7 +182,7 @@ func TestPlaintextClientIsRefusedWhenTLSIsRequired(t *testing.T) {
 // Some clients never send their password without TLS, so they cannot complete full authentication.
 // These clients can still log in while the server's password cache is empty, provided that the
 // proxy has cached the password from another client's login.
-func TestPlaintextLoginSucceedsWithEmptyServerPasswordCache(t *testing.T) {
+func TestLoginWithoutTLSSucceedsAfterServerCacheIsFlushed(t *testing.T) {
 	master, other, s := tlsNodes(t)
 	plain := []string{"--ssl-mode=DISABLED", "-e", "SELECT 1"}
 	s.flushAuthCache(t)
@@ -213,7 +213,7 @@ func TestPlaintextLoginSucceedsWithEmptyServerPasswordCache(t *testing.T) {
 
 // The proxy of a forwarded session must detect the close of a TLS connection together with the last
 // response, just as it does for a plaintext connection.
-func TestTLSCloseIsDetectedTogetherWithFinalResponse(t *testing.T) {
+func TestEndOfTLSConnectionIsDetectedWithLastResponse(t *testing.T) {
 	ports, err := pki.New(pki.Options{Derive: derive, Cluster: "test"})
 	if err != nil {
 		t.Fatal(err)

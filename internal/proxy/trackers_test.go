@@ -18,7 +18,7 @@ func (c *testClient) expectOK(count int, code byte, argument string) {
 	}
 }
 
-func TestFailoverNeverRestoresWrongSchemaWithTrackingDisabled(t *testing.T) {
+func TestFailoverNeverRestoresWrongSchema(t *testing.T) {
 	n := startNodes(t)
 	failOver := func() { // changes the master without a drain
 		n.master = 2 - n.master

@@ -74,7 +74,7 @@ var runs = []run{
 	{fault: "CONSENT_ANY", model: "lease", sizes: "BALLOTS=3 OWNERS=8 CRASHES=0 HANDOVERS=1", large: true},
 }
 
-func TestSpinModelChecksProtocol(t *testing.T) {
+func TestProtocolIsVerifiedWithSpin(t *testing.T) {
 	testenv.NotShort(t)
 	for _, tool := range []string{"spin", "gcc"} {
 		if _, err := exec.LookPath(tool); err != nil {

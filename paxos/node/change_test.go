@@ -190,9 +190,9 @@ func TestRemoveLeader(t *testing.T) {
 	}
 }
 
-// TestLeaseDurationChangeSurvivesBootstrap changes the lease duration while the group is still bootstrapping,
+// TestLeaseDurationCanBeChangedDuringBootstrap changes the lease duration while the group is still bootstrapping,
 // and checks that the change is kept.
-func TestLeaseDurationChangeSurvivesBootstrap(t *testing.T) {
+func TestLeaseDurationCanBeChangedDuringBootstrap(t *testing.T) {
 	testenv.NotShort(t)
 	t.Parallel()
 	c := newCluster(t, nil)

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// TestQuorumCheckWaitsForProgressReportsFromLiveMembers checks that a new leader waits for the progress of
+// TestLeaderWaitsForLiveMembersBeforeReportingNoQuorum checks that a new leader waits for the progress of
 // live members before it reports that there is no majority. It does not wait for members that are
 // down or far behind, and the wait is bounded.
-func TestQuorumCheckWaitsForProgressReportsFromLiveMembers(t *testing.T) {
+func TestLeaderWaitsForLiveMembersBeforeReportingNoQuorum(t *testing.T) {
 	gone := errors.New("not the leader any more")
 	for name, c := range map[string]struct {
 		counts []liveCount // results of successive counts; the last result repeats

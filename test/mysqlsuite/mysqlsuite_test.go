@@ -52,7 +52,7 @@ func TestResultsFileRoundTrips(t *testing.T) {
 }
 
 // Whether a test can run on an already running server also depends on the files that it includes.
-func TestSkipsTestsWithUnmetRequirements(t *testing.T) {
+func TestCasesWithUnmetRequirementsAreSkipped(t *testing.T) {
 	dir := t.TempDir()
 	for file, text := range map[string]string{
 		"t/plain.test":               "# SET GLOBAL x = 1\nSELECT 1;\n--source include/wait_condition.inc\n",

@@ -28,7 +28,7 @@ func TestHistogramErrorIsWithinThreePercent(t *testing.T) {
 	}
 }
 
-func TestReportComparesWithFastestOtherLibrary(t *testing.T) {
+func TestReportUsesFastestCompetitorAsBaseline(t *testing.T) {
 	r := &report{systems: []string{"ours", "a", "ours-tls", "b"}, samples: map[cell]map[string][]sample{}}
 	at := cell{1, 1024, 16}
 	for sys, n := range map[string]int64{"ours": 300, "a": 100, "b": 200, "ours-tls": 900} {

@@ -77,7 +77,7 @@ func TestMetricsCanRequireAuthentication(t *testing.T) {
 
 // Changing a setting that runs SQL in clients' sessions requires the role "members", however the
 // setting's key is spelled.
-func TestOperateRoleCannotChangeSettingsThatRunSQL(t *testing.T) {
+func TestSettingsThatRunSQLRequireHigherRole(t *testing.T) {
 	s := newServer(&fakeNode{}, Options{})
 	for key, privileged := range map[string]bool{
 		"mysqld.init_connect": true, "mysqld.maximum_init_conn": true, "mysqld.mandatory_roles": true, "mysqld.sql_mode": false,

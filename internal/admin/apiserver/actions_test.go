@@ -15,7 +15,7 @@ import (
 
 // The action log records state-changing requests, including refused ones. It omits read-only and
 // unauthenticated requests.
-func TestActionLogRecordsStateChangingRequests(t *testing.T) {
+func TestRequestsThatChangeStateAreLogged(t *testing.T) {
 	l, err := net.Listen("tcp", net.JoinHostPort(netlab.Loopback(), "0"))
 	if err != nil {
 		t.Fatal(err)

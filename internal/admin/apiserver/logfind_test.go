@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-func TestLogSearchRouteStreamsChanges(t *testing.T) {
+func TestResultsOfLogSearchAreStreamed(t *testing.T) {
 	var asked api.LogQuery
 	find := HandleStream(api.FindChanges, func(_ context.Context, q api.LogQuery, f func(api.LogChange) error) error {
 		asked = q

@@ -31,7 +31,7 @@ func TestPartitionedNodeDoesNotClaimClusterHasNoMaster(t *testing.T) {
 }
 
 // A request to end a session on a failed member fails immediately, rather than timing out.
-func TestEndSessionFailsFastOnUnreachableMember(t *testing.T) {
+func TestEndingSessionOnUnreachableMemberFailsImmediately(t *testing.T) {
 	n := &fakeNode{status: api.Status{Self: 1, Members: []api.MemberStatus{{ID: 1, Alive: true}, {ID: 2, AdminAddr: "db2:3309"}}}}
 	var ended uint32
 	end := HandleEndSession(func(_ context.Context, req api.EndSessionRequest) (api.EndSessionResult, error) {

@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-func TestLoadBalancerHealthChecksReflectRoleAndLag(t *testing.T) {
+func TestProbesForLoadBalancersReflectRoleAndLag(t *testing.T) {
 	master := api.MemberStatus{ID: 1, State: api.StateMaster, Master: true, Lease: api.Lease{Holder: 1}}
 	follower := api.MemberStatus{ID: 1, State: api.StateFollower, Lease: api.Lease{Holder: 2}}
 	late, alone := follower, follower

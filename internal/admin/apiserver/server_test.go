@@ -175,7 +175,7 @@ func TestStatusRoundTrip(t *testing.T) {
 	}
 }
 
-func TestErrorResponsesPreserveNameHintAndStatusCode(t *testing.T) {
+func TestErrorDetailsReachClient(t *testing.T) {
 	for _, c := range []struct {
 		err  error
 		want api.Problem

@@ -74,7 +74,7 @@ func TestBufferPoolSizeIsDerivedFromMemoryLimit(t *testing.T) {
 	}
 }
 
-func TestNodeFindsOwnHostInBootstrapMemberList(t *testing.T) {
+func TestNodeFindsItselfAmongBootstrapMembers(t *testing.T) {
 	machine, err := os.Hostname()
 	if err != nil {
 		t.Fatal(err)
@@ -86,7 +86,7 @@ func TestNodeFindsOwnHostInBootstrapMemberList(t *testing.T) {
 	}
 }
 
-func TestNodeAdvertisesHostFromBootstrapMemberList(t *testing.T) {
+func TestNodeAdvertisesHostListedForBootstrap(t *testing.T) {
 	for members, want := range map[string]string{"db1,db2": "db1", "10.0.0.1,10.0.0.2": "10.0.0.1", "": "10.0.0.1"} {
 		c := Config{Listen: Addresses{RO: "127.0.0.1:2", Peer: "10.0.0.1:3", Admin: "10.0.0.1:4"},
 			Advertise: Advertise{Host: "db1"}, Bootstrap: Bootstrap{Members: members}}

@@ -58,7 +58,7 @@ func TestCheckMachinePassesWithoutSideEffects(t *testing.T) {
 
 // The check before a restart must detect an invalid second cluster secret, because the node would
 // not start with that secret.
-func TestTooShortSecondClusterSecretIsRejected(t *testing.T) {
+func TestSecondSecretIsRejectedIfTooShort(t *testing.T) {
 	c, _ := machine(t)
 	if err := os.WriteFile(c.Cluster.SecretFile+identity.SecondSuffix, []byte("short"), 0o600); err != nil {
 		t.Fatal(err)

@@ -97,7 +97,7 @@ func TestStatementStatisticsMatchModel(t *testing.T) {
 	}
 }
 
-func TestDigestOverflowAndSystemStatementsAreDetected(t *testing.T) {
+func TestClassificationOfStatementDigests(t *testing.T) {
 	var s statements
 	overflow := []sqladmin.Digest{{Count: 1, FirstSeen: "1"}}
 	if !s.add(start, overflow) || s.add(start, overflow) {

@@ -13,7 +13,7 @@ func noticeOf(text string, inPlace, blocksWrites bool) notice {
 	}}
 }
 
-func TestPlanOfClassifiesAlterStatements(t *testing.T) {
+func TestAlterStatementsAreClassified(t *testing.T) {
 	const refused, ordered, commutes = "refused", "ordered", "commutes"
 	result := func(n notice) string {
 		switch p, err := planOf(n); {

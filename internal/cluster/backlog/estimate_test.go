@@ -42,7 +42,7 @@ func TestEstimateMatchesSimulatedApplier(t *testing.T) {
 	}
 }
 
-func TestCatchUpEstimateWithoutProgressReports(t *testing.T) {
+func TestBacklogIsEstimatedWithoutReportedProgress(t *testing.T) {
 	alter := statement(1, 20*time.Second)
 	for name, k := range map[string]struct {
 		observation
@@ -74,7 +74,7 @@ func TestCatchUpEstimateWithoutProgressReports(t *testing.T) {
 
 // In a large table without a key, a transaction that changes one row is small, but takes seconds to
 // apply. Such transactions must be estimated from the measured apply rate.
-func TestEstimateUsesApplyRateForSlowSmallTransactions(t *testing.T) {
+func TestEstimateForSlowTransactionsUsesMeasuredRate(t *testing.T) {
 	var e estimator
 	var b *api.Backlog
 	for now := range int64(21) {

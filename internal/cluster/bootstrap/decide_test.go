@@ -18,7 +18,7 @@ func emptyHosts(hosts []string) reports {
 	return rs
 }
 
-func TestPlanDecidesToCreateJoinOrWait(t *testing.T) {
+func TestBootstrapPlanDependsOnDiscoveredHosts(t *testing.T) {
 	three := allHosts[:3]
 	leader := func(host, cluster string, hosts []string, m api.Membership) api.Discovery {
 		return api.Discovery{Host: host, Hosts: hosts, Cluster: cluster, Leader: &m}

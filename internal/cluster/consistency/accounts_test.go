@@ -38,7 +38,7 @@ func TestEquivalentAccountAttributesCompareEqual(t *testing.T) {
 }
 
 // Partial revokes compare equal in any order.
-func TestPartialRevokesCompareEqualInAnyOrder(t *testing.T) {
+func TestOrderOfPartialRevokesIsIgnored(t *testing.T) {
 	of := func(text string) string {
 		l, ok := revokeLine(row{columns: []string{"user", "host", "user_attributes"},
 			values: []sql.NullString{{String: "u"}, {String: "%"}, {String: text, Valid: true}}})
@@ -97,7 +97,7 @@ func TestChecksumComparisonReturnsOnlyDifferingNames(t *testing.T) {
 }
 
 // Differences in routine grants are advisory, and are reported if both comparisons find them.
-func TestRoutineGrantDifferencesAreAdvisory(t *testing.T) {
+func TestDifferencesInGrantsOnRoutinesAreAdvisory(t *testing.T) {
 	chunks := []Chunk{{Table: Table{"mysql", "procs_priv"}, Rule: accountRule}, {Table: Table{"mysql", "user"}, Rule: accountRule},
 		{Table: Table{"mysql", "procs_priv"}}}
 	compare := func(sums ...string) []Difference {

@@ -38,7 +38,7 @@ func TestPacerAdaptsRateToCommitLatencyAndLag(t *testing.T) {
 }
 
 // The duration of rounds converges to about roundTime, however fast or slow the members are.
-func TestChecksumRoundSizeAdaptsToMemberSpeed(t *testing.T) {
+func TestSizeOfRoundAdaptsToSpeedOfMembers(t *testing.T) {
 	var p pacer
 	now := time.Now()
 	for _, perSecond := range []int{10_000_000, 2000, 300_000} {

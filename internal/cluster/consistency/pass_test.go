@@ -10,7 +10,7 @@ import (
 
 // The remarks of a pass list any advisory differences. They also list the members whose accounts
 // could not be compared, once per member and reason.
-func TestCheckReportsSkippedAccountsAndAdvisoryDifferences(t *testing.T) {
+func TestSkippedAccountsAndAdvisoryDifferencesAreReported(t *testing.T) {
 	chunks := []Chunk{
 		{Table: Table{Schema: "mysql", Name: "user"}, Rule: "accounts/1"}, {Table: Table{Schema: "mysql", Name: "db"}, Rule: "accounts/1"},
 		{Table: Table{Schema: "shop", Name: "t"}},
@@ -94,7 +94,7 @@ func TestOnlyChunksWithUnknownChecksumAreRetried(t *testing.T) {
 }
 
 // A round starts only once, and fails if the log does not reach its position.
-func TestChecksumRoundTimesOutWaitingForLogPosition(t *testing.T) {
+func TestRoundFailsIfLogPositionIsNeverReached(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var m roundTracker
 		local := m.arm(t.Context(), request{ID: "x"})

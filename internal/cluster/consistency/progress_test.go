@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func TestTimeLeftExtrapolatesProgress(t *testing.T) {
+func TestRemainingTimeIsEstimatedFromProgress(t *testing.T) {
 	for p, want := range map[api.AuditProgress]time.Duration{
 		{RowsTotal: 400, TablesTotal: 9}:                       0,
 		{Rows: 100, RowsTotal: 400}:                            3 * time.Minute, // an earlier release counts no tables

@@ -13,7 +13,7 @@ import (
 
 // If a follower's server stays stalled after its full disk has regained free space, the server is
 // restarted once. A server without a backlog is not restarted.
-func TestLoopRestartsServerStuckAfterDiskFull(t *testing.T) {
+func TestServerStalledByFullDiskIsRestarted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, l := newTestLoop(t)
 		c := &canaries{}

@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-func TestMasterStepDownReasonIsReported(t *testing.T) {
+func TestReasonForDemotionIsReported(t *testing.T) {
 	serving := func() decide.View {
 		v := decide.View{Self: 1, Member: true, Role: paxos.Voter, Tail: decide.TailAttached}
 		v.Lead = decide.Lead{Leader: 1, Self: true, Lease: true}

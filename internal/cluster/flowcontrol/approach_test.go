@@ -105,7 +105,7 @@ func TestSwitchoverTargetCatchesUpUnderLoad(t *testing.T) {
 }
 
 // If Approach times out, it returns false only if the member has not applied its initial backlog.
-func TestSwitchoverCatchUpTimeout(t *testing.T) {
+func TestTimeoutWhileSwitchoverTargetCatchesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		if near, took, _, _ := approached(t, 2e6, 1e6, time.Second); near || took != time.Second {
 			t.Errorf("near %v after %v", near, took)
@@ -120,7 +120,7 @@ func TestSwitchoverCatchUpTimeout(t *testing.T) {
 
 // A delayed transaction proceeds as soon as Approach returns. Later transactions are still subject
 // to the regular rate limit.
-func TestDelayedCommitsResumeAfterSwitchoverCatchUp(t *testing.T) {
+func TestCommitsResumeAfterSwitchoverTargetCatchesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := &executor{speed: 1e6, at: time.Now()}
 		in := New(t.Context(), Options{Log: e, Peers: peers.NewTable(), Serves: func() bool { return true }})

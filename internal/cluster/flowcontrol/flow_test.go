@@ -143,7 +143,7 @@ func TestCommitsAreNotThrottledWhileFollowersKeepUp(t *testing.T) {
 }
 
 // The rate limit tracks a follower that slows down and speeds up, and is finally lifted.
-func TestWriteRateLimitTracksFollowerApplyRate(t *testing.T) {
+func TestThrottlingAdaptsToSpeedOfFollower(t *testing.T) {
 	r := newFlowRun(5 * time.Second)
 	r.speed[2], r.demand = 8e6, 20e6
 	r.run(time.Minute)
@@ -255,7 +255,7 @@ func TestThrottlingForClonedMemberKeepsMinimumWriteRate(t *testing.T) {
 // The master does not throttle writes for a follower that is dead, is stuck, or comes back far
 // behind, because slower commits would not help that follower. Throttling considers the follower
 // again once it has caught up.
-func TestThrottlingIgnoresDeadStuckAndFarBehindFollowers(t *testing.T) {
+func TestThrottlingIgnoresFollowersThatCannotCatchUp(t *testing.T) {
 	r := newFlowRun(5 * time.Second)
 	r.speed[2], r.demand = 4e6, 10e6
 	r.run(time.Minute)
@@ -309,7 +309,7 @@ func TestShortWriteBurstIsNotThrottled(t *testing.T) {
 // Throttling ignores a follower that comes back far behind, even when this node is the master for a
 // second time. The follower does not count as caught up merely because it has applied the
 // transactions of this node's earlier term.
-func TestReelectedMasterIgnoresFarBehindFollower(t *testing.T) {
+func TestReelectedMasterIgnoresFollowerWithHugeBacklog(t *testing.T) {
 	r := newFlowRun(5 * time.Second)
 	r.speed[2], r.demand = 10e6, 2e6
 	r.run(time.Minute)
@@ -416,7 +416,7 @@ func (p *proposals) Propose(_ []byte, done func(paxos.Instance, error)) error {
 
 // Shut waits for the values that are in flight, but not for the new values that it blocks.
 // Otherwise a consistency check could never pause commits under sustained load.
-func TestCommitPauseWaitsForInFlightProposals(t *testing.T) {
+func TestPausingCommitsWaitsForPendingProposals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := make(slowLog, 3)
 		in := New(t.Context(), Options{Log: l})

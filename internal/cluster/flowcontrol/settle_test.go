@@ -13,7 +13,7 @@ import (
 
 // A server commits a group of transactions only when all of them are acknowledged. If a consistency
 // check shuts the intake in the middle of a group, commits must not stall.
-func TestCommitPauseDoesNotSplitCommitGroup(t *testing.T) {
+func TestPausingCommitsDoesNotSplitGroupCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := New(t.Context(), Options{Log: new(proposals)})
 		var acknowledged atomic.Int32

@@ -7,7 +7,7 @@ import (
 
 // When valve.shut returns, no value is in flight. No new value is admitted until the valve opens
 // again.
-func TestCommitPauseBlocksNewProposals(t *testing.T) {
+func TestProposalsAreBlockedWhileCommitsArePaused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var v valve
 		v.enter()

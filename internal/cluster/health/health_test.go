@@ -19,7 +19,7 @@ func names(ps []decide.Problem) string {
 	return text
 }
 
-func TestHealthProbesReportStalls(t *testing.T) {
+func TestStalledOperationsAreReported(t *testing.T) {
 	c := &Canaries{limit: 3 * time.Second}
 	const turn = 200 * time.Millisecond
 	judge := func(n int) (last string) {
@@ -71,7 +71,7 @@ func TestHealthProbesIgnoreProcessPauses(t *testing.T) {
 	})
 }
 
-func TestHealthProbesCheckDisk(t *testing.T) {
+func TestDiskProblemsAreDetected(t *testing.T) {
 	dir := t.TempDir()
 	if p := probeFile(filepath.Join(dir, "canary")); p != nil {
 		t.Errorf("a healthy disk: %+v", p)

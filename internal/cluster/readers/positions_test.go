@@ -45,7 +45,7 @@ func reads(id uint32, through paxos.Instance) binlogserver.Reader {
 // A reader's position is tracked as the reader reconnects to different members. The newest
 // connection determines the position, even if that connection starts at an earlier position. A
 // connection that a dead client has left behind is ignored.
-func TestBinlogReaderPositionComesFromNewestConnection(t *testing.T) {
+func TestNewestConnectionDeterminesPositionOfReader(t *testing.T) {
 	a, b, c := newMember(1, "cdc"), newMember(2, "cdc"), newMember(3, "cdc")
 	want := func(what string, through paxos.Instance) {
 		t.Helper()
@@ -77,7 +77,7 @@ func TestBinlogReaderPositionComesFromNewestConnection(t *testing.T) {
 	want("the other one has gone", 101)
 }
 
-func TestBinlogReaderIsMatchedByNameAccountOrUser(t *testing.T) {
+func TestReaderIsMatchedToRegisteredName(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		r    binlogserver.Reader

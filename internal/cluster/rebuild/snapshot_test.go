@@ -22,7 +22,7 @@ func newStore(t *testing.T, dir string) BaseStore {
 }
 
 // A stored snapshot is either read back unchanged, or rejected.
-func TestSnapshotFileRoundTripAndCorruptionDetection(t *testing.T) {
+func TestStoredSnapshotIsReadIntactOrRejected(t *testing.T) {
 	set, err := gtid.ParseSet("0f0e0d0c-0b0a-0908-0706-050403020100:1-9:20")
 	if err != nil {
 		t.Fatal(err)

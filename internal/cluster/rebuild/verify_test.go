@@ -41,7 +41,7 @@ func TestCloneVerificationResumesAtSavedCursor(t *testing.T) {
 }
 
 // A stored verification position is valid only for the data directory that was being verified.
-func TestSavedVerificationProgressIsTiedToDataDirectory(t *testing.T) {
+func TestProgressOfVerificationIsTiedToDataDirectory(t *testing.T) {
 	file := VerificationFile(filepath.Join(t.TempDir(), "verification.json"))
 	want := verification{Server: "a", From: &consistency.Cursor{Table: consistency.Table{Schema: "s", Name: "b"}}, Rows: 7}
 	if err := errors.Join(file.remove(), file.write(want)); err != nil {
@@ -56,7 +56,7 @@ func TestSavedVerificationProgressIsTiedToDataDirectory(t *testing.T) {
 }
 
 // Repeated verification failures cause an exponential backoff with an upper bound.
-func TestRepeatedCloneVerificationFailuresCauseBackoff(t *testing.T) {
+func TestBackoffGrowsWithEachFailedVerification(t *testing.T) {
 	var p verifier
 	now := time.Now()
 	for n, want := range []time.Duration{0, 0, rejectedBackoff, 2 * rejectedBackoff, 4 * rejectedBackoff} {

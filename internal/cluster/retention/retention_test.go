@@ -39,7 +39,7 @@ func TestForcedTrimRemovesOnlyEntriesDurableOnMajority(t *testing.T) {
 }
 
 // The alarm for a large log is raised before the log reaches its limit, and does not flap.
-func TestLogSizeAlarmFiresEarlyWithoutFlapping(t *testing.T) {
+func TestAlarmForLargeLogFiresEarlyWithoutFlapping(t *testing.T) {
 	for _, c := range []struct {
 		what      string
 		was       bool
@@ -62,7 +62,7 @@ func TestLogSizeAlarmFiresEarlyWithoutFlapping(t *testing.T) {
 
 // A member or reader is listed as preventing a trim if it needs entries that could otherwise be
 // trimmed.
-func TestMembersAndReadersBlockingLogTrimAreListed(t *testing.T) {
+func TestMembersAndReadersThatPreventTrimmingAreListed(t *testing.T) {
 	by := heldBy([]memberPosition{{id: 1, held: 99}, {id: 2, held: 40}}, map[string]paxos.Instance{"late": 98, "near": 99, "away": 0}, 100)
 	if !slices.Equal(by.members, []paxos.NodeID{2}) || !slices.Equal(by.readers, []string{"away", "late"}) {
 		t.Errorf("%+v", by)

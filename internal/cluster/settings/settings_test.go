@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-func TestSettingsChangeIsComputedFromRequest(t *testing.T) {
+func TestRequestIsConvertedToChangeOfSettings(t *testing.T) {
 	file := config.Default()
 	now := &journal.Settings{At: 4, Values: map[string]journal.Setting{
 		"log.keep": {Value: "1GiB"}, "proxy.max_connections": {Value: "100"},

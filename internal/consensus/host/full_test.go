@@ -12,9 +12,9 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// TestFullDiskRejectsProposalsAndRecovers fills the leader's disk. Proposals fail with ErrDiskFull,
+// TestProposalsFailOnlyWhileDiskIsFull fills the leader's disk. Proposals fail with ErrDiskFull,
 // chosen entries stay readable, and the group recovers once there is free space.
-func TestFullDiskRejectsProposalsAndRecovers(t *testing.T) {
+func TestProposalsFailOnlyWhileDiskIsFull(t *testing.T) {
 	t.Parallel()
 	disks := map[int]*vfs.Mem{}
 	net := newNetwork(longLease)
@@ -106,9 +106,9 @@ func (l *slowLog) Sync() (wal.LSN, error) {
 	return l.Log.Sync()
 }
 
-// TestBlockedTryProposeFailsOnFullDisk fills the disk while TryPropose is blocked on the full
+// TestBlockedProposalFailsWhenDiskFillsUp fills the disk while TryPropose is blocked on the full
 // queue. The queue then no longer drains, so TryPropose must fail instead of waiting.
-func TestBlockedTryProposeFailsOnFullDisk(t *testing.T) {
+func TestBlockedProposalFailsWhenDiskFillsUp(t *testing.T) {
 	slow := &slowLog{syncResult: make(chan error)}
 	h, list := startSingleMemberGroups(t, 1, 0, func(l *wal.Log) Log { slow.Log = l; return slow })
 	g := list[0].group

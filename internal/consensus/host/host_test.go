@@ -248,7 +248,7 @@ func TestProposalsAreChosenOnAllMembersInOrder(t *testing.T) {
 	}
 }
 
-func TestValueThatExceedsLogRecordIsRefused(t *testing.T) {
+func TestOversizedValueIsRefused(t *testing.T) {
 	t.Parallel()
 	_, nodes := startThree(t, onDisk(t))
 	lead := waitLeader(t, nodes...)

@@ -229,10 +229,10 @@ func TestUnrepairableEntryDoesNotBlockOtherRepairs(t *testing.T) {
 	}
 }
 
-// TestFetchingDamagedEntryReturnsNextAvailablePosition requests an entry from a member whose copy
+// TestRequestForDamagedEntryReturnsNextAvailablePosition requests an entry from a member whose copy
 // of the entry is damaged. The response must name the next available instance, so that the
 // requester asks other members or requests a snapshot.
-func TestFetchingDamagedEntryReturnsNextAvailablePosition(t *testing.T) {
+func TestRequestForDamagedEntryReturnsNextAvailablePosition(t *testing.T) {
 	r, l := corruptedReplica(t, 3)
 	cfg := paxos.Defaults(1, func(int64) int64 { return 0 })
 	cfg.KeepBytes = 0
@@ -279,9 +279,9 @@ func TestRepairUsesOnlyChosenEntries(t *testing.T) {
 	}
 }
 
-// TestSnapshotInstallSucceedsAfterDiskFull checks that Install fails on a full disk without changing
+// TestSnapshotIsInstalledOnceDiskSpaceIsFreed checks that Install fails on a full disk without changing
 // anything, and succeeds once there is free space.
-func TestSnapshotInstallSucceedsAfterDiskFull(t *testing.T) {
+func TestSnapshotIsInstalledOnceDiskSpaceIsFreed(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)
 	r := open(t, l)
@@ -327,9 +327,9 @@ func TestSnapshotInstallToleratesDamagedVotes(t *testing.T) {
 	}
 }
 
-// TestOfflineSnapshotInstallRejectsDamagedVote checks that Install fails at startup if a vote is damaged,
+// TestDamagedVotePreventsInstallingSnapshotOffline checks that Install fails at startup if a vote is damaged,
 // because there is no copy in memory to repair it from.
-func TestOfflineSnapshotInstallRejectsDamagedVote(t *testing.T) {
+func TestDamagedVotePreventsInstallingSnapshotOffline(t *testing.T) {
 	mem := damagedLog(t)
 	mem.Rot(firstSegment, 8*find(t, mem, value(5)))
 	l := salvage(t, mem)

@@ -97,7 +97,7 @@ func TestProposalCompletesAfterSync(t *testing.T) {
 	}
 }
 
-func TestAbandonFailsProposalsWithErrTermLost(t *testing.T) {
+func TestAbandonedProposalsFailWithErrTermLost(t *testing.T) {
 	r := openSoleLeader(t, openLog(t, vfs.NewMem()))
 	var got error
 	r.Propose(paxos.Time(3*time.Second), []byte("value"), func(_ paxos.Instance, err error) { got = err })
@@ -134,10 +134,10 @@ func TestRecoveryTreatsTrimmedEntriesAsChosen(t *testing.T) {
 	}
 }
 
-// TestRecoveryTreatsStoredMembershipEntryAsChosen recovers from a log whose record of the newest
+// TestRecoveryTreatsStoredMembershipAsChosen recovers from a log whose record of the newest
 // chosen instance is out of date: the stored membership comes from a later instance. Recovery must
 // count that later instance as chosen.
-func TestRecoveryTreatsStoredMembershipEntryAsChosen(t *testing.T) {
+func TestRecoveryTreatsStoredMembershipAsChosen(t *testing.T) {
 	mem := vfs.NewMem()
 	l := openLog(t, mem)
 	openSoleLeader(t, l) // instances 1 and 2 are chosen, but the stored membership proves only that instance 1 is chosen

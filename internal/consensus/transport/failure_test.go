@@ -377,7 +377,7 @@ func TestInvalidHelloFramesAreRefused(t *testing.T) {
 	}
 }
 
-func TestRefusedConnectionHistoryIsBounded(t *testing.T) {
+func TestHistoryOfRefusedConnectionsIsBounded(t *testing.T) {
 	var r refusals
 	for i := range 3 * keepRefusals {
 		if !r.add(Refusal{Remote: fmt.Sprint(i), Last: time.Unix(int64(i), 0)}) {
@@ -394,7 +394,7 @@ func TestRefusedConnectionHistoryIsBounded(t *testing.T) {
 	}
 }
 
-func TestLargeCallResponsesAreIntact(t *testing.T) {
+func TestLargeResponsesArriveIntact(t *testing.T) {
 	checkLeaks(t)
 	one, two := start(t, options(t, 1)), start(t, options(t, 2))
 	two.Handle("double", func(_ context.Context, _ paxos.NodeID, p []byte) ([]byte, error) {

@@ -242,7 +242,7 @@ func TestInsecureModeRejectsDuplicateNodeID(t *testing.T) {
 	waitRefusal(t, nodes[1], "duplicate_node")
 }
 
-func TestAdmissionRecheckDisconnectsRemovedMember(t *testing.T) {
+func TestRecheckDisconnectsRemovedMember(t *testing.T) {
 	checkLeaks(t)
 	var out atomic.Bool
 	opt := options(t, 1)

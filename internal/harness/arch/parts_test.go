@@ -77,7 +77,7 @@ var compositeTypes = []struct {
 	{"wal", "Log", 4},
 }
 
-func TestNestedStructFieldsAreNotAssignedExternally(t *testing.T) {
+func TestFieldsOfNestedStructsAreNotAssignedExternally(t *testing.T) {
 	for _, s := range compositeTypes {
 		files := sources(t, root+"/"+s.dir)[s.dir]
 		parts := partsOf(files, s.name)

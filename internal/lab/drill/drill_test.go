@@ -104,7 +104,7 @@ func TestWorkloadsAreChosenByName(t *testing.T) {
 	}
 }
 
-func TestSetWorkloadCheckFindsLostAndUnexpectedRows(t *testing.T) {
+func TestLostAndUnexpectedRowsAreDetected(t *testing.T) {
 	outcomes := map[int64]Outcome{1: Acknowledged, 2: Refused, 3: Unknown, 4: Unknown}
 	if w := checkSet(1, "rows", outcomes, map[int64]bool{1: true, 3: true}); len(w) != 0 {
 		t.Error(w)
@@ -278,7 +278,7 @@ func TestSoakResumesFromSavedState(t *testing.T) {
 	}
 }
 
-func TestPacerSpacesOperations(t *testing.T) {
+func TestPacerLimitsRateOfOperations(t *testing.T) {
 	p, begin := newPacer(100), time.Unix(1000, 0)
 	at := func(after time.Duration) time.Duration { return p.turn(begin.Add(after)).Sub(begin) }
 	ms := time.Millisecond
@@ -371,7 +371,7 @@ func TestStaleReadsAreSeparatedFromOtherAnomalies(t *testing.T) {
 
 // When a response is lost, the client receives an error that can say whether the write was
 // executed. An executed write must be present, and a write that was not executed must be absent.
-func TestClassifyLostResponseErrors(t *testing.T) {
+func TestErrorsAfterLostResponseAreClassified(t *testing.T) {
 	for _, c := range []struct {
 		err  error
 		want Outcome

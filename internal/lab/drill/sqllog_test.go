@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/lab/drill/statements"
 )
 
-func TestStatementLogSearchAndFileOutput(t *testing.T) {
+func TestLoggedStatementsAreSearchableAndSaved(t *testing.T) {
 	dir := t.TempDir()
 	l := newStatementLog(dir)
 	l.client(0, "read-write port of node 1")

@@ -48,7 +48,7 @@ func loadStage(t *testing.T, text string) (*Stage, error) {
 	return LoadStage(path)
 }
 
-func TestStagingClusterFileIsParsedAndValidated(t *testing.T) {
+func TestStagingFileIsParsedAndValidated(t *testing.T) {
 	s, err := loadStage(t, goodStage)
 	if err != nil {
 		t.Fatal(err)

@@ -6,7 +6,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 )
 
-func TestDumpedStateReflectsAccountsDefinitionsAndRows(t *testing.T) {
+func TestDumpedStateReflectsChangesOnServer(t *testing.T) {
 	server := mysqltest.Start(t, mysqltest.Options{Args: []string{"--partial-revokes"}})
 	previous := ""
 	// step runs statements, and returns how they changed the state.

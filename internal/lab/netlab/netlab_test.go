@@ -157,7 +157,7 @@ func TestLeftoversOfKilledProcessAreRemoved(t *testing.T) {
 	}
 }
 
-func TestFrameDeliveryFollowsDelayRateAndLoss(t *testing.T) {
+func TestLinkShapingDeterminesWhenFramesArrive(t *testing.T) {
 	begin := time.Unix(100, 0)
 	ms := time.Millisecond
 	for _, c := range []struct {

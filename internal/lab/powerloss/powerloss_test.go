@@ -307,7 +307,7 @@ func TestFrozenDiskBlocksAllRequests(t *testing.T) {
 }
 
 // The file system supports the features that servers need besides plain reads and writes.
-func TestSupportsMmapSocketsLinksAndDirectIO(t *testing.T) {
+func TestFileSystemSupportsFeaturesThatServersNeed(t *testing.T) {
 	_, dir := mountDisk(t, false)
 	at := func(name string) string { return filepath.Join(dir, name) }
 	put(t, at("unlinked"), "still there", false)

@@ -343,7 +343,7 @@ func (p *fixture) existingAccounts() {
 	p.checkAccess(true, "local", "x", "DO 1")
 }
 
-func TestAccountHostsExcludingMemberAddressesAreReported(t *testing.T) {
+func TestAccountsThatCannotConnectFromMembersAreReported(t *testing.T) {
 	var source []Account
 	for _, host := range []string{"%", "10.1.%", "10.1.0.0/255.255.0.0", "10.1.0.0/16", "10.1.2.0/24", "10.1.2._", "10.2.%", "web.example.com"} {
 		source = append(source, Account{Name: Name{fmt.Sprint("u", len(source)), host}})

@@ -12,7 +12,7 @@ import (
 // Right after a copy, the comparison finds no difference, whatever the tables contain. A later
 // change is reported once it has been seen in two pairs of snapshots. A chunk that matches in the
 // second pair is not reported.
-func TestComparisonReportsConfirmedDifferences(t *testing.T) {
+func TestOnlyConfirmedDifferencesAreReported(t *testing.T) {
 	t.Parallel()
 	old := startEdgeCaseSource(t)
 	run(t, old.db, "CREATE TABLE shop.many (a INT, b VARCHAR(10), v DOUBLE, PRIMARY KEY (a, b))", "INSERT INTO shop.many VALUES (1, 'x', 1 / 7)")

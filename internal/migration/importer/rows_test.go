@@ -53,7 +53,7 @@ func TestImportPreservesRowsOfRandomTables(t *testing.T) {
 
 // Some values cannot be represented in the LOAD DATA text format. For every source version, the
 // import must either copy them unchanged or fail.
-func TestImportCopiesTypedValuesExactlyOrFails(t *testing.T) {
+func TestImportNeverSilentlyChangesValues(t *testing.T) {
 	t.Parallel()
 	old := startSource(t)
 	run(t, old.db, "CREATE DATABASE shop CHARSET utf8mb4", "SET time_zone = '+08:00'",

@@ -218,7 +218,7 @@ func TestStatementsBlockedByTableCopyAreRecognized(t *testing.T) {
 
 // While a statement that contains a 4-byte character runs, MySQL 9.7 fails every query of
 // information_schema.processlist. A snapshot must still succeed.
-func TestSnapshotSucceedsWhileStatementWithEmojiRuns(t *testing.T) {
+func TestSnapshotToleratesEmojiInConcurrentStatement(t *testing.T) {
 	t.Parallel()
 	old := startSource(t)
 	run(t, old.db, "CREATE DATABASE app", "CREATE TABLE app.t (id INT AUTO_INCREMENT PRIMARY KEY)", "INSERT INTO app.t VALUES ()")

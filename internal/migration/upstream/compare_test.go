@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestComparisonRequestRestartsOutdatedComparison(t *testing.T) {
+func TestOutdatedComparisonIsRestartedOnDemand(t *testing.T) {
 	var c comparison
 	var st State
 	c.startPass()

@@ -17,7 +17,7 @@ func selectionOf(text string) selection {
 	}
 }
 
-func TestDDLIsReducedToReplicatedObjects(t *testing.T) {
+func TestExcludedObjectsAreRemovedFromDDL(t *testing.T) {
 	const same, omitted, refused = "same", "omitted", "refused"
 	for text, want := range map[string]string{
 		"CREATE TABLE t LIKE mysql.user":                           same,
@@ -67,7 +67,7 @@ func TestDDLIsReducedToReplicatedObjects(t *testing.T) {
 	}
 }
 
-func TestSystemSchemaFilterRespectsSourceCaseSensitivity(t *testing.T) {
+func TestFilterRespectsCaseSensitivityOfSource(t *testing.T) {
 	for _, ignoreCase := range []bool{false, true} {
 		c := selectionOf("TRUNCATE SYS.t")
 		c.filter.IgnoreCase = ignoreCase

@@ -50,7 +50,7 @@ func TestAssignedGTIDsAreCounted(t *testing.T) {
 
 // After a forced cut-over, the operator is told which part of the source's binary log may be
 // missing.
-func TestUnreadSourceBinlogRangeIsDescribed(t *testing.T) {
+func TestUnreadPartOfSourceBinlogIsDescribed(t *testing.T) {
 	m := Mark{Numbers: numbersText, Number: 70, File: "old.000002", Position: 8}
 	for set, want := range map[string]string{
 		numbersText + ":1-70": "the source's binary log after old.000002:8",

@@ -260,7 +260,7 @@ func TestServerLocalChangesBecomeEmptyTransactions(t *testing.T) {
 	}
 }
 
-func TestStatementFormatDMLPausesImport(t *testing.T) {
+func TestImportPausesOnDMLInStatementFormat(t *testing.T) {
 	o := newFakeBinlog(true)
 	o.gtid(binlog.GTID, 1)
 	o.query("BEGIN")

@@ -156,7 +156,7 @@ func TestAccountChangeRejectedWhileApplierWaitsForLock(t *testing.T) {
 
 // While a client holds the backup lock, cloning can still be enabled. The server is not killed if
 // an account change is blocked by a client's lock, or if the caller cancels the change.
-func TestAccountChangesBlockedByClientLocksDoNotKillServer(t *testing.T) {
+func TestServerIsNotKilledWhenClientBlocksAccountChange(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
 	if err := s.Replica.Start(sqltest.Context(t), sqladmin.Source{Host: "127.0.0.1", Port: 1, User: "u", Password: "p"}); err != nil {

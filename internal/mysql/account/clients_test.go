@@ -219,7 +219,7 @@ func grants(t *testing.T, s *Server, user string) string {
 }
 
 // A pattern applies both to schemas that exist at the time of the GRANT and to those created later.
-func TestPatternGrantsApplyToExistingAndFutureSchemas(t *testing.T) {
+func TestWildcardGrantAppliesToExistingAndFutureSchemas(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
 	sqltest.SetWritable(t, s, true)

@@ -90,7 +90,7 @@ func unrecordedExpansionIsRevoked(t *testing.T, s *Server) {
 	}
 }
 
-func TestRevokingPatternGrantAffectsAllMatchingSchemas(t *testing.T) {
+func TestWildcardGrantIsRevokedFromAllMatchingSchemas(t *testing.T) {
 	t.Parallel()
 	s, db := withClient(t)
 	patternsFollowModel(t, s, db)

@@ -17,7 +17,7 @@ func chain(n int, distance int64) []transaction {
 	return txns
 }
 
-func TestBatchSizePreservesNeededApplierParallelism(t *testing.T) {
+func TestBatchSizeIsLimitedToPreserveParallelism(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		distance int64
@@ -39,7 +39,7 @@ func TestBatchSizePreservesNeededApplierParallelism(t *testing.T) {
 	}
 }
 
-func TestBatchesAreSplitAtSessionVariableChanges(t *testing.T) {
+func TestBatchIsSplitWhenSessionVariablesChange(t *testing.T) {
 	txns := chain(20, 1)
 	txns[2].session.TimeZone, txns[6].session.TimeZone, txns[9].session.TimeZone = []byte("UTC"), []byte("UTC"), []byte("+09:00")
 	txns[15].session.Settings = "other"

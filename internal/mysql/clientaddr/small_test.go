@@ -145,7 +145,7 @@ func TestDialWhenServerSkipsGetpeername(t *testing.T) {
 
 // A goroutine left over from an earlier server process must not overwrite the state of the current
 // server process.
-func TestOldServerProcessCannotOverwriteSuccessorState(t *testing.T) {
+func TestOldServerCannotOverwriteStateOfSuccessor(t *testing.T) {
 	var a Addresses
 	earlier := a.begin()
 	a.begin()(nil)

@@ -123,7 +123,7 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-func TestTrackerRecordsLastDDLTimePerTable(t *testing.T) {
+func TestTrackerRemembersWhenEachTableChanged(t *testing.T) {
 	var tracker Tracker
 	check := func(schema, table string, want int64) {
 		t.Helper()

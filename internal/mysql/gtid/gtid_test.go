@@ -72,7 +72,7 @@ func TestParseSingleGTID(t *testing.T) {
 	}
 }
 
-func TestAddAppendsWithoutAllocation(t *testing.T) {
+func TestAddingConsecutiveGTIDsDoesNotAllocate(t *testing.T) {
 	src, s := source(t, ua), &Set{}
 	n := int64(0)
 	s.Add(GTID{src, 1})

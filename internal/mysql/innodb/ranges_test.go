@@ -63,7 +63,7 @@ func roundTrip(t *testing.T, head []byte, size int64, budget int) (want, got Bit
 	return want, got, indexes
 }
 
-func TestKeyRangesFallBackToPageNumbersAtSizeLimit(t *testing.T) {
+func TestPageNumbersReplaceKeyRangesBeyondSizeLimit(t *testing.T) {
 	head, size := testFile()
 	for budget, ranges := range map[int]int{1 << 20: testLeaves / 2, 10 * (rangeOverhead + 8): 10} {
 		want, got, indexes := roundTrip(t, head, size, budget)
@@ -81,7 +81,7 @@ func checkDamaged(t *testing.T, head []byte, size int64) {
 	}
 }
 
-func TestPageListRoundTripToleratesDamagedTablespace(t *testing.T) {
+func TestDamagedTablespaceIsTolerated(t *testing.T) {
 	random := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
 	for range 2000 {
 		head, size := testFile()

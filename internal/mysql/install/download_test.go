@@ -114,7 +114,7 @@ func TestFindBySeries(t *testing.T) {
 	}
 }
 
-func TestServerBinaryReplacedByOtherSeriesIsDetected(t *testing.T) {
+func TestReplacingMysqldWithAnotherSeriesIsDetected(t *testing.T) {
 	in, err := Find(t.Context(), cacheWith(t, "9.6.0"))
 	if err != nil {
 		t.Fatal(err)
@@ -196,7 +196,7 @@ func TestPerconaTelemetryIsDisabled(t *testing.T) {
 }
 
 // The installation still works after it is renamed into place, and a second call downloads nothing.
-func TestCondaReleaseRuns(t *testing.T) {
+func TestMySQLInstalledFromCondaWorks(t *testing.T) {
 	testenv.OnlyLong(t)
 	o := cacheWith(t)
 	o.Series = "8.4"

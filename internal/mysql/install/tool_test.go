@@ -34,7 +34,7 @@ func TestUnknownToolIsRefused(t *testing.T) {
 	}
 }
 
-func TestFetchedRegressionSuiteRuns(t *testing.T) {
+func TestRegressionSuiteIsDownloaded(t *testing.T) {
 	testenv.NotShort(t) // downloads packages
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()

@@ -39,7 +39,7 @@ func TestLeanPerformanceSchemaStillExposesSessionState(t *testing.T) {
 	}
 }
 
-func TestPerformanceSchemaLevelsOffAndFullAddNoTuningOptions(t *testing.T) {
+func TestPerformanceSchemaIsNotTunedWhenOffOrFull(t *testing.T) {
 	for level, want := range map[PerformanceSchema]string{PerformanceSchemaOff: "OFF", PerformanceSchemaFull: "ON"} {
 		file := Config{PerformanceSchema: level}.runOptionFile()
 		if strings.Count(file, "performance_schema") != 1 || !strings.Contains(file, "performance_schema="+want) {

@@ -11,7 +11,7 @@ import (
 
 // A server must not be killed during a crash recovery that takes longer than the start timeout. The
 // recovery would start over each time and never finish.
-func TestProgressTimeoutAllowsLongRecovery(t *testing.T) {
+func TestLongRecoveryDoesNotTimeOutWhileProgressing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		const recovery = 3 * time.Hour
@@ -31,7 +31,7 @@ func TestProgressTimeoutAllowsLongRecovery(t *testing.T) {
 	})
 }
 
-func TestFileReadCountsAsProcessProgress(t *testing.T) {
+func TestReadingFileCountsAsProgress(t *testing.T) {
 	before := usageOf(os.Getpid())
 	if _, err := os.ReadFile("/proc/self/exe"); err != nil {
 		t.Fatal(err)

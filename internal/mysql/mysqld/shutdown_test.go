@@ -10,7 +10,7 @@ import (
 
 // Shutdown waits for a slow server only if the server is read-only, because a read-only server has
 // no commits that wait for an acknowledgement.
-func TestOnlyReadOnlyServerGetsTimeToShutDown(t *testing.T) {
+func TestSlowShutdownIsAllowedOnlyIfServerIsReadOnly(t *testing.T) {
 	s := startServer(t, testConfig(t))
 	binlog := sqltest.Row(t, s, "SHOW BINARY LOG STATUS")
 	user, password := s.Agent()

@@ -20,7 +20,7 @@ func queryOf(text string, client byte) []byte {
 
 // RepairCharset labels a server-generated statement as UTF-8, whatever the client's character set
 // is. It changes nothing else in the event, and leaves other events unchanged.
-func TestRepairCharsetLabelsGeneratedStatementsAsUTF8(t *testing.T) {
+func TestGeneratedStatementsAreLabeledAsUTF8(t *testing.T) {
 	const latin1, gbk, utf8mb3 = 8, 28, 33
 	for _, c := range loggedStatements {
 		for _, client := range []byte{latin1, gbk, utf8mb3, wire.CharsetUTF8MB4} {

@@ -24,7 +24,7 @@ func loggedExecution() Execution {
 	}
 }
 
-func TestDifferenceDetectsEveryChangedSessionSetting(t *testing.T) {
+func TestEveryDifferenceInSessionSettingsIsDetected(t *testing.T) {
 	e := loggedExecution()
 	parse := func(bodyHex string) Logged {
 		body, _ := hex.DecodeString(bodyHex)

@@ -2,7 +2,7 @@ package queryevent
 
 import "testing"
 
-func TestScheduledEventDDLIsParsedWithLoggedSQLMode(t *testing.T) {
+func TestParsingOfScheduledEventsRespectsSQLMode(t *testing.T) {
 	gbk := queryStatus{client: []byte{28, 0}}
 	for _, c := range []struct {
 		st                 queryStatus

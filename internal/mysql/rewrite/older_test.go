@@ -6,7 +6,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-func TestRewriteOlderServerStatements(t *testing.T) {
+func TestStatementsFromOlderServersAreRewritten(t *testing.T) {
 	for _, c := range []struct {
 		version    int
 		text, want string

@@ -222,7 +222,7 @@ func TestOtherEnginesAreReplacedWithInnoDB(t *testing.T) {
 	})
 }
 
-func TestHarmlessRestrictedVariablesAreSetThroughStoredProcedures(t *testing.T) {
+func TestHarmlessVariablesAreSetThroughStoredProcedures(t *testing.T) {
 	play(t, []step{
 		{"SET max_error_count = 64", "CALL mysql.phxsql_set_max_error_count(64)"},
 		{"set @@session.max_error_count:=@old + 1;", "CALL mysql.phxsql_set_max_error_count(@old + 1);"},

@@ -6,7 +6,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-func TestRewriteSourceServerStatements(t *testing.T) {
+func TestStatementsFromSourceServerAreRewritten(t *testing.T) {
 	for _, c := range []struct {
 		schema, text, want string
 		skipped            bool

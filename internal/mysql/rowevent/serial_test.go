@@ -32,7 +32,7 @@ func TestTransactionsUnsafeForParallelApplyAreDetected(t *testing.T) {
 	}
 }
 
-func TestScratchTableInsertsAreRewrittenToDeleteAndReinsert(t *testing.T) {
+func TestRowsFromScratchTableAreReinsertedIntoRealTable(t *testing.T) {
 	tableMap := func(schema, name string) []byte {
 		table := &Table{Schema: schema, Name: name, Columns: []Column{{kind: typeLong}}}
 		return binlog.AppendEvent(nil, binlog.Header{Type: binlog.TableMap}, table.encode(), 0)

@@ -13,7 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-func TestBufferPoolPageListsAreParsedAndWritten(t *testing.T) {
+func TestListOfCachedPagesIsParsedAndWritten(t *testing.T) {
 	names := map[uint64]tablespace{7: {name: "a/b"}, 8: {name: "a/huge"}}
 	pages, err := readPageList(strings.NewReader("7,9\n4294967294,1\n7,0\n8,4000000000\n"), names)
 	if want := (PageSet{"a/b": {1, 2}}); err != nil || !reflect.DeepEqual(pages, want) {

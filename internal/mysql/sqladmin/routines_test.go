@@ -9,7 +9,7 @@ import (
 
 // CompleteDrops removes only the grants that an interrupted DROP left behind, and the server stays
 // read-only.
-func TestGrantsLeftByInterruptedRoutineDropAreRemoved(t *testing.T) {
+func TestLeftoverGrantsOnDroppedRoutinesAreRemoved(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
 	sqltest.SetWritable(t, s, true)

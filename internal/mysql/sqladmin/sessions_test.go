@@ -46,7 +46,7 @@ func TestLockWaitersAreKilledOnlyWhileReplicationIsBlocked(t *testing.T) {
 	}
 }
 
-func TestListOpenTransactionsAndKillClientSessions(t *testing.T) {
+func TestSessionsCanBeListedAndKilled(t *testing.T) {
 	t.Parallel()
 	s, db := withClient(t)
 	connect := func() (*sql.Conn, uint64) {

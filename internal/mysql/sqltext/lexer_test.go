@@ -46,7 +46,7 @@ func TestLexerDetectsUnterminatedText(t *testing.T) {
 	}
 }
 
-func TestObjectTypeKeywordIsFoundInDDL(t *testing.T) {
+func TestObjectTypeIsFoundInDDL(t *testing.T) {
 	for text, want := range map[string]string{
 		"CREATE OR REPLACE ALGORITHM=MERGE DEFINER=event@10.0.0.1 SQL SECURITY INVOKER VIEW v": "VIEW",
 		"CREATE DEFINER=CURRENT_USER() EVENT e":                                                "EVENT",

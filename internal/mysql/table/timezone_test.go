@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestSessionDependentGeneratedColumnsAreDetected(t *testing.T) {
+func TestGeneratedColumnsThatDependOnSessionAreDetected(t *testing.T) {
 	got := VariableColumns(
 		"CREATE TABLE `t` (`a` int, `d` date, `q` double GENERATED ALWAYS AS ((`a` / 3)) STORED, `p` int GENERATED ALWAYS AS ((`a` * 2)) STORED, " +
 			"`m` text GENERATED ALWAYS AS (monthname(`d`)) STORED, `r` int GENERATED ALWAYS AS ((`q` + 1)) VIRTUAL)")
@@ -14,7 +14,7 @@ func TestSessionDependentGeneratedColumnsAreDetected(t *testing.T) {
 	}
 }
 
-func TestTimeZoneDependentExpressionsAreDetected(t *testing.T) {
+func TestExpressionsThatDependOnTimeZoneAreDetected(t *testing.T) {
 	for clause, want := range map[string]bool{
 		"KEY `k` (`at`)": false,
 		"`x` date GENERATED ALWAYS AS (cast(`d` as date)) STORED":       false,

@@ -65,7 +65,7 @@ func TestSecretRotationSteps(t *testing.T) {
 
 // An unreadable second secret is an error, because ignoring it would disconnect the node from its
 // cluster.
-func TestInvalidSecondSecretFileIsRejected(t *testing.T) {
+func TestSecondSecretIsRejectedIfInvalid(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "secret")
 	if _, err := CreateSecret(path); err != nil {
 		t.Fatal(err)

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestRunnableThreadCountIsParsedFromLoadavg(t *testing.T) {
+func TestNumberOfRunnableThreadsIsParsedFromLoadavg(t *testing.T) {
 	for text, want := range map[string]int{"9.00 7.21 6.83 10/215 26629\n": 10, "": 0, "0.00 0.00 0.00\n": 0} {
 		if got := runnable([]byte(text)); got != want {
 			t.Errorf("%q: got %d, want %d", text, got, want)
@@ -14,7 +14,7 @@ func TestRunnableThreadCountIsParsedFromLoadavg(t *testing.T) {
 	}
 }
 
-func TestCPUCountAndRunQueueLengthAreReadable(t *testing.T) {
+func TestMachineLoadCanBeRead(t *testing.T) {
 	loadavg, cpus := machine()
 	text := make([]byte, 128)
 	n, err := syscall.Pread(loadavg, text, 0)

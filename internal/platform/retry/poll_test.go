@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestPollingStopsOnSuccessErrorOrTimeout(t *testing.T) {
+func TestConditionsThatEndPolling(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		calls := 0
 		third := func() bool { calls++; return calls == 3 }

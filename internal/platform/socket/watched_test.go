@@ -100,7 +100,7 @@ func TestEventLoopReportsEOFToReadCallback(t *testing.T) {
 
 // Lend ends when the callback returns false, at the deadline, or on Close. In the first two cases
 // the connection remains usable.
-func TestEventLoopReleasesConnectionOnRequestTimeoutOrClose(t *testing.T) {
+func TestEventLoopReleasesBorrowedConnection(t *testing.T) {
 	a, b := watchedPair(t, "tcp", "127.0.0.1:0")
 	got, over := lend(b, func(b []byte) bool { return string(b) != "enough" })
 	send(t, a, "enough")

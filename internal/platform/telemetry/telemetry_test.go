@@ -129,7 +129,7 @@ func TestEveryLoggingKeyIsListedOnce(t *testing.T) {
 	}
 }
 
-func TestMetricsIncludeBuildRuntimeAndProcessInfo(t *testing.T) {
+func TestStandardMetricsAreExported(t *testing.T) {
 	rec := httptest.NewRecorder()
 	MetricsHandler(NewRegistry("v1.2.3")).ServeHTTP(rec, httptest.NewRequest("GET", "/metrics", nil))
 	for _, want := range []string{`phxsql_build_info{go_version="go`, `version="v1.2.3"} 1`, "go_goroutines ", "process_open_fds "} {

@@ -106,7 +106,7 @@ func TestZoneTransitionsMatchGoTimePackage(t *testing.T) {
 }
 
 // names.txt must match the version of the zone database that Go embeds.
-func TestZoneNameListMatchesGoTimeZoneDatabaseVersion(t *testing.T) {
+func TestZoneNamesMatchDatabaseEmbeddedInGo(t *testing.T) {
 	root, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {
 		t.Skip("there is no Go to compare with")

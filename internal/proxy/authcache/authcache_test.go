@@ -11,7 +11,7 @@ import (
 
 // A record yields its password only if the client's scramble of the nonce is correct. The record
 // itself does not contain the decryption key.
-func TestCachedPasswordLookupRequiresValidScramble(t *testing.T) {
+func TestCachedPasswordIsReturnedOnlyForValidScramble(t *testing.T) {
 	p, other := New(), New()
 	p.Learn("app", []byte("first"))
 	p.Learn("app", []byte("second"))

@@ -60,7 +60,7 @@ func (w *fakeNode) change(f func()) {
 
 // Concurrent reads share ReadIndex requests, but a read never uses a request that was sent before
 // the read began.
-func TestConcurrentReadsShareReadIndex(t *testing.T) {
+func TestReadIndexIsSharedByConcurrentReaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &fakeNode{index: 5, pid: 1}
 		r := New(w, w, w)

@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-func TestSideEffectTrackingFollowsCallsRenamesAndDrops(t *testing.T) {
+func TestCatalogTracksSideEffectsOfStoredPrograms(t *testing.T) {
 	stored := []sqladmin.Program{
 		{Schema: "s", Definition: "CREATE TRIGGER g AFTER INSERT ON t FOR EACH ROW CALL take()"},
 		{Schema: "s", Definition: "CREATE PROCEDURE take() DO GET_LOCK('a', 0)"},

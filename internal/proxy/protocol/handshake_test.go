@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-func TestTLSAndCompressionPassthroughDisableParsing(t *testing.T) {
+func TestEncryptedOrCompressedTrafficIsRelayedUnparsed(t *testing.T) {
 	for name, login := range map[string][]byte{
 		"TLS":         truncate(loginResponse(capsNew|wire.CapSSL, ""), wire.TLSRequestSize),
 		"compression": loginResponse(capsNew|wire.CapCompress, wire.CachingSHA2),

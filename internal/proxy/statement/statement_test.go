@@ -52,7 +52,7 @@ func TestAnalyze(t *testing.T) {
 	}
 }
 
-func TestStoredProgramSideEffectsAreDetected(t *testing.T) {
+func TestSideEffectsOfStoredProgramsAreDetected(t *testing.T) {
 	for body, want := range map[string]Effects{
 		"DECLARE n INT; SET n = @in, x = '%@%'; UPDATE t SET a = 1; SELECT ROW_COUNT()": 0,
 		"IF x THEN DELETE FROM t; END IF; SELECT ROW_COUNT()":                           ReadsRowCount,

@@ -151,7 +151,7 @@ func TestPruningKeepsUsableBackupsInDamagedArchive(t *testing.T) {
 	})
 }
 
-func TestRestoreBeyondRowRepairRequiresNewerBackup(t *testing.T) {
+func TestRestoringPastRepairRequiresNewerBackup(t *testing.T) {
 	a := Of(newMemStore(), "C")
 	putLog(t, a, 1, 20)
 	putCopy(t, a, 1, 2)
@@ -172,7 +172,7 @@ func TestRestoreBeyondRowRepairRequiresNewerBackup(t *testing.T) {
 	}
 }
 
-func TestDamageMarkerClearedWhenObjectIsReplaced(t *testing.T) {
+func TestReplacedObjectIsNoLongerMarkedAsDamaged(t *testing.T) {
 	for _, rewritten := range []bool{false, true} {
 		mem := newMemStore()
 		a := Of(mem, "C")

@@ -89,7 +89,7 @@ func TestWriterDecryptsUploadedObjectsWithCachedKeys(t *testing.T) {
 	}
 }
 
-func TestTrialRestoreResultRoundTrip(t *testing.T) {
+func TestResultOfTrialRestoreIsStored(t *testing.T) {
 	ctx, store := t.Context(), folder{root: t.TempDir()}
 	a := Of(store, "SHOP")
 	if got, err := a.Trial(ctx); err != nil || got != (Trial{}) {

@@ -224,7 +224,7 @@ func TestRestoreRefusesGapsAndCorruption(t *testing.T) {
 
 // Restoring a point in time after the archive's last commit fails, unless the cluster is known to
 // have been idle since that commit.
-func TestRestoreBeyondLastArchivedCommitRequiresIdleCluster(t *testing.T) {
+func TestRestoringPastEndOfArchiveRequiresIdleCluster(t *testing.T) {
 	s, a, ctx := &script{epoch: 1}, Of(newMemStore(), "CLUSTER"), t.Context()
 	s.add(entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1, ServerUUID: gtid.UUID{1}})
 	if _, err := a.PutLog(ctx, s.entries, time.Time{}, Recipients{}); err != nil {

@@ -16,7 +16,7 @@ func (l *lastRequest) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody, Request: r}, nil
 }
 
-func TestUploadsGoUnchunkedToTheConfiguredEndpoint(t *testing.T) {
+func TestUploadsUseConfiguredEndpointWithoutChunking(t *testing.T) {
 	for _, endpoint := range []string{"http://store.invalid", "https://s3.eu-west-1.amazonaws.com", "https://s3.dualstack.eu-west-1.amazonaws.com"} {
 		target, err := config.ParseTarget("s3://vault?region=eu-west-1&addressing=path&endpoint=" + endpoint)
 		if err != nil {

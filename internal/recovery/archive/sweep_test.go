@@ -28,7 +28,7 @@ func restorable(copies []Copy, spans []Span, at time.Time, through paxos.Instanc
 }
 
 // Sweep deletes nothing that is needed to restore a point in time within the retention period.
-func TestPruningKeepsRetentionPeriodRestorable(t *testing.T) {
+func TestRetentionPeriodStaysRestorableAfterPruning(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		mem := newMemStore()
 		a, ctx := Of(mem, "C"), t.Context()

@@ -90,7 +90,7 @@ func TestRunRemovesLeftoverDirectories(t *testing.T) {
 
 // A key change must request a new full backup, because the existing backups cannot be decrypted
 // with the new key alone.
-func TestKeyChangeRequestsFullBackup(t *testing.T) {
+func TestChangingKeyTriggersFullBackup(t *testing.T) {
 	b := New(Options{})
 	c := config.Backup{Target: t.TempDir()}
 	for n, wantCopy := range []bool{false, false, true} {
@@ -111,7 +111,7 @@ func TestKeyChangeRequestsFullBackup(t *testing.T) {
 }
 
 // Adding or removing one kind of request does not affect the other.
-func TestBackupAndTrialRestoreRequestsAreIndependent(t *testing.T) {
+func TestRequestsForBackupAndTrialRestoreAreIndependent(t *testing.T) {
 	w := newPendingRequests()
 	w.add(requestSet{trial: true})
 	w.add(requestSet{copy: true})

@@ -88,7 +88,7 @@ func reasons(b *Backup) string {
 	return strings.Join(list, "; ")
 }
 
-func TestEmptyMountPointIsNotWritten(t *testing.T) {
+func TestNothingIsWrittenToUnmountedTarget(t *testing.T) {
 	for _, newMember := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			dir := t.TempDir()

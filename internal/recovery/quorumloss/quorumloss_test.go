@@ -46,7 +46,7 @@ func TestRecoveryRejectedWhileMajorityRemains(t *testing.T) {
 	}
 }
 
-func TestOnlyMemberOfEveryQuorumReportsCompleteLog(t *testing.T) {
+func TestLogIsCompleteOnlyIfMemberIsInEveryQuorum(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		r    Report

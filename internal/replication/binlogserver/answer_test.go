@@ -115,7 +115,7 @@ func TestBinlogStatementsAreAnsweredFromClusterLog(t *testing.T) {
 
 // A lagging server reports its own position, so that a client that copies its tables can resume
 // from there.
-func TestBinaryLogStatusReportsPositionOfLocalServer(t *testing.T) {
+func TestPositionOfLocalServerIsReportedAsBinlogStatus(t *testing.T) {
 	s := newTestServer(t, busyLog())
 	have := &gtid.Set{}
 	for g := range s.o.Journal.Binlog().Executed.All() {
@@ -143,7 +143,7 @@ func TestBinaryLogStatusReportsPositionOfLocalServer(t *testing.T) {
 
 // The query for Percona Server's snapshot position must return no rows. Percona's mysqldump then
 // falls back to locking the tables and using SHOW BINARY LOG STATUS.
-func TestPerconaSnapshotPositionQueryReturnsNoRows(t *testing.T) {
+func TestQueryForPerconaSnapshotReturnsNoRows(t *testing.T) {
 	s := newTestServer(t, busyLog())
 	for _, text := range []string{"SHOW STATUS LIKE 'binlog_snapshot_%'", `show session status like "Binlog\_snapshot\_file";`} {
 		if rows, refused := answerOf(t, s, 0, "\x03"+text); len(rows) > 0 || refused != nil {

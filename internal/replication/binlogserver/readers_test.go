@@ -49,7 +49,7 @@ func TestReadersAreListed(t *testing.T) {
 	})
 }
 
-func TestReaderLagCountsBytesInAllFiles(t *testing.T) {
+func TestLagOfReaderIncludesAllRemainingFiles(t *testing.T) {
 	s := newTestServer(t, busyLog())
 	files := s.o.Journal.Binlog().Files
 	if n := behind(files, journal.Position{File: 1, Pos: 4}); n != files[0].Size-4+files[1].Size+files[2].Size {

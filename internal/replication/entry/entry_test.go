@@ -35,7 +35,7 @@ func samples() map[string]*Value {
 	}
 }
 
-func TestValueEncodingRoundTrips(t *testing.T) {
+func TestValueRoundTrip(t *testing.T) {
 	var reused Value
 	for name, v := range samples() {
 		b := v.Encode()

@@ -175,7 +175,7 @@ func TestReaderFailsWhenLogIsTrimmed(t *testing.T) {
 
 // After FilesKey is set, members that started without file coordinates have the same coordinates as
 // all other members.
-func TestRotationSettingAlignsBinlogPositionsAcrossMembers(t *testing.T) {
+func TestEnablingRotationGivesMembersSameBinlogPositions(t *testing.T) {
 	l := failoverLog(t)
 	old := New(l, Base{}, quiet())
 	if err := old.Advance(t.Context()); err != nil {

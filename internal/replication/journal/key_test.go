@@ -8,7 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/entry"
 )
 
-func TestSettingValueEncodingsAreStable(t *testing.T) {
+func TestEncodingOfSettingsIsStable(t *testing.T) {
 	type record struct{ A, B int }
 	const (
 		text    Key[string]    = "text"

@@ -34,7 +34,7 @@ func upTo(n int64) *gtid.Set {
 	return s
 }
 
-func TestExecutedGTIDSetDeterminesTrimmablePosition(t *testing.T) {
+func TestExecutedGTIDsDetermineHowFarLogCanBeTrimmed(t *testing.T) {
 	_, j := retained(t, 5)
 	for n, want := range map[int64]paxos.Instance{1: 3, 3: 5, 5: 7, 9: 7} {
 		if got := j.Held(upTo(n)); got != want {

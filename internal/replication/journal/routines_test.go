@@ -119,7 +119,7 @@ func TestDroppedRoutinesAreFoundInLog(t *testing.T) {
 	}
 }
 
-func TestDroppedRoutineScanFailsIfLogIsBehindServer(t *testing.T) {
+func TestScanForDroppedRoutinesFailsIfLogIsIncomplete(t *testing.T) {
 	j := logOf(t, []logged{{sql: "DROP PROCEDURE p"}})
 	if got, err := j.Dropped(t.Context(), memlog.Set(t, memlog.GTID(1).Source.UUID.String()+":1-2")); err == nil {
 		t.Errorf("%v of a log that lacks what the server has", got)
@@ -127,7 +127,7 @@ func TestDroppedRoutineScanFailsIfLogIsBehindServer(t *testing.T) {
 }
 
 // Dropped also finds a DROP statement that is split into chunks.
-func TestDroppedRoutineScanReadsChunkedStatements(t *testing.T) {
+func TestDroppedRoutinesAreFoundInChunkedStatements(t *testing.T) {
 	l := memlog.New(t)
 	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
 	add := func(g gtid.GTID, sql string) {
@@ -150,7 +150,7 @@ func TestDroppedRoutineScanReadsChunkedStatements(t *testing.T) {
 }
 
 // The scan starts as far back as the limit allows, but not in the trimmed part of the log.
-func TestDroppedRoutineScanStartsWithinRetainedLog(t *testing.T) {
+func TestScanForDroppedRoutinesSkipsTrimmedLog(t *testing.T) {
 	j := New(memlog.New(t), Base{}, quiet())
 	j.index.list = nil
 	for i := range 10 {

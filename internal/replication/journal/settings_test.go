@@ -74,7 +74,7 @@ func TestSettingsKeepValuesWhenHistoryIsTruncated(t *testing.T) {
 	}
 }
 
-func TestUnreadableSettingsChangeStopsTheJournal(t *testing.T) {
+func TestUnreadableSettingsStopTheJournal(t *testing.T) {
 	l := memlog.New(t)
 	l.Add(&entry.Value{Kind: entry.Settings, Node: 1, Events: []byte(`{"format":2}`)})
 	if err := New(l, Base{}, quiet()).WaitThrough(t.Context(), 1); err == nil {

@@ -27,7 +27,7 @@ func (e *emptiness) Events(b []byte) error {
 
 // A reader gets an empty transaction in place of a voided transaction, or an error if it has
 // already received the original.
-func TestVoidedTransactionIsReadAsEmptyTransactionOrError(t *testing.T) {
+func TestVoidedTransactionIsEmptyUnlessAlreadyRead(t *testing.T) {
 	l := memlog.New(t)
 	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
 	var all []gtid.GTID

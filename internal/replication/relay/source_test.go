@@ -44,7 +44,7 @@ func unpack(t testing.TB, b []byte) []byte {
 	return events
 }
 
-func TestEventWriterFramesArbitrarilySplitInput(t *testing.T) {
+func TestEventWriterAcceptsChunksOfAnySize(t *testing.T) {
 	testenv.NotShort(t)
 	f := newFakeServer()
 	f.txn(true, 100, 31)
@@ -247,7 +247,7 @@ func TestDivergenceIsReportedOnlyAfterCatchUp(t *testing.T) {
 	}
 }
 
-func TestSourceAnswersReplicaSetupQueries(t *testing.T) {
+func TestSourceAnswersInitialQueriesOfReplica(t *testing.T) {
 	l := memlog.New(t)
 	s := newTestSource(l, SourceOptions{ServerUUID: gtid.UUID{0xab}})
 	w := dialReplica(t, s)

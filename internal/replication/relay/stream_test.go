@@ -197,7 +197,7 @@ func (r *slowReader) Read(p []byte) (int, error) {
 
 // Transactions that arrive together are proposed as one value. That value is proposed without
 // waiting for a partially received transaction.
-func TestStreamGroupsBufferedTransactions(t *testing.T) {
+func TestBufferedTransactionsAreProposedTogether(t *testing.T) {
 	f := newFakeServer()
 	for range 10 {
 		f.txn(true, 100, 31)

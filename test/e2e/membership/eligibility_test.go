@@ -208,7 +208,7 @@ func TestOperatorPromotesAnIneligibleMember(t *testing.T) {
 // Both followers agree with each other but differ from the master. Nothing may be repaired until an
 // operator decides which data is right. The test first decides for the followers, and then for the
 // master.
-func TestMasterDifferingFromBothFollowersRequiresOperatorDecision(t *testing.T) {
+func TestOperatorDecidesWhenMasterDiffersFromBothFollowers(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})
 	ctx := fixture.Timeout(t, 6*time.Minute)

@@ -327,9 +327,9 @@ func (l *lifecycle) shrink(left int) {
 	}
 }
 
-// TestGrowReplaceAndShrinkCluster grows a cluster from one node to five, replaces each member, and
+// TestClusterSurvivesResizingAndReplacementOfMembers grows a cluster from one node to five, replaces each member, and
 // shrinks it to one again. During the joins it kills the joining node, the donor and the leader.
-func TestGrowReplaceAndShrinkCluster(t *testing.T) {
+func TestClusterSurvivesResizingAndReplacementOfMembers(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := fixture.Start(t, drill.Options{Nodes: 1, Extra: slowCopy})
 	l := &lifecycle{t: t, c: c, w: startRoamingWriters(t, c), ctx: fixture.Timeout(t, 40*time.Minute), ids: []int{1}}
@@ -348,9 +348,9 @@ func TestGrowReplaceAndShrinkCluster(t *testing.T) {
 	l.w.verify()
 }
 
-// TestReplaceAllThreeMembersAndShrink replaces each of three members, and then shrinks the cluster
+// TestClusterShrinksAfterAllMembersAreReplaced replaces each of three members, and then shrinks the cluster
 // to one.
-func TestReplaceAllThreeMembersAndShrink(t *testing.T) {
+func TestClusterShrinksAfterAllMembersAreReplaced(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := fixture.Start(t, drill.Options{Nodes: 3, Extra: slowCopy})
 	l := &lifecycle{t: t, c: c, w: startRoamingWriters(t, c), ctx: fixture.Timeout(t, 20*time.Minute), ids: []int{1, 2, 3}}

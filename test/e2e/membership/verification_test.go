@@ -174,10 +174,10 @@ func expectState(t *testing.T, n *drill.Node, want api.State) {
 	}
 }
 
-// TestJoinChoosesFasterOfCloneAndReplay adds two nodes to a cluster that has purged nothing from
+// TestNewNodeChoosesFasterWayToCatchUp adds two nodes to a cluster that has purged nothing from
 // its log. One node is configured with a low estimated replay rate, and must clone a member. The
 // other node has a high rate, and must replay the log. Both nodes must end up with the same data.
-func TestJoinChoosesFasterOfCloneAndReplay(t *testing.T) {
+func TestNewNodeChoosesFasterWayToCatchUp(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := fixture.Start(t, drill.Options{Nodes: 1, Extra: "[copy]\nreplay_rate = \"16KiB\"\n"})
 	ctx := fixture.Timeout(t, 5*time.Minute)

@@ -16,9 +16,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestLoadingDumpsAndCreatingAccountsForThirdPartyTools tests routine tasks that users know from other MySQL servers: loading
+// TestCommonAdministrativeTasksWork tests routine tasks that users know from other MySQL servers: loading
 // dumps, creating the accounts that third-party tools require, and resetting lost passwords.
-func TestLoadingDumpsAndCreatingAccountsForThirdPartyTools(t *testing.T) {
+func TestCommonAdministrativeTasksWork(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})
 	ctx := fixture.Timeout(t, 4*time.Minute)

@@ -18,9 +18,9 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// TestClientsLearnWriteOutcomesAfterMasterFailure checks that clients of the surviving nodes learn the outcome of every write
+// TestClientsLearnOutcomeOfWritesAfterMasterFails checks that clients of the surviving nodes learn the outcome of every write
 // when the master dies.
-func TestClientsLearnWriteOutcomesAfterMasterFailure(t *testing.T) {
+func TestClientsLearnOutcomeOfWritesAfterMasterFails(t *testing.T) {
 	fixture.Parallel(t)
 	knownOutcomes(t, fixture.Start(t, drill.Options{}), fixture.Size(2, 20))
 }

@@ -23,7 +23,7 @@ var onFollowers = []string{
 // Statements on a read-only port must not take any follower out of service, including the follower
 // that becomes the next master. Scheduled events must keep their status across each change of
 // master.
-func TestFollowerHealthAndScheduledEventsSurviveReadOnlyClients(t *testing.T) {
+func TestReadOnlyClientsCannotDisruptFollowers(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})
 	ctx := fixture.Timeout(t, 4*time.Minute)

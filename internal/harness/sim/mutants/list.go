@@ -125,7 +125,7 @@ func trimBelowSnapshot(log Log, group wal.Group) {
 `, New: ``},
 	{Name: "older-record-of-the-batch", Seed: 1755443358114734, Why: "in one batch an older record counts where a newer one is damaged", File: walOpen,
 		Old: `for ; len(flaws) > 0 && flaws[0].off < rec.off; flaws`, New: `for ; len(flaws) > 0; flaws`},
-	{Name: "zeros-are-torn", Test: "TestCorruptZeroFilledValueIsNotMistakenForTornWrite", In: "wal",
+	{Name: "zeros-are-torn", Test: "TestCorruptionAmongZerosIsNotMistakenForTornWrite", In: "wal",
 		Why: "a damaged batch with zeros in its values is taken for a torn write", File: walScan,
 		Old: `return c.total() > blanks, nil`, New: `return c.total() > blanks*0, nil`},
 	{Name: "damage-blocks-snapshot", Seed: 1755443358160262, Why: "a damaged vote below a snapshot prevents its installation", File: recovery,
@@ -136,7 +136,7 @@ func trimBelowSnapshot(log Log, group wal.Group) {
 	{Name: "damage-not-repaired", Every: sim.Disk, Why: "damaged entries are not asked for", File: repair,
 		Old: `		r.damaged[i] = true
 `, New: ``},
-	{Name: "damage-hides-the-log", Test: "TestFetchingDamagedEntryReturnsNextAvailablePosition", Why: "who asks for what is damaged at the leader gets no answer", File: replica,
+	{Name: "damage-hides-the-log", Test: "TestRequestForDamagedEntryReturnsNextAvailablePosition", Why: "who asks for what is damaged at the leader gets no answer", File: replica,
 		Old: `				oldest = i + 1
 `, New: ``},
 	{Name: "repair-from-proposal", Test: "TestRepairUsesOnlyChosenEntries", Why: "a damaged entry is repaired from a proposal, which need not be chosen", File: repair,

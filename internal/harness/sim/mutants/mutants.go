@@ -70,7 +70,7 @@ func (m Mutant) Find(ctx context.Context, root, dir string, seed uint64, limit t
 	}
 	switch {
 	case m.Story != "":
-		return runTest(ctx, root, overlay, "./paxos", "^TestStories$/^"+m.Story+"$")
+		return runTest(ctx, root, overlay, "./paxos", "^TestProtocolScenarios$/^"+m.Story+"$")
 	case m.Test != "":
 		return runTest(ctx, root, overlay, "./"+m.testPackage(), "^"+m.Test+"$")
 	}
