@@ -42,7 +42,10 @@ const maxTxn = 1 << 50
 func Scan(r io.Reader, f func(Txn) error) (head int64, err error) {
 	s := scanner{r: bufio.NewReaderSize(r, 1<<20)}
 	magic := make([]byte, binlog.MagicSize)
-	if _, err := io.ReadFull(s.r, magic); err != nil || string(magic) != "\xfebin" {
+	if _, err := io.ReadFull(s.r, magic); err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
+		return 0, fmt.Errorf("scan binary log: %w", err)
+	}
+	if string(magic) != "\xfebin" {
 		return 0, fmt.Errorf("scan binary log: invalid magic number: %w", binlog.ErrMalformed)
 	}
 	s.at, head = int64(len(magic)), int64(len(magic))

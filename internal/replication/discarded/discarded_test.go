@@ -220,3 +220,10 @@ func FuzzScan(f *testing.F) {
 		})
 	})
 }
+
+func TestUnreadableBinaryLogIsNotTreatedAsEmpty(t *testing.T) {
+	// A directory can be opened, but neither read nor linked.
+	if taken, err := (Folder{Dir: t.TempDir()}).Take(t.TempDir(), Origin{}); err == nil {
+		t.Errorf("taken: %v, and no error", taken)
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/display"
 )
@@ -69,8 +70,9 @@ type Folder struct{ Dir string }
 // errFound ends a scan.
 var errFound = errors.New("found")
 
-// Take hard-links a binary log into the directory, if that binary log contains transactions. It
-// reports whether it created the link. After Take, the caller may remove the original file.
+// Take hard-links a binary log into the directory, if that binary log contains transactions or
+// cannot be read. It reports whether it created the link. After Take, the caller may remove the
+// original file.
 func (f Folder) Take(file string, l Origin) (bool, error) {
 	r, err := os.Open(file)
 	if err != nil {
@@ -78,7 +80,7 @@ func (f Folder) Take(file string, l Origin) (bool, error) {
 	}
 	_, err = Scan(r, func(Txn) error { return errFound })
 	_ = r.Close()
-	if !errors.Is(err, errFound) {
+	if err == nil || errors.Is(err, binlog.ErrMalformed) {
 		return false, nil
 	}
 	if err := os.MkdirAll(f.Dir, 0o750); err != nil {
