@@ -48,7 +48,7 @@ func (n *Node) Status(ctx context.Context, id paxos.Group) (Status, error) {
 }
 
 // Read returns a chosen value from the log. ok is false if the instance has no value: it is a
-// no-op, a membership, or a chunk of a large value other than the last.
+// no-op, a membership change, or a non-final chunk of a large value.
 func (n *Node) Read(id paxos.Group, i paxos.Instance) (value []byte, ok bool, err error) {
 	g, err := n.group(id)
 	if err != nil {

@@ -157,8 +157,8 @@ func readCatalog(ctx context.Context, server Database) (tableListing, error) {
 	return found, nil
 }
 
-// toCompare returns the tables that must be compared for entry t. These are the tables whose rows
-// may differ between members as a result of the entry's DDL.
+// toCompare returns the tables that must be compared after the DDL that t records. These are the
+// tables whose rows may differ between members as a result of that DDL.
 func (c tableListing) toCompare(t *alteredTable) (tables []Table) {
 	for _, e := range c[t.name] {
 		altered := len(c[t.name]) == 1 || !e.created.Before(t.began) // if several tables have the same folded name, use the creation time to tell which was altered

@@ -38,8 +38,8 @@ const answerBytes = 2 << 20
 // of a chunk, because older releases expect all checksums in one response.
 const sumsBytes = 4 * maxSums
 
-// repairSource serves the master's snapshot of a repair round to the other members. It is safe for
-// concurrent use.
+// repairSource serves rows to the other members, from the snapshot that the master took for a repair
+// round. It is safe for concurrent use.
 type repairSource struct {
 	mu      sync.Mutex // held while the session is used
 	session *reader    // nil after the round has ended

@@ -36,7 +36,7 @@ func startDDL(ctx context.Context, s Site) (Load, error) {
 		return nil, err
 	}
 	d := &ddl{clientGroup: newClientGroup(ctx), site: s}
-	// A single client, on the first port, keeps the names and their order deterministic.
+	// A single client, on the first port, keeps the table names and the statement order deterministic.
 	return d, d.client(s, s.Target.Ports()[0].RW, ddlSchema, ddlPause, d.runRound)
 }
 
