@@ -26,8 +26,13 @@ func paramsOf(req any) []param {
 	return nil
 }
 
+// paramNames returns the names of the parameters of a blank request. It panics if one has an unsupported
+// type, so that the mistake shows when the route is declared.
 func paramNames(req any) (names []string) {
 	for _, p := range paramsOf(req) {
+		if _, isList := p.field.(*[]string); !isList {
+			p.parse("")
+		}
 		names = append(names, p.name)
 	}
 	return names
