@@ -68,7 +68,7 @@ help: ## list the common targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / && index(" $(COMMON) ", " " $$1 " ") {printf "  %-12s %s\n", $$1, $$2}' Makefile
 
 help-all: ## list all targets
-	@awk -F':.*## ' '/^##@/ {printf "%s%s\n", n++ ? "\n" : "", substr($$0, 5)} /^[a-z0-9-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' Makefile
+	@awk -F':.*## ' '/^##@/ {printf "%s%s\n", n++ ? "\n" : "", substr($$0, 5)} /^[a-z0-9-]+:.*## / {printf "  %-18s %s\n", $$1, $$2}' Makefile
 
 build: ## build bin/phxsql
 	$(BUILD) -o $(BIN) ./cmd/phxsql
@@ -117,7 +117,7 @@ test-console: build web/node_modules ## the web console in a browser, against a 
 race: ## 'test-short' with the race detector; needs gcc
 	test/run race $(TEST_FLAGS)
 
-check: tidy vet lint ## all static checks
+check: tidy vet lint ## tidy, vet and lint
 
 check-console: web/node_modules ## type-check and lint web/, and compare the embedded console with it; needs Node.js
 	npm --prefix web run check
@@ -138,10 +138,10 @@ lint: ## run golangci-lint; the first run builds it, which takes minutes
 
 ##@ Long tests
 
-LONG_PARTS ?= test-fresh test-mysql84 sim fuzz s3 upgrade test-mixed drivers sessions
+LONG_PARTS ?= test-fresh test-mysql84 sim fuzz test-s3 test-upgrade test-mixed test-drivers test-sessions
 
 test-long: export SESSIONS = 12000
-test-long: ## all targets of this group; continues after a failure
+test-long: ## the long tests that help-all lists; continues after a failure
 	@failed=; for part in $(LONG_PARTS); do $(MAKE) $$part || failed+=" $$part"; done; \
 	[ -z "$$failed" ] || { echo "failed:$$failed"; exit 1; }
 
@@ -151,11 +151,8 @@ test-fresh: ## 'test' with fresh seeds, full load and the long scenarios, on dis
 test-mysql84: ## 'test-e2e' with MySQL 8.4 as the engine; needs micromamba
 	test/run e2e -engine-series 8.4 $(TEST_FLAGS)
 
-test-mixed: ## clusters that mix this release with the previous one, which is built from the git history
+test-mixed: ## MIXED_TESTS on clusters that mix this release with the previous one from the git history
 	previous=$$(test/previous $(PREVIOUS)); test/run e2e -run '$(MIXED_TESTS)' -previous "$$previous" $(TEST_FLAGS)
-
-# 'life' is a deprecated name for 'test-fresh'.
-life: test-fresh
 
 sim: ## simulate consensus with fresh seeds for SIM_TIME
 	$(GO) run ./internal/harness/sim/cmd/phxsim -for $(SIM_TIME)
@@ -167,17 +164,17 @@ fuzz: ## run each fuzz target for FUZZ_TIME
 	done; \
 	[ -z "$$failed" ] || { echo "failed:$$failed"; exit 1; }
 
-s3: $(S3_SERVER) ## back up to a real S3 server; the first run builds it, which takes minutes
+test-s3: $(S3_SERVER) ## back up to a real S3 server; the first run builds it, which takes minutes
 	$(GO_ENV) $(GO) test ./internal/recovery/archive -count=1 -v -run TestRealObjectStore -args -s3 $(S3_SERVER)
 	$(GO_ENV) $(GO) test ./test/e2e/recovery -count=1 -v -run FromS3 -args -s3 $(S3_SERVER)
 
-upgrade: ## upgrade MySQL from each of OLD_ENGINES under load; needs micromamba
+test-upgrade: ## upgrade MySQL from each of OLD_ENGINES under load; needs micromamba
 	$(LONG) $(GO_ENV) $(GO) test ./test/e2e/upgrade -count=1 -v -timeout 60m -run TestUpgradeToNewerSeries -args -engines $$(echo $(OLD_ENGINES) | tr ' ' ,)
 
-drivers: ## Go, Node.js, Python, PHP and Java pools across switchovers and kills
+test-drivers: ## Go, Node.js, Python, PHP and Java pools across switchovers and kills
 	$(GO_ENV) $(GO) run ./test/drivers $(DRIVERS_FLAGS)
 
-sessions: ## compare SESSIONS generated sessions with a stock server across switchovers and kills
+test-sessions: ## compare SESSIONS generated sessions with a stock server across switchovers and kills
 	$(LONG) $(GO_ENV) $(GO) test ./test/e2e/sessions -count=1 -v -timeout 3h -run TestSessionsMatchStockServer -sessions $(SESSIONS) -sessions-batch 1000 $(SESSION_FLAGS)
 
 ##@ Soak and conformance tests
@@ -219,14 +216,14 @@ test-kubernetes: test-chart image ## the chart on a real Kubernetes under writes
 	cd test/kubernetes; trap cluster/down EXIT; cluster/down; cluster/up; \
 	cluster/inside ../../bin/kubernetes.test -test.v -test.timeout 1h -test.run TestKubernetes -image ../../dist/phxsql-$(VERSION)-image.tar
 
-schema-tools: ## online schema changes under writes and faults; needs gh-ost 1.1.10 and percona-toolkit 3.2.1
+test-schema-tools: ## online schema changes under writes and faults; needs gh-ost 1.1.10 and percona-toolkit 3.2.1
 	$(GO_ENV) $(GO) test ./test/e2e/replication -count=1 -v -timeout 60m -run TestSchemaChangeTools -schema-tools
 
 test-systemd: ## the manual's commands on the deb, in containers; needs root, systemd-nspawn, debootstrap, micromamba
 	ARCHES=$$($(GO) env GOARCH) GO=$(GO) packaging/build $(VERSION)
 	$(GO_ENV) $(GO) test ./test/systemd -count=1 -v -timeout 30m -deb $(CURDIR)/dist/phxsql_*.deb $(TEST_FLAGS)
 
-soak-disk: ## cut the power of all nodes DISK_ROUNDS times; needs root and /dev/fuse
+power-drill: ## cut the power of all nodes DISK_ROUNDS times; needs root and /dev/fuse
 	$(LONG) $(GO) test ./test/e2e/failover -count=1 -v -run TestPowerCuts -disk-rounds $(DISK_ROUNDS) -disk-seed $(DISK_SEED) -timeout 4h
 
 rejoin-matrix: ## each failure with each kind of work in flight; writes docs/operating/rejoin.md
@@ -239,15 +236,15 @@ model: ## check the protocol models at large sizes; needs spin and gcc
 	@command -v spin >/dev/null && command -v gcc >/dev/null || { echo "install spin and gcc first; on Debian: apt-get install spin gcc"; exit 1; }
 	$(GO) test -v -count=1 -timeout 60m ./paxos/model -full
 
-compat: ## drivers' own tests and WordPress against a single server; needs Node.js, Debian 12
-	go run ./test/compat
+test-compat: ## drivers' own tests and WordPress, compared with a single server; needs Node.js, Debian 12
+	$(GO) run ./test/compat
 
-mysql-suite: ## SUITE_TESTS of MySQL's regression suite against a single server; resumes
+mysql-suite: ## SUITE_TESTS of MySQL's regression suite, compared with a single server; resumes
 	$(GO) test ./test/e2e/proxy -count=1 -v -timeout 6h -run 'TestMySQLSuite$$' -mysql-suite '$(SUITE_TESTS)' -mysql-suite-dir $(CURDIR)/.mysql-suite
 
 ##@ Benchmarks
 
-bench: build ## sysbench and TPC-C against a single server and semi-sync
+bench: build ## sysbench and TPC-C, compared with a single server and semi-sync
 	$(GO) run ./test/bench $(BENCH_FLAGS)
 
 bench-large: build ## the same with data of four times the buffer pool and limited memory; needs root, cgroup v1
@@ -268,7 +265,7 @@ bench-failover: ## RPO and RTO after faults and long statements, on a table of F
 bench-scale: ## join, check, rebuild, backup, restore and restart with SCALE_SIZE in SCALE_TABLES
 	$(LONG) $(GO_ENV) $(GO) test ./test/e2e/operations -count=1 -v -timeout 24h -run 'TestScale$$' -scale-size $(SCALE_SIZE) -scale-tables $(SCALE_TABLES) $(BENCH_FLAGS)
 
-bench-door: build ## the proxy against HAProxy, which must be installed
+bench-proxy: build ## the proxy against HAProxy, which must be installed
 	$(GO) run ./test/bench -door -threads 1,16,64 $(BENCH_FLAGS)
 
 bench-console: build web/node_modules ## the CPU time of an open web console, also with 5,000 sessions; needs Node.js and Chromium
@@ -293,3 +290,14 @@ $(S3_SERVER):
 	GOBIN=$(@D)/versitygw $(GO) install github.com/versity/versitygw/cmd/versitygw@$(S3_VERSION)
 	mv $(@D)/versitygw/versitygw $@
 	rmdir $(@D)/versitygw
+
+# Earlier names of targets.
+life: test-fresh
+s3: test-s3
+upgrade: test-upgrade
+drivers: test-drivers
+sessions: test-sessions
+schema-tools: test-schema-tools
+compat: test-compat
+soak-disk: power-drill
+bench-door: bench-proxy
