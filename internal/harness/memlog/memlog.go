@@ -93,7 +93,7 @@ func (l *Log) kick() {
 	}
 }
 
-// Hold(true) keeps proposed values from being chosen, until Hold(false) is called.
+// Hold with true keeps proposed values from being chosen, until Hold is called with false.
 func (l *Log) Hold(on bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
