@@ -37,7 +37,8 @@ type localServer struct {
 	owned   atomic.Bool                   // set once the server has taken over its prepared XA transactions; see OwnPrepared
 	// fenced is true from the moment Fence makes the master read-only until the server gets another
 	// role. It changes only while the role mutex is held.
-	fenced atomic.Bool
+	fenced   atomic.Bool
+	evicting atomic.Bool // Fence has killed the client sessions
 	// dropsFinished is set once any interrupted DROP statements for stored routines have been
 	// completed; see finishDrops.
 	dropsFinished atomic.Bool
@@ -242,6 +243,7 @@ func (d *localServer) MakeWritable(ctx context.Context) error {
 		return err
 	}
 	d.fenced.Store(false)
+	d.evicting.Store(false)
 	return d.Binlog.CommitsHeld(ctx)
 }
 
@@ -257,6 +259,7 @@ func (d *localServer) Fence(ctx context.Context) error {
 		return err
 	}
 	kill := time.AfterFunc(fenceGrace, func() {
+		d.evicting.Store(true)
 		n, err := d.Sessions.KillClients(ctx)
 		d.log.Warn("sessions terminated: one of them delays read-only mode", telemetry.KeyCount, n, telemetry.KeyError, err)
 	})

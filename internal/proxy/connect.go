@@ -153,7 +153,7 @@ func (s *session) tryConnect(w resolvedRoute, limit time.Time) ([]byte, error) {
 		err = errInterrupted
 	}
 	if err == nil && s.port.rw {
-		err = s.port.logins.register(s, first, s.migration.inProgress())
+		err = s.port.ids.register(s, first, w)
 	}
 	if err == nil {
 		s.migration.checkEpoch(w)

@@ -192,6 +192,7 @@ func (in *inbound) next(b []byte) (rest []byte, ok bool) {
 		return rest, true
 	}
 	s.dispatcher.waiting = true
+	s.kill.observe(packet)
 	s.mu.Unlock()
 	if local && len(packet) > wire.HeaderSize && (packet[wire.HeaderSize] == wire.ComQuery || packet[wire.HeaderSize] == wire.ComStmtExecute) {
 		s.port.stats.queries.Add(1)

@@ -71,12 +71,22 @@ func (m *migration) resolve() error {
 }
 
 // retry dispatches the interrupted command again on the new server. If the command's transaction
-// was lost with the old server, the command is rejected instead.
+// was lost with the old server, or the command was killed, it is rejected instead.
 func (i *interruption) retry(d *dispatcher) error {
+	if i.killed(d.s) && !d.state.InTransaction() {
+		return d.refuse(&errKilled, i.seq)
+	}
 	if !i.returned && (len(d.packet) >= wire.HeaderSize+wire.MaxPayload || d.command.Analysis.Has(statement.Call, statement.Kill) || renamesTables(d)) {
 		return d.refuse(&state.RolledBack, i.seq)
 	}
 	return d.dispatch(false)
+}
+
+// killed reports whether a KILL may have been meant for the interrupted command.
+func (i *interruption) killed(s *session) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !i.returned && !s.kill.announced.IsZero()
 }
 
 // renamesTables reports whether the command is RENAME TABLE, which must not be retried on a new

@@ -5,115 +5,83 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"sync"
+	"slices"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// Drivers cancel a statement by sending KILL with the connection ID that their session received at
-// login. After a migration, the session has a different ID on its new server, and that server may
-// have assigned the original ID to another session. The proxy maintains two invariants:
+// Members is the proxy's access to the client sessions of the other members. A member that does not
+// respond is assumed to have no clients.
+type Members interface {
+	// ExpectKill calls Proxy.ExpectKill on the other members, and returns their results.
+	ExpectKill(ctx context.Context, k Kill) []Client
+	// HeldIDs calls Proxy.HeldIDs on the other members. It passes each result to add, possibly
+	// concurrently.
+	HeldIDs(ctx context.Context, add func([]uint32))
+	// Kill executes a KILL on the server of the given member, without checking privileges.
+	Kill(ctx context.Context, member uint64, k Kill) error
+}
+
+// Kill describes a KILL statement.
+type Kill struct {
+	ID       uint32
+	Query    bool // KILL QUERY
+	ReadOnly bool // the statement was received on the read-only port
+}
+
+// ExpectKill announces a KILL that is about to be executed. If the target is a client of this node,
+// its current statement is no longer repeated after a change of master.
 //
-//   - A session never gets an ID that another connected client of the same node received at login.
-//   - KILL never ends an unintended session. If the ID is ambiguous, KILL is rejected.
-
-// loginIDs maps the connection IDs that a port's clients received at login to their sessions.
-type loginIDs struct {
-	mu   sync.Mutex
-	byID map[uint32]*session
+// ExpectKill returns the sessions that clients know by k.ID although they have another ID on their
+// server. If k.ReadOnly is set, it also returns the session that has this ID on the local server,
+// because the read-only ports do not share a server.
+func (p *Proxy) ExpectKill(k Kill) (known []Client) {
+	for _, pt := range []*port{p.rw, p.ro} {
+		s := pt.ids.find(k.ID)
+		if s == nil {
+			continue
+		}
+		s.mu.Lock()
+		if !s.hopped() && s.ending == nil {
+			s.kill.announced, s.kill.connection = time.Now(), !k.Query
+			if current := s.handshake.Greeting.Connection; current != k.ID {
+				known = append(known, Client{Connection: current, Port: pt.name, Addr: s.address(s.socket), Via: p.opt.Node, User: s.handshake.Login.User})
+			}
+		}
+		s.mu.Unlock()
+	}
+	if k.ReadOnly {
+		known = append(known, slices.DeleteFunc(p.Clients(), func(c Client) bool { return c.Connection != k.ID })...)
+	}
+	return known
 }
 
-// loginID is a session's entry in loginIDs, and is guarded by loginIDs.mu.
-type loginID struct {
-	id      uint32
-	refused uint32 // the last connection ID that loginIDs.register rejected for this session, because another client uses that ID
+// membersTimeout limits each wait of a KILL for the other members.
+const membersTimeout = time.Second
+
+// AnnounceKill calls ExpectKill on all members, and returns the results.
+func (p *Proxy) AnnounceKill(ctx context.Context, k Kill) []Client {
+	known := p.ExpectKill(Kill{ID: k.ID, Query: k.Query})
+	if p.opt.Members == nil {
+		return known
+	}
+	ctx, cancel := context.WithTimeout(ctx, membersTimeout)
+	defer cancel()
+	return append(known, p.opt.Members.ExpectKill(ctx, k)...)
 }
 
-// errIDInUse means that the server assigned a connection ID that another client received at login.
-var errIDInUse = errors.New("the connection ID belongs to another session")
-
-// register records the connection ID from a server's greeting. It returns errIDInUse if another
-// client received the same ID at login. As an exception, an ID is accepted if the server offers it
-// to this session twice in a row. For a migrating session, the new ID is checked but not recorded,
-// because the client never sees it.
-func (l *loginIDs) register(s *session, greeting []byte, migrating bool) error {
-	if len(greeting) < wire.HeaderSize || len(greeting) < wire.HeaderSize+wire.PayloadLen(greeting) {
-		return nil
-	}
-	g, ok := wire.ParseGreeting(greeting[wire.HeaderSize:])
-	if !ok || g.Connection == 0 {
-		return nil
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if other := l.byID[g.Connection]; other != nil && other != s && s.loginID.refused != g.Connection {
-		s.loginID.refused = g.Connection
-		return errIDInUse
-	}
-	if migrating {
-		return nil
-	}
-	l.drop(s)
-	if l.byID == nil {
-		l.byID = map[uint32]*session{}
-	}
-	l.byID[g.Connection], s.loginID.id = s, g.Connection
-	return nil
-}
-
-func (l *loginIDs) forget(s *session) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.drop(s)
-}
-
-func (l *loginIDs) drop(s *session) {
-	if l.byID[s.loginID.id] == s {
-		delete(l.byID, s.loginID.id)
-	}
-}
-
-func (l *loginIDs) find(id uint32) *session {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.byID[id]
-}
-
-// Known returns the client that received the given connection ID at its login on this node. The
-// result is empty unless the client's session has since migrated and now has a different ID.
-func (p *Proxy) Known(id uint32) []Client {
-	s := p.rw.logins.find(id)
-	if s == nil {
-		return nil
-	}
-	from := s.from()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.hopped() || s.ending != nil || s.handshake.Greeting.Connection == id {
-		return nil
-	}
-	return []Client{{Connection: s.handshake.Greeting.Connection, Port: p.rw.name, Addr: from, Via: p.opt.Node, User: s.handshake.Login.User}}
-}
-
-// Killer intercepts KILL, and translates the connection ID so that the server ends the session that
-// the client intends.
-type Killer struct {
-	// Others calls Proxy.Known on the other members, and returns their results.
-	Others func(ctx context.Context, number uint32) []Client
-}
-
-// othersTimeout limits the wait for the other members. A member that does not respond is assumed to
-// serve no clients.
-const othersTimeout = time.Second
+// Killer intercepts KILL, and translates the connection ID so that the statement ends the session
+// that the client intends. If that session is not certain, the statement is refused.
+type Killer struct{}
 
 // maxKillLength is the longest statement that is parsed as KILL. It is less than InterceptPrefix,
 // so Takes sees the whole text.
 const maxKillLength = 200
 
 // Takes implements Interceptor.
-func (k *Killer) Takes(command byte, argument []byte) bool {
+func (Killer) Takes(command byte, argument []byte) bool {
 	_, _, ok := parseKill(command, argument)
 	return ok
 }
@@ -138,88 +106,87 @@ func parseKill(command byte, argument []byte) (id uint32, query, ok bool) {
 }
 
 // Answer implements Interceptor.
-func (k *Killer) Answer(ctx context.Context, x *Exchange) error {
+func (Killer) Answer(ctx context.Context, x *Exchange) error {
 	id, query, _ := parseKill(x.Command, x.Argument)
-	if x.s.port.rw {
-		p := x.s.port.proxy
-		known := p.Known(id)
-		if k.Others != nil {
-			ctx, cancel := context.WithTimeout(ctx, othersTimeout)
-			known = append(known, k.Others(ctx, id)...)
-			cancel()
-		}
-		x.s.mu.Lock()
-		caller := Client{User: x.s.handshake.Login.User, Addr: x.s.address(x.s.socket)}
-		if query { // KILL QUERY cannot target the caller, whose only running statement is the KILL itself
-			caller.Connection = x.s.handshake.Greeting.Connection
-		}
-		x.s.mu.Unlock()
-		var ok bool
-		if id, ok = resolveKillTarget(caller, id, known, p.Clients()); !ok {
-			_, err := x.Write(wire.AppendError(nil, 1, wire.Error{Code: codeNoSession, State: stateGeneral, Message: fmt.Sprintf(
-				"phxsql: connection ID %d is ambiguous: after a change of master, clients may still use their earlier IDs. See phxsql sessions", id)}))
-			return err
-		}
-	}
-	text := "KILL "
-	if query {
-		text = "KILL QUERY "
-	}
-	_, _, err := x.Query(fmt.Sprint(text, id))
-	var refused *wire.Error
-	switch {
-	case errors.As(err, &refused):
+	err := x.kill(ctx, Kill{ID: id, Query: query, ReadOnly: !x.s.port.rw})
+	if refused, ok := errors.AsType[*wire.Error](err); ok {
 		_, err = x.Write(wire.AppendError(nil, 1, *refused))
-	case err == nil:
+	} else if err == nil {
 		status := x.Status()
 		_, err = x.Write(wire.AppendPacket(nil, 1, []byte{wire.MarkOK, 0, 0, byte(status), byte(status >> 8), 0, 0}))
 	}
 	return err
 }
 
-// resolveKillTarget translates the connection ID in a KILL statement to the current connection ID
-// of the intended session. It returns false if the target is ambiguous. The parameter known lists
-// the sessions that received the ID at login. The parameter local lists all sessions of this
-// server.
-//
-// Only the client itself knows the ID that it received at login; other callers take IDs from the
-// server's process list. If the caller has the same user and host as a client in the known list,
-// the KILL therefore refers to that client's session.
-//
-// If caller.Connection is set, the caller's own session is never the target. This matters because
-// drivers send KILL from a new session, which may have been assigned the target's original ID.
-func resolveKillTarget(caller Client, id uint32, known, local []Client) (current uint32, ok bool) {
-	same := func(c Client) bool { return c.User == caller.User && c.Addr.Addr() == caller.Addr.Addr() }
-	taken, takenBySame := false, false
-	for _, c := range local {
-		if c.Connection == id {
-			taken, takenBySame = true, same(c) && id != caller.Connection
+// codeKillDenied is ER_KILL_DENIED_ERROR.
+const codeKillDenied = 1095
+
+// kill executes a KILL. A *wire.Error is the response for the client.
+func (x *Exchange) kill(ctx context.Context, k Kill) error {
+	s, p := x.s, x.s.port.proxy
+	known := p.AnnounceKill(ctx, k)
+	s.mu.Lock()
+	caller := killCaller{listed: s.kill.listed, Client: Client{
+		Connection: s.handshake.Greeting.Connection, Port: s.port.name, Addr: s.address(s.socket), User: s.handshake.Login.User,
+	}}
+	s.mu.Unlock()
+	const remedy = "; use 'phxsql sessions' and 'phxsql sessions end'"
+	target, local, ok := resolveKillTarget(caller, k, known, p.Clients())
+	switch {
+	case !ok:
+		return new(failure(codeNoSession, stateGeneral, fmt.Sprintf("connection ID %d can mean several sessions of the cluster", k.ID)+remedy))
+	case local:
+		text := "KILL "
+		if k.Query {
+			text = "KILL QUERY "
 		}
+		_, _, err := x.Query(fmt.Sprint(text, target.Connection))
+		return err
+	case target.Port != p.ro.name || target.Via == p.opt.Node || target.Connection == k.ID: // only a handshake ID is unique in the cluster
+		return new(failure(codeNoSession, stateGeneral, fmt.Sprintf("the session with connection ID %d is not on this server", k.ID)+remedy))
+	case target.User != caller.User: // only a user's own sessions need no privilege
+		return new(failure(codeKillDenied, stateGeneral, fmt.Sprintf("connection %d belongs to another user on member %d", k.ID, target.Via)+remedy))
 	}
-	var candidates []Client
-	for _, c := range known {
-		if same(c) {
-			candidates = append(candidates, c)
-		}
+	ctx, cancel := context.WithTimeout(ctx, membersTimeout)
+	defer cancel()
+	if err := p.opt.Members.Kill(ctx, target.Via, Kill{ID: target.Connection, Query: k.Query}); err != nil {
+		return new(failure(codeUnknown, stateGeneral, fmt.Sprintf("member %d has not confirmed the KILL: %.*s", target.Via, maxReason, err)))
+	}
+	return nil
+}
+
+// killCaller is the session that sends a KILL.
+type killCaller struct {
+	Client
+	listed bool // the session has read its server's process list
+}
+
+// resolveKillTarget returns the session that a KILL is meant for, and whether that session is on
+// the local server. The last result is false if the target is ambiguous. The parameter known is the
+// result of AnnounceKill, and the parameter sessions lists the clients of the local server.
+func resolveKillTarget(caller killCaller, k Kill, known, sessions []Client) (target Client, local, ok bool) {
+	if len(known) == 0 {
+		return Client{Connection: k.ID}, true, true
+	}
+	candidates := slices.Clone(known)
+	// KILL QUERY is not meant for the caller, whose only running statement is the KILL itself.
+	if i := slices.IndexFunc(sessions, func(c Client) bool { return c.Connection == k.ID }); i >= 0 && (!k.Query || k.ID != caller.Connection) {
+		candidates = append(candidates, sessions[i])
 	}
 	switch {
-	case taken && len(candidates) == 0:
-		return id, true
-	case taken && takenBySame:
-		return id, false
-	case len(candidates) == 0:
-		candidates = known
+	case caller.listed && k.ReadOnly && k.ID < firstHandshakeID: // the ID comes from this server's process list
+		return Client{Connection: k.ID}, true, true
+	case len(candidates) > 1 && !caller.listed: // without the process list, a client knows only the IDs of its own sessions
+		candidates = slices.DeleteFunc(candidates, func(c Client) bool {
+			return c.User != caller.User || c.Addr.Addr() != caller.Addr.Addr() || c.Port != caller.Port
+		})
 	}
-	if len(candidates) == 0 {
-		return id, true // no session has this ID; let the server report the error
+	if len(candidates) != 1 {
+		return Client{}, false, false
 	}
-	if len(candidates) > 1 {
-		return id, false
+	target = candidates[0]
+	if i := slices.IndexFunc(sessions, func(c Client) bool { return c.Addr == target.Addr && c.Via == target.Via && c.Port == target.Port }); i >= 0 {
+		return sessions[i], true, true
 	}
-	for _, c := range local {
-		if c.Addr == candidates[0].Addr && c.Via == candidates[0].Via && c.Port == candidates[0].Port {
-			return c.Connection, true
-		}
-	}
-	return id, false // the session is still migrating to this server
+	return target, false, true
 }

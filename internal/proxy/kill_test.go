@@ -1,10 +1,13 @@
 package proxy
 
 import (
+	"context"
 	"database/sql"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
+	"slices"
 	"testing"
 
 	"github.com/go-sql-driver/mysql"
@@ -85,37 +88,114 @@ func (s *realServer) running(t *testing.T, text string) (id uint32) {
 	return id
 }
 
-// A session never gets a connection ID that another connected client received at login. This holds
-// both when the session logs in and when it migrates.
+// testMembers implements Members for one of the nodes.
+type testMembers struct {
+	*nodes
+	self uint64
+}
+
+func (m testMembers) others() []*node {
+	return slices.DeleteFunc(slices.Clone(m.all), func(n *node) bool { return n.opt.Node == m.self })
+}
+
+func (m testMembers) ExpectKill(_ context.Context, k Kill) (known []Client) {
+	for _, n := range m.others() {
+		known = append(known, n.ExpectKill(k)...)
+	}
+	return known
+}
+
+func (m testMembers) HeldIDs(_ context.Context, add func([]uint32)) {
+	for _, n := range m.others() {
+		add(n.HeldIDs())
+	}
+}
+
+func (m testMembers) Kill(ctx context.Context, _ uint64, k Kill) error {
+	text := "KILL "
+	if k.Query {
+		text = "KILL QUERY "
+	}
+	_, err := m.DB.ExecContext(ctx, fmt.Sprint(text, k.ID))
+	return err
+}
+
+// A new master skips the connection IDs that the clients of any node know from earlier masters.
 func TestConnectionIDsHeldByClientsAreNotReused(t *testing.T) {
 	n := startNodes(t)
 	first, err := openDB(t, n.all[0].rw, "sha2", nil).Conn(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	logins, mine := &n.all[0].Proxy.rw.logins, connectionID(t, first)
-	other := &session{} // a session that logged in at an earlier server, which assigned higher connection IDs
-	logins.mu.Lock()
-	for i := range uint32(20) {
-		logins.byID[mine+1+i] = other
+	const held = 200
+	ids, last := &n.all[2].Proxy.rw.ids, connectionID(t, first)
+	ids.mu.Lock()
+	for i := range uint32(held) {
+		ids.add(&session{}, last+1+i) // a session from an earlier server, which assigned higher IDs
 	}
-	logins.mu.Unlock()
-	second, err := openDB(t, n.all[0].rw, "sha2", nil).Conn(t.Context())
+	ids.mu.Unlock()
+	n.switchOver(t)
+	if got := connectionID(t, first); got <= last+held {
+		t.Errorf("a migrated session has ID %d, which belongs to another client", got)
+	}
+}
+
+// The handshake ID of a read-only session finds that session through the port of any node.
+func TestCancelThroughAnotherReadOnlyPort(t *testing.T) {
+	n := startNodes(t)
+	for _, node := range n.all {
+		node.SetLocal(true, "")
+	}
+	conn, err := openDB(t, n.all[1].ro, "sha2", nil).Conn(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := connectionID(t, second); got <= mine+20 {
-		t.Errorf("a new client has ID %d, which belongs to another client", got)
+	ids := &n.all[1].Proxy.ro.ids
+	ids.mu.Lock()
+	cancel := fmt.Sprint("KILL QUERY ", slices.Collect(maps.Keys(ids.byID))[0])
+	ids.mu.Unlock()
+	for _, through := range n.all {
+		ended := make(chan error, 1)
+		go func() {
+			ended <- conn.QueryRowContext(t.Context(), "SELECT COUNT(*) FROM t.k WHERE SLEEP(89) = 0").Scan(new(int))
+		}()
+		n.running(t, "SLEEP(89) = 0")
+		if _, err := openDB(t, through.ro, "blank", nil).ExecContext(t.Context(), cancel); !wire.HasCode(err, codeKillDenied) {
+			t.Errorf("another user's KILL: %v", err)
+		}
+		if _, err := openDB(t, through.ro, "sha2", nil).ExecContext(t.Context(), cancel); err != nil {
+			t.Fatal(err)
+		}
+		if err := <-ended; !wire.HasCode(err, errInterruptedQuery) {
+			t.Errorf("the canceled statement: %v", err)
+		}
 	}
-	last := connectionID(t, second)
-	logins.mu.Lock()
-	for i := range uint32(20) {
-		logins.byID[last+1+i] = other
-	}
-	logins.mu.Unlock()
-	n.switchOver(t)
-	if got := connectionID(t, first); got <= last+20 {
-		t.Errorf("a migrated session has ID %d, which belongs to another client", got)
+}
+
+// A statement that is killed shortly before its master is lost or replaced is not sent to the next
+// master, whether or not the proxy has seen the KILL.
+func TestKilledStatementIsNotRepeated(t *testing.T) {
+	const statement = "SELECT COUNT(*) FROM k WHERE id = 1 AND SLEEP(4) = 0"
+	for name, kill := range map[string]func(l *failoverFixture, id uint32){
+		"KILL QUERY": func(l *failoverFixture, id uint32) { l.other.ExpectKill(Kill{ID: id, Query: true}) },
+		"KILL in a stored program": func(l *failoverFixture, id uint32) {
+			l.master.Proxy.rw.startDrain(&drain{stop: func() {}})
+			l.exec(t, fmt.Sprint("KILL ", id))
+			testenv.Eventually(t, "the master's session ends", func() bool { return l.master.Proxy.rw.countLocal() == 0 })
+		},
+	} {
+		l := startFailoverFixture(t)
+		id, done := connectionID(t, l.conn), make(chan error)
+		go func() {
+			_, err := l.conn.ExecContext(t.Context(), statement)
+			done <- err
+		}()
+		l.awaitRunning(t, statement)
+		kill(l, id)
+		l.loseMaster()
+		if err := <-done; err == nil {
+			t.Errorf("%s: the statement was repeated", name)
+		}
 	}
 }
 
@@ -123,37 +203,44 @@ func TestResolveKillTarget(t *testing.T) {
 	client := func(via uint64, addr, user string, now uint32) Client {
 		return Client{Connection: now, Port: "rw", Addr: netip.MustParseAddrPort(addr), Via: via, User: user}
 	}
+	readOnly := func(c Client) Client { c.Port = "ro"; return c }
 	app, app2, root := client(1, "10.0.0.1:100", "app", 63), client(2, "10.0.0.1:101", "app", 57), client(3, "10.0.0.9:100", "root", 57)
-	moved := client(2, "10.0.0.2:100", "app", 64)
+	moved, dba := client(2, "10.0.0.2:100", "app", 64), client(1, "10.0.0.7:1", "dba", 99)
+	reader, elsewhere := readOnly(app2), readOnly(client(3, "10.0.0.1:102", "app", 57))
 	for _, c := range []struct {
 		name        string
 		caller      Client
+		listed      bool
 		known, here []Client
-		want        uint32 // 0 if KILL is rejected
+		want        uint32 // 0 if KILL reaches no session of this server
 	}{
-		{"nobody has moved", app, nil, []Client{root}, 57},
-		{"nobody has it", app, nil, nil, 57},
-		{"the asker's own of before", app, []Client{app}, []Client{app}, 63},
-		{"the asker's own, and a stranger has it now", app, []Client{app}, []Client{app, root}, 63},
-		{"the stranger's client asks", root, []Client{app}, []Client{app, root}, 57},
-		{"somebody who reads the server's list asks", client(1, "10.0.0.7:1", "dba", 99), []Client{app}, []Client{app, root}, 57},
-		{"an administrator asks for one of before", root, []Client{app}, []Client{app}, 63},
-		{"two of one application", app, []Client{app}, []Client{app, app2}, 0},
-		{"the asker has got the number of another one of its client", app2, []Client{app}, []Client{app, app2}, 63},
-		{"two of before", root, []Client{app, moved}, []Client{app, moved}, 0},
-		{"two of before, one of the asker's", app, []Client{app, moved}, []Client{app, moved}, 63},
-		{"it is on its way", app, []Client{app}, []Client{root}, 0},
-		{"the same address at another node", app, []Client{app}, []Client{client(2, "10.0.0.1:100", "app", 70)}, 0},
+		{"no session has migrated", app, false, nil, []Client{root}, 57},
+		{"no session has the ID", app, false, nil, nil, 57},
+		{"a former ID", app, false, []Client{app}, []Client{app}, 63},
+		{"a former ID that another user has now", app, false, []Client{app}, []Client{app, root}, 63},
+		{"a former ID that a read-only session has now", app, false, []Client{app}, []Client{app, reader}, 63},
+		{"the same after a process list", app, true, []Client{app}, []Client{app, reader}, 0},
+		{"a third user cannot be told apart", dba, false, []Client{app}, []Client{app, root}, 0},
+		{"an administrator names a former ID", dba, true, []Client{app}, []Client{app}, 63},
+		{"two sessions of one application", app, false, []Client{app}, []Client{app, app2}, 0},
+		{"the caller has the former ID", app2, false, []Client{app}, []Client{app, app2}, 63},
+		{"two former IDs", dba, false, []Client{app, moved}, []Client{app, moved}, 0},
+		{"two former IDs, one of the caller's host", app, false, []Client{app, moved}, []Client{app, moved}, 63},
+		{"the session is migrating", app, false, []Client{app}, []Client{root}, 0},
+		{"the same address at another node", app, false, []Client{app}, []Client{client(2, "10.0.0.1:100", "app", 70)}, 0},
+		{"two read-only ports have the ID", readOnly(app), false, []Client{elsewhere}, []Client{reader}, 0},
+		{"the same after a process list", readOnly(app), true, []Client{elsewhere}, []Client{reader}, 57},
 	} {
-		got, ok := resolveKillTarget(c.caller, 57, c.known, c.here)
-		if ok != (c.want != 0) || ok && got != c.want {
-			t.Errorf("%s: %d, %v, want %d", c.name, got, ok, c.want)
+		k := Kill{ID: 57, Query: true, ReadOnly: c.caller.Port == "ro"}
+		got, local, ok := resolveKillTarget(killCaller{c.caller, c.listed}, k, c.known, c.here)
+		if reached := local && ok; reached != (c.want != 0) || reached && got.Connection != c.want {
+			t.Errorf("%s: %d, %v, %v, want %d", c.name, got.Connection, local, ok, c.want)
 		}
 	}
 }
 
 func TestOnlyKillStatementsWithLiteralIDAreIntercepted(t *testing.T) {
-	k := &Killer{}
+	k := Killer{}
 	for text, want := range map[string]bool{"KILL 1": true, "  /* x */ kill query 1": true, "KILL @a": false, "SELECT 1": false, "": false} {
 		if got := k.Takes(wire.ComQuery, []byte(text)); got != want {
 			t.Errorf("%q: %v", text, got)

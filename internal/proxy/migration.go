@@ -84,6 +84,7 @@ func (m *migration) detach() {
 	}
 	_ = s.server.Close()
 	s.server, s.conversation, s.position, s.drainer.closing = nil, protocol.Conversation{}, 0, nil
+	s.kill.listed = false
 	m.enter(detached)
 }
 

@@ -41,14 +41,7 @@ func startNodes(t *testing.T, changes ...func(*Options)) *nodes {
 			change(&opt)
 		}
 		opt.Node, opt.ProofsOf = uint64(len(n.all)+1), func(uint64) [][]byte { return [][]byte{hopSecret} }
-		opt.Interceptor = &Killer{Others: func(_ context.Context, number uint32) (known []Client) {
-			for _, other := range n.all {
-				if other.opt.Node != opt.Node {
-					known = append(known, other.Known(number)...)
-				}
-			}
-			return known
-		}}
+		opt.Interceptor, opt.Members = Killer{}, testMembers{n, opt.Node}
 		n.all = append(n.all, startNode(t, opt))
 	}
 	n.route()

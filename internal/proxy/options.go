@@ -81,6 +81,11 @@ type Options struct {
 	// OnConnection, if set, is called for each login, failed login and end of a session. It must not
 	// block or call the proxy.
 	OnConnection func(ConnectionEvent)
+	// Members, if set, lets KILL find the sessions of other members.
+	Members Members
+	// Evicting, if set, reports whether the node itself kills the local server's sessions to complete
+	// a switchover. Unlike other killed sessions, these continue on the next master.
+	Evicting func() bool
 	// Interceptor, if set, responds to some commands in place of the local server.
 	Interceptor Interceptor
 	// ProofFor and ProofsOf supply the keys that authenticate forwarded connections. ProofFor

@@ -73,6 +73,7 @@ func (s *session) markGreeting(b []byte) (again, ok bool) {
 func (s *session) relay() bool {
 	defer s.serverReader.release()
 	if stopped, _ := s.serverReader.each(s.deliver); !stopped {
+		s.endIfKilled()
 		s.migration.serverClosed()
 	}
 	return s.migration.inProgress()
@@ -126,7 +127,12 @@ func (s *session) parseServerBytes(b []byte, chosen uint64) (step protocol.Step)
 	h, c := &s.handshake, &s.conversation
 	s.activity++
 	if h.Phase < protocol.PhaseCommand {
+		greets := h.Phase == protocol.PhaseGreeting
 		step, b = h.FromServer(c.SkipMessages(b))
+		// With TLS passthrough, the server would receive a KILL with an ID that it does not know.
+		if greets && h.Phase == protocol.PhaseLogin && !s.port.rw && h.EndsTLS && s.port.proxy.opt.Members != nil {
+			s.port.ids.replaceHandshakeID(s, step.ToClient)
+		}
 		s.authenticated(step)
 	}
 	forClient, done := step.LoggedIn || c.ClientBusy(), false

@@ -20,11 +20,11 @@ import (
 type port struct {
 	progress drainProgress
 
-	proxy  *Proxy
-	name   string
-	rw     bool
-	stats  portCounters
-	logins loginIDs
+	proxy *Proxy
+	name  string
+	rw    bool
+	stats portCounters
+	ids   connectionIDs
 
 	// drain is set while the port's sessions are being closed.
 	drain atomic.Pointer[drain]
@@ -168,7 +168,7 @@ func (pt *port) add(s *session) error {
 }
 
 func (pt *port) remove(s *session) {
-	pt.logins.forget(s)
+	pt.ids.forget(s)
 	pt.mu.Lock()
 	defer pt.mu.Unlock()
 	delete(pt.sessions, s)

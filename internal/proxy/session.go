@@ -49,7 +49,8 @@ type session struct {
 	activity    uint64 // number of reads in both directions
 	ending      *ending
 	certificate *x509.Certificate // the client's certificate, if the proxy terminates its TLS
-	loginID     loginID
+	ids         sessionIDs
+	kill        killState
 	loginState  loginState
 	origin
 

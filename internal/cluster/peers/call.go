@@ -111,3 +111,15 @@ func AskOthers[Res any](ctx context.Context, p *Peers, method string, req any) (
 	wg.Wait()
 	return got, failed
 }
+
+// EachAlive calls f concurrently for each other node that is connected and alive, and waits for the
+// calls to return.
+func (p *Peers) EachAlive(f func(paxos.NodeID)) {
+	var wg sync.WaitGroup
+	for _, m := range p.o.Known() {
+		if _, alive := p.Alive(m.ID); alive && m.ID != p.o.Self && p.Reaches(m.ID) {
+			wg.Go(func() { f(m.ID) })
+		}
+	}
+	wg.Wait()
+}

@@ -21,7 +21,6 @@ import (
 const (
 	callSessions   = "client_sessions"    // returns the sessions on the called node's server as []api.Session
 	callEndSession = "client_session_end" // takes an api.EndSessionRequest and returns an api.EndSessionResult
-	callKnown      = "client_known"       // takes a uint32 and returns []proxy.Client; see proxy.Proxy.Known
 )
 
 // Clients serves the admin API calls about the cluster's client sessions. It is safe for concurrent
@@ -42,19 +41,8 @@ func New(self paxos.NodeID, p *proxy.Proxy, db *mysqld.Server, others *peers.Pee
 	peers.Handle(others, callEndSession, func(ctx context.Context, _ paxos.NodeID, req api.EndSessionRequest) (api.EndSessionResult, error) {
 		return c.end(ctx, req)
 	})
-	peers.Handle(others, callKnown, func(_ context.Context, _ paxos.NodeID, number uint32) ([]proxy.Client, error) {
-		return p.Known(number), nil
-	})
+	c.handleKills()
 	return c
-}
-
-// Killer returns the handler for KILL statements from clients. The handler finds the target session
-// on any member.
-func Killer(others *peers.Peers) *proxy.Killer {
-	return &proxy.Killer{Others: func(ctx context.Context, number uint32) []proxy.Client {
-		lists, _ := peers.AskOthers[[]proxy.Client](ctx, others, callKnown, number) // errors are ignored: a member that does not respond has no clients, or runs an earlier release
-		return slices.Concat(lists...)
-	}}
 }
 
 // localSessions returns the sessions on this node's server, with their process list state.
@@ -123,6 +111,9 @@ func (c *Clients) end(ctx context.Context, req api.EndSessionRequest) (api.EndSe
 	if i < 0 {
 		return api.EndSessionResult{}, api.NotFound("no_such_session", fmt.Sprintf("member %d has no client session %d", req.Server, req.ID),
 			"it may have ended; 'phxsql sessions' lists the sessions")
+	}
+	if all[i].Port == "rw" { // only these sessions migrate
+		c.proxy.AnnounceKill(ctx, proxy.Kill{ID: req.ID})
 	}
 	return api.EndSessionResult{Session: all[i]}, c.db.Sessions.End(ctx, uint64(req.ID))
 }

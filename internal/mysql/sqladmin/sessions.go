@@ -143,6 +143,11 @@ func (s *Sessions) End(ctx context.Context, id uint64) error {
 	return s.end(ctx, []uint64{id})
 }
 
+// Interrupt ends the current statement of a session, if there is one.
+func (s *Sessions) Interrupt(ctx context.Context, id uint32) error {
+	return ignoreCode(s.Exec(ctx, "kill statement", "KILL QUERY ?", id), errNoSuchThread)
+}
+
 // EndDumps kills the binlog dump thread that a former master keeps for its disconnected semi-sync
 // replica. While that thread exists, a shutdown waits 8 s before it stops the replication threads.
 // If EndDumps fails, the shutdown is only slower.

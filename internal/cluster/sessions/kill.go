@@ -1,0 +1,69 @@
+package sessions
+
+import (
+	"context"
+	"sync"
+
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/proxy"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// The peer calls behind proxy.Members.
+const (
+	callExpectKill = "client_expect_kill" // takes a proxy.Kill and returns []proxy.Client
+	callKnown      = "client_known"       // the form of callExpectKill in earlier releases; takes only the ID
+	callHeldIDs    = "client_held_ids"    // returns []uint32
+	callKill       = "client_kill"        // takes a proxy.Kill
+)
+
+func (c *Clients) handleKills() {
+	peers.Handle(c.peers, callExpectKill, func(_ context.Context, _ paxos.NodeID, k proxy.Kill) ([]proxy.Client, error) {
+		return c.proxy.ExpectKill(k), nil
+	})
+	peers.Handle(c.peers, callKnown, func(_ context.Context, _ paxos.NodeID, id uint32) ([]proxy.Client, error) {
+		return c.proxy.ExpectKill(proxy.Kill{ID: id, Query: true}), nil
+	})
+	peers.Handle(c.peers, callHeldIDs, func(context.Context, paxos.NodeID, peers.Nothing) ([]uint32, error) {
+		return c.proxy.HeldIDs(), nil
+	})
+	peers.Handle(c.peers, callKill, func(ctx context.Context, _ paxos.NodeID, k proxy.Kill) (peers.Nothing, error) {
+		if k.Query {
+			return peers.Nothing{}, c.db.Sessions.Interrupt(ctx, k.ID)
+		}
+		return peers.Nothing{}, c.db.Sessions.End(ctx, uint64(k.ID))
+	})
+}
+
+// Members implements proxy.Members with peer calls.
+type Members struct{ Peers *peers.Peers }
+
+// ExpectKill implements proxy.Members.
+func (m Members) ExpectKill(ctx context.Context, k proxy.Kill) (all []proxy.Client) {
+	var mu sync.Mutex
+	m.Peers.EachAlive(func(id paxos.NodeID) {
+		var known []proxy.Client
+		if m.Peers.Call(ctx, id, callExpectKill, k, &known) != nil && m.Peers.Call(ctx, id, callKnown, k.ID, &known) != nil {
+			return
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		all = append(all, known...)
+	})
+	return all
+}
+
+// HeldIDs implements proxy.Members. Members of earlier releases skip their clients' IDs themselves.
+func (m Members) HeldIDs(ctx context.Context, add func([]uint32)) {
+	m.Peers.EachAlive(func(id paxos.NodeID) {
+		var ids []uint32
+		if m.Peers.Call(ctx, id, callHeldIDs, peers.Nothing{}, &ids) == nil {
+			add(ids)
+		}
+	})
+}
+
+// Kill implements proxy.Members.
+func (m Members) Kill(ctx context.Context, member uint64, k proxy.Kill) error {
+	return m.Peers.Call(ctx, paxos.NodeID(member), callKill, k, nil)
+}

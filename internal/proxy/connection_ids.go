@@ -1,0 +1,188 @@
+package proxy
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
+
+// Each server numbers its own connections, so one connection ID can mean different sessions on
+// different members, and a session gets another ID whenever it migrates. Two measures keep the IDs
+// that clients know unique:
+//
+//   - A master skips the IDs that sessions of the read-write port had on earlier masters.
+//   - A client of the read-only port receives an ID from a range of its node in the handshake. Its
+//     cancel request therefore finds it through any node.
+//
+// Killer refuses an ID that is still ambiguous.
+
+const (
+	// maxSessionIDs limits the IDs that are remembered for one session. At the limit, the oldest ID
+	// other than that of the login is forgotten.
+	maxSessionIDs = 8
+	// The IDs of the last maxEndedIDs sessions that lasted at least minNotedAge stay reserved after
+	// the end of these sessions, because a KILL may have been meant for one of them.
+	maxEndedIDs = 1024
+	minNotedAge = time.Second
+	// heldIDsTimeout limits how long a new master waits for the IDs that other members' clients
+	// know. Later responses are still used.
+	heldIDsTimeout = 250 * time.Millisecond
+	// firstHandshakeID is where the ranges of the read-only port's handshake IDs begin. The IDs stay
+	// below 2^31, because some drivers store them as signed integers.
+	firstHandshakeID = 1 << 30
+)
+
+// connectionIDs maps the connection IDs that the clients of one port may know to their sessions.
+type connectionIDs struct {
+	mu     sync.Mutex
+	byID   map[uint32]*session
+	ended  []uint32 // the IDs of recently ended sessions, oldest first
+	issued uint32   // the offset of the last handshake ID
+	master *heldIDs // nil until this node has been the master
+}
+
+// heldIDs is the set of IDs that a master must skip while its port keeps the same route.
+type heldIDs struct {
+	version uint64 // the version of the route
+	collect sync.Once
+	ids     sync.Map // a set of uint32
+}
+
+// sessionIDs is a session's entry in connectionIDs, and is guarded by connectionIDs.mu.
+type sessionIDs struct {
+	known   []uint32 // the ID from the login comes first
+	refused uint32   // the last ID that connectionIDs.register rejected for this session
+}
+
+// errIDInUse means that the server assigned a connection ID by which clients know another session.
+var errIDInUse = errors.New("the connection ID belongs to another session")
+
+// register records the connection ID from a server's greeting on the read-write port. It returns
+// errIDInUse if the session needs another ID. As an exception, an ID is accepted if the server
+// offers it to this session twice in a row, because the server may then never offer another.
+func (l *connectionIDs) register(s *session, greeting []byte, w resolvedRoute) error {
+	if len(greeting) < wire.HeaderSize || len(greeting) < wire.HeaderSize+wire.PayloadLen(greeting) {
+		return nil
+	}
+	g, ok := wire.ParseGreeting(greeting[wire.HeaderSize:])
+	if !ok || g.Connection == 0 {
+		return nil
+	}
+	held := w.route.Kind == RouteLocal && l.heldBefore(s.port.proxy, w.version).has(g.Connection)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if other := l.byID[g.Connection]; (held || other != nil) && other != s && s.ids.refused != g.Connection {
+		s.ids.refused = g.Connection
+		return errIDInUse
+	}
+	l.add(s, g.Connection)
+	return nil
+}
+
+// heldBefore returns the IDs that the clients of all members knew when this node became the master.
+func (l *connectionIDs) heldBefore(p *Proxy, version uint64) *heldIDs {
+	l.mu.Lock()
+	if l.master == nil || l.master.version < version {
+		l.master = &heldIDs{version: version}
+	}
+	h := l.master
+	l.mu.Unlock()
+	h.collect.Do(func() {
+		h.add(p.HeldIDs())
+		if p.opt.Members == nil {
+			return
+		}
+		collected := make(chan struct{})
+		go func() {
+			defer close(collected)
+			ctx, cancel := context.WithTimeout(context.Background(), inspectTimeout)
+			defer cancel()
+			p.opt.Members.HeldIDs(ctx, h.add)
+		}()
+		await(collected, p.done, heldIDsTimeout)
+	})
+	return h
+}
+
+func (h *heldIDs) add(ids []uint32) {
+	for _, id := range ids {
+		h.ids.Store(id, nil)
+	}
+}
+
+func (h *heldIDs) has(id uint32) bool {
+	_, ok := h.ids.Load(id)
+	return ok
+}
+
+// HeldIDs returns the connection IDs that a new master must skip, because clients of this node's
+// read-write port may know them.
+func (p *Proxy) HeldIDs() []uint32 {
+	l := &p.rw.ids
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.AppendSeq(slices.Clone(l.ended), maps.Keys(l.byID))
+}
+
+// replaceHandshakeID gives a session of the read-only port its handshake ID, and writes that ID
+// into the greeting packet. The node's range begins at a random offset.
+func (l *connectionIDs) replaceHandshakeID(s *session, greeting []byte) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.byID == nil {
+		l.issued = rand.Uint32()
+	}
+	l.issued++
+	id := firstHandshakeID + l.issued%firstHandshakeID
+	l.add(s, id)
+	_, afterVersion, _ := bytes.Cut(greeting[wire.HeaderSize:], []byte{0})
+	binary.LittleEndian.PutUint32(afterVersion, id)
+}
+
+// add records an ID of a session. The caller holds mu.
+func (l *connectionIDs) add(s *session, id uint32) {
+	if l.byID == nil {
+		l.byID = map[uint32]*session{}
+	}
+	if l.byID[id] = s; slices.Contains(s.ids.known, id) {
+		return
+	}
+	if len(s.ids.known) == maxSessionIDs {
+		l.drop(s, s.ids.known[1])
+		s.ids.known = slices.Delete(s.ids.known, 1, 2)
+	}
+	s.ids.known = append(s.ids.known, id)
+}
+
+func (l *connectionIDs) drop(s *session, id uint32) {
+	if l.byID[id] == s {
+		delete(l.byID, id)
+	}
+}
+
+// forget removes a session that has ended.
+func (l *connectionIDs) forget(s *session) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, id := range s.ids.known {
+		l.drop(s, id)
+	}
+	if s.port.rw && time.Since(s.accepted) >= minNotedAge {
+		l.ended = append(l.ended, s.ids.known...)
+		l.ended = l.ended[max(0, len(l.ended)-maxEndedIDs):]
+	}
+}
+
+func (l *connectionIDs) find(id uint32) *session {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.byID[id]
+}

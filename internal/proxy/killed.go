@@ -1,0 +1,79 @@
+package proxy
+
+import (
+	"bytes"
+	"net"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
+
+// A statement whose master is lost is normally sent to the next master, but a killed statement must
+// never be. The node that would repeat the statement therefore learns of each KILL before the
+// server executes it; see Proxy.ExpectKill.
+
+// killNoticeAge is how long after its announcement a KILL can still take effect.
+const killNoticeAge = 3 * time.Second
+
+// errKilled is the response to a killed statement whose own response was lost with the master.
+var errKilled = wire.Error{Code: 1317, State: "70100", Message: "Query execution was interrupted"} // ER_QUERY_INTERRUPTED
+
+// killState is what a session knows about KILL statements. The session's mu guards it.
+type killState struct {
+	// announced is when the last KILL for this session was announced. It is zero if no KILL can have
+	// affected the current command. The field connection is set unless that was a KILL QUERY.
+	announced  time.Time
+	connection bool
+	// listed is set if the session has read the process list of its server.
+	listed bool
+}
+
+// maxListingLength is the longest command that is searched for a reference to the process list.
+const maxListingLength = 2048
+
+// observe is called for each command packet from the client.
+func (k *killState) observe(packet []byte) {
+	if !k.announced.IsZero() && time.Since(k.announced) > killNoticeAge {
+		k.announced, k.connection = time.Time{}, false
+	}
+	if !k.listed && len(packet) <= maxListingLength {
+		k.listed = bytes.Contains(packet, []byte("rocesslist")) || bytes.Contains(packet, []byte("ROCESSLIST"))
+	}
+}
+
+// endsSession reports whether a KILL explains why the server has closed the connection.
+func (k *killState) endsSession() bool {
+	return k.connection && time.Since(k.announced) <= killNoticeAge
+}
+
+// endIfKilled ends a session whose server has closed the connection because of a KILL.
+//
+// A KILL in a stored program or a prepared statement is not announced. It needs attention only
+// during a drain, when the session would otherwise continue on the next master. It is recognized by
+// the fact that the server is still running.
+func (s *session) endIfKilled() {
+	s.mu.Lock()
+	announced := s.kill.endsSession()
+	suspected := s.ending == nil && s.server != nil && s.target.Kind == RouteLocal && s.conversation.ClientBusy() && s.port.drain.Load() != nil
+	s.mu.Unlock()
+	switch {
+	case announced:
+		s.finish(ending{kind: endClosed})
+	case suspected && !s.port.proxy.evicting() && s.port.proxy.serverResponds():
+		s.finish(ending{kind: endClosed, failure: outcomeUnknown("the server has closed the connection")})
+	}
+}
+
+func (p *Proxy) evicting() bool { return p.opt.Evicting != nil && p.opt.Evicting() }
+
+// serverResponds reports whether the local server accepts a connection.
+func (p *Proxy) serverResponds() bool {
+	c, err := net.DialTimeout("unix", p.opt.Socket, p.opt.DialLimit)
+	if err != nil {
+		return false
+	}
+	defer c.Close()
+	_ = c.SetDeadline(time.Now().Add(p.opt.DialLimit))
+	_, err = c.Read(make([]byte, 1))
+	return err == nil
+}
