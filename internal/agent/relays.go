@@ -96,7 +96,7 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 		return err
 	}
 	a.inputs = inputs.New(inputs.Options{
-		Server: a.inspector, Suspect: func(tables []table.Name) { a.auditor.Suspect(tables) },
+		Server: a.inspector, Suspect: func(tables []table.Name) { a.auditor.Suspect(tables) }, FillsZones: a.db.Zones.Fills,
 		Refuse: func(connection uint32, e *wire.Error) { a.proxy.Refuse(connection, e) }, Logger: a.component("inputs"),
 	})
 	a.db.errant, err = errant.New(errant.Options{

@@ -54,6 +54,7 @@ type Amender struct {
 	sessions  map[uint32]variables // each session's variables as last read, by connection ID
 	conflicts map[uint32]uint64    // by connection ID: the server's count of lock conflicts when the session last ran a foreign key cascade
 	key       []byte
+	scanner   *rowevent.Scanner // reads the current transaction for a systemCheck; nil unless the transaction is large
 
 	mu      sync.Mutex
 	globals variables
@@ -71,9 +72,9 @@ func tableKey(b []byte, schema, name []byte) []byte {
 	return append(append(append(b[:0], schema...), 0), name...)
 }
 
-// Amend implements relay.Amender.
-func (a *Amender) Amend(ctx context.Context, logged []byte, whole bool) (relay.Amendment, error) {
-	events := binlog.Uncompressed(logged)
+// amend adds the missing inputs to a transaction. The parameter events is the result of
+// binlog.Uncompressed for the logged events.
+func (a *Amender) amend(ctx context.Context, logged, events []byte, whole bool) (relay.Amendment, error) {
 	first, ok := queryevent.First(events)
 	if !ok {
 		clear(a.unwritten)

@@ -22,6 +22,8 @@
 //
 //   - A statement that numbers rows is proposed only after its inputs. Otherwise it is refused, and
 //     the server's restart rolls it back.
+//   - A transaction in which a client changes the mysql schema is never proposed in full. It is
+//     refused, and the server's restart rolls it back.
 //   - Writes to a scratch table are never proposed under the scratch table's name.
 //   - Amend never waits for a lock that a later commit can hold. If it cannot read a session's
 //     variables, it assumes the last known values and verifies them afterward. If they were wrong,

@@ -21,7 +21,9 @@ type Options struct {
 	Suspect func(tables []table.Name)
 	// Refuse sends an error to the client of a connection whose commit is refused.
 	Refuse func(connection uint32, e *wire.Error)
-	Logger *slog.Logger
+	// FillsZones reports whether the node loads the time zone tables through a connection.
+	FillsZones func(connection uint32) bool
+	Logger     *slog.Logger
 }
 
 // Master holds the state that is shared between the master's tail and its client sessions. It is
@@ -44,8 +46,9 @@ type Master struct {
 // target describes the real table behind a scratch table. It also identifies the command that is
 // altering the real table.
 type target struct {
-	table table.Name
-	watch *watch
+	table   table.Name
+	watch   *watch
+	writers []uint32 // the node's connections that write to the scratch table
 }
 
 // New returns the Master of a node.

@@ -31,13 +31,16 @@ func (m *Master) logInputs(ctx context.Context, t target, hold *sqladmin.TableHo
 	m.mu.Lock()
 	m.created++
 	name := m.scratchPrefix + strconv.FormatUint(m.created, 10)
-	m.scratches[name] = t
 	m.mu.Unlock()
 	scratch, err := hold.NewScratch(ctx, name, layout)
 	if err != nil {
 		return err
 	}
 	defer scratch.Drop()
+	t.writers = scratch.Connections()
+	m.mu.Lock()
+	m.scratches[name] = t
+	m.mu.Unlock()
 	if counter {
 		err = scratch.LogCounter(ctx)
 	}

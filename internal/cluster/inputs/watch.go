@@ -225,7 +225,7 @@ func (w *watch) prepare(ctx context.Context, t table.Name, n rewrite.Numbering) 
 	}
 	if order || counter {
 		began := time.Now()
-		if err := w.m.logInputs(ctx, target{t, w}, hold, layout, order, counter); err != nil {
+		if err := w.m.logInputs(ctx, target{table: t, watch: w}, hold, layout, order, counter); err != nil {
 			return err
 		}
 		w.m.o.Logger.Info("row order and counter logged", telemetry.KeyName, t.String(), telemetry.KeyDuration, time.Since(began))

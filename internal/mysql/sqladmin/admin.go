@@ -135,7 +135,7 @@ func Open(cfg Config, supervisor Supervisor) (*Admin, error) {
 	c, life := &Client{cfg: cfg, db: db}, &lifecycle{Supervisor: supervisor}
 	s := &Admin{
 		Client: c, life: life, local: &localWriter{Client: c, life: life},
-		Binlog: &Binlog{Client: c}, Sessions: &Sessions{c}, Events: &Events{c}, Zones: &TimeZones{c}, Tables: &Tables{c},
+		Binlog: &Binlog{Client: c}, Sessions: &Sessions{c}, Events: &Events{c}, Zones: &TimeZones{Client: c}, Tables: &Tables{c},
 	}
 	s.FullText = &FullTextIndexes{Client: c, local: s.local}
 	s.Spatial = &SpatialIndexes{server: s}

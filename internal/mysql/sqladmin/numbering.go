@@ -155,11 +155,12 @@ func (h *TableHold) HasRows(ctx context.Context, n int) (has bool, err error) {
 // Scratch is a helper table with the same columns as a table that a TableHold has locked. Its
 // columns are plain columns, and it has no indexes.
 type Scratch struct {
-	hold   *TableHold
-	layout Layout
-	name   string // the quoted name, including the schema
-	conn   *sql.Conn
-	end    func()
+	hold       *TableHold
+	layout     Layout
+	name       string // the quoted name, including the schema
+	conn       *sql.Conn
+	end        func()
+	connection uint32 // the ID of conn
 }
 
 // NewScratch creates a scratch table, whose name begins with ScratchPrefix. The caller must drop it.
@@ -174,12 +175,18 @@ func (h *TableHold) NewScratch(ctx context.Context, name string, l Layout) (*Scr
 	err = table.Exec(ctx, conn, table.Settings+", sql_log_bin = OFF, lock_wait_timeout = 10, innodb_strict_mode = OFF, "+
 		"sql_require_primary_key = OFF, sql_generate_invisible_primary_key = OFF, explicit_defaults_for_timestamp = ON",
 		"CREATE TABLE "+s.name+" ("+strings.Join(l.definitions, ", ")+") ENGINE = InnoDB ROW_FORMAT = DYNAMIC")
+	if err == nil {
+		err = conn.QueryRowContext(ctx, "SELECT CONNECTION_ID()").Scan(&s.connection)
+	}
 	if err != nil {
 		s.Drop()
 		return nil, fmt.Errorf("create scratch table: %w", err)
 	}
 	return s, nil
 }
+
+// Connections returns the IDs of the connections through which LogCounter and LogRows write.
+func (s *Scratch) Connections() []uint32 { return []uint32{s.connection, uint32(s.hold.connection)} }
 
 // LogCounter writes the held table's AUTO_INCREMENT counter to the binary log, as an ALTER TABLE of
 // the scratch table.

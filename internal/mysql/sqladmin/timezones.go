@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"fmt"
 	"strings"
+	"sync/atomic"
 
 	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
 )
@@ -18,7 +19,17 @@ import (
 const zoneBatch = 2000
 
 // TimeZones manages the time zone tables in the mysql schema.
-type TimeZones struct{ *Client }
+type TimeZones struct {
+	*Client
+	// filler is the ID of the connection that Fill uses, or 0. It stays set after a failure, because
+	// the commit may still be waiting in the server.
+	filler atomic.Uint32
+}
+
+// Fills reports whether Fill writes to the tables through the given connection.
+func (z *TimeZones) Fills(connection uint32) bool {
+	return connection != 0 && z.filler.Load() == connection
+}
 
 // Known reports whether the time zone tables are populated.
 func (z *TimeZones) Known(ctx context.Context) (bool, error) {
@@ -39,12 +50,18 @@ func (z *TimeZones) Fill(ctx context.Context, db zoneinfo.Database) error {
 		return fmt.Errorf("load the time zone tables: %w", err)
 	}
 	defer tx.Rollback() //nolint:errcheck // no effect after a commit
+	var connection uint32
+	if err := tx.QueryRowContext(ctx, "SELECT CONNECTION_ID()").Scan(&connection); err != nil {
+		return fmt.Errorf("load the time zone tables: %w", err)
+	}
+	z.filler.Store(connection)
 	if err := fillZones(ctx, tx, db); err != nil {
 		return fmt.Errorf("load the time zone tables: %w", err)
 	}
 	if err := tx.Commit(); err != nil {
 		return fmt.Errorf("load the time zone tables: %w", err)
 	}
+	z.filler.Store(0)
 	z.cfg.Logger.Info("time zone tables loaded", "version", db.Version, "zones", len(db.Zones))
 	return nil
 }

@@ -1,0 +1,129 @@
+package inputs
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/queryevent"
+	"github.com/phxsql/phxsql/internal/mysql/rowevent"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/systemschema"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/replication/relay"
+)
+
+// systemCheck refuses a transaction in which a client changes the mysql schema. It reads the logged
+// events, so it also finds changes that views, triggers, routines and events have made.
+type systemCheck struct {
+	m          *Master
+	connection uint32 // the transaction's connection; clients cannot set the ID that the server logs
+}
+
+// Amend implements relay.Amender.
+func (a *Amender) Amend(ctx context.Context, logged []byte, whole bool) (relay.Amendment, error) {
+	a.closeScanner()
+	events := binlog.Uncompressed(logged)
+	if first, _, err := binlog.Cut(events); whole && err == nil && first.Type() != binlog.TransactionPayload {
+		check := systemCheck{m: a.m}
+		for event := range binlog.LeadingEvents(events) {
+			if err := check.event(ctx, event); err != nil {
+				return relay.Amendment{}, err
+			}
+		}
+		return a.amend(ctx, logged, events, whole)
+	}
+	check := &systemCheck{m: a.m}
+	a.scanner = rowevent.NewScanner(func(event binlog.Event) error { return check.event(ctx, event) })
+	if err := a.scan(logged, whole); err != nil {
+		return relay.Amendment{}, err
+	}
+	amendment, err := a.amend(ctx, logged, events, whole)
+	observe := amendment.Observe
+	amendment.Observe = func(part []byte, last bool) error {
+		if err := a.scan(part, last); err != nil || observe == nil {
+			return err
+		}
+		return observe(part, last)
+	}
+	return amendment, err
+}
+
+// scan checks the next part of a large transaction.
+func (a *Amender) scan(part []byte, last bool) error {
+	err := a.scanner.Write(part)
+	if err != nil || last {
+		a.closeScanner()
+	}
+	return err
+}
+
+func (a *Amender) closeScanner() {
+	if a.scanner != nil {
+		a.scanner.Close()
+		a.scanner = nil
+	}
+}
+
+// event checks the next event of the transaction. An event with another server ID does not come
+// from a client: only the node can make the server apply such events.
+func (c *systemCheck) event(ctx context.Context, event binlog.Event) error {
+	kind := event.Type()
+	if kind != binlog.TableMap && kind != binlog.Query || event.Header().ServerID != c.m.o.Server.ServerID() {
+		return nil
+	}
+	if m, ok := rowevent.ReadMapHead(event); ok && string(m.Schema) == systemschema.Name {
+		return c.admit(systemschema.Change{Command: "INSERT, UPDATE or DELETE", Table: string(m.Name)})
+	}
+	if _, ok := queryevent.First(event); !ok {
+		return nil
+	}
+	if c.connection = queryevent.Connection(event); queryevent.Begins(event) {
+		return nil
+	}
+	q, _ := queryevent.Parse(event)
+	if !containsAny(q.Schema, systemschema.Name) && !containsAny(q.Text, systemschema.Name, "soname") {
+		return nil
+	}
+	for _, change := range systemschema.Definitions(sqltext.Tokenize(q.Text, q.Mode), q.Schema) {
+		if !c.m.isSystemSchema(ctx, change.Schema) {
+			continue
+		}
+		if err := c.admit(change); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// admit refuses a change, unless the node itself makes it.
+func (c *systemCheck) admit(change systemschema.Change) error {
+	if c.m.writesScratch(c.connection, change.Table) || strings.HasPrefix(change.Table, timeZone) && c.m.o.FillsZones(c.connection) {
+		return nil
+	}
+	e := change.Refusal()
+	c.m.o.Refuse(c.connection, e)
+	return errors.New(strings.TrimPrefix(e.Message, "phxsql: "))
+}
+
+// writesScratch reports whether a connection is one with which the node writes to a scratch table.
+func (m *Master) writesScratch(connection uint32, name string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Contains(m.scratches[name].writers, connection)
+}
+
+// isSystemSchema reports whether a spelling of "mysql" refers to that schema. A spelling with
+// uppercase letters does so only with lower_case_table_names. If in doubt, it returns true.
+func (m *Master) isSystemSchema(ctx context.Context, written string) bool {
+	if written == systemschema.Name {
+		return true
+	}
+	stored, err := sqladmin.Inspect(ctx, m.o.Server, func(ctx context.Context) (table.Name, error) {
+		return m.o.Server.StoredName(ctx, table.Name{Schema: written})
+	})
+	return err != nil || stored.Schema == systemschema.Name
+}

@@ -1,0 +1,44 @@
+package rowevent
+
+import "github.com/phxsql/phxsql/internal/mysql/binlog"
+
+// Scanner finds the events that name what a transaction changes: table maps and query events. It
+// also finds them in a compressed transaction. It buffers no other events.
+type Scanner struct {
+	visit    func(binlog.Event) error
+	expander expander
+	split    binlog.Splitter
+	event    []byte // the event being read; empty if the event is skipped
+}
+
+// NewScanner returns a Scanner, which the caller must close. The callback receives each complete
+// event, and must not retain it.
+func NewScanner(visit func(binlog.Event) error) *Scanner {
+	s := &Scanner{visit: visit}
+	s.expander.out = func(b []byte) error { return s.split.Split(b, s.head, s.body) }
+	return s
+}
+
+// Write takes the next chunk of the events that follow the GTID event. A chunk may end in the
+// middle of an event. Write returns the callback's first error.
+func (s *Scanner) Write(b []byte) error { return s.expander.write(b) }
+
+// Close releases the resources used for decompression.
+func (s *Scanner) Close() { s.expander.payload.close() }
+
+func (s *Scanner) head(h binlog.Header, head []byte) error {
+	if s.event = s.event[:0]; h.Type == binlog.TableMap || h.Type == binlog.Query {
+		s.event = append(s.event, head...)
+	}
+	return nil
+}
+
+func (s *Scanner) body(b []byte) error {
+	if len(s.event) == 0 {
+		return nil
+	}
+	if s.event = append(s.event, b...); len(b) < int(s.split.Left()) {
+		return nil
+	}
+	return s.visit(s.event)
+}

@@ -1,0 +1,84 @@
+package systemschema
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
+
+// Name is the name of the schema.
+const Name = "mysql"
+
+// Error codes of MySQL.
+const (
+	errSchemaAccess = 1044
+	errTableAccess  = 1142
+)
+
+const accountsHint = "use CREATE USER, ALTER USER, GRANT and REVOKE for accounts, and another database for your own objects"
+
+// Change is a change to the mysql schema.
+type Change struct {
+	Command string // the denied command, such as UPDATE
+	Schema  string // the schema's name as written
+	Table   string // empty if the change is not to a table or view
+	Hint    string // the alternative; empty for the general one
+}
+
+// Refusal returns the error for the client. It has the code that MySQL uses for a missing privilege.
+func (c Change) Refusal() *wire.Error {
+	code, object := uint16(errSchemaAccess), "database '"+Name+"'"
+	if c.Table != "" {
+		code, object = errTableAccess, "table '"+Name+"."+c.Table+"'"
+	}
+	return &wire.Error{Code: code, State: "42000", Message: fmt.Sprintf(
+		"phxsql: %s command denied for %s: clients cannot change the mysql schema (hint: %s)", c.Command, object, cmp.Or(c.Hint, accountsHint))}
+}
+
+func isName(schema string) bool { return strings.EqualFold(schema, Name) }
+
+// Definitions returns the changes that a DDL statement makes to the mysql schema. The parameter
+// current is the default schema.
+//
+// Table maintenance, temporary tables and events do not count, because they change neither
+// privileges nor anything that the node uses. The server itself refuses triggers in the schema.
+func Definitions(s sqltext.Tokens, current string) (changes []Change) {
+	d := ddl.Parse(s)
+	d.Resolve(current, nil)
+	switch {
+	case !slices.Contains([]ddl.Verb{ddl.Create, ddl.Alter, ddl.Drop, ddl.Rename, ddl.Truncate}, d.Verb),
+		d.Temporary, d.Kind == ddl.Event, d.Kind == ddl.Trigger, d.Is(ddl.Create, ddl.Database):
+		return nil
+	case d.Is(ddl.Create, ddl.Function) && s.Is(d.Next, "returns"): // a stored function has a parameter list here
+		return []Change{{Command: "CREATE FUNCTION", Schema: Name, Hint: "use a stored function instead of a loadable function"}}
+	}
+	command, tables := strings.ToUpper(string(d.Verb)), d.Tables()
+	add := func(command, schema, table string) {
+		if isName(schema) {
+			changes = append(changes, Change{Command: command, Schema: schema, Table: table})
+		}
+	}
+	for _, t := range tables {
+		add(command, t.Schema, t.Name)
+	}
+	if len(tables) == 0 {
+		add(command, d.Object().Schema, "")
+	}
+	if d.Unknown {
+		add(command, current, "")
+	}
+	for i := range s {
+		switch schema, table, _ := s.QualifiedName(i + 1); {
+		case d.Unknown:
+			add(command, schema, table)
+		case d.Kind == ddl.Table && s.Match(i, "references"): // an unqualified parent is in the schema of its child
+			add("REFERENCES", schema, table)
+		}
+	}
+	return changes
+}
