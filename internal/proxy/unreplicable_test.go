@@ -13,10 +13,11 @@ import (
 )
 
 func TestUnreplicableStatementsAreRefused(t *testing.T) {
-	master, s := masterNode(t, nil)
+	master, s := masterNode(t, func(opt *Options) { realMysqld(t).withTracking(t, opt) })
 	s.Exec(t, `CREATE DATABASE review; CREATE TABLE review.t (id INT PRIMARY KEY, discard INT); CREATE TABLE review.faces (e ENUM('😀'));
 		CREATE USER creator@localhost IDENTIFIED BY 'creator'; GRANT SELECT ON t.* TO creator@localhost;
-		GRANT CREATE USER ON *.* TO creator@localhost; GRANT SELECT, INSERT, CREATE, CREATE TEMPORARY TABLES, ALTER, DROP, CREATE ROUTINE, EVENT ON review.* TO creator@localhost;
+		GRANT SELECT, UPDATE, DELETE ON mysql.* TO creator@localhost;
+		GRANT CREATE USER ON *.* TO creator@localhost; GRANT SELECT, INSERT, UPDATE, CREATE, CREATE TEMPORARY TABLES, ALTER, DROP, CREATE ROUTINE, EVENT ON review.* TO creator@localhost;
 		CREATE ROLE routines, nothing; GRANT EXECUTE, ALTER ROUTINE ON review.* TO routines; GRANT routines, nothing TO creator@localhost`)
 	defer s.Exec(t, "DROP DATABASE review; DROP USER IF EXISTS creator@localhost, routines, nothing, certified")
 	db := openDB(t, master.rw, "creator", func(c *mysql.Config) { c.MultiStatements, c.DBName = true, "review" })
@@ -27,6 +28,11 @@ func TestUnreplicableStatementsAreRefused(t *testing.T) {
 	}{
 		{"DO 0", "ALTER TABLE t DISCARD TABLESPACE", true},
 		{"DO 0", "ALTER TABLE review.t ALGORITHM = DEFAULT, IMPORT PARTITION p TABLESPACE", true},
+		{"DO 0", "UPDATE t, mysql.user u SET u.Super_priv = 'Y'", true},
+		{"USE mysql", "DELETE FROM user WHERE FALSE", true},
+		{"SET @s = CONCAT('DELETE FROM mysql.db', ' LIMIT 1')", "PREPARE p FROM @s", true},
+		{"SET @s = CONCAT('SELECT * FROM mysql.db', ' LIMIT 1')", "PREPARE p FROM @s", false},
+		{"DO 0", "UPDATE t, mysql.user u SET id = 1 WHERE u.user = ''", false},
 		{"DO 0", "ALTER TABLE t DROP discard, ADD import INT", false},
 		{"DO 0", `CREATE USER certified REQUIRE ISSUER 'O''Hara'`, true},
 		{"DO 0", `ALTER USER certified REQUIRE CIPHER 'c' AND SUBJECT 'a\\, b'`, true},
@@ -62,7 +68,7 @@ func TestUnreplicableStatementsAreRefused(t *testing.T) {
 		if c.refused && !strings.Contains(c.before, "TEMPORARY") && !strings.Contains(c.before, "BACKSLASH") { // also send the setup and the statement as one command, unless the setup must run as a separate, earlier command
 			forms = append(forms, "together")
 		}
-		if c.refused && !strings.HasPrefix(c.before, "SET ROLE") && !strings.HasPrefix(c.before, "XA") &&
+		if c.refused && !strings.HasPrefix(c.before, "SET ROLE") && !strings.HasPrefix(c.before, "XA") && !strings.HasPrefix(c.statement, "PREPARE") &&
 			!strings.Contains(c.statement, "EVENT") { // skip the prepared forms for statements that the server cannot prepare
 			forms = append(forms, "binary", "PREPARE")
 		}

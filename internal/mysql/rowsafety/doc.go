@@ -1,7 +1,8 @@
 // Package rowsafety detects statements whose row events replicas cannot apply correctly, so that
 // the proxy can reject these statements. One example is DDL that lets a trigger change its own row
 // through a foreign key. Another is an UPDATE or DELETE that distinguishes rows only by a JSON
-// type.
+// type. The package also detects the statements that change the mysql schema; see package
+// systemschema.
 //
 // The package reads the data dictionary through the client's session, so it sees only the objects
 // that are visible to that session. It does not follow views, renamed tables or dynamic SQL.

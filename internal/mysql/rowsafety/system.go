@@ -1,0 +1,173 @@
+package rowsafety
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/systemschema"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
+
+// CheckSystemSchema returns the error for a text that changes the mysql schema, or that defines a
+// stored program or a view that can change it. Otherwise it returns nil.
+func (s Session) CheckSystemSchema(text string) (refusal *wire.Error, err error) {
+	f := systemFinder{session: s}
+	tokens := sqltext.Tokenize(text, s.Mode)
+	if tokens.Is(0, "prepare") && tokens.Match(2, "from", "@") {
+		f.variable(tokens.At(4))
+	}
+	f.text(tokens, s.Schema)
+	for _, c := range f.changes {
+		if c.Schema == systemschema.Name || f.value("@@lower_case_table_names") != "0" {
+			return c.Refusal(), f.err
+		}
+	}
+	return nil, f.err
+}
+
+// systemFinder collects the changes that statements make to the mysql schema.
+type systemFinder struct {
+	session Session
+	changes []systemschema.Change
+	err     error // the error of the last query that failed
+}
+
+// value evaluates an expression in the session. It returns "" if that fails.
+func (f *systemFinder) value(expression string) string {
+	rows, err := f.session.list("", expression)
+	if err != nil {
+		f.err = err
+	}
+	if len(rows) == 0 {
+		return ""
+	}
+	return rows[0][0]
+}
+
+// variable examines the statement that a user variable holds.
+func (f *systemFinder) variable(name sqltext.Token) {
+	if name.IsName() || name.Kind == sqltext.String {
+		mode := f.session.Mode
+		mode.Encoding = sqltext.UTF8
+		f.statement(sqltext.Tokenize(f.value("@"+name.Text), mode), f.session.Schema)
+	}
+}
+
+// text examines a sequence of statements.
+func (f *systemFinder) text(tokens sqltext.Tokens, schema string) {
+	for _, s := range rewrite.Split(tokens) {
+		if s.Is(0, "use") {
+			schema = s.At(1).Value()
+		}
+		if f.statement(s, schema); s.DefinesProgram() {
+			d := ddl.Parse(s)
+			d.Resolve(schema, nil)
+			f.body(rewrite.Body(s), d.Object().Schema)
+		}
+	}
+	if tokens.Find(0, "prepare") < 0 {
+		return
+	}
+	// Any string can become the beginning of a prepared statement. Its names may be incomplete, so
+	// only qualified names count.
+	for _, t := range tokens {
+		if t.Kind == sqltext.String {
+			f.statement(sqltext.Tokenize(t.Value(), f.session.Mode), "")
+		}
+	}
+}
+
+// body examines the body of a stored program.
+func (f *systemFinder) body(s sqltext.Tokens, schema string) {
+	f.rows(s, schema)
+	for i := range s {
+		begins := i == 0 || s.Is(i-1, ";", "begin", "then", "else", "do", "loop", "repeat")
+		if begins && s.Is(i, "create", "alter", "drop", "rename", "truncate", "install", "uninstall", "prepare") && !s.Is(i+1, "(") {
+			f.statement(before(s.From(i), ";"), schema)
+		}
+	}
+}
+
+func (f *systemFinder) add(command string, table name, hint string) {
+	if strings.EqualFold(table.schema, systemschema.Name) && table.name != "" {
+		f.changes = append(f.changes, systemschema.Change{Command: command, Schema: table.schema, Table: table.name, Hint: hint})
+	}
+}
+
+// statement examines one statement, but not the body of a stored program that it defines.
+func (f *systemFinder) statement(s sqltext.Tokens, schema string) {
+	switch d := ddl.Parse(s); {
+	case s.Is(0, "insert", "replace", "update", "delete", "with"):
+		f.rows(s, schema)
+	case s.Is(0, "load"):
+		if into := s.Find(0, "into"); into >= 0 {
+			table, _ := nameAt(s, s.Skip(into+1, "table"), schema)
+			f.add("INSERT", table, "")
+		}
+	case s.Is(0, "install", "uninstall") && s.Is(1, "plugin", "component"):
+		f.add(strings.ToUpper(s[0].Text), name{systemschema.Name, s[1].Lower()}, "each node loads what its configuration names; see 'phxsql config set'")
+	case s.Is(0, "prepare") && s.At(3).Kind == sqltext.String:
+		f.statement(sqltext.Tokenize(s[3].Value(), f.session.Mode), schema)
+	case d.Is(ddl.Create, ddl.Table) && d.Temporary: // refused, because writes to it would look like writes to a system table
+		d.Resolve(schema, nil)
+		f.add("CREATE", nameOf(d.Object()), "")
+	default:
+		f.changes = append(f.changes, systemschema.Definitions(s, schema)...)
+		if d.Kind == ddl.View && d.Verb != ddl.Drop && s[:d.Keyword].Find(0, "temptable") < 0 {
+			f.view(s.From(s.Find(d.Next, "as")+1), schema)
+		}
+	}
+}
+
+// rows examines statements that change rows.
+func (f *systemFinder) rows(s sqltext.Tokens, schema string) {
+	b := readBody(s, schema)
+	for _, c := range b.changes {
+		if !strings.EqualFold(c.table.schema, systemschema.Name) {
+			continue
+		}
+		// In an UPDATE of several tables, an unqualified column can belong to any of them.
+		if c.event != updates || len(b.tables) == 1 || f.hasColumn(c.table, c.column) {
+			f.add(strings.ToUpper(c.event), c.table, "")
+		}
+	}
+}
+
+func (f *systemFinder) hasColumn(table name, wanted string) bool {
+	columns, err := f.session.columns(table)
+	if err != nil {
+		f.err = err
+	}
+	return slices.ContainsFunc(columns, func(c column) bool { return c.name == wanted })
+}
+
+// aggregates lists the functions that make a view not updatable.
+var aggregates = []string{
+	"avg", "bit_and", "bit_or", "bit_xor", "count", "group_concat", "json_arrayagg", "json_objectagg", "max", "min", "over",
+	"std", "stddev", "stddev_pop", "stddev_samp", "sum", "var_pop", "var_samp", "variance",
+}
+
+// view examines the query of a view. It follows "Updatable and Insertable Views" in the MySQL
+// manual.
+func (f *systemFinder) view(s sqltext.Tokens, schema string) {
+	for s.Is(0, "(") && s.Find(0, "union", "except", "intersect") < 0 {
+		s = s[1:max(s.SkipParentheses(0)-1, 1)]
+	}
+	from := s.Find(0, "from", "table")
+	if from < 0 || s.Find(0, "distinct", "distinctrow", "group", "having", "limit", "union", "except", "intersect") >= 0 {
+		return
+	}
+	for i := 0; i < from; i++ {
+		if s.Is(i, "(") && s.Is(i+1, "select") {
+			i = max(s.SkipParentheses(i)-1, i)
+		} else if s.Is(i, aggregates...) && s.Is(i+1, "(") {
+			return
+		}
+	}
+	for _, r := range references(before(s.From(from+1), "where", "order", "window"), schema) {
+		f.add("CREATE VIEW", r.table, "the view would be updatable; define it with ALGORITHM = TEMPTABLE")
+	}
+}
