@@ -129,7 +129,10 @@ func (d *dispatcher) dispatch(draining bool) error {
 		return err
 	}
 	if x := d.exchange(payload); x != nil {
-		return x.run()
+		if payload, err = x.run(); payload == nil {
+			return err
+		}
+		d.state.Describe(c, payload)
 	}
 	observer, err := d.admitGuarded(payload, c)
 	if refusal, ok := errors.AsType[*wire.Error](err); ok {
@@ -163,7 +166,10 @@ func (d *dispatcher) relay(payload []byte) error {
 		return d.respond(wire.AppendPacket(nil, 1, d.s.port.proxy.inspections.encoded(d.s)))
 	}
 	if x := d.exchange(payload); x != nil {
-		return x.run()
+		var err error
+		if payload, err = x.run(); payload == nil {
+			return err
+		}
 	}
 	observer, err := d.admitGuarded(payload, nil)
 	if refusal, ok := errors.AsType[*wire.Error](err); ok {

@@ -3,6 +3,7 @@ package proxy
 import (
 	"bytes"
 	"context"
+	"io"
 	"math"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
@@ -56,6 +57,8 @@ type Exchange struct {
 	Command  byte
 	Argument []byte // the payload after the command byte; for a query, its text
 	s        *session
+	head     []byte // the payload before Argument
+	forward  []byte // the payload for the server; see Forward
 }
 
 func argumentPrefix(argument []byte) []byte { return argument[:min(len(argument), InterceptPrefix)] }
@@ -67,26 +70,27 @@ func (d *dispatcher) exchange(payload []byte) *Exchange {
 		return nil
 	}
 	if at, ok := protocol.ArgumentOffset(payload, s.handshake.Caps); ok && interceptor.Takes(payload[0], argumentPrefix(payload[at:])) {
-		return &Exchange{Command: payload[0], Argument: payload[at:], s: s}
+		return &Exchange{Command: payload[0], Argument: payload[at:], s: s, head: payload[:at:at]}
 	}
 	return nil
 }
 
-// run calls the Interceptor to respond to the command.
-func (x *Exchange) run() error {
+// run calls the Interceptor to respond to the command. If the Interceptor has called Forward, run
+// returns the payload that the caller must send to the server.
+func (x *Exchange) run() (forward []byte, err error) {
 	s, d := x.s, &x.s.dispatcher
 	socket.Leave(s.socket)
 	s.mu.Lock()
 	if !d.connected() {
 		s.mu.Unlock()
-		return errDetached
+		return nil, errDetached
 	}
 	d.intercepting, d.last = true, x.Command
 	d.peerOpaque = d.peerOpaque || protocol.IsStream(x.Command) && s.hop.Version < header.Notices
 	s.mu.Unlock()
 	ctx, cancel := s.context(math.MaxInt64)
 	defer cancel()
-	err := s.port.proxy.opt.Interceptor.Answer(ctx, x)
+	err = s.port.proxy.opt.Interceptor.Answer(ctx, x)
 	s.mu.Lock()
 	if err != nil || d.streaming {
 		s.port.proxy.log.Debug("command handled by the proxy ended the session", "port", s.port.name, "err", err)
@@ -94,7 +98,19 @@ func (x *Exchange) run() error {
 	}
 	d.intercepting = s.ending != nil // if the session has ended, keep the flag set, so that no error packet is sent after the interceptor's response
 	s.mu.Unlock()
-	return d.respond(nil)
+	if err == nil && x.forward != nil {
+		return x.forward, nil
+	}
+	return nil, d.respond(nil)
+}
+
+// Forward leaves the response to the server, which receives the command with the given argument
+// after Answer has returned. The Interceptor must not write to the client. An argument that does
+// not fit into one packet is ignored in favor of the original.
+func (x *Exchange) Forward(argument string) {
+	if x.forward = append(x.head, argument...); len(x.forward) >= wire.MaxPayload {
+		x.forward = append(x.head, x.Argument...)
+	}
 }
 
 // Capabilities returns the capability flags that the client and the server negotiated.
@@ -127,13 +143,14 @@ func (x *Exchange) Write(b []byte) (int, error) {
 }
 
 // Stream declares that the response is an unbounded stream. The session ends when the stream ends,
-// when the client closes the connection, or at a drain.
+// when the client closes the connection, or at a drain. Like MySQL, the proxy ignores whatever the
+// client sends during the stream, such as COM_PING.
 func (x *Exchange) Stream() {
 	x.s.mu.Lock()
 	x.s.dispatcher.streaming = true
 	x.s.mu.Unlock()
 	go func() {
-		_, _ = x.s.client.Read(make([]byte, 1)) // the client sends nothing during a stream, so this read returns when it disconnects
+		_, _ = io.Copy(io.Discard, x.s.client) // returns when the connection is closed
 		x.s.finish(ending{kind: endClosed})
 	}()
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
@@ -24,6 +25,10 @@ func (h helpInterceptor) Answer(ctx context.Context, x *Exchange) error {
 		<-ctx.Done()
 		h.streams <- ctx.Err()
 		return ctx.Err()
+	}
+	if string(x.Argument) == "HELP YOURSELF" {
+		x.Forward("DO 1")
+		return nil
 	}
 	columns, rows, err := x.Query("SELECT " + string(x.Argument))
 	var refused *wire.Error
@@ -70,9 +75,14 @@ func TestInterceptorRespondsInPlaceOfServer(t *testing.T) {
 	expect("SELECT 2")
 	write(t, server, okPacket(1, 0))
 	answer("\x00")
+	write(t, client, command(wire.ComQuery, "HELP YOURSELF"))
+	expect("DO 1")
+	write(t, server, okPacket(1, 0))
+	answer("\x00")
 }
 
-// A streamed response ends when its client disconnects. A drain also ends the stream instead of
+// A streamed response ends when its client disconnects, but not when the client sends a ping.
+// A drain also ends the stream instead of
 // waiting for it.
 func TestStreamedResponseEndsOnDisconnectOrDrain(t *testing.T) {
 	h := helpInterceptor{streams: make(chan error, 1)}
@@ -81,6 +91,12 @@ func TestStreamedResponseEndsOnDisconnectOrDrain(t *testing.T) {
 		client, _ := f.logIn(t, n.rw)
 		write(t, client, command(wire.ComQuery, "HELP STREAM"))
 		readPacket(t, client)
+		write(t, client, command(wire.ComPing, ""))
+		select {
+		case err := <-h.streams:
+			t.Fatalf("a ping ends the stream: %v", err)
+		case <-time.After(50 * time.Millisecond):
+		}
 		if end == "client" {
 			_ = client.Close()
 		} else if left, err := n.Drain(t.Context(), nil); left != 0 || err != nil {
