@@ -3,12 +3,14 @@ package agent
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"log/slog"
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/cluster/readers"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/replication/binlogserver"
@@ -35,7 +37,8 @@ func newBinlogReaders(a *Agent) *binlogReaders {
 	b.Server = binlogserver.New(binlogserver.Options{
 		Journal: b.journal, ServerVersion: a.install.Version.Release(),
 		ServerID: sourceServerID, Agent: sqladmin.AgentUser, CaughtUp: b.caughtUp, Logger: b.log,
-		FormerSource: a.failback.FormerSource, SettleGTIDs: a.db.Batches.Settle,
+		FormerSource: a.failback.FormerSource, SettleGTIDs: a.db.Batches.Settle, Executed: a.db.allExecuted,
+		ServerUUID: func() gtid.UUID { return clusterUUID(a.roster.Cluster()) },
 	})
 	b.kept = readers.New(readers.Options{
 		Self: b.self, Dir: a.cfg.Node.DataDir, Journal: b.journal, First: a.group.First,
@@ -45,6 +48,15 @@ func newBinlogReaders(a *Agent) *binlogReaders {
 	peers.Handle(a.peers, callBeginFile, changeSettings(a.settings.Change).beginFile)
 	peers.Handle(a.peers, callReaders, func(context.Context, paxos.NodeID, peers.Nothing) ([]api.Reader, error) { return b.localReaders(), nil })
 	return b
+}
+
+// clusterUUID returns the server UUID under which readers know a cluster. It is derived from the
+// cluster's ID, because the secret can be rotated.
+func clusterUUID(cluster string) gtid.UUID {
+	sum := sha256.Sum256([]byte("phxsql server_uuid " + cluster))
+	u := gtid.UUID(sum[:16])
+	u[6], u[8] = u[6]&0x0f|0x80, u[8]&0x3f|0x80 // version 8, RFC 9562
+	return u
 }
 
 // Answer serves a binary log command that the proxy has intercepted.

@@ -209,7 +209,7 @@ func execAll(ctx context.Context, t Target, addr string, statements []string) er
 // master returns the index of the master, which is the node that serves connections to the
 // read-write ports.
 func (s *Stage) master(ctx context.Context) (int, error) {
-	const who = "SELECT @@GLOBAL.server_uuid"
+	const who = "SELECT VARIABLE_VALUE FROM performance_schema.global_variables WHERE VARIABLE_NAME = 'server_uuid'" // @@server_uuid is the cluster's
 	ask := func(addr string) (string, error) {
 		short, cancel := context.WithTimeout(ctx, registerTimeout)
 		defer cancel()

@@ -6,22 +6,27 @@ import (
 	"math/bits"
 )
 
-// posAt is the offset of the end position in an event header.
-const posAt = 13
+// The offsets of the server ID and of the end position in an event header.
+const serverIDAt, posAt = 5, 13
 
 // Move sets the end position in an event's header, and returns the value to XOR into the event's
 // CRC32. It does not need the event's body. The checksum is adjusted rather than recomputed, so
 // corruption in the body remains detectable.
-func Move(head []byte, pos uint32) (checksum uint32) {
+func Move(head []byte, pos uint32) (checksum uint32) { return setField(head, posAt, pos) }
+
+// SetServerID is like Move, but sets the server ID.
+func SetServerID(head []byte, id uint32) (checksum uint32) { return setField(head, serverIDAt, id) }
+
+func setField(head []byte, at uint64, value uint32) (checksum uint32) {
 	le := binary.LittleEndian
-	old, size := le.Uint32(head[posAt:]), le.Uint32(head[9:])
-	le.PutUint32(head[posAt:], pos)
+	old, size := le.Uint32(head[at:]), le.Uint32(head[9:])
+	le.PutUint32(head[at:], value)
 	// CRC32 is linear: for two events of the same size, the XOR of their checksums is the checksum
-	// of the XOR of their bytes. Here, the XOR of the bytes is the change to the position field,
-	// followed by zeros.
-	diff := le.AppendUint32(nil, old^pos)
+	// of the XOR of their bytes. Here, the XOR of the bytes is the change to the field, followed by
+	// zeros.
+	diff := le.AppendUint32(nil, old^value)
 	sum := ^crc32.Update(^uint32(0), crc32.IEEETable, diff)
-	return timesX(sum, 8*(uint64(size)-posAt-4-ChecksumSize))
+	return timesX(sum, 8*(uint64(size)-at-4-ChecksumSize))
 }
 
 // timesX multiplies a CRC32 by x^n, which gives the checksum after n more zero bits. The most

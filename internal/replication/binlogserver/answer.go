@@ -24,14 +24,11 @@ func (s *Server) statement(ctx context.Context, x Session, text string) error {
 	if len(st.rest) > 0 {
 		return refusal(codeSyntax, stateDenied, "phxsql: this statement must stand alone, without %q", st.rest[0].Text)
 	}
-	b := s.o.Journal.Binlog()
 	switch st.kind {
-	case statementPurged:
-		return writeResultSet(x, []column{{st.column, false}}, [][]string{{b.Purged.String()}})
 	case statementPort: // return the port that the client connected to, because gh-ost compares the result with its configured port
 		return writeResultSet(x, []column{{st.column, true}}, [][]string{{strconv.Itoa(int(x.Port()))}})
-	case statementServerID, statementGTIDMode:
-		return s.showHandshake(x, st)
+	case statementGTIDMode:
+		return s.showGTIDMode(x, st.column)
 	case statementSnapshot: // return no rows, as MySQL does; Percona Server would return a position in its local binary log, which is not valid in the cluster's binary log
 		return writeResultSet(x, []column{{"Variable_name", false}, {"Value", false}}, nil)
 	case statementCutover:
@@ -42,23 +39,23 @@ func (s *Server) statement(ctx context.Context, x Session, text string) error {
 	if _, _, err := x.Query("SHOW BINARY LOG STATUS"); err != nil { // ignore the result; the statement only makes mysqld check the client's privileges
 		return err
 	}
-	var rows [][]string
-	if st.kind == statementLogs {
-		for _, f := range b.Files {
-			rows = append(rows, []string{fileName(f.Number), strconv.FormatUint(f.Size, 10), "No"})
-		}
-		return writeResultSet(x, []column{{"Log_name", false}, {"File_size", true}, {"Encrypted", false}}, rows)
-	}
-	if len(b.Files) > 0 {
+	var logs, status [][]string
+	if len(s.o.Journal.Binlog().Files) > 0 {
 		r, err := s.findExecutedPosition(ctx, x)
 		if err != nil {
 			return err
 		}
-		rows = append(rows, []string{fileName(r.at.File), strconv.FormatUint(r.at.Pos, 10), "", "", r.executed.String()})
+		for _, f := range filesThrough(s.o.Journal.Binlog().Files, r.at) {
+			logs = append(logs, []string{fileName(f.Number), strconv.FormatUint(f.Size, 10), "No"})
+		}
+		status = [][]string{{fileName(r.at.File), strconv.FormatUint(r.at.Pos, 10), "", "", r.executed.String()}}
+	}
+	if st.kind == statementLogs {
+		return writeResultSet(x, []column{{"Log_name", false}, {"File_size", true}, {"Encrypted", false}}, logs)
 	}
 	return writeResultSet(x, []column{
 		{"File", false}, {"Position", true}, {"Binlog_Do_DB", false}, {"Binlog_Ignore_DB", false}, {"Executed_Gtid_Set", false},
-	}, rows)
+	}, status)
 }
 
 // showReplicas lists this member's readers that identify themselves as replicas.

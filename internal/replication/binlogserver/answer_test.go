@@ -13,7 +13,8 @@ import (
 // answerOf runs a command and returns the rows of its result set.
 func answerOf(t *testing.T, s *Server, caps uint32, command string) (rows []string, refused *wire.Error) {
 	t.Helper()
-	x := &session{grants: reads, caps: caps, executed: s.o.Journal.Binlog().Executed.String()}
+	executed, _ := s.o.Executed(t.Context())
+	x := &session{grants: reads, caps: caps, executed: executed.String()}
 	if !s.Takes(command[0], []byte(command)[1:]) {
 		t.Fatalf("%q is not answered", command)
 	}
@@ -70,9 +71,6 @@ func TestBinlogStatementsAreAnsweredFromClusterLog(t *testing.T) {
 		if want := last + "|||" + s.o.Journal.Binlog().Executed.String(); len(status) != 1 || status[0] != want {
 			t.Errorf("SHOW MASTER STATUS gives %q, want %q", status, want)
 		}
-		if purged, _ := answerOf(t, s, caps, "\x03SELECT @@GLOBAL.gtid_purged"); len(purged) != 1 || purged[0] != "" {
-			t.Errorf("gtid_purged is %q", purged)
-		}
 		if port, _ := answerOf(t, s, caps, "\x03select @@global.port"); len(port) != 1 || port[0] != "3306" {
 			t.Errorf("the port is %v", port)
 		}
@@ -81,7 +79,7 @@ func TestBinlogStatementsAreAnsweredFromClusterLog(t *testing.T) {
 			t.Errorf("the first event is %q", first)
 		}
 		events, _ := answerOf(t, s, caps, "\x03SHOW BINLOG EVENTS IN 'binlog.000002' LIMIT 1, 3")
-		if len(events) != 3 || !strings.HasPrefix(events[0], "binlog.000002|127|Previous_gtids|0|") ||
+		if len(events) != 3 || !strings.HasPrefix(events[0], "binlog.000002|127|Previous_gtids|4242|") ||
 			!strings.Contains(events[1], "|Gtid|1|") || !strings.HasSuffix(events[1], "GTID_NEXT= 'aa000000-0000-0000-0000-000000000002:7'") {
 			t.Errorf("SHOW BINLOG EVENTS gives %q", events)
 		}
@@ -105,7 +103,8 @@ func TestBinlogStatementsAreAnsweredFromClusterLog(t *testing.T) {
 	}
 	for _, other := range []string{
 		"\x03SELECT 1", "\x03SHOW BINLOG", "\x03SHOW TABLES", "\x03", "\x0e", "\x03SELECT @@global.gtid_executed", "\x03sh",
-		"\x16SHOW GRANTS", "\x03SHOW GRANTS; SELECT 1", "\x03SELECT @@global.gtid_purged, 1", "\x16SELECT @@global.gtid_purged",
+		"\x16SHOW GRANTS", "\x03SHOW GRANTS; SELECT 1", "\x03SHOW VARIABLES LIKE 'sql_mode'", "\x03SELECT '@@server_id'",
+		"\x03SELECT CONNECTION_ID(), @@GLOBAL.server_uuid", "\x03KILL IF(@@GLOBAL.server_uuid = 'a', 1, 0)", "\x03" + `SELECT '\', '@@server_id', ', @@server_id'`,
 	} {
 		if s.Takes(other[0], []byte(other)[1:]) {
 			t.Errorf("%q is taken", other)

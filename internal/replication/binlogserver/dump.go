@@ -10,6 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/semisync"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/display"
@@ -38,17 +39,19 @@ type reader struct {
 	checksum  bool // the reader expects a checksum even on the first event of the dump
 	heartbeat time.Duration
 	semisync  bool
+	replica   bool // the reader has announced a server UUID
 }
 
 // queryReaderOptions reads the reader's options from its session variables. It accepts both the old
 // (master) and the new (source) variable names.
 func queryReaderOptions(x Session, serverID uint32) (reader, error) {
 	_, rows, err := x.Query("SELECT IFNULL(@source_binlog_checksum, @master_binlog_checksum), IFNULL(@source_heartbeat_period, @master_heartbeat_period)," +
-		" IFNULL(@rpl_semi_sync_replica, @rpl_semi_sync_slave), IFNULL(@phxsql_reader, IFNULL(@replica_uuid, @slave_uuid)), CONNECTION_ID(), CURRENT_USER()")
+		" IFNULL(@rpl_semi_sync_replica, @rpl_semi_sync_slave), IFNULL(@phxsql_reader, IFNULL(@replica_uuid, @slave_uuid)), CONNECTION_ID(), CURRENT_USER()," +
+		" IFNULL(@replica_uuid, @slave_uuid)")
 	if err != nil {
 		return reader{}, err
 	}
-	if len(rows) != 1 || len(rows[0]) != 6 {
+	if len(rows) != 1 || len(rows[0]) != 7 {
 		return reader{}, errors.New("query the reader's session variables: unexpected result")
 	}
 	row := rows[0]
@@ -58,7 +61,7 @@ func queryReaderOptions(x Session, serverID uint32) (reader, error) {
 	}
 	r := reader{
 		Reader:   Reader{Name: readerName(row[3]), Account: string(row[5]), ServerID: serverID, Since: time.Now()},
-		checksum: strings.EqualFold(string(row[0]), "CRC32"), semisync: len(row[2]) > 0 && string(row[2]) != "0",
+		checksum: strings.EqualFold(string(row[0]), "CRC32"), semisync: len(row[2]) > 0 && string(row[2]) != "0", replica: row[6] != nil,
 	}
 	if id, err := strconv.ParseUint(string(row[4]), 10, 32); err == nil {
 		r.Connection = uint32(id)
@@ -86,17 +89,21 @@ func readerName(given []byte) string {
 
 // dump is one reader's stream of events.
 type dump struct {
+	ctx        context.Context // for the methods of journal.Visitor
 	s          *Server
 	r          request
 	reader     reader
 	out        *eventWriter
 	from       *journal.Reader
 	file       journal.Files // the latest file that was visited
+	start      fileStart     // see startOf
 	last       progress      // position after the latest transaction that was visited
 	lastSent   time.Time     // time of the last event sent
 	begun      bool          // the requested start position has been reached
 	atTxnStart bool          // the next events are the first of a transaction
+	applied    *gtid.Set     // transactions that the local server is known to have executed
 	clock      binlog.Clock
+	marker     rowevent.DeleteMarker
 	send       func([]byte) error // sends transaction events
 }
 
@@ -128,7 +135,10 @@ func (s *Server) dump(ctx context.Context, x Session, r request) error {
 	}
 	f := from.Files()
 	client.Ends = r.ends()
-	d := &dump{s: s, r: r, reader: client, out: newEventWriter(x, 1), file: f, from: from}
+	d := &dump{ctx: ctx, s: s, r: r, reader: client, out: newEventWriter(x, 1), file: f, from: from, applied: &gtid.Set{}}
+	if client.replica {
+		d.out.replicaID, d.out.sourceID = r.serverID, s.o.ServerID
+	}
 	if d.send = d.out.transaction; former != nil {
 		d.send = (&downgrader{to: former, serverID: s.o.ServerID, emit: d.out.transaction}).write
 	}
@@ -197,7 +207,7 @@ func (s *Server) purged(r *request, err error) error {
 	case !errors.As(err, &trimmed):
 		return err
 	case r.executed == nil:
-		return fatal("%s: %s:%d is trimmed", noFile, fileName(r.from.File), r.from.Pos)
+		return fatal("%s: this member's log begins after %s:%d", noFile, fileName(r.from.File), r.from.Pos)
 	}
 	return fatal("Cannot replicate because the source purged required binary logs: the reader lacks %s", trimmed.Missing.Abbreviated())
 }
@@ -323,6 +333,14 @@ func (d *dump) heartbeat() error {
 	return d.out.packets.W.Flush()
 }
 
+// heartbeatIfDue sends a heartbeat if nothing has been sent for a whole heartbeat period.
+func (d *dump) heartbeatIfDue() error {
+	if d.begun && d.reader.heartbeat > 0 && time.Since(d.lastSent) > d.reader.heartbeat {
+		return d.heartbeat()
+	}
+	return nil
+}
+
 // begin starts sending events to the reader, from the given position in the current file.
 func (d *dump) begin(pos uint64) error {
 	d.begun = true
@@ -349,7 +367,11 @@ func (d *dump) open(f journal.Files, pos uint64) error {
 		return d.out.event(binlog.AppendFormatDescription(nil, o.ServerVersion, o.ServerID, time.Time{}, time.Time{}, 0, 0))
 	}
 	d.out.pos = f.Start()
-	for event, err := range binlog.Events(journal.FileHead(nil, o.ServerVersion, o.ServerID, f.Previous)) {
+	start, err := d.startOf(f.Number)
+	if err != nil {
+		return err
+	}
+	for event, err := range binlog.Events(journal.FileHead(nil, o.ServerVersion, o.ServerID, start.committed, f.Previous)) {
 		if err == nil {
 			err = d.out.event(event)
 		}
@@ -358,6 +380,26 @@ func (d *dump) open(f journal.Files, pos uint64) error {
 		}
 	}
 	return nil
+}
+
+// startOf is like Server.startOf, but remembers the latest result.
+func (d *dump) startOf(number uint64) (_ fileStart, err error) {
+	if d.start.number != number {
+		d.start, err = d.s.startOf(d.ctx, number)
+	}
+	return d.start, err
+}
+
+// closeFile ends the current file, once the local server has reached the next one.
+func (d *dump) closeFile(next journal.Files) error {
+	start, err := d.startOf(next.Number)
+	if err == nil && next.End > next.Start() && start.gtid.GNO != 0 {
+		err = d.awaitApplied(d.ctx, start.gtid)
+	}
+	if err != nil {
+		return err
+	}
+	return d.out.event(closingEvent(next.Number, d.s.o.ServerID, start.committed, d.last.get().Pos))
 }
 
 // withoutChecksum removes the checksum from an event. It is used for the first event of a dump,
@@ -372,10 +414,18 @@ func withoutChecksum(event []byte) []byte {
 func (d *dump) File(f journal.Files) error {
 	want := d.r.from
 	if !d.begun && want.File == d.file.Number { // the requested file has ended before the dump began, so the requested position is valid only if it is the end of that file
-		if want != d.last.get() {
+		if end := d.last.get().Pos; want.Pos != end && want.Pos != end+closingSize(f.Number) {
 			return fatal("Client requested source to start replication from position > file size")
 		}
-		if err := d.begin(want.Pos); err != nil {
+		if want.Pos > d.last.get().Pos { // the reader has the closing event, and continues in the next file
+			d.r.from = journal.Position{File: f.Number, Pos: uint64(binlog.MagicSize)}
+			want = d.r.from
+		} else if err := d.begin(want.Pos); err != nil {
+			return err
+		}
+	}
+	if d.begun {
+		if err := d.closeFile(f); err != nil {
 			return err
 		}
 	}
@@ -394,20 +444,28 @@ func (d *dump) File(f journal.Files) error {
 func (d *dump) Transaction(t *entry.Txn, at journal.Position) (bool, error) {
 	want := d.r.from
 	end := journal.Position{File: at.File, Pos: at.Pos + t.Size}
-	d.last.set(end)
 	if !d.begun && want.File == at.File && want.Pos < end.Pos {
+		d.last.set(want) // the position of heartbeats while the transaction is held back
 		d.out.from = want.Pos
 		if err := d.begin(want.Pos); err != nil {
 			return false, err
 		}
 	}
-	d.out.pos, d.atTxnStart = at.Pos, true
+	if d.begun {
+		if err := d.awaitApplied(d.ctx, t.GTID); err != nil {
+			return false, err
+		}
+	}
+	d.last.set(end)
+	d.out.pos, d.atTxnStart, d.marker = at.Pos, true, rowevent.DeleteMarker{}
 	return d.begun && (d.r.executed == nil || !d.r.executed.Contains(t.GTID)), nil
 }
 
-// Events implements journal.Visitor. It sends a part of a transaction.
+// Events implements journal.Visitor. It sends a part of a transaction. Deletions are marked as they
+// are for followers, so that a replica does not cascade where the master did not.
 func (d *dump) Events(b []byte) error {
 	d.lastSent = time.Now()
+	b, _ = d.marker.Mark(b)
 	if !d.atTxnStart {
 		return d.send(b)
 	}
@@ -419,16 +477,12 @@ func (d *dump) Events(b []byte) error {
 	return d.send(rest)
 }
 
-// Committed implements journal.Visitor. It sends a heartbeat if nothing has been sent for a whole
-// heartbeat period. This happens while the dump skips transactions.
+// Committed implements journal.Visitor. It sends heartbeats while the dump skips transactions.
 func (d *dump) Committed(t *entry.Txn) error {
 	if d.out.split.Inside() {
 		return fmt.Errorf("transaction %v ends within an event: %w", t.GTID, entry.ErrMalformed)
 	}
 	d.out.from = 0
 	d.last.setThrough(d.from.Next() - 1) // report progress only through the previous instance, because the current instance may hold more transactions
-	if d.begun && d.reader.heartbeat > 0 && time.Since(d.lastSent) > d.reader.heartbeat {
-		return d.heartbeat()
-	}
-	return nil
+	return d.heartbeatIfDue()
 }

@@ -2,11 +2,14 @@ package binlogserver
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
@@ -18,9 +21,9 @@ import (
 // session is a fake client session with fixed privileges and variables.
 type session struct {
 	bytes.Buffer
-	grants, checksum string
-	executed         string
-	caps             uint32
+	grants, checksum    string
+	executed, forwarded string
+	caps                uint32
 }
 
 func (s *session) Capabilities() uint32 { return s.caps }
@@ -28,6 +31,8 @@ func (s *session) Status() uint16       { return wire.StatusAutocommit }
 
 func (s *session) Port() uint16 { return 3306 }
 func (s *session) Stream()      {}
+
+func (s *session) Forward(sql string) { s.forwarded = sql }
 
 func (s *session) Amend(_ string, edit func(string) string, _ string) error {
 	return writeResultSet(s, []column{{"Grants", false}}, [][]string{{edit(s.grants)}})
@@ -38,7 +43,7 @@ func (s *session) Query(sql string) ([]string, [][][]byte, error) {
 	case strings.Contains(strings.ToLower(sql), "grants"):
 		return []string{"Grants"}, [][][]byte{{[]byte(s.grants)}}, nil
 	case strings.HasPrefix(sql, "SELECT IFNULL("):
-		return nil, [][][]byte{{[]byte(s.checksum), nil, nil, nil, []byte("7"), []byte("cdc@%")}}, nil
+		return nil, [][][]byte{{[]byte(s.checksum), nil, nil, nil, []byte("7"), []byte("cdc@%"), nil}}, nil
 	case sql == "SELECT @@GLOBAL.gtid_executed":
 		return nil, [][][]byte{{[]byte(s.executed)}}, nil
 	case sql == "SHOW BINARY LOG STATUS", strings.HasPrefix(sql, "SET SESSION wait_timeout"):
@@ -96,7 +101,7 @@ func received(t *testing.T, s *Server, command []byte) ([]string, error) {
 			t.Fatalf("event %d: %+v, %v, or its checksum is wrong", i, h, err)
 		}
 		switch {
-		case h.Type == binlog.Rotate:
+		case h.Type == binlog.Rotate && h.LogPos == 0:
 			if file, pos, err = binlog.ParseRotate(event); err != nil {
 				t.Fatal(err)
 			}
@@ -241,6 +246,71 @@ func TestDumpSkipsExecutedGTIDs(t *testing.T) {
 	have.Add(gtid.GTID{Source: gtid.Source{UUID: serverUUID(3)}, GNO: 3000})
 	if _, err := received(t, s, dumpGTIDCommand(have, flagNonBlock)); refusedWith(err) != codeFatal {
 		t.Errorf("with a transaction that is not in the log: %v", err)
+	}
+}
+
+// A dump holds a transaction back until the local server has executed it, and also the start of
+// that transaction's file. The list of files ends at the same position.
+func TestDumpIsNotAheadOfLocalServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newTestServer(t, busyLog())
+		var applied atomic.Pointer[gtid.Set]
+		applied.Store(&gtid.Set{})
+		s.o.Executed = func(context.Context) (*gtid.Set, error) { return applied.Load(), nil }
+		ctx, leave := context.WithCancel(t.Context())
+		defer leave()
+		go func() {
+			command := dumpCommand("", 4, 0, 77)
+			_ = s.Answer(ctx, &session{grants: reads, checksum: "CRC32"}, command[0], command[1:])
+		}()
+		for g := range s.o.Journal.Executed().All() {
+			if got, err := received(t, s, dumpCommand("", 4, 0, 0)); refusedWith(err) != codeRetry || strings.Contains(strings.Join(got, "\n")+"\n", g.String()+"\n") {
+				t.Fatalf("before %v, a non-blocking dump gives %q, %v", g, got, err)
+			}
+			set := applied.Load().Clone()
+			set.Add(g)
+			applied.Store(set)
+			<-time.After(time.Second)
+			logs, _ := answerOf(t, s, 0, "\x03SHOW BINARY LOGS")
+			if r := s.Readers()[0]; logs[len(logs)-1] != fmt.Sprintf("%s|%d|No", r.File, r.Position) {
+				t.Fatalf("after %v, the reader is at %s:%d, and the files are %q", g, r.File, r.Position, logs)
+			}
+		}
+	})
+}
+
+// A file begins with the commit time of its first transaction, and ends with a rotate event that
+// has a time. A reader can resume at the size that SHOW BINARY LOGS reports.
+func TestFilesBeginAndEndWithTimedEvents(t *testing.T) {
+	s := newTestServer(t, busyLog())
+	x := &session{grants: reads, checksum: "CRC32"}
+	command := dumpCommand("", 4, 0, 0)
+	if err := s.Answer(t.Context(), x, command[0], command[1:]); err != nil {
+		t.Fatal(err)
+	}
+	var heads int
+	var ends []uint32
+	for _, p := range packets(t, x.Bytes()) {
+		switch h, err := binlog.ParseHeader(p[1:]); {
+		case err != nil || h.Timestamp != 1_000_000:
+		case h.Type == binlog.FormatDescription:
+			heads++
+		case h.Type == binlog.Rotate:
+			ends = append(ends, h.LogPos)
+		}
+	}
+	if heads != 3 || len(ends) != 2 {
+		t.Fatalf("%d format descriptions have a time, and rotate events end at %v", heads, ends)
+	}
+	if logs, _ := answerOf(t, s, 0, "\x03SHOW BINARY LOGS"); logs[0] != fmt.Sprintf("binlog.000001|%d|No", ends[0]) {
+		t.Errorf("the first file ends at %d, but the files are %q", ends[0], logs)
+	}
+	if events, _ := answerOf(t, s, 0, "\x03SHOW BINLOG EVENTS"); !strings.HasSuffix(events[len(events)-1], fmt.Sprintf("|Rotate|4242|%d|binlog.000002;pos=4", ends[0])) {
+		t.Errorf("the last event is %q", events[len(events)-1])
+	}
+	want, _ := received(t, s, dumpCommand("binlog.000002", 4, 0, 0))
+	if got, err := received(t, s, dumpCommand("binlog.000001", ends[0], 0, 0)); err != nil || !slices.Equal(got, want) {
+		t.Errorf("from the end of the first file: %q, %v", got, err)
 	}
 }
 

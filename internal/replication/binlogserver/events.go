@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
@@ -24,14 +25,17 @@ var errStop = errors.New("stop scanning")
 
 // listing writes the rows of SHOW BINLOG EVENTS.
 type listing struct {
-	t      *resultSet
-	sel    selection
-	number uint64 // the file to list; 0 means the file of the first transaction
-	pos    uint64
-	split  binlog.Splitter
-	head   binlog.Header
-	at     uint64 // position of the current event
-	body   []byte // prefix of the current event's body
+	t        *resultSet
+	serverID uint32
+	applied  *gtid.Set // the listing ends before the first transaction that the local server lacks
+	sel      selection
+	number   uint64 // the file to list; 0 means the file of the first transaction
+	next     uint64 // the following file, once it is known
+	pos      uint64
+	split    binlog.Splitter
+	head     binlog.Header
+	at       uint64 // position of the current event
+	body     []byte // prefix of the current event's body
 }
 
 // showEvents lists the events of one file.
@@ -50,10 +54,14 @@ func (s *Server) showEvents(ctx context.Context, x Session, words sqltext.Tokens
 		from, err = s.find(ctx, &r)
 		number = r.from.File
 	}
+	var applied *gtid.Set
+	if err == nil {
+		applied, err = s.o.Executed(ctx)
+	}
 	if err != nil {
 		return refusal(codeShow, stateGeneral, "Error when executing command SHOW BINLOG EVENTS: %v", err)
 	}
-	l := &listing{sel: sel, number: number, t: newResultSet(x, []column{
+	l := &listing{serverID: s.o.ServerID, applied: applied, sel: sel, number: number, t: newResultSet(x, []column{
 		{"Log_name", false}, {"Pos", true}, {"Event_type", false}, {"Server_id", true}, {"End_log_pos", true}, {"Info", false},
 	})}
 	if f := from.Files(); f.Number == l.number || l.number == 0 && f.End == f.Start() {
@@ -69,7 +77,7 @@ func (s *Server) showEvents(ctx context.Context, x Session, words sqltext.Tokens
 	return l.t.end()
 }
 
-// File implements journal.Visitor. It lists the header events of a file.
+// File implements journal.Visitor. It lists the header events of a file, or the event that ends it.
 func (l *listing) File(f journal.Files) error {
 	switch {
 	case f.Number < l.number:
@@ -77,14 +85,29 @@ func (l *listing) File(f journal.Files) error {
 	case l.number == 0:
 		l.number = f.Number
 	case f.Number > l.number:
-		return errStop
+		l.next = f.Number
+		if f.End == f.Start() {
+			return l.close()
+		}
+		return nil
 	}
 	l.pos = uint64(binlog.MagicSize)
-	return l.Events(journal.FileHead(nil, "", 0, f.Previous))
+	return l.Events(journal.FileHead(nil, "", l.serverID, time.Time{}, f.Previous))
+}
+
+// close lists the event that ends the file.
+func (l *listing) close() error {
+	return errors.Join(l.Events(closingEvent(l.next, l.serverID, time.Time{}, l.pos)), errStop)
 }
 
 // Transaction implements journal.Visitor.
-func (l *listing) Transaction(_ *entry.Txn, at journal.Position) (bool, error) {
+func (l *listing) Transaction(t *entry.Txn, at journal.Position) (bool, error) {
+	if !l.applied.Contains(t.GTID) {
+		return false, errStop
+	}
+	if l.next != 0 {
+		return false, l.close()
+	}
 	if l.number == 0 { // the start of the file has been trimmed
 		l.number = at.File
 	}
@@ -158,6 +181,8 @@ func (l *listing) info() string {
 		if t, err := binlog.ParseGTID(event); err == nil {
 			return "SET @@SESSION.GTID_NEXT= '" + t.GTID.String() + "'"
 		}
+	case binlog.Rotate:
+		return fileName(l.next) + ";pos=4"
 	case binlog.XID:
 		if len(b) >= 8 {
 			return fmt.Sprintf("COMMIT /* xid=%d */", le.Uint64(b))

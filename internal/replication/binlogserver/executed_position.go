@@ -48,9 +48,14 @@ func (s *Server) findExecutedPosition(ctx context.Context, x Session) (executedP
 	return r, nil
 }
 
-// File implements journal.Visitor. It does nothing, because the position moves to a new file only
-// with that file's first transaction.
-func (r *executedPosition) File(journal.Files) error { return nil }
+// File implements journal.Visitor. If a transaction begins the file, the position moves there only
+// with that transaction.
+func (r *executedPosition) File(f journal.Files) error {
+	if f.End == f.Start() {
+		r.at = journal.Position{File: f.Number, Pos: f.End}
+	}
+	return nil
+}
 
 // Transaction implements journal.Visitor.
 func (r *executedPosition) Transaction(t *entry.Txn, at journal.Position) (bool, error) {

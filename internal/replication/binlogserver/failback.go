@@ -3,7 +3,6 @@ package binlogserver
 import (
 	"errors"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
@@ -15,8 +14,7 @@ type FormerSource struct {
 	// UUID is the former source's server_uuid, by which its requests for the log are recognized.
 	UUID string
 	// Users are the accounts with which the former source may log in. The UUID alone would identify
-	// the former source too late: a replica queries the server ID and the GTID mode before it
-	// reveals its own UUID.
+	// the former source too late: a replica queries the GTID mode before it reveals its own UUID.
 	Users []string
 	// Version is the former source's MySQL version, as a number such as 50720.
 	Version int
@@ -57,27 +55,21 @@ func (s *Server) showCutover(x Session, name string) error {
 	return writeResultSet(x, []column{{name, false}}, [][]string{{executed}})
 }
 
-// showHandshake answers a replica's query for server_id or gtid_mode. If the replica is the former
-// source, showHandshake adjusts the answers, so that the replica accepts this member. A replica
-// rejects a source that has the replica's own server ID. A replica that does not use GTIDs also
-// rejects a source that uses GTIDs.
-func (s *Server) showHandshake(x Session, st statement) error {
-	_, rows, err := x.Query("SELECT " + st.column + ", CURRENT_USER(), @master_binlog_checksum")
+// showGTIDMode answers a query for gtid_mode. A replica that does not use GTIDs rejects a source
+// that uses them, so a former source without GTIDs is told OFF.
+func (s *Server) showGTIDMode(x Session, name string) error {
+	_, rows, err := x.Query("SELECT " + name + ", CURRENT_USER(), @master_binlog_checksum")
 	if err != nil {
 		return err
 	}
 	if len(rows) != 1 || len(rows[0]) != 3 {
-		return errors.New("query a variable: unexpected result")
+		return errors.New("query gtid_mode: unexpected result")
 	}
-	value, account, replica := string(rows[0][0]), string(rows[0][1]), rows[0][2] != nil
-	switch f := s.formerSource(); {
-	case f == nil || !f.uses(account):
-	case st.kind == statementServerID:
-		value = strconv.FormatUint(uint64(s.o.ServerID), 10)
-	case replica && !f.GTIDs:
-		value = "OFF"
+	mode, account, replica := string(rows[0][0]), string(rows[0][1]), rows[0][2] != nil
+	if f := s.formerSource(); f != nil && f.uses(account) && replica && !f.GTIDs {
+		mode = "OFF"
 	}
-	return writeResultSet(x, []column{{st.column, st.kind == statementServerID}}, [][]string{{value}})
+	return writeResultSet(x, []column{{name, false}}, [][]string{{mode}})
 }
 
 // uses reports whether the former source may log in with the given account, which has the form

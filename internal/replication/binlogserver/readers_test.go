@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 	"unicode/utf8"
 
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -23,7 +24,7 @@ func TestReadersAreListed(t *testing.T) {
 			left <- s.Answer(ctx, &session{grants: reads, checksum: "CRC32"}, command[0], command[1:])
 		}()
 		for range 2 {
-			synctest.Wait()
+			<-time.After(time.Second) // the dump polls the local server
 			files := s.o.Journal.Binlog().Files
 			end := files[len(files)-1]
 			all := s.Readers()

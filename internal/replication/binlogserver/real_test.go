@@ -92,6 +92,8 @@ func (s *server) transactions(t *testing.T) (list []entry.Txn, events [][]byte) 
 	return list, events
 }
 
+var clusterUUID = gtid.UUID{0xcc}
+
 // front starts a master node, and a second node that forwards clients to the master. It returns the
 // second node's address. The master node uses s as its mysqld and l as its log. The log holds the
 // transactions of s.
@@ -102,7 +104,9 @@ func front(t *testing.T, s *server, l *binlogserver.Chosen, beats *atomic.Int64)
 	master := startNode(t, proxy.Local(), proxy.Options{
 		Node: 1, Socket: s.Socket, Key: s.key, Interceptor: aside{binlogserver.New(binlogserver.Options{
 			Journal: j, ServerVersion: mysqltest.Engine(t).Version.Release(), ServerID: 4242, Agent: "phxsql_agent", Logger: slog.New(slog.DiscardHandler),
-			CaughtUp: func() (paxos.Instance, bool) { return l.Chosen(), true },
+			ServerUUID: func() gtid.UUID { return clusterUUID },
+			Executed:   func(context.Context) (*gtid.Set, error) { return j.Executed(), nil },
+			CaughtUp:   func() (paxos.Instance, bool) { return l.Chosen(), true },
 		}), beats},
 	})
 	return startNode(t, proxy.Remote(master), proxy.Options{Socket: s.Socket, Node: 2})
@@ -163,6 +167,87 @@ func awaitHeartbeats(t *testing.T, beats *atomic.Int64, n int64) {
 	testenv.Eventually(t, "heartbeats", func() bool { return beats.Load() >= n })
 }
 
+// resultOf returns the column names and the rows of a query, a line for each.
+func resultOf(t *testing.T, db *sql.DB, query string, prepared bool) string {
+	t.Helper()
+	run := func() (*sql.Rows, error) { return db.QueryContext(t.Context(), query) }
+	if prepared {
+		stmt, err := db.PrepareContext(t.Context(), query)
+		if err != nil {
+			t.Fatalf("%s: %v", query, err)
+		}
+		defer stmt.Close()
+		run = func() (*sql.Rows, error) { return stmt.QueryContext(t.Context()) }
+	}
+	rows, err := run()
+	if err != nil {
+		t.Fatalf("%s: %v", query, err)
+	}
+	defer rows.Close()
+	names, _ := rows.Columns()
+	text := strings.Join(names, "|") + "\n"
+	for rows.Next() {
+		fields, to := make([]sql.NullString, len(names)), make([]any, len(names))
+		for i := range fields {
+			to[i] = &fields[i]
+		}
+		if err := rows.Scan(to...); err != nil {
+			t.Fatal(err)
+		}
+		for _, f := range fields {
+			text += f.String + "|"
+		}
+		text += "\n"
+	}
+	if err := rows.Err(); err != nil {
+		t.Fatalf("%s: %v", query, err)
+	}
+	return text
+}
+
+// logVariables checks that each spelling returns the cluster's values, under the column names and in
+// the order that the server itself uses.
+func logVariables(t *testing.T, source *server, addr string) {
+	const purged = "dd000000-0000-0000-0000-000000000000:1"
+	source.Exec(t, "SET sql_log_bin = 0; CREATE USER plain@localhost IDENTIFIED BY 'secret-1'; SET sql_log_bin = 1; SET GLOBAL gtid_purged = '+"+purged+"'")
+	open := func(user string) *sql.DB {
+		db, err := sql.Open("mysql", user+":secret-1@tcp("+addr+")/")
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { db.Close() })
+		return db
+	}
+	reader, plain := open("reader"), open("plain")
+	var own string
+	if err := source.DB.QueryRow("SELECT @@server_uuid").Scan(&own); err != nil {
+		t.Fatal(err)
+	}
+	inCluster := strings.NewReplacer(own+"|"+purged, clusterUUID.String()+"|", own+"|", clusterUUID.String()+"|", purged+own, clusterUUID.String(),
+		"gtid_purged|"+purged, "gtid_purged|", "server_id|1|", "server_id|4242|", "\n1|", "\n4242|")
+	for _, query := range []string{
+		"select @@server_id", "SELECT @@GLOBAL.SERVER_ID, @@global.`server_uuid`, @@gtid_purged, @@log_replica_updates, @@log_slave_updates;",
+		"SELECT SQL_NO_CACHE @@server_id AS id, @@server_uuid 'u', CONCAT(@@gtid_purged, @@server_uuid), @@server_id IS NULL FROM DUAL ORDER BY @@server_id LIMIT 1",
+		"/* a tool */ SELECT @@server_id + 0, " + strings.Repeat("@@version_comment, ", 20) + "@@server_uuid u, '\\'@@server_id'",
+		`SHOW VARIABLES LIKE 'server\_%'`, "show /* a tool */ global variables", "SHOW SESSION VARIABLES WHERE Variable_name IN ('gtid_purged', 'server_id', 'autocommit')",
+	} {
+		for _, prepared := range []bool{false, true} {
+			got, want := resultOf(t, reader, query, prepared), inCluster.Replace(resultOf(t, source.DB, query, prepared))
+			if got != want {
+				at := 0
+				for at < min(len(got), len(want)) && got[at] == want[at] {
+					at++
+				}
+				at = max(at-100, 0)
+				t.Errorf("%s, prepared %v:\n%.300s\nwant\n%.300s", query, prepared, got[at:], want[at:])
+			}
+		}
+	}
+	if got := resultOf(t, plain, "SELECT @@server_id id, @@gtid_purged p", false); got != "id|p\n1||\n" {
+		t.Errorf("an account that may not read the log gets %q", got)
+	}
+}
+
 // A MySQL replica and mysqlbinlog can read the cluster's log as they would read a MySQL server's
 // binary log.
 func TestMySQLReplicaAndMysqlbinlogReadClusterLog(t *testing.T) {
@@ -180,6 +265,8 @@ func TestMySQLReplicaAndMysqlbinlogReadClusterLog(t *testing.T) {
 	agent.Exec(t, "CREATE USER first IDENTIFIED BY 'secret-2'; GRANT SELECT, INSERT ON *.* TO first WITH GRANT OPTION; REVOKE INSERT ON mysql.* FROM first")
 	source.Exec(t,
 		"CREATE DATABASE d; CREATE TABLE d.t (a INT PRIMARY KEY, b LONGTEXT); INSERT INTO d.t VALUES (1, 'one'), (2, 'two'), (3, REPEAT('x', 20000000))")
+	source.Exec(t, "CREATE TABLE d.parent (a INT PRIMARY KEY, b INT); CREATE TABLE d.child (a INT PRIMARY KEY, FOREIGN KEY (a) REFERENCES d.parent (a) ON DELETE CASCADE);"+
+		" INSERT INTO d.parent VALUES (1, 1), (2, 2); INSERT INTO d.child VALUES (1), (2); REPLACE INTO d.parent VALUES (1, 3); DELETE FROM d.parent WHERE a = 2")
 	source.Exec(t, "BEGIN; UPDATE d.t SET b = 'zwei' WHERE a = 2; DELETE FROM d.t WHERE a = 1; COMMIT; ALTER TABLE d.t ADD c INT DEFAULT 7")
 	l := binlogserver.NewLog()
 	l.Master()
@@ -196,7 +283,7 @@ func TestMySQLReplicaAndMysqlbinlogReadClusterLog(t *testing.T) {
 	host, port, _ := strings.Cut(addr, ":")
 
 	t.Run("a MySQL replica", func(t *testing.T) {
-		replica := startServer(t, "--server-id=2", "--skip-log-bin", "--partial-revokes=ON")
+		replica := startServer(t, "--server-id=1", "--skip-log-bin", "--partial-revokes=ON") // it has the ID of a member
 		replica.Exec(t, fmt.Sprintf(
 			"CHANGE REPLICATION SOURCE TO SOURCE_HOST='%s', SOURCE_PORT=%s, SOURCE_USER='reader', SOURCE_PASSWORD='secret-1', GET_SOURCE_PUBLIC_KEY=1,"+
 				" SOURCE_AUTO_POSITION=1, SOURCE_HEARTBEAT_PERIOD=0.05; START REPLICA", host, port))
@@ -221,12 +308,12 @@ func TestMySQLReplicaAndMysqlbinlogReadClusterLog(t *testing.T) {
 			late.Int64 != 0 || !late.Valid {
 			t.Fatalf("it waits for %v: %v, %v\n%s", all, late, err, replica.Log())
 		}
-		var here, there int64
-		if err := errors.Join(replica.DB.QueryRow("CHECKSUM TABLE d.t").Scan(new(string), &here),
-			source.DB.QueryRow("CHECKSUM TABLE d.t").Scan(new(string), &there)); err != nil || here != there {
-			t.Errorf("the rows differ: %d, %d, %v", here, there, err)
+		const checksums = "CHECKSUM TABLE d.t, d.parent, d.child"
+		if here, there := resultOf(t, replica.DB, checksums, false), resultOf(t, source.DB, checksums, false); here != there {
+			t.Errorf("the replica has\n%swant\n%s", here, there)
 		}
 	})
+	t.Run("variables", func(t *testing.T) { logVariables(t, source, addr) })
 	t.Run("mysqlbinlog", func(t *testing.T) {
 		dir := t.TempDir()
 		cmd := mysqltest.Engine(t).Command(t.Context(), "mysqlbinlog", "--no-defaults", "--host="+host, "--port="+port, "--user=reader",

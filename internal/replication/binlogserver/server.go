@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -25,6 +26,8 @@ type Session interface {
 	// Amend executes a statement and sends the result to the client, after passing each value
 	// through the edit function. If any value changes, the response carries the given warning.
 	Amend(sql string, edit func(string) string, warning string) error
+	// Forward leaves the response to mysqld, which receives the command with the given text.
+	Forward(sql string)
 	// Stream marks the response as an unbounded stream.
 	Stream()
 	// Capabilities returns the negotiated capability flags. Status returns the server status flags.
@@ -37,9 +40,13 @@ type Session interface {
 // Options configures a Server.
 type Options struct {
 	Journal *journal.Journal
-	// ServerVersion and ServerID are used in generated events.
+	// ServerVersion is used in generated events.
 	ServerVersion string
-	ServerID      uint32
+	// ServerID and ServerUUID identify the cluster to readers. They are the same on all members.
+	ServerID   uint32
+	ServerUUID func() gtid.UUID
+	// Executed returns the transactions that the local server has committed.
+	Executed func(ctx context.Context) (*gtid.Set, error)
 	// Agent is the user name of the agent's MySQL account. The log contains no statement that
 	// creates this account.
 	Agent string
@@ -106,13 +113,17 @@ func (s *Server) Takes(command byte, argument []byte) bool {
 	case wire.ComBinlogDump, wire.ComBinlogDumpGTID, wire.ComRegisterReplica:
 		return true
 	case wire.ComQuery, wire.ComStmtPrepare:
-		return mayBeStatement(argument) && s.takesStatement(parseStatement(string(argument)), command)
+		if !mayBeStatement(argument) {
+			return false
+		}
+		text := string(argument)
+		return s.takesStatement(parseStatement(text), command) || mayQueryVariables(text)
 	}
 	return false
 }
 
 // takesStatement reports whether this package handles a statement. Some statements, such as SHOW
-// GRANTS and variable queries, can also be answered by mysqld. This package leaves them to mysqld
+// GRANTS and the query for the port, can also be answered by mysqld. This package leaves them to mysqld
 // if the client prepares them, or sends them as part of a multi-statement query.
 func (s *Server) takesStatement(st statement, command byte) bool {
 	switch st.kind {
@@ -120,9 +131,9 @@ func (s *Server) takesStatement(st statement, command byte) bool {
 		return false
 	case statementGrants:
 		return command == wire.ComQuery && st.alone()
-	case statementPurged, statementPort, statementCutover, statementSnapshot:
+	case statementPort, statementCutover, statementSnapshot:
 		return command == wire.ComQuery && len(st.rest) == 0
-	case statementServerID, statementGTIDMode:
+	case statementGTIDMode:
 		return command == wire.ComQuery && len(st.rest) == 0 && s.formerSource() != nil
 	}
 	return true
@@ -151,10 +162,14 @@ func (s *Server) answer(ctx context.Context, x Session, command byte, argument [
 			return err
 		}
 		return writeOK(x)
-	case wire.ComStmtPrepare:
+	case wire.ComQuery, wire.ComStmtPrepare:
+		switch text := string(argument); {
+		case !s.takesStatement(parseStatement(text), command):
+			return s.variables(x, text)
+		case command == wire.ComQuery:
+			return s.statement(ctx, x, text)
+		}
 		return refusal(codeNoPrepared, stateGeneral, "This command is not supported in the prepared statement protocol yet")
-	case wire.ComQuery:
-		return s.statement(ctx, x, string(argument))
 	}
 	r, err := parseRequest(command, argument)
 	if err != nil {

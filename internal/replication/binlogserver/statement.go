@@ -1,6 +1,7 @@
 package binlogserver
 
 import (
+	"bytes"
 	"math"
 	"regexp"
 	"strconv"
@@ -15,12 +16,10 @@ const (
 	statementStatus
 	statementLogs
 	statementEvents
-	statementPurged
 	statementGrants
 	statementReplicas
 	statementSlaveHosts
 	statementPort
-	statementServerID
 	statementGTIDMode
 	statementCutover
 	statementSnapshot
@@ -44,12 +43,10 @@ var statementPrefixes = []struct {
 	{[]string{"show", "binary", "logs"}, statementLogs},
 	{[]string{"show", "master", "logs"}, statementLogs},
 	{[]string{"show", "binlog", "events"}, statementEvents},
-	{[]string{"select", "@@", "global", ".", "gtid_purged"}, statementPurged},
 	{[]string{"show", "grants"}, statementGrants},
 	{[]string{"show", "replicas"}, statementReplicas},
 	{[]string{"show", "slave", "hosts"}, statementSlaveHosts},
 	{[]string{"select", "@@", "global", ".", "port"}, statementPort},
-	{[]string{"select", "@@", "global", ".", "server_id"}, statementServerID},
 	{[]string{"select", "@@", "global", ".", "gtid_mode"}, statementGTIDMode},
 	{[]string{"select", "@@", "global", ".", "phxsql_cutover_gtids"}, statementCutover},
 }
@@ -58,12 +55,12 @@ var statementPrefixes = []struct {
 // for nearly everything that applications send, without copying the text.
 func mayBeStatement(text []byte) bool {
 	const peek = 32
+	if bytes.Contains(text, []byte("@@")) {
+		return true
+	}
 	l := sqltext.NewLexer(string(text[:min(len(text), peek)]), sqltext.Mode{})
 	t := l.Next()
-	if t.Is("select") {
-		t = l.Next()
-	}
-	return t.Is("show", "@@") || t.To() == peek // also return true if the token reaches the end of the examined prefix, because the prefix is then too short to decide
+	return t.Is("show") || t.To() == peek // also return true if the token reaches the end of the examined prefix, because the prefix is then too short to decide
 }
 
 // maxTokens is greater than the number of tokens in any statement that this package handles.

@@ -20,6 +20,9 @@ type eventWriter struct {
 	prefix  []byte // precedes each event: the semi-sync header, or empty
 	pos     uint64 // position of the next event in its file
 	from    uint64 // events before this position are skipped
+	// Events with the server ID replicaID are sent with sourceID instead, because a replica silently
+	// skips events that have its own ID. Both are 0 for other readers.
+	replicaID, sourceID uint32
 
 	split   binlog.Splitter
 	drop    bool   // the current event is skipped
@@ -47,6 +50,9 @@ func (o *eventWriter) begin(h binlog.Header, head []byte) error {
 		return fmt.Errorf("event of %d bytes: %w", h.Size, binlog.ErrMalformed)
 	}
 	o.sum = binlog.Move(head, uint32(o.pos))
+	if o.replicaID != 0 && h.ServerID == o.replicaID {
+		o.sum ^= binlog.SetServerID(head, o.sourceID)
+	}
 	if err := o.open(int(h.Size)); err != nil {
 		return err
 	}

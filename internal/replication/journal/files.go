@@ -43,17 +43,17 @@ type Files struct {
 
 // newFile returns the coordinates of an empty file.
 func newFile(number, epoch uint64, previous *gtid.Set) Files {
-	start := binlog.MagicSize + len(FileHead(nil, "", 0, previous))
+	start := binlog.MagicSize + len(FileHead(nil, "", 0, time.Time{}, previous))
 	return Files{Number: number, End: uint64(start), Epoch: epoch, Previous: previous, start: uint64(start)}
 }
 
 // FileHead appends the events that precede a file's first transaction: the format description
-// event, and the event that lists the GTIDs of earlier files. These events have no timestamps,
-// because members generate them at different times.
-func FileHead(b []byte, serverVersion string, serverID uint32, previous *gtid.Set) []byte {
-	at := len(b)
-	b = binlog.AppendFormatDescription(b, serverVersion, serverID, time.Time{}, time.Time{}, uint32(binlog.MagicSize), 0)
-	return binlog.AppendPreviousGTIDs(b, previous.AppendBinary(nil), serverID, time.Time{}, uint32(binlog.MagicSize+len(b)-at))
+// event, and the event that lists the GTIDs of earlier files. Their size does not depend on the
+// time.
+func FileHead(b []byte, serverVersion string, serverID uint32, at time.Time, previous *gtid.Set) []byte {
+	start := len(b)
+	b = binlog.AppendFormatDescription(b, serverVersion, serverID, at, time.Time{}, uint32(binlog.MagicSize), 0)
+	return binlog.AppendPreviousGTIDs(b, previous.AppendBinary(nil), serverID, at, uint32(binlog.MagicSize+len(b)-start))
 }
 
 // Start is the position of the file's first transaction.
