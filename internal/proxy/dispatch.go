@@ -122,6 +122,9 @@ func (d *dispatcher) dispatch(draining bool) error {
 	if err == nil {
 		err = d.settleGTIDs(c)
 	}
+	if err == nil {
+		err = d.refuseWrites(c)
+	}
 	if refusal, ok := errors.AsType[*wire.Error](err); ok && len(payload) < wire.MaxPayload {
 		return d.refuse(refusal, d.packet[3]+1)
 	}

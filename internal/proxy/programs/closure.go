@@ -26,14 +26,18 @@ func (o object) in(used *statement.NameSet) bool {
 // and is immutable.
 type effectsByName map[statement.Name]map[statement.Name]statement.Effects
 
-// sysSchema is a single definition that represents all routines of the sys schema. Those routines
-// keep their settings in user variables.
-var sysSchema = definition{Program: statement.Program{Name: statement.NameOf("sys"), Effects: statement.SetsUserVariables}}
+// sysSchema represents the routines of the sys schema. Those routines keep their settings in user
+// variables, and two of them can write.
+var sysSchema = []definition{
+	{Program: statement.Program{Name: statement.NameOf("sys"), Effects: statement.SetsUserVariables}},
+	{Program: statement.Program{Name: statement.CallName(true, "create_synonym_db"), Effects: statement.MayWrite}},
+	{Program: statement.Program{Name: statement.CallName(true, "execute_prepared_stmt"), Effects: statement.MayWrite}},
+}
 
 // closure returns the effects of each program, including the effects of all programs that it uses
 // directly or indirectly. It modifies the slice that is passed in.
 func closure(all []definition) effectsByName {
-	all = append(all, sysSchema)
+	all = append(all, sysSchema...)
 	result := effectsByName{}
 	for changed := true; changed; {
 		changed = false

@@ -17,6 +17,12 @@ type Observer interface {
 	Done(code uint16)
 }
 
+// ErrorEditor is an Observer that can replace the server's error.
+type ErrorEditor interface {
+	// Failed is called before Done, and returns the error that the client gets.
+	Failed(e *wire.Error) *wire.Error
+}
+
 // stage identifies the part of a response that the parser expects next.
 type stage uint8
 
@@ -86,6 +92,11 @@ func (p *parser) packet(payload []byte) []byte {
 		e, ok := wire.ParseError(payload)
 		if !ok {
 			return nil
+		}
+		if editor, ok := p.observer.(ErrorEditor); ok {
+			if edited := editor.Failed(e); edited != e {
+				e, payload = edited, append(payload[:0], wire.AppendError(nil, 0, *edited)[wire.HeaderSize:]...)
+			}
 		}
 		if p.capture != nil {
 			p.capture.Err = e

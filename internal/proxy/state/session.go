@@ -33,6 +33,8 @@ type Session struct {
 	rewriter rewrite.Session
 
 	schemaChanged bool // the default schema has changed since the login or the last reset
+	// forcedReadOnly is set while the proxy, and not the client, has enabled transaction_read_only.
+	forcedReadOnly bool
 
 	// unknown is the set of changes that may have happened since the last Capture without being
 	// observed. The field used holds the identifiers that have appeared in any statement since that

@@ -45,6 +45,14 @@ func Programs(text string, mode sqltext.Mode) (defined []Program, relevant bool)
 	if d.Kind == ddl.Procedure || d.Kind == ddl.Function {
 		defined = append(defined, Program{callClass(d.Kind == ddl.Procedure, p.Name == nonASCII), p.Effects, p.Uses})
 	}
+	if d.Kind != ddl.Trigger { // a trigger runs only as part of a write
+		writer := Program{Name: p.Name}
+		if d.Kind != ddl.View {
+			writer.Name = CallName(d.Kind == ddl.Procedure, name.Name)
+		}
+		writer.Effects, writer.Uses = writesOfProgram(text, mode)
+		defined = append(defined, writer)
+	}
 	return defined, true
 }
 

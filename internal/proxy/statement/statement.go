@@ -43,6 +43,11 @@ const (
 	ReadsGTIDs
 	// WaitsForGTIDs marks a call of WAIT_FOR_EXECUTED_GTID_SET.
 	WaitsForGTIDs
+	// MayWrite marks a text that may do something that a read-only server refuses. EnablesWrites
+	// marks one that may make transactions writable. Both are reported only for Writes, and for
+	// the programs that its Names reach.
+	MayWrite
+	EnablesWrites
 
 	// All is the set of effects that an unknown text is assumed to have.
 	All = SetsReadPolicy - 1

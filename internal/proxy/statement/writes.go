@@ -1,0 +1,260 @@
+package statement
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+)
+
+// Writes describes the parts of a text that a server with super_read_only could refuse. Such a
+// server accepts changes to temporary tables and to the Performance Schema.
+type Writes struct {
+	// Certain is set if the text has a statement that such a server always refuses.
+	Certain bool
+	// Effects can hold MayWrite and EnablesWrites.
+	Effects Effects
+	// Tables lists the tables that the text changes, except the temporary tables that it creates
+	// itself. The text writes unless all of them are temporary before it begins.
+	Tables []Table
+	// Names are the text's identifiers and calls, by which it can reach stored programs. Calls is
+	// set if the text has a CALL statement.
+	Names []Name
+	Calls bool
+}
+
+// WritesOf analyzes the statements of a command.
+func WritesOf(text string, mode sqltext.Mode) Writes {
+	var w writeScanner
+	w.scan(sqltext.NewLexer(text, mode))
+	return w.Writes
+}
+
+// CallName returns the Name under which the writes of a routine are recorded. It differs from the
+// routine's own Name, so that a table or a column with the same name is not taken for a call.
+func CallName(procedure bool, routine string) Name {
+	if procedure {
+		return NameOf(routine) ^ 0x5a5a5a00
+	}
+	return NameOf(routine) ^ 0x3c3c3c00
+}
+
+// writesOfProgram returns the effects and the sorted names of a routine or view, given its definition.
+func writesOfProgram(text string, mode sqltext.Mode) (Effects, []Name) {
+	w := writeScanner{program: true}
+	lexer := sqltext.NewLexer(text, mode)
+	lexer.Next() // CREATE or ALTER, which is not a statement of the body
+	if w.scan(lexer); w.Certain || len(w.Tables) > 0 {
+		w.Effects |= MayWrite
+	}
+	slices.Sort(w.Names)
+	return w.Effects, slices.Clip(slices.Compact(w.Names))
+}
+
+// writeScanner collects the Writes of a sequence of statements.
+type writeScanner struct {
+	Writes
+	program bool // the statements are the body of a stored program
+	// blocks holds the temporary tables that have certainly been created, for each enclosing block
+	// or branch of a compound statement.
+	blocks [][]Table
+	// rebound is set after a statement that can change which table a name refers to.
+	rebound bool
+}
+
+func (w *writeScanner) scan(lexer sqltext.Lexer) {
+	w.blocks = [][]Table{nil}
+	var s sqltext.Tokens
+	for {
+		switch t := lexer.Next(); {
+		case t.Kind == sqltext.End:
+			w.statement(s)
+			return
+		case t.Text == ";":
+			w.statement(s)
+			s = s[:0]
+		case len(s) < maxTokens, t.IsName(), t.Is("(", ".") && s[len(s)-1].IsName(): // beyond the limit, keep only what a call needs
+			s = append(s, t)
+		}
+	}
+}
+
+// verbs are the keywords at which the classification of a statement begins.
+var verbs = []string{
+	"select", "call", "insert", "replace", "update", "delete", "load", "create", "alter", "drop", "rename", "truncate", "analyze", "optimize",
+	"repair", "grant", "revoke", "install", "uninstall", "import", "lock", "execute", "show", "explain", "describe",
+}
+
+func (w *writeScanner) statement(s sqltext.Tokens) {
+	w.expressions(s)
+	start := 0
+	if w.program || s.Is(0, "with") {
+		start = s.Find(0, verbs...)
+		for s.Is(start, "insert", "replace", "truncate") && s.Is(start+1, "(") { // a function
+			start = s.Find(start+1, verbs...)
+		}
+		if start < 0 {
+			start = len(s)
+		}
+		w.nest(s[:start])
+	}
+	switch s = s[start:]; {
+	case s.Is(0, "insert", "replace"):
+		w.table(s, skipAny(s, 1, "low_priority", "high_priority", "delayed", "ignore", "into"))
+	case s.Is(0, "update"):
+		w.update(s.From(skipAny(s, 1, "low_priority", "ignore")))
+	case s.Is(0, "delete"):
+		w.delete(s.From(skipAny(s, 1, "low_priority", "quick", "ignore")))
+	case s.Is(0, "load") && !s.Is(1, "index"):
+		w.table(s, s.Find(1, "table")+1)
+	case s.Match(0, "drop", "prepare"), s.Match(0, "alter", "instance", "reload"):
+	case s.Is(0, "create", "alter", "drop", "rename", "truncate", "analyze", "optimize", "repair"):
+		w.definition(ddl.Parse(s))
+	case s.Is(0, "grant", "revoke", "install", "uninstall", "import", "binlog"),
+		s.Match(0, "xa", "prepare"), s.Match(0, "xa", "commit") && s.Find(2, "phase") < 0:
+		w.Certain = true
+	case s.Is(0, "execute"), s.Is(0, "lock") && s.Find(1, "write") > 0:
+		w.Effects |= MayWrite
+	case s.Is(0, "use"):
+		w.rebound, w.blocks[0] = true, nil
+	}
+}
+
+func skipAny(s sqltext.Tokens, i int, words ...string) int {
+	for s.Is(i, words...) {
+		i++
+	}
+	return i
+}
+
+// expressions records what can appear anywhere in a statement.
+func (w *writeScanner) expressions(s sqltext.Tokens) {
+	for i, t := range s {
+		if t.IsName() {
+			w.Names = appendName(w.Names, NameOf(t.Value()))
+		}
+		switch {
+		case t.Is("call"):
+			_, name, _ := s.QualifiedName(i + 1)
+			w.Names, w.Calls = appendName(w.Names, CallName(true, name)), true
+		case t.IsName() && s.Is(i+1, "("):
+			w.Names = appendName(w.Names, CallName(false, t.Value()))
+		case t.Is("for") && s.Is(i+1, "update"):
+			w.Effects |= MayWrite
+		case t.Is("set") && (s.Match(i+1, "default", "role") || s.Is(i+1, "password") && (i == 0 || s.Is(i+2, "for"))):
+			w.Certain = true
+		case t.Is("read") && s.Is(i+1, "write"), t.Is("transaction_read_only") && s.Is(i+1, "=", ":="),
+			t.Kind == sqltext.String && (w.program || s.Is(0, "set", "prepare")) && enablesWrites(t.Lower()):
+			w.Effects |= EnablesWrites
+		}
+	}
+}
+
+// enablesWrites reports whether a lowercase string could make transactions writable, if it were
+// executed as dynamic SQL.
+func enablesWrites(text string) bool {
+	return strings.Contains(text, "transaction_read_only") || strings.Contains(text, "transaction read write")
+}
+
+// nest follows the structure of a compound statement, given the tokens that precede a simple
+// statement. A table that was created in a block or branch is forgotten at the end of it.
+func (w *writeScanner) nest(s sqltext.Tokens) {
+	if last := len(w.blocks) - 1; s.Is(0, "end", "until", "else", "elseif", "when") {
+		if w.blocks[last] = nil; last > 0 {
+			w.blocks = w.blocks[:last]
+		}
+	}
+	if s.Is(0, "end", "until") || s.Is(0, "set", "return", "declare") && s.Find(0, "begin") < 0 {
+		return
+	}
+	for i, t := range s {
+		if t.Is("begin", "then", "else", "loop") || t.Is("repeat") && !s.Is(i+1, "(") || t.Is("while") {
+			w.blocks = append(w.blocks, nil)
+		}
+	}
+}
+
+// table records a change of the table whose name begins at token i.
+func (w *writeScanner) table(s sqltext.Tokens, i int) {
+	if schema, name, next := s.QualifiedName(i); next > i {
+		w.change(Table{schema, name})
+	} else {
+		w.Effects |= MayWrite
+	}
+}
+
+func (w *writeScanner) change(t Table) {
+	switch {
+	case strings.EqualFold(t.Schema, "performance_schema"):
+	case slices.ContainsFunc(w.blocks, func(created []Table) bool { return slices.Contains(created, t) }):
+	case w.rebound:
+		w.Effects |= MayWrite
+	case !slices.Contains(w.Tables, t):
+		w.Tables = append(w.Tables, t)
+	}
+}
+
+// update handles an UPDATE statement, from its first table on. In a join, it determines the target
+// only if all assigned columns are qualified with the first table.
+func (w *writeScanner) update(s sqltext.Tokens) {
+	set := s.Find(0, "set")
+	if join := s.Find(0, ",", "join", "straight_join"); join >= 0 && join < set {
+		assignments, alias := s[set+1:], firstAlias(s)
+		if slices.ContainsFunc(assignments.Split(","), func(a sqltext.Tokens) bool { return a.At(0).Value() != alias || !a.Is(1, ".") || a.Is(3, ".") }) {
+			w.Effects |= MayWrite
+			return
+		}
+	}
+	w.table(s, 0)
+}
+
+// delete handles a DELETE statement, after its modifiers. In a join, it determines the target only
+// if that is the first table.
+func (w *writeScanner) delete(s sqltext.Tokens) {
+	switch {
+	case s.Is(0, "from") && s.Find(1, "using") < 0:
+		w.table(s, 1)
+	case s.Is(1, "from") && s[0].Value() == firstAlias(s[2:]):
+		w.table(s, 2)
+	default:
+		w.Effects |= MayWrite
+	}
+}
+
+// firstAlias returns the name by which a statement refers to the first table of a join.
+func firstAlias(s sqltext.Tokens) string {
+	_, name, next := s.QualifiedName(0)
+	next = s.Skip(next, "as")
+	if s.At(next).IsName() && !s.Is(next, "join", "straight_join", "inner", "cross", "left", "right", "natural", "use", "force", "ignore", "partition", "where") {
+		return s[next].Value()
+	}
+	return name
+}
+
+func (w *writeScanner) definition(d ddl.Statement) {
+	switch {
+	case d.Verb == ddl.Create && d.Temporary:
+		last := &w.blocks[len(w.blocks)-1]
+		*last = append(*last, tableOf(d.Object()))
+	case d.Verb == ddl.Rename, d.Verb == ddl.Create && d.Kind != ddl.Index, d.Kind != ddl.Table && d.Kind != ddl.Index:
+		w.Certain = true
+	case d.Temporary:
+	case d.Unknown:
+		w.Effects |= MayWrite
+	case d.Verb == ddl.Alter:
+		w.change(tableOf(d.Object()))
+	default:
+		for _, n := range d.Tables() {
+			w.change(tableOf(n))
+		}
+	}
+	if d.Is(ddl.Drop, ddl.Table) || len(d.Renames) > 0 {
+		w.rebound = true
+		for i, created := range w.blocks {
+			w.blocks[i] = slices.DeleteFunc(created, func(t Table) bool {
+				return slices.ContainsFunc(d.Objects, func(n ddl.Name) bool { return strings.EqualFold(n.Name, t.Name) })
+			})
+		}
+	}
+}
