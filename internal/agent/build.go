@@ -232,6 +232,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 	po.Members, po.Evicting = sessions.Members{Peers: a.peers}, a.db.evicting.Load
 	a.frontend.configureProxy(&po)
 	po.Fresh, po.SettleGTIDs = freshness.New(a.group, a.journal, a.db).Wait, a.db.Batches.Settle
+	po.Credentials, po.Writable = a.frontend.serveCredentials(), func() bool { return g.term() != paxos.Ballot{} }
 	po.HurryGTIDs = a.db.Batches.Ledger().Hurry
 	po.Outcomes = outcome.New(a.journal.Journal, a.group, a.db.Tables, a.db.AwaitExecuted)
 	a.programs = newPrograms(a)

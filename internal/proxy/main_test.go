@@ -68,7 +68,7 @@ func startServer() (*realServer, error) {
 	server, err := mysqltest.Launch(context.Background(), mysqltest.Options{
 		Args: []string{
 			"--ssl-ca=../tls/ca.pem", "--ssl-cert=../tls/cert.pem", "--ssl-key=../tls/key.pem", // relative to the data directory
-			"--performance-schema=OFF", "--skip-log-bin", "--max-connections=3000", "--local-infile=ON",
+			"--performance-schema=OFF", "--skip-log-bin", "--max-connections=3000", "--local-infile=ON", "--loose-mysql-native-password=ON",
 		},
 		Params:      "multiStatements=true",
 		BeforeStart: func(s *mysqltest.Server) error { return ports.ServerFiles(filepath.Join(s.Dir, "tls")) },

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/credential"
 	"github.com/phxsql/phxsql/internal/proxy/authcache"
 	"github.com/phxsql/phxsql/internal/proxy/header"
 	"github.com/phxsql/phxsql/internal/proxy/programs"
@@ -78,6 +79,14 @@ type Options struct {
 	// Passwords is the cache of the passwords that clients have logged in with. If it is nil, no
 	// passwords are cached.
 	Passwords *authcache.Cache
+	// Credentials returns the master's accounts that a user name can log in to. If it is nil or
+	// returns errors.ErrUnsupported, the login of a migrating session is attempted without a check,
+	// and mysql_native_password sessions do not migrate.
+	Credentials func(ctx context.Context, user string) ([]credential.Account, error)
+	// Writable reports whether the local server may accept writes. While it does, the proxy refuses
+	// writes on the read-only port. Writable is called for each command on that port, and must be
+	// cheap. If it is nil, only the server refuses writes.
+	Writable func() bool
 	// OnConnection, if set, is called for each login, failed login and end of a session. It must not
 	// block or call the proxy.
 	OnConnection func(ConnectionEvent)

@@ -23,6 +23,7 @@ type Proxy struct {
 	done        chan struct{}  // closed by Close
 	limits      atomic.Pointer[limits]
 	inspections inspections
+	credentials credentials
 	tlsAccounts sharedQueries[string, bool] // shares concurrent calls of Options.NeedsTLS for the same user name
 	loops       []*socket.Loop              // event loops, assigned to connections round-robin
 	nextLoop    atomic.Uint32               // round-robin counter for loops

@@ -128,8 +128,14 @@ func (m *migration) logIn(greeting []byte) error {
 	}
 	_ = server.SetDeadline(time.Now().Add(s.port.proxy.opt.LoginLimit))
 	s.mu.Unlock()
+	digest, err := m.checkCredentials(password)
+	if err != nil {
+		return err
+	}
 	// Reads are not buffered, because the session takes over the socket afterward.
-	conn := client.New(&readAhead{server, greeting}, client.Options{MaxPacket: protocol.MaxLoginPacket, Secure: s.target.Kind == RouteLocal && !h.OverTCP})
+	conn := client.New(&readAhead{server, greeting}, client.Options{
+		MaxPacket: protocol.MaxLoginPacket, Secure: s.target.Kind == RouteLocal && !h.OverTCP, NativeDigest: digest,
+	})
 	g, err := conn.ReadGreeting()
 	if err != nil {
 		return err
@@ -137,7 +143,9 @@ func (m *migration) logIn(greeting []byte) error {
 	if missing := h.Caps &^ (g.Capabilities | wire.CapSSL); missing != 0 {
 		return fmt.Errorf("capabilities %#x are missing: %w", missing, client.ErrProtocol)
 	}
-	login.Answer = wire.Scramble(password, g.Nonce)
+	if login.Answer = wire.Scramble(password, g.Nonce); digest != nil {
+		login.Plugin, login.Answer = wire.NativePassword, wire.NativeScramble(digest, g.Nonce)
+	}
 	secured, err := m.secure(conn, server, &login)
 	if err != nil {
 		return err

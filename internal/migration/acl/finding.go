@@ -2,9 +2,10 @@ package acl
 
 import (
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/credential"
 )
 
 // Finding names accounts that do not work in the cluster as they do on the source.
@@ -147,7 +148,7 @@ func (t *target) lacks(have, source *Account) bool {
 // matchesClients reports whether an account's host value can match any client of the cluster.
 func (t *target) matchesClients(host string) bool {
 	if t.localhost {
-		return host == "" || like("localhost", host)
+		return host == "" || credential.Like("localhost", host)
 	}
 	return strings.Contains(host, ":") || strings.Trim(host, "0123456789.%_/") == ""
 }
@@ -170,7 +171,7 @@ func Forwarded(source []Account, members []string) []Finding {
 	for _, a := range source {
 		rejected := func(member string) bool {
 			return !slices.ContainsFunc(source, func(b Account) bool {
-				return b.User == a.User && b.Credentials == a.Credentials && !b.Locked && hostMatches(member, b.Host)
+				return b.User == a.User && b.Credentials == a.Credentials && !b.Locked && credential.HostMatches(member, b.Host)
 			})
 		}
 		if !a.Locked && a.Host != "localhost" && a.Host != "%" && !a.root() && slices.ContainsFunc(members, rejected) {
@@ -181,18 +182,4 @@ func Forwarded(source []Account, members []string) []Finding {
 		return nil
 	}
 	return []Finding{f}
-}
-
-// hostMatches matches an address against a pattern, a CIDR prefix or an address with a netmask.
-func hostMatches(address, host string) bool {
-	network, netmask, masked := strings.Cut(host, "/")
-	ip, err := netip.ParseAddr(address)
-	if !masked || err != nil {
-		return host == "" || like(address, host)
-	}
-	if mask, err := netip.ParseAddr(netmask); err == nil {
-		netmask = fmt.Sprint(strings.Count(fmt.Sprintf("%b", mask.AsSlice()), "1"))
-	}
-	prefix, err := netip.ParsePrefix(network + "/" + netmask)
-	return err == nil && prefix.Contains(ip)
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/credential"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
@@ -97,7 +98,7 @@ func (t *target) schemaGrants(a *Account) []Grant {
 			names[0] = literal
 		}
 		for _, s := range t.schemas {
-			if like(s, p) {
+			if credential.Like(s, p) {
 				names = append(names, s)
 			}
 		}
@@ -127,28 +128,4 @@ func specificity(pattern string) int {
 		}
 	}
 	return 1 << 16
-}
-
-// like matches text against a pattern of LIKE, bytewise as the server does in its grant tables.
-func like(text, pattern string) bool {
-	t, p := 0, 0
-	retryText, retryPattern := 0, -1 // where to backtrack to: the positions just after the last %
-	for t < len(text) {
-		escaped := p+1 < len(pattern) && pattern[p] == '\\'
-		switch {
-		case p < len(pattern) && pattern[p] == '%':
-			p++
-			retryText, retryPattern = t, p
-		case escaped && pattern[p+1] == text[t]:
-			t, p = t+1, p+2
-		case !escaped && p < len(pattern) && (pattern[p] == '_' || pattern[p] == text[t]):
-			t, p = t+1, p+1
-		case retryPattern < 0:
-			return false
-		default:
-			retryText++
-			t, p = retryText, retryPattern
-		}
-	}
-	return strings.Trim(pattern[p:], "%") == ""
 }

@@ -62,6 +62,8 @@ func (c *Conn) Authenticate(login *wire.Login, password string, nonce []byte) ([
 // authResponse returns a plugin's response to a nonce.
 func (c *Conn) authResponse(plugin, password string, nonce []byte) ([]byte, error) {
 	switch {
+	case plugin == nativePassword && c.o.NativeDigest != nil:
+		return wire.NativeScramble(c.o.NativeDigest, nonce), nil
 	case plugin == wire.CachingSHA2:
 		return wire.Scramble(password, nonce), nil
 	case plugin == nativePassword && c.o.LegacyAuth:
@@ -72,19 +74,13 @@ func (c *Conn) authResponse(plugin, password string, nonce []byte) ([]byte, erro
 	return nil, fmt.Errorf("%w: the account's plugin %q is not supported: use %s", ErrProtocol, plugin, wire.CachingSHA2)
 }
 
-// scrambleNative computes the mysql_native_password response for a password p: SHA1(p) XOR
-// SHA1(nonce, SHA1(SHA1(p))).
+// scrambleNative computes the mysql_native_password response for a password.
 func scrambleNative(password string, nonce []byte) []byte {
 	if password == "" {
 		return nil
 	}
 	once := sha1.Sum([]byte(password)) //nolint:gosec // see the import
-	twice := sha1.Sum(once[:])         //nolint:gosec // see the import
-	out := sha1.Sum(append(append([]byte(nil), nonce...), twice[:]...))
-	for i := range out {
-		out[i] ^= once[i]
-	}
-	return out[:]
+	return wire.NativeScramble(once[:], nonce)
 }
 
 // fullAuthResponse returns the password, encrypted with the server's RSA key unless the connection is

@@ -39,6 +39,9 @@ type Options struct {
 	// LegacyAuth permits two authentication plugins in addition to caching_sha2_password:
 	// mysql_native_password and sha256_password. The latter requires a secure connection.
 	LegacyAuth bool
+	// NativeDigest, if not nil, takes the place of the password for mysql_native_password; see
+	// wire.NativeScramble.
+	NativeDigest []byte
 }
 
 // Conn is a connection to a MySQL server. It is not safe for concurrent use.

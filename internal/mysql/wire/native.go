@@ -24,9 +24,30 @@ func BridgedPassword(p string) (hash []byte, derived string) {
 // RecoverBridgedPassword recovers the derived password of BridgedPassword from a client's scramble,
 // which is SHA1(p) XOR SHA1(nonce, hash). If the scramble is wrong, the result is a wrong password.
 func RecoverBridgedPassword(hash, nonce, scramble []byte) string {
+	digest, _ := RecoverNativeDigest(hash, nonce, scramble)
+	return derivedPassword(digest)
+}
+
+// RecoverNativeDigest recovers SHA1(p) from a client's scramble for a password p, given the
+// account's hash SHA1(SHA1(p)). It reports whether the scramble is right.
+func RecoverNativeDigest(hash, nonce, scramble []byte) (digest []byte, ok bool) {
 	once := sha1.Sum(slices.Concat(nonce, hash)) //nolint:gosec // see the import
 	subtle.XORBytes(once[:], once[:], scramble)
-	return derivedPassword(once[:])
+	twice := sha1.Sum(once[:]) //nolint:gosec // see the import
+	return once[:], subtle.ConstantTimeCompare(twice[:], hash) == 1
+}
+
+// NativeScramble returns the mysql_native_password response to a nonce, given the digest SHA1(p) of
+// a password p: SHA1(p) XOR SHA1(nonce, SHA1(SHA1(p))). An empty digest stands for an empty
+// password.
+func NativeScramble(digest, nonce []byte) []byte {
+	if len(digest) == 0 {
+		return nil
+	}
+	twice := sha1.Sum(digest)                       //nolint:gosec // see the import
+	out := sha1.Sum(slices.Concat(nonce, twice[:])) //nolint:gosec // see the import
+	subtle.XORBytes(out[:], out[:], digest)
+	return out[:]
 }
 
 // derivedPassword encodes SHA1(p) as a password, where p is the client's password. The fixed prefix

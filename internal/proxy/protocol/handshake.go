@@ -265,7 +265,7 @@ func (h *Handshake) Moved(g wire.Greeting, serverTLS bool, ok []byte) (step Step
 	if !h.Resumable() {
 		return step
 	}
-	if a := &h.auth; !a.fast && !a.full && len(a.response) > 1 {
+	if a := &h.auth; a.plugin == wire.CachingSHA2 && !a.fast && !a.full && len(a.response) > 1 {
 		h.seq++
 		step.ToClient = wire.AppendPacket(nil, h.seq, []byte{wire.MarkMore, wire.FastOK})
 	}

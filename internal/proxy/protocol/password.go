@@ -38,11 +38,21 @@ const (
 	stateDenied   = "28000"
 )
 
-// Password returns the password with which the session can log in at another server.
+// Password returns the password with which the session can log in at another server. A
+// mysql_native_password session needs none; see NativeScramble.
 func (h *Handshake) Password(cache *authcache.Cache) (string, bool) {
 	a := &h.auth
+	if a.plugin == wire.NativePassword {
+		return "", true
+	}
 	password, ok := cache.Find(h.Login.User, a.nonce, a.response)
 	return string(password), a.plugin == wire.CachingSHA2 && (ok || len(wire.TrimNUL(a.response)) == 0)
+}
+
+// NativeScramble returns the nonce and the client's response, if the session has logged in with
+// mysql_native_password. Together with the account's hash, they suffice for another login.
+func (h *Handshake) NativeScramble() (nonce, scramble []byte, ok bool) {
+	return h.auth.nonce, h.auth.response, h.auth.plugin == wire.NativePassword
 }
 
 // supplyPassword answers the server's request for full authentication with a password from the
@@ -69,6 +79,8 @@ func (h *Handshake) authenticate(packet []byte) (Step, error) {
 	}
 	a, payload := &h.auth, packet[wire.HeaderSize:]
 	switch {
+	case a.plugin == wire.NativePassword:
+		a.response = bytes.Clone(payload)
 	case a.plugin != wire.CachingSHA2:
 	case !a.full:
 		if len(payload) < minCiphertext { // record only a scramble; a longer payload is a password that the client has encrypted for another member's server

@@ -112,7 +112,8 @@ func (w *writeScanner) statement(s sqltext.Tokens) {
 	case s.Is(0, "create", "alter", "drop", "rename", "truncate", "analyze", "optimize", "repair"):
 		w.definition(ddl.Parse(s))
 	case s.Is(0, "grant", "revoke", "install", "uninstall", "import", "binlog"),
-		s.Match(0, "xa", "prepare"), s.Match(0, "xa", "commit") && s.Find(2, "phase") < 0:
+		s.Match(0, "xa", "prepare"), s.Match(0, "xa", "commit") && s.Find(2, "phase") < 0,
+		s.Match(0, "start", "transaction") && s.Find(2, "write") > 0:
 		w.Certain = true
 	case s.Is(0, "execute"), s.Is(0, "lock") && s.Find(1, "write") > 0:
 		w.Effects |= MayWrite

@@ -1,0 +1,33 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/consensus/transport"
+	"github.com/phxsql/phxsql/internal/mysql/account"
+	"github.com/phxsql/phxsql/internal/mysql/credential"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// callCredentials asks the leader for the accounts that a user name can log in to: string ->
+// []credential.Account.
+const callCredentials = "client_credentials"
+
+// serveCredentials registers the handler of callCredentials, and returns the implementation of
+// proxy.Options.Credentials. The accounts are read on the leader, because the local server may not
+// have applied the latest password change.
+func (d *frontend) serveCredentials() func(context.Context, string) ([]credential.Account, error) {
+	peers.Handle(d.peers, callCredentials, func(ctx context.Context, _ paxos.NodeID, user string) ([]credential.Account, error) {
+		return account.Credentials(ctx, d.db.DB(), user)
+	})
+	return func(ctx context.Context, user string) (accounts []credential.Account, err error) {
+		err = d.peers.CallLeader(ctx, callCredentials, user, &accounts)
+		if e, ok := errors.AsType[*transport.CallError](err); ok && strings.HasPrefix(e.Text, "no such method") { // the leader runs an earlier release
+			return nil, errors.ErrUnsupported
+		}
+		return accounts, err
+	}
+}

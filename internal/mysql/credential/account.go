@@ -1,0 +1,116 @@
+// Package credential predicts how a MySQL server decides a login: which account a client's address
+// selects, and whether a password matches that account's hashes. It does no I/O.
+package credential
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
+
+// Account holds the columns of mysql.user that decide a login.
+type Account struct {
+	Host      string `json:"host"`
+	Anonymous bool   `json:"anonymous,omitempty"`
+	Plugin    string `json:"plugin"`
+	// Hashes holds the authentication string, and the one that RETAIN CURRENT PASSWORD has kept.
+	Hashes [][]byte `json:"hashes"`
+	// Lockable is set if the account has FAILED_LOGIN_ATTEMPTS.
+	Lockable bool `json:"lockable,omitempty"`
+}
+
+// Select returns the account that the server uses for a client's address. It returns several
+// accounts if they are equally specific.
+func Select(accounts []Account, address string) (selected []Account) {
+	for _, a := range accounts {
+		switch {
+		case !HostMatches(address, a.Host):
+		case len(selected) == 0 || a.specificity() > selected[0].specificity():
+			selected = []Account{a}
+		case a.specificity() == selected[0].specificity():
+			selected = append(selected, a)
+		}
+	}
+	return selected
+}
+
+// specificity orders accounts as the server does: a literal host, a CIDR prefix, a netmask, a
+// pattern by the position of its first wildcard, and the empty host. For the same host, an
+// anonymous account comes last.
+func (a Account) specificity() int {
+	const literal = 300 // above the length of any host
+	rank := literal
+	switch _, mask, masked := strings.Cut(a.Host, "/"); {
+	case masked && strings.Contains(mask, "."):
+		rank = literal - 2
+	case masked:
+		rank = literal - 1
+	case a.Host == "", strings.ContainsAny(a.Host, "%_"):
+		rank = strings.IndexAny(a.Host, "%_")
+	}
+	if a.Anonymous {
+		return 2 * rank
+	}
+	return 2*rank + 1
+}
+
+// NativeDigest returns SHA1(p), given a client's mysql_native_password scramble for a password p.
+// The digest is empty for an empty password. The second result is false unless p is a password of
+// the account.
+func (a Account) NativeDigest(nonce, scramble []byte) ([]byte, bool) {
+	if a.Plugin != wire.NativePassword {
+		return nil, false
+	}
+	for _, text := range a.Hashes {
+		if len(text) == 0 && len(wire.TrimNUL(scramble)) == 0 {
+			return []byte{}, true
+		}
+		if hash, err := hex.DecodeString(strings.TrimPrefix(string(text), "*")); err == nil {
+			if digest, ok := wire.RecoverNativeDigest(hash, nonce, scramble); ok {
+				return digest, true
+			}
+		}
+	}
+	return nil, false
+}
+
+// Verifier verifies passwords, and remembers the results, because a verification takes
+// milliseconds. The zero value is ready for use. It is safe for concurrent use.
+type Verifier struct {
+	mu      sync.Mutex
+	results map[[sha256.Size]byte]bool
+}
+
+// maxResults limits the results that a Verifier remembers. At the limit, it forgets all of them.
+const maxResults = 4096
+
+// MayAttempt reports whether a login to a caching_sha2_password account may be attempted with a
+// password. If a hash has an unknown format, it allows the attempt unless a failure could lock the
+// account.
+func (v *Verifier) MayAttempt(a Account, password string) bool {
+	return slices.ContainsFunc(a.Hashes, func(hash []byte) bool {
+		if len(hash) > 0 && !strings.HasPrefix(string(hash), "$A$") {
+			return !a.Lockable
+		}
+		return v.matches(string(hash), password)
+	})
+}
+
+func (v *Verifier) matches(hash, password string) bool {
+	key := sha256.Sum256([]byte(hash + "\x00" + password))
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	result, known := v.results[key]
+	if !known {
+		if v.results == nil || len(v.results) == maxResults {
+			v.results = map[[sha256.Size]byte]bool{}
+		}
+		result = Matches(wire.CachingSHA2, hash, password)
+		v.results[key] = result
+	}
+	return result
+}

@@ -1,0 +1,34 @@
+package credential
+
+import (
+	"crypto/sha1" //nolint:gosec // required by mysql_native_password
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
+
+func TestMostSpecificHostIsSelected(t *testing.T) {
+	accounts := []Account{{Host: "10.1.2.4"}}
+	for _, host := range []string{"", "%", "10.%", "10.1.2._", "10.1.0.0/255.255.0.0", "10.0.0.0/8", "10.1.2.3"} {
+		accounts = append(accounts, Account{Host: host, Anonymous: true}, Account{Host: host})
+		if got := Select(accounts, "10.1.2.3"); len(got) != 1 || got[0].Host != host || got[0].Anonymous {
+			t.Errorf("selected %v, want %q", got, host)
+		}
+	}
+}
+
+func TestNativeDigestIsRecoveredOnlyFromRightScramble(t *testing.T) {
+	digest := sha1.Sum([]byte("right")) //nolint:gosec // see the import
+	hash, _ := wire.BridgedPassword("right")
+	a, nonce := Account{Plugin: wire.NativePassword, Hashes: [][]byte{fmt.Appendf(nil, "*%X", hash)}}, wire.NewNonce()
+	if got, ok := a.NativeDigest(nonce, wire.NativeScramble(digest[:], nonce)); !ok || !slices.Equal(got, digest[:]) {
+		t.Errorf("recovered %x, %v", got, ok)
+	}
+	for _, scramble := range [][]byte{nil, wire.NativeScramble(hash, nonce)} {
+		if _, ok := a.NativeDigest(nonce, scramble); ok {
+			t.Errorf("the scramble %x is accepted", scramble)
+		}
+	}
+}

@@ -1,0 +1,84 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/credential"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/state"
+)
+
+// credentialsTimeout limits a call of Options.Credentials.
+const credentialsTimeout = 2 * time.Second
+
+// credentials checks the proxy's own logins before they are attempted. The server cannot tell them
+// from a client's logins. After a password change, each migrating session would count as a failed
+// login, and FAILED_LOGIN_ATTEMPTS would lock the account.
+type credentials struct {
+	queries  sharedQueries[string, accountList]
+	verifier credential.Verifier
+}
+
+type accountList struct {
+	accounts []credential.Account
+	err      error
+}
+
+var errCredentialsChanged = &state.Obstacle{Reason: state.Authentication, Detail: "its account has been dropped, or has another password now"}
+
+// checkCredentials returns an Obstacle unless the master would accept the password of the session's
+// login. For a mysql_native_password session, whose password is unknown, it returns the digest with
+// which the proxy can log in.
+func (m *migration) checkCredentials(password string) (digest []byte, err error) {
+	s := m.s
+	p := s.port.proxy
+	s.mu.Lock()
+	user, client := s.handshake.Login.User, s.address(s.socket).Addr()
+	nonce, scramble, native := s.handshake.NativeScramble()
+	s.mu.Unlock()
+	list := p.accountsOf(user)
+	switch unsupported := errors.Is(list.err, errors.ErrUnsupported); {
+	case unsupported && native:
+		return nil, &state.Obstacle{Reason: state.Authentication, Detail: "the master's release cannot take over a mysql_native_password session"}
+	case unsupported:
+		return nil, nil
+	case list.err != nil:
+		return nil, fmt.Errorf("check the credentials: %w", list.err)
+	}
+	var accounts []credential.Account
+	if p.preservesClientAddrs() && client.IsValid() {
+		accounts = credential.Select(list.accounts, client.Unmap().WithZone("").String())
+	}
+	if len(accounts) == 0 {
+		accounts = credential.Select(list.accounts, "localhost")
+	}
+	rejects := func(a credential.Account) bool {
+		if !native {
+			return a.Plugin != wire.CachingSHA2 || !p.credentials.verifier.MayAttempt(a, password)
+		}
+		var ok bool
+		digest, ok = a.NativeDigest(nonce, scramble)
+		return !ok
+	}
+	if len(accounts) == 0 || slices.ContainsFunc(accounts, rejects) {
+		return nil, errCredentialsChanged
+	}
+	return digest, nil
+}
+
+// accountsOf calls Options.Credentials. Concurrent callers with the same user name share one call.
+func (p *Proxy) accountsOf(user string) accountList {
+	if p.opt.Credentials == nil {
+		return accountList{err: errors.ErrUnsupported}
+	}
+	return p.credentials.queries.get(user, func() (l accountList) {
+		ctx, cancel := context.WithTimeout(context.Background(), credentialsTimeout)
+		defer cancel()
+		l.accounts, l.err = p.opt.Credentials(ctx, user)
+		return l
+	})
+}
