@@ -69,6 +69,9 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 			faults = append(faults, f)
 		}
 	}
+	if f, passes := config.ClientTLSOf(&c).Passthrough(); passes {
+		fmt.Fprintln(out, "warning:", f)
+	}
 	c.Node.ID = cmp.Or(c.Node.ID, 1)
 	checkMachine := c.CheckMachine
 	if running || c.Running() {

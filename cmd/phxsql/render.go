@@ -83,7 +83,19 @@ func renderStatus(w io.Writer, st api.Status, notes ...string) {
 			break // print only one line, because two members can briefly report backups when one takes over that task from the other
 		}
 	}
+	renderMemberNotices(w, st)
 	renderProblems(w, st)
+}
+
+func renderMemberNotices(w io.Writer, st api.Status) {
+	heading := "\nNotices:\n"
+	for _, m := range st.Members {
+		for _, n := range m.Notices {
+			fmt.Fprint(w, heading)
+			renderProblem(w, m.DisplayName(), n)
+			heading = ""
+		}
+	}
 }
 
 // renderLogExtent prints how far back in time the responding node's log reaches.

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/membership"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
@@ -42,6 +43,7 @@ type frontend struct {
 
 	ports         *pki.Ports        // nil if TLS is passed through to mysqld
 	options       map[string]string // mysqld's options
+	notices       []api.Problem     // see api.MemberStatus.Notices
 	passwords     *sharedPasswords
 	addresses     *clientaddr.Addresses
 	connLog       *connectionLog
@@ -99,8 +101,10 @@ const tlsDir = "tls"
 func (d *frontend) openTLS(advertised config.Addresses, witness bool) error {
 	dir := filepath.Dir(d.cfg.SocketPath())
 	t := config.ClientTLSOf(d.cfg)
-	if d.options = t.Options; t.ServerOption != "" {
-		d.log.Info("client TLS is terminated by the server", telemetry.KeyReason, "engine.options."+t.ServerOption+" is set")
+	d.options = t.Options
+	if f, passes := t.Passthrough(); passes {
+		d.notices = []api.Problem{{Name: "tls_passthrough", Reason: f.Key + " " + f.Reason, Hint: f.Hint}}
+		d.log.Warn("client TLS is terminated by the server", telemetry.KeyReason, d.notices[0].Reason, telemetry.KeyHint, f.Hint)
 		return withdrawAuthority(dir)
 	}
 	var lowest, highest uint16

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
@@ -55,6 +56,9 @@ func TestTLSTerminationDependsOnOptions(t *testing.T) {
 	}
 	if d.security() != nil || d.options["ssl_cert"] != "own.pem" || d.options["ssl_ca"] != "" {
 		t.Errorf("TLS ends at the node; options of the server: %v", d.options)
+	}
+	if len(d.notices) != 1 || !strings.HasPrefix(d.notices[0].Reason, "engine.options.ssl_crl ") {
+		t.Errorf("notices: %v", d.notices)
 	}
 
 	d = testFrontend(t, map[string]string{"ssl_cert": "own.pem", "ssl_key": "own.key"})

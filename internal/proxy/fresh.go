@@ -63,6 +63,9 @@ func (p *readPolicy) await(s *session, c *state.Command) error {
 	if s.port.rw || opt.Fresh == nil {
 		return nil
 	}
+	if c == nil { // any command of an opaque session may have assigned @phxsql_reads
+		p.changed, p.direct = true, false
+	}
 	p.refresh(s)
 	reads, err := p.current(s.port.proxy)
 	if c != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
+	"time"
 )
 
 func TestWaitingForGTIDsDoesNotSuspendBatching(t *testing.T) {
@@ -32,6 +33,37 @@ func TestWaitingForGTIDsDoesNotSuspendBatching(t *testing.T) {
 		}
 		for range c.hurried {
 			<-done // the wait must end while the session is still open
+		}
+	}
+}
+
+// readsVariable is an Inspector that reports the same value of every user variable.
+type readsVariable struct {
+	Inspector
+	value *atomic.Value
+}
+
+func (r readsVariable) UserVariable(context.Context, uint32, string) (string, error) {
+	return r.value.Load().(string), nil
+}
+
+// The proxy cannot see the statement that requests fresh reads, so it asks the server.
+func TestFreshReadsWithTLSPassthrough(t *testing.T) {
+	var waits atomic.Int32
+	var value atomic.Value
+	value.Store("")
+	n, _ := masterNode(t, func(opt *Options) {
+		opt.Inspector = readsVariable{value: &value}
+		opt.Fresh = func(context.Context, time.Duration) error { waits.Add(1); return nil }
+	})
+	db := openDB(t, n.ro, "sha2", withTLS)
+	for _, requested := range []string{"", readsFresh, readsAny} {
+		value.Store(requested)
+		if _, err := db.ExecContext(t.Context(), "SELECT * FROM k"); err != nil {
+			t.Fatal(err)
+		}
+		if got := waits.Swap(0); (got > 0) != (requested == readsFresh) {
+			t.Errorf("with %q, the read has waited %d times", requested, got)
 		}
 	}
 }

@@ -144,6 +144,9 @@ type MemberStatus struct {
 	PeerAddr  string    `json:"peer_addr"`
 	AdminAddr string    `json:"admin_addr"`
 	Problems  []Problem `json:"problems"`
+	// Notices lists features that the member's configuration restricts. Unlike Problems, they do
+	// not make the member unhealthy.
+	Notices []Problem `json:"notices,omitempty"`
 	// CertificateExpires is when the member's current certificate expires. The member renews the
 	// certificate well before then. The field is zero if the member runs a PhxSQL release whose
 	// certificates do not expire.

@@ -50,3 +50,14 @@ func ClientTLSOf(c *Config) ClientTLS {
 	}
 	return t
 }
+
+// Passthrough describes what clients lose if mysqld terminates TLS. The second result is false if the
+// proxy terminates TLS.
+func (t ClientTLS) Passthrough() (Fault, bool) {
+	return Fault{
+		Key: optionPrefix + t.ServerOption,
+		Reason: "makes mysqld terminate TLS, so TLS sessions are closed when the master changes, are neither rewritten nor checked by the proxy, " +
+			"and can write through the master's read-only port",
+		Hint: "remove the option; the proxy itself implements ssl_cert, ssl_key, ssl_ca, tls_version and require_secure_transport",
+	}, t.ServerOption != ""
+}
