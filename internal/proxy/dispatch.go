@@ -150,6 +150,9 @@ func (d *dispatcher) dispatch(draining bool) error {
 	if rows := c.Conditions(); len(rows) > 0 {
 		return d.showWarnings(payload, rows)
 	}
+	if c.ExecutesShowGrants() {
+		return d.executeShowGrants(payload)
+	}
 	return d.forward(payload, observer)
 }
 
