@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/phxsql/phxsql/internal/admin/apiserver"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/accounts"
 	"github.com/phxsql/phxsql/internal/cluster/activity"
@@ -117,6 +118,8 @@ type Agent struct {
 	backlog     *backlog.Monitor
 	keyless     backlog.Keyless
 	warmer      *warmup.Warmer
+
+	admin *apiserver.Server // the admin API and the action log
 
 	// Membership.
 	pendingJoin *membership.PendingJoin

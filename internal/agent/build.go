@@ -223,7 +223,8 @@ func (a *Agent) buildProxy() (*gates, error) {
 	po := proxy.Options{
 		Socket: a.db.Socket(), Gate: g.allows, Key: serverKey(filepath.Join(filepath.Dir(a.db.Socket()), "data", "private_key.pem")),
 		ProofFor: a.frontend.proofFor, ProofsOf: a.frontend.proofsOf, Node: uint64(a.cfg.Node.ID), HoldLimit: time.Duration(a.cfg.Proxy.ConnectTimeout),
-		MaxSessions: a.cfg.Proxy.MaxConnections, ServerSessions: a.cfg.Engine.MaxConnections, Logger: a.component("proxy"),
+		MaxSessions: a.cfg.Proxy.MaxConnections, ServerSessions: a.db.Options.ClientLimit, Logger: a.component("proxy"),
+		SpareSessions: mysqld.SpareConnections, MayUseSpare: a.mayUseSpare, SetGlobals: a.setGlobals,
 	}
 	a.failback = upstream.NewFailback(a.journal.Journal, a.peers, a.settings.Change)
 	po.NativeHash = a.failback.NativeHash

@@ -136,13 +136,13 @@ func (a *Agent) start() {
 
 	// Start serving clients, and then the admin API. The client ports stay open until Agent.close
 	// stops the proxy.
+	a.admin = a.newAdminServer()
 	t.start(a.frontend.passwords.Run, a.frontend.connLog.Run, a.readers.ensureFilesKnown, a.readers.kept.Run)
 	t.startCritical(
 		func(context.Context) error { return a.proxy.ServeRW(a.listeners.rw) },
 		func(context.Context) error { return a.proxy.ServeRO(a.listeners.ro) },
 	)
-	admin := a.newAdminServer()
-	t.startCritical(func(ctx context.Context) error { return admin.Serve(ctx, a.listeners.admin) })
+	t.startCritical(func(ctx context.Context) error { return a.admin.Serve(ctx, a.listeners.admin) })
 }
 
 // shutdown is the graceful part of stopping a node. All components are still running, and the

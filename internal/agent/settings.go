@@ -3,11 +3,20 @@ package agent
 import (
 	"context"
 	"errors"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/apiserver"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/membership"
 	"github.com/phxsql/phxsql/internal/cluster/settings"
 	"github.com/phxsql/phxsql/internal/migration/upstream"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
 )
@@ -30,6 +39,34 @@ func (a *Agent) buildSettings() (err error) {
 		Settings: a.journal.Settings, Change: a.settings.Change, Logger: a.log,
 	})
 	return err
+}
+
+// setGlobals makes the change that an administrator has requested with SET GLOBAL, and records it in
+// the action log. It implements proxy.SetGlobals.
+func (a *Agent) setGlobals(ctx context.Context, c proxy.GlobalChange) *wire.Error {
+	action := &apiserver.Action{Time: time.Now().UTC(), Client: c.Client, Certificate: "account " + c.User, Action: api.ChangeSettings.Path,
+		Status: http.StatusOK}
+	err := a.settings.SetGlobals(ctx, c)
+	if err != nil {
+		e := api.ToError(err)
+		action.Status, action.Problem = e.Status, e.Name
+	}
+	names := slices.AppendSeq(slices.Collect(maps.Keys(c.Set)), maps.Keys(c.Reset))
+	slices.Sort(names)
+	action.Detail = map[string]string{"variables": display.Prefix(strings.Join(names, ", "), api.MaxBy)}
+	action.Took = api.Seconds(time.Since(action.Time))
+	a.admin.Record(action)
+	return settings.ClientError(err)
+}
+
+// mayUseSpare reports whether a user can log in although the connections are used up. It implements
+// proxy.Options.MayUseSpare.
+func (a *Agent) mayUseSpare(ctx context.Context, user string) bool {
+	is, err := a.db.Accounts.IsConnectionAdmin(ctx, user)
+	if err != nil {
+		a.log.Debug("cannot determine whether an account has CONNECTION_ADMIN", telemetry.KeyError, err)
+	}
+	return is
 }
 
 // followSettings applies changed settings until ctx is canceled.

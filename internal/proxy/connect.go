@@ -146,6 +146,12 @@ func (s *session) tryConnect(w resolvedRoute, limit time.Time) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	if c, ok := conn.(*serverConn); ok && c.spare {
+		if err := s.takeSpare(); err != nil {
+			_ = conn.Close()
+			return nil, err
+		}
+	}
 	down := newConnReader(conn)
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(past) })
 	first, err := w.greet(conn, down, s.port.proxy.hopHeader(s.from(), s.socket), s.port.proxy.opt.ProofFor)

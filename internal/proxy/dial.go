@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"net/netip"
 	"strings"
@@ -29,13 +30,17 @@ func (pt *port) dial(ctx context.Context, r Route, from netip.AddrPort) (net.Con
 	return pt.proxy.watch(c), nil
 }
 
-// dialServer connects to the local server, unless the limit Options.ServerSessions has been
-// reached. If the given client address is valid, the server sees the connection as coming from that
-// address.
+// dialServer connects to the local server, unless the limit Options.ServerSessions has been reached
+// and no spare session is free. If the given client address is valid, the server sees the connection
+// as coming from that address.
 func (p *Proxy) dialServer(ctx context.Context, d net.Dialer, from netip.AddrPort) (net.Conn, error) {
-	if n := p.served.Add(1); p.opt.ServerSessions > 0 && n > int64(p.opt.ServerSessions) {
+	n, limit := int(p.served.Add(1)), math.MaxInt
+	if p.opt.ServerSessions != nil {
+		limit = p.opt.ServerSessions()
+	}
+	if n-limit > p.spareSessions() {
 		p.served.Add(-1)
-		return nil, fmt.Errorf("%w: limit %d", errServerFull, p.opt.ServerSessions)
+		return nil, fmt.Errorf("%w: limit %d", errServerFull, limit)
 	}
 	var c net.Conn
 	var err error
@@ -48,13 +53,14 @@ func (p *Proxy) dialServer(ctx context.Context, d net.Dialer, from netip.AddrPor
 		p.served.Add(-1)
 		return nil, fmt.Errorf("connect to the local server: %w", err)
 	}
-	return &serverConn{Stream: p.watch(c).(socket.Stream), closed: sync.OnceFunc(func() { p.served.Add(-1) })}, nil
+	return &serverConn{Stream: p.watch(c).(socket.Stream), spare: n > limit, closed: sync.OnceFunc(func() { p.served.Add(-1) })}, nil
 }
 
 // serverConn is a connection to the local server. It counts toward Options.ServerSessions until it
 // is closed.
 type serverConn struct {
 	socket.Stream
+	spare  bool // the connection exceeds the limit
 	closed func()
 }
 

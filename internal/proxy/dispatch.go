@@ -41,6 +41,7 @@ type dispatcher struct {
 	// readLocked is set if the previous command may have taken the global read lock.
 	readLocked bool
 	guard      guardState
+	globals    preparedGlobals
 }
 
 // maxIdleBuffer is the largest command buffer that an idle session keeps.
@@ -153,7 +154,7 @@ func (d *dispatcher) dispatch(draining bool) error {
 	if c.ExecutesShowGrants() {
 		return d.executeShowGrants(payload)
 	}
-	return d.forward(payload, observer)
+	return d.send(payload, c, observer)
 }
 
 func (d *dispatcher) describe(payload []byte) error {
@@ -184,7 +185,7 @@ func (d *dispatcher) relay(payload []byte) error {
 	if err != nil {
 		return err
 	}
-	return d.forward(payload, observer)
+	return d.send(payload, nil, observer)
 }
 
 // forward sends the current command to the server, with the given payload in place of the client's
@@ -272,7 +273,9 @@ func (d *dispatcher) showWarnings(payload []byte, rows [][]byte) error {
 }
 
 // Do implements state.Conn.
-func (d *dispatcher) Do(payload []byte) (*protocol.Response, error) { return d.roundTrip(payload, nil) }
+func (d *dispatcher) Do(payload []byte) (*protocol.Response, error) {
+	return d.roundTrip(d.restorable(payload), nil)
+}
 
 // roundTrip runs a command on the server, and returns the response instead of forwarding it to the
 // client.

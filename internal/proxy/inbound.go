@@ -227,8 +227,11 @@ func (in *inbound) login(packet, rest []byte) ([]byte, bool) {
 	if _, compressed := s.client.(*wire.Compressed); h.Compression != 0 && !compressed {
 		s.client = wire.NewCompressed(s.client, h.Compression)
 	}
-	server := s.server
+	server, user := s.server, h.Login.User
 	s.mu.Unlock()
+	if err == nil && !step.StartTLS {
+		err = s.admitLogin(user, packet[3]+1)
+	}
 	if step.StartTLS {
 		socket.Leave(s.socket)
 		rest, err = in.startTLS(bytes.Clone(rest))

@@ -39,6 +39,9 @@ func (m *migration) resolve() error {
 		return nil
 	}
 	c := &d.command
+	if changesGlobals(c) { // a change of settings is not a transaction, so Outcomes cannot find it
+		return &state.Obstacle{Reason: state.UnknownOutcome, Detail: "a change of global variables is not repeated; see 'phxsql config history'"}
+	}
 	ctx, cancel := s.context(m.timeLeft())
 	defer cancel()
 	i.lost.Rows = c.Analysis.Has(statement.Insert, statement.Update)

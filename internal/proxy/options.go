@@ -97,6 +97,8 @@ type Options struct {
 	Evicting func() bool
 	// Interceptor, if set, responds to some commands in place of the local server.
 	Interceptor Interceptor
+	// SetGlobals, if set, handles an administrator's SET GLOBAL in place of the local server.
+	SetGlobals SetGlobals
 	// ProofFor and ProofsOf supply the keys that authenticate forwarded connections. ProofFor
 	// returns the key that this node uses when it forwards to the member at addr. ProofsOf returns
 	// the keys that this node accepts from the given member. The keys must not be used for anything
@@ -120,10 +122,14 @@ type Options struct {
 	// MaxSessions limits each port's sessions, including waiting ones. Further connections get
 	// error 1040.
 	MaxSessions int
-	// ServerSessions limits the total number of sessions that both ports open on the local server,
-	// so that the server keeps some connections free for other uses. Further connections get error
-	// 1040 immediately. Zero means no limit.
-	ServerSessions int
+	// ServerSessions returns the limit on the sessions that both ports open on the local server, so
+	// that the server keeps some connections free for other uses. Further connections get error 1040
+	// without waiting. If it is nil, there is no limit.
+	ServerSessions func() int
+	// SpareSessions is the number of sessions by which the users that MayUseSpare accepts can exceed
+	// MaxSessions and ServerSessions. If MayUseSpare is nil, no user can.
+	SpareSessions int
+	MayUseSpare   func(ctx context.Context, user string) bool
 	// Logger receives route changes, forced closes and drains at level Info, refusals at Warn, and
 	// events of individual sessions at Debug. If it is nil, nothing is logged.
 	Logger *slog.Logger

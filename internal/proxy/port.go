@@ -160,8 +160,12 @@ func (pt *port) add(s *session) error {
 	if pt.closed {
 		return errClosed
 	}
-	if len(pt.sessions) >= pt.proxy.limits.Load().sessions {
-		return fmt.Errorf("open session: %d are open: %w", len(pt.sessions), errTooMany)
+	if limit := pt.proxy.limits.Load().sessions; len(pt.sessions) >= limit {
+		s.excess.Store(&wire.Error{Code: codeTooMany, State: stateRefused,
+			Message: fmt.Sprintf(tooMany+" (phxsql: the limit of this port is %d, see proxy.max_connections)", limit)})
+		if len(pt.sessions)-limit >= pt.proxy.spareSessions() {
+			return fmt.Errorf("open session: %d are open: %w", len(pt.sessions), errTooMany)
+		}
 	}
 	pt.sessions[s] = struct{}{}
 	return nil
@@ -208,10 +212,8 @@ func (pt *port) accept(c net.Conn) {
 	case errors.Is(err, errTooMany):
 		pt.stats.refused.Add(1)
 		pt.proxy.log.Debug("session refused", "port", pt.name, "client", s.addr(), "err", err)
-		f := wire.Error{Code: codeTooMany, State: stateRefused, Message: fmt.Sprintf(tooMany+" (phxsql: the limit of this port is %d, see proxy.max_connections)",
-			pt.proxy.limits.Load().sessions)}
 		_ = s.socket.SetWriteDeadline(time.Now().Add(errorWriteTimeout))
-		_, _ = s.socket.Write(wire.AppendError(nil, 0, f))
+		_, _ = s.socket.Write(wire.AppendError(nil, 0, *s.excess.Load()))
 	}
 	_ = s.socket.Close()
 }

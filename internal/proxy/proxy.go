@@ -25,6 +25,7 @@ type Proxy struct {
 	inspections inspections
 	credentials credentials
 	tlsAccounts sharedQueries[string, bool] // shares concurrent calls of Options.NeedsTLS for the same user name
+	spareUsers  sharedQueries[string, bool] // does the same for Options.MayUseSpare
 	loops       []*socket.Loop              // event loops, assigned to connections round-robin
 	nextLoop    atomic.Uint32               // round-robin counter for loops
 

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -24,6 +25,8 @@ type session struct {
 	serverReader *connReader // reads from the server connection
 	accepted     time.Time
 	awaitedHop   bool // set once session.connect has waited for a hop header
+	// excess is the error for the client if the session exceeds a limit; see session.admitLogin.
+	excess atomic.Pointer[wire.Error]
 
 	opened  chan struct{} // closed when the first server is connected
 	lateHop chan struct{} // closed when a hop header arrives after the greeting

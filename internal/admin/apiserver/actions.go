@@ -21,8 +21,8 @@ const maxActions = 1000
 type Action struct {
 	Time time.Time `json:"time"` // when the request arrived
 	// Client is the remote address. Certificate identifies the credential: it is the owner of the
-	// client's certificate, the text "join token", or "token" followed by the token's name. By is
-	// the caller's self-reported identity.
+	// client's certificate, the text "join token", "token" followed by the token's name, or
+	// "account" followed by a MySQL user name. By is the caller's self-reported identity.
 	Client      string `json:"client"`
 	Certificate string `json:"certificate"`
 	By          string `json:"by,omitempty"`
@@ -77,11 +77,20 @@ func (s *Server) withActionLog(next http.HandlerFunc) http.HandlerFunc {
 			a.Certificate = "join token"
 		}
 		a.Took = api.Seconds(time.Since(a.Time))
-		select {
-		case s.actions <- a:
-		default:
-			s.logDroppedAction(a, errors.New("the write queue is full"))
-		}
+		s.Record(a)
+	}
+}
+
+// Record adds an action to the action log without blocking. The server records its own requests;
+// Record is exported for changes that arrive in another way.
+func (s *Server) Record(a *Action) {
+	if s.o.Actions == nil {
+		return
+	}
+	select {
+	case s.actions <- a:
+	default:
+		s.logDroppedAction(a, errors.New("the write queue is full"))
 	}
 }
 

@@ -72,6 +72,9 @@ func (c Config) WithCommon(common Common) Config {
 	return c
 }
 
+// OptionKey returns the cluster-wide key of a mysqld option.
+func OptionKey(name string) string { return optionPrefix + name }
+
 // optionKey extracts the name of the mysqld option from a cluster-wide key such as
 // engine.options.sql_mode. The result ok is false for other keys.
 func optionKey(key string) (option string, ok bool) {

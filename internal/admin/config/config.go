@@ -18,24 +18,25 @@ import (
 // Config is the configuration of one node. Fields with the tag scope:"cluster" can also be set
 // cluster-wide.
 type Config struct {
-	Node        Node        `toml:"node"`
-	Listen      Addresses   `toml:"listen"`
-	Advertise   Advertise   `toml:"advertise"`
-	Cluster     Cluster     `toml:"cluster"`
-	Bootstrap   Bootstrap   `toml:"bootstrap"`
-	Engine      Engine      `toml:"engine"`
-	Consensus   Consensus   `toml:"consensus"`
-	Health      Health      `toml:"health"`
-	Log         Log         `toml:"log"`
-	Copy        Copy        `toml:"copy"`
-	Flow        Flow        `toml:"flow"`
-	Replication Replication `toml:"replication"`
-	Proxy       Proxy       `toml:"proxy"`
-	Switchover  Switchover  `toml:"switchover"`
-	Audit       Audit       `toml:"audit"`
-	Backup      Backup      `toml:"backup"`
-	Admin       Admin       `toml:"admin"`
-	Logging     Logging     `toml:"logging"`
+	Node             Node             `toml:"node"`
+	Listen           Addresses        `toml:"listen"`
+	Advertise        Advertise        `toml:"advertise"`
+	Cluster          Cluster          `toml:"cluster"`
+	Bootstrap        Bootstrap        `toml:"bootstrap"`
+	Engine           Engine           `toml:"engine"`
+	ValidatePassword ValidatePassword `toml:"validate_password"`
+	Consensus        Consensus        `toml:"consensus"`
+	Health           Health           `toml:"health"`
+	Log              Log              `toml:"log"`
+	Copy             Copy             `toml:"copy"`
+	Flow             Flow             `toml:"flow"`
+	Replication      Replication      `toml:"replication"`
+	Proxy            Proxy            `toml:"proxy"`
+	Switchover       Switchover       `toml:"switchover"`
+	Audit            Audit            `toml:"audit"`
+	Backup           Backup           `toml:"backup"`
+	Admin            Admin            `toml:"admin"`
+	Logging          Logging          `toml:"logging"`
 }
 
 // Backup configures full backups and log archiving to a target outside the cluster.
@@ -142,7 +143,7 @@ type Engine struct {
 	// (MySQL's defaults) and false.
 	PerformanceSchema mysqld.PerformanceSchema `toml:"performance_schema"`
 	// MaxConnections limits the sessions of the mysqld.
-	MaxConnections int `toml:"max_connections"`
+	MaxConnections int `toml:"max_connections" scope:"cluster"`
 	// StrictFlush makes mysqld sync its own files at every commit. It is not needed for durability,
 	// which the replicated log provides.
 	StrictFlush bool `toml:"strict_flush"`
@@ -296,6 +297,7 @@ func Default() Config {
 			MaxLogSize:           128 << 20,
 			Options:              map[string]string{},
 		},
+		ValidatePassword: ValidatePassword{Policy: "MEDIUM", Length: 8, MixedCaseCount: 1, NumberCount: 1, SpecialCharCount: 1, CheckUserName: true},
 		Consensus: Consensus{
 			Lease:      Duration(900 * time.Millisecond),
 			Heartbeat:  Duration(100 * time.Millisecond),

@@ -56,6 +56,9 @@ func (b *binder) environment(environ []string, c *Config) {
 		name, value, _ := strings.Cut(variable, "=")
 		rest, ours := strings.CutPrefix(name, envPrefix)
 		section, key, _ := strings.Cut(strings.ToLower(rest), "_")
+		if word, after, _ := strings.Cut(key, "_"); tables[section+"_"+word].IsValid() { // the section's name has two words
+			section, key = section+"_"+word, after
+		}
 		table, known := tables[section]
 		if !ours || !known || key == "" || serviceLink.MatchString(variable) {
 			continue

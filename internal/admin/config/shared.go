@@ -18,6 +18,9 @@ import (
 // RunEventsKey is the key of Engine.RunEvents.
 const RunEventsKey = "engine.run_events"
 
+// MaxConnectionsKey is the key of Engine.MaxConnections.
+const MaxConnectionsKey = "engine.max_connections"
+
 // shared maps each cluster-wide key to the index path of its field in Config.
 var shared = sharedFields()
 

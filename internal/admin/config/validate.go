@@ -75,6 +75,9 @@ func (c *Config) check(bad map[string]bool) Faults {
 func (c *Config) checkShared(k *checker) {
 	c.checkAudit(k)
 	c.checkBackup(k)
+	c.ValidatePassword.check(k)
+	k.add(c.Engine.MaxConnections >= 10 && c.Engine.MaxConnections <= 100000, MaxConnectionsKey,
+		fmt.Sprintf("is %d, must be between 10 and 100000", c.Engine.MaxConnections), "")
 	k.add(c.Engine.TimeZone == "" || zoneinfo.Known(c.Engine.TimeZone), zoneKey,
 		fmt.Sprintf("%q is not a time zone", c.Engine.TimeZone), "use a name such as Europe/Zurich or UTC")
 	k.add(c.Copy.Rate >= 1<<20, "copy.rate", fmt.Sprintf("is %v, must be at least 1MiB", c.Copy.Rate), "")
@@ -197,8 +200,6 @@ func (c *Config) checkEngine(k *checker) {
 	e := c.Engine
 	k.add(e.FullTextRebuildLimit >= 1<<20, "engine.fulltext_rebuild_limit", fmt.Sprintf("is %v, must be at least 1MiB", e.FullTextRebuildLimit), "")
 	k.add(e.BufferPoolSize >= 5<<20, "engine.buffer_pool_size", fmt.Sprintf("is %v, must be at least 5MiB", e.BufferPoolSize), "")
-	k.add(e.MaxConnections >= 10 && e.MaxConnections <= 100000, "engine.max_connections",
-		fmt.Sprintf("is %d, must be between 10 and 100000", e.MaxConnections), "")
 	for name, v := range e.Options {
 		key := "engine.options." + name
 		why, hint := optionFault(name, v)

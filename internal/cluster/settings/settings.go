@@ -70,10 +70,12 @@ type Options struct {
 type Shared struct {
 	o        Options
 	changing sync.Mutex // serializes changes on the leader
+	loading  sync.Mutex // serializes calls of reload, so that older settings never replace newer ones
 	now      atomic.Pointer[effective]
 	// resumedAt is the log position of the last pause that an operator has ended; see Pause.
 	resumedAt atomic.Uint64
 	unapplied atomic.Pointer[[]string] // the common options that the running server does not use yet
+	followed  atomic.Uint64            // the log position of the last change that Run has passed to its callback
 }
 
 // effective holds a node's effective configuration, and the cluster settings from which it was
@@ -112,7 +114,9 @@ func (sh *Shared) Run(ctx context.Context, loop *control.Control, follow func(*c
 	}
 	for {
 		changed := sh.reload()
-		follow(sh.Now())
+		now := sh.now.Load()
+		follow(&now.Config)
+		sh.followed.Store(uint64(now.log.At))
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -124,6 +128,8 @@ func (sh *Shared) Run(ctx context.Context, loop *control.Control, follow func(*c
 // reload makes the current settings effective, and returns a channel that is closed when they
 // change.
 func (sh *Shared) reload() <-chan struct{} {
+	sh.loading.Lock()
+	defer sh.loading.Unlock()
 	s, changed := sh.o.Journal.Settings()
 	c, err := sh.o.File.WithCommon(CommonKey.Get(s)).Overlay(sharedValues(s))
 	if err != nil {
@@ -137,6 +143,8 @@ func (sh *Shared) reload() <-chan struct{} {
 	}
 	sh.o.Server.Options.Configure(c.Engine.Options, zone)
 	sh.o.Server.Options.ForAll(config.SharedOptions(sharedValues(s)))
+	sh.o.Server.Options.SetMaxConnections(c.Engine.MaxConnections)
+	sh.o.Server.SetPasswordPolicy(c.ValidatePassword.Variables())
 	return changed
 }
 
@@ -445,6 +453,14 @@ func (sh *Shared) checkOptions(req api.SettingsRequest) error {
 			continue
 		}
 		if err := sh.refuseOld("does not follow "+key, func(an peers.Announcement) bool { return an.Closes }); err != nil {
+			return err
+		}
+	}
+	for key := range req.Set {
+		if key != config.MaxConnectionsKey && !strings.HasPrefix(key, config.ValidatePasswordPrefix) {
+			continue
+		}
+		if err := sh.refuseOld("does not follow "+key, func(an peers.Announcement) bool { return an.Globals || an.Member.Role == "witness" }); err != nil {
 			return err
 		}
 	}

@@ -54,7 +54,8 @@ func OpenAgents(server *sqladmin.Admin, supervisor sqladmin.Supervisor, files Fi
 func (a *Agents) WriteInitFile() error { return a.writeInitFile(a.Password()) }
 
 func (a *Agents) writeInitFile(secret string) error {
-	if err := writeSecret(a.files.InitFile, initScript(secret)); err != nil {
+	script := strings.Join(append(sqladmin.AcceptAnyPassword(), initScript(secret)), ";\n")
+	if err := writeSecret(a.files.InitFile, script); err != nil {
 		return fmt.Errorf("write the account file: %w", err)
 	}
 	return nil
@@ -93,7 +94,7 @@ func (a *Agents) Rotate(ctx context.Context, secret string) error {
 		if conn == nil {
 			return a.storePassword(secret)
 		}
-		return a.addPasswords(ctx, conn, secret)
+		return a.server.WithoutPasswordPolicy(ctx, func() error { return a.addPasswords(ctx, conn, secret) })
 	})
 }
 

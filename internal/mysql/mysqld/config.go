@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/install"
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 )
 
 // Config describes one server. Install, Dir and ServerID are required.
@@ -69,9 +68,6 @@ const (
 	defaultBufferPool     = 128 << 20
 	defaultMaxConnections = 2000
 	defaultStartTimeout   = 10 * time.Minute
-	// agentConnections is added to MaxConnections, so that the agent can connect when clients have
-	// reached that limit.
-	agentConnections = sqladmin.MaxConnections + 2
 	// maxSocketPath is the longest path that fits in sun_path with its terminating NUL.
 	maxSocketPath = 107
 )

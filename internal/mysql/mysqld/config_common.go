@@ -12,6 +12,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // commonOptions are the options that must be the same on all members of a cluster. They determine
@@ -42,10 +43,12 @@ func CommonOption(name string) (normalized string, common bool) {
 type runtimeOptions struct {
 	options map[string]string // by normalized name
 	zone    string
+	// connections is the server's max_connections, less the reserved connections.
+	connections int
 }
 
 func newRuntimeOptions(options map[string]string, zone string) runtimeOptions {
-	l := runtimeOptions{map[string]string{}, zone}
+	l := runtimeOptions{options: map[string]string{}, zone: zone}
 	for name, v := range options {
 		usual, _ := CommonOption(name)
 		l.options[usual] = v
@@ -61,11 +64,15 @@ type Options struct {
 	cfg  Config
 	life *supervisor
 
+	applying sync.Mutex // serializes calls of Apply
+
 	mu      sync.Mutex        // guards the fields below
 	options map[string]string // desired options, set by Configure; if nil, Config.Options applies
 	forAll  map[string]string // options that operators have set for all members; see ForAll
 	zone    string
 	applied runtimeOptions // the values of the most recently started server
+	// maxConnections is set by SetMaxConnections; if it is zero, Config.MaxConnections applies.
+	maxConnections int
 }
 
 // Configure replaces the common options (see CommonOption) and the server's system time zone. An
@@ -113,8 +120,9 @@ func (o *Options) configured() Config {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	c := o.cfg
-	c.Options = o.wanted()
+	c.Options, c.MaxConnections = o.wanted(), o.wantedConnections()
 	o.applied = newRuntimeOptions(c.Options, o.zone)
+	o.applied.connections = c.MaxConnections
 	delete(o.applied.options, namedZone(c.Options)) // do not record a named time zone as applied: it is set only after the server has started
 	return c
 }
@@ -171,12 +179,18 @@ func (o *Options) environment(env []string) []string {
 	return append(slices.Clone(env), "TZ="+o.zone)
 }
 
-// Apply sets the options from Configure and ForAll on the running server. It returns the names of
-// the options that the server rejected, and whether a restart would put any rejected option into
-// effect.
+// PasswordPolicyOption is the name under which Apply reports a rejected password policy.
+const PasswordPolicyOption = "validate_password"
+
+// Apply sets the options from Configure and ForAll, the limit on connections and the password policy
+// on the running server. It returns the names of the options that the server rejected, and whether a
+// restart would put any rejected option into effect.
 func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err error) {
+	o.applying.Lock()
+	defer o.applying.Unlock()
 	o.mu.Lock()
 	told, want, proc := o.applied, newRuntimeOptions(o.wanted(), o.zone), o.life.current()
+	want.connections = o.wantedConnections()
 	o.mu.Unlock()
 	if proc == nil {
 		return nil, false, nil
@@ -187,7 +201,8 @@ func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err e
 	now := maps.Clone(told.options)
 	for _, name := range sqladmin.ChangedOptions(told.options, want.options) {
 		value, set := want.options[name]
-		err := o.setGlobal(ctx, name, value, set)
+		assignment, args := o.assignment(name, value, set)
+		err := o.Exec(ctx, "change option "+name, "SET "+assignment, args...)
 		var refused *mysql.MySQLError
 		switch {
 		case errors.As(err, &refused):
@@ -202,12 +217,18 @@ func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err e
 		}
 		o.cfg.Logger.Info("option changed", "option", name, "value", value)
 	}
+	if err := o.ApplyPasswordPolicy(ctx); wire.IsServerError(err) {
+		left = append(left, PasswordPolicyOption)
+	} else if err != nil {
+		return left, restart, err
+	}
+	connections, err := o.applyConnections(ctx, told.connections, want.connections)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.life.current() == proc {
-		o.applied.options = now
+		o.applied.options, o.applied.connections = now, connections
 	}
-	return left, restart, nil
+	return left, restart, err
 }
 
 // Error codes for setting an option that the server reads only at startup.
@@ -216,21 +237,56 @@ const (
 	errUnknownVariable  = 1193 // the option has no system variable
 )
 
-// setGlobal sets a global variable to value. If the parameter set is false, it resets the variable
-// to its default instead.
-func (o *Options) setGlobal(ctx context.Context, name, value string, set bool) error {
+// ErrEmptyValue means that an option cannot be set to the empty string, because an option without a
+// value means ON.
+var ErrEmptyValue = errors.New("the option cannot be empty")
+
+// Try returns the server's error if Apply could not set an option to a value or, if the parameter
+// set is false, to its default. It changes nothing: the server checks all assignments of a SET
+// statement in order before it makes any, and Try adds one that always fails.
+func (o *Options) Try(ctx context.Context, name, value string, set bool) error {
+	const invalid = "phxsql_invalid"
+	if set && value == "" && !textOptions[name] {
+		return ErrEmptyValue
+	}
+	assignment, args := o.assignment(name, value, set)
+	err := o.Exec(ctx, "check option "+name, "SET "+assignment+", SESSION sql_notes = '"+invalid+"'", args...)
+	if refused, ok := errors.AsType[*mysql.MySQLError](err); ok && strings.Contains(refused.Message, "'sql_notes' can't be set to the value of '"+invalid) {
+		return nil
+	}
+	return err
+}
+
+// assignment returns the part of a SET statement that sets a global variable to value. If the
+// parameter set is false, it restores the value that the server would have after a restart.
+func (o *Options) assignment(name, value string, set bool) (text string, args []any) {
+	if !set {
+		value, set = o.cfg.preference(name)
+	}
 	variable := name
 	if name == "default_time_zone" {
 		variable = "time_zone"
 	}
-	text, args := "DEFAULT", []any(nil)
+	text = "DEFAULT"
 	if set {
 		if value == "" && !textOptions[name] {
 			value = "ON" // a bare option name means ON, as in an option file
 		}
 		text, args = "?", []any{sqladmin.GlobalValue(value)}
 	}
-	return o.Exec(ctx, "change option "+name, "SET GLOBAL "+variable+" = "+text, args...)
+	return "GLOBAL " + variable + " = " + text, args
+}
+
+// preference returns the default of an option, if the node's default differs from MySQL's.
+func (c Config) preference(name string) (value string, ok bool) {
+	var f optionFile
+	c.preferences(&f)
+	for line := range strings.Lines(f.b.String()) {
+		if value, ok := strings.CutPrefix(strings.TrimSpace(line), name+"="); ok {
+			return value, true
+		}
+	}
+	return "", false
 }
 
 // NormalizeOption returns an option name in lowercase, with underscores and without "loose_".

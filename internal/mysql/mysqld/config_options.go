@@ -134,7 +134,7 @@ var refusedPlugins = map[string]refusal{
 	},
 	"validate_password": {
 		"it would reject the passwords of the agent's accounts, and the server would not start",
-		"remove it",
+		"remove it, and set validate_password.enabled",
 	},
 	"group_replication": {"the node manages replication itself", "remove it"},
 	"semisync_source":   refusedSafety, "semisync_master": refusedSafety, "semisync_replica": refusedSafety, "semisync_slave": refusedSafety,

@@ -173,7 +173,7 @@ func (c Config) identity(f *optionFile) {
 		f.flag("skip_networking")
 	}
 	f.flag("skip_name_resolve")
-	f.set("max_connections", c.MaxConnections+agentConnections)
+	f.set("max_connections", c.MaxConnections+reservedConnections)
 	f.set("innodb_buffer_pool_size", c.BufferPool)
 	f.set("performance_schema", onOff(c.PerformanceSchema != PerformanceSchemaOff))
 	f.common()

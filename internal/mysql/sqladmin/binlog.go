@@ -40,5 +40,9 @@ func (b *Binlog) SetReadOnly(ctx context.Context, on bool) error {
 		}
 		return b.recordReadOnlyPosition(ctx)
 	}
-	return b.Exec(ctx, "clear super_read_only", "SET GLOBAL read_only = OFF")
+	if err := b.Exec(ctx, "clear super_read_only", "SET GLOBAL read_only = OFF"); err != nil {
+		return err
+	}
+	b.enforcePasswordPolicy(ctx)
+	return nil
 }

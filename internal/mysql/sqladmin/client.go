@@ -65,7 +65,8 @@ type Client struct {
 	cfg Config
 	db  *sql.DB // connects as AgentUser
 
-	batches batch.Ledger
+	batches   batch.Ledger
+	passwords passwordValidation
 }
 
 // Socket is the path of the server's Unix socket.

@@ -55,6 +55,9 @@ func (r *Replica) Start(ctx context.Context, src Source) error {
 	if err := r.Stop(ctx, true); err != nil {
 		return err
 	}
+	if err := r.relaxPasswordPolicy(ctx); err != nil {
+		return err
+	}
 	return r.variables.start(ctx, func(ctx context.Context) error {
 		r.source = src
 		return r.startChannel(ctx, "", src)

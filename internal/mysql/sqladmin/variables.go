@@ -31,6 +31,9 @@ func GlobalValue(v string) any {
 	if n, err := strconv.ParseInt(v, 10, 64); err == nil {
 		return n
 	}
+	if n, err := strconv.ParseUint(v, 10, 64); err == nil {
+		return n
+	}
 	if f, err := strconv.ParseFloat(v, 64); err == nil && strings.Trim(v, "-.0123456789") == "" {
 		return f
 	}

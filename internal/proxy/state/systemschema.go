@@ -19,6 +19,11 @@ func (c *Command) protectSystemSchema(server server) error {
 		return nil
 	}
 	text := c.Text
+	if statement.MayBeGlobal(text) {
+		if g := statement.ParseGlobal(text, c.Mode); g != nil && g.Component { // it changes a setting, and never reaches the server
+			return nil
+		}
+	}
 	if c.Analysis.Kind() == statement.Insert { // the rows can be many, and do not matter
 		const enough = 32
 		if head := sqltext.Head(text, c.Mode, enough); len(head) == enough {

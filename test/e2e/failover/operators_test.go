@@ -22,6 +22,7 @@ func TestClusterSurvivesDisruptiveOperatorsAndClients(t *testing.T) {
 	}{
 		{"every new master is killed", killEachNewMaster},
 		{"all nodes are stopped at once, also while they start", stopAll},
+		{"an administrator sets global variables", globalVariables},
 		{"clients take all connections", exhaustedConnections},
 		{"members stay equal", equalMembers},
 		{"followers load the pages that the master has cached", warmFollowers},

@@ -36,7 +36,7 @@ func events(d *Generator) {
 			"FLUSH STATUS", "ANALYZE TABLE plain.shared"))
 	d.addSome(1+d.intN(3), "ALTER EVENT "+e+" DISABLE", "ALTER EVENT "+e+" ENABLE", "ALTER EVENT "+e+" ON SCHEDULE EVERY 3 SECOND",
 		"ALTER EVENT "+e+" RENAME TO x"+e,
-		"ALTER EVENT "+e+" DO DELETE FROM plain.happened LIMIT 1", "ALTER EVENT "+e+" COMMENT 'changed'", "SET GLOBAL event_scheduler = OFF")
+		"ALTER EVENT "+e+" DO DELETE FROM plain.happened LIMIT 1", "ALTER EVENT "+e+" COMMENT 'changed'", "SET GLOBAL event_scheduler = ON")
 	if d.oneIn(2) {
 		d.add("DROP EVENT IF EXISTS "+e, "DROP EVENT IF EXISTS x"+e)
 	}

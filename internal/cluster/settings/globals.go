@@ -1,0 +1,281 @@
+package settings
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/proxy"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
+	"github.com/phxsql/phxsql/internal/replication/journal"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// An administrator's SET GLOBAL is a change of the cluster's settings, with the rights of the role
+// operate.
+
+// MySQL's error codes for a refused change of a global variable.
+const (
+	codeUnknown        = 1105 // ER_UNKNOWN_ERROR
+	codeNeedsPrivilege = 1227 // ER_SPECIFIC_ACCESS_DENIED_ERROR
+	codeWrongValue     = 1231 // ER_WRONG_VALUE_FOR_VAR
+	codeReadOnly       = 1238 // ER_INCORRECT_GLOBAL_LOCAL_VAR
+	codeNotPersisted   = 3615 // ER_VAR_DOES_NOT_EXIST
+)
+
+// effectPoll is the interval at which SetGlobals checks whether a change is in effect.
+const effectPoll = 10 * time.Millisecond
+
+// variableKeys holds the keys of the variables that are not set by the mysqld option of the same
+// name.
+var variableKeys = map[string]string{
+	"max_connections": config.MaxConnectionsKey,
+	"event_scheduler": config.RunEventsKey,
+	"time_zone":       config.FullKey("mysqld.default_time_zone"),
+}
+
+// alternatives holds the variables that a command other than 'phxsql config set' replaces.
+var alternatives = map[string]string{
+	"read_only":       "use 'phxsql read-only'",
+	"super_read_only": "use 'phxsql read-only'",
+	"offline_mode":    "use 'phxsql read-only'",
+	"gtid_purged":     "create the dump with --set-gtid-purged=OFF, or use 'phxsql import'",
+}
+
+// SetGlobals changes the settings that correspond to global variables, and returns when the change
+// is in effect on this node's server. ClientError converts its error.
+func (sh *Shared) SetGlobals(ctx context.Context, c proxy.GlobalChange) error {
+	now, _ := sh.o.Journal.Settings()
+	req, err := sh.globalsRequest(now, c)
+	if err != nil {
+		return err
+	}
+	for _, key := range slices.Concat(slices.Sorted(maps.Keys(req.Set)), req.Unset) {
+		if err := sh.tryOption(ctx, key, req.Set); err != nil {
+			return err
+		}
+	}
+	res, err := sh.ChangeSettings(ctx, req)
+	if err != nil && strings.Contains(err.Error(), "unknown variable") { // the running server knows the variable, but its option parser does not
+		return refuse(codeNeedsPrivilege, "an option file cannot set this variable: "+err.Error(), "set it in each session")
+	}
+	if err != nil {
+		return err
+	}
+	if err := sh.awaitEffect(ctx, res.At, req); err != nil {
+		return api.Unavailable("options_differ", "the setting is stored, but is not in effect yet: "+err.Error(), "see 'phxsql status'")
+	}
+	return nil
+}
+
+// globalsRequest converts a change of variables to a request, and makes the checks that need no
+// server.
+func (sh *Shared) globalsRequest(now *journal.Settings, c proxy.GlobalChange) (api.SettingsRequest, error) {
+	req := api.SettingsRequest{Set: map[string]string{}, By: c.User + " (SQL)"}
+	enables := isTrue(c.Set[statement.ValidatePassword])
+	for _, name := range slices.Concat(slices.Sorted(maps.Keys(c.Set)), slices.Sorted(maps.Keys(c.Reset))) {
+		key := variableKey(name)
+		value, set := c.Set[name]
+		_, stored := now.Values[key]
+		switch {
+		case alternatives[name] != "":
+			return req, refuse(codeNeedsPrivilege, name+" is managed by the cluster", alternatives[name])
+		case strings.HasPrefix(name, config.ValidatePasswordPrefix) && name != statement.ValidatePassword && set && !enables && !sh.Now().ValidatePassword.Enabled:
+			return req, refuse(codeNeedsPrivilege, "password validation is not enabled", "run INSTALL COMPONENT 'file://component_validate_password'")
+		case set:
+			req.Set[key] = settingValue(sh.Now(), key, value)
+			continue
+		case !stored && c.Reset[name]:
+			return req, refuse(codeNotPersisted, name+" has no cluster-wide value", "see 'phxsql config show'")
+		case !stored && config.IsOption(key):
+			if err := mysqld.CheckOption(name, ""); err != nil {
+				reason, remedy := hint.Cut(err.Error())
+				return req, refuse(codeNeedsPrivilege, reason, remedy)
+			}
+		}
+		req.Unset = append(req.Unset, key)
+	}
+	followCollation(&req)
+	if need := api.ChangeSettings.RoleFor(&req); need > api.AccessOperate {
+		return req, &api.Error{Status: http.StatusForbidden, Problem: api.Problem{Name: "not_allowed",
+			Reason: "this option runs SQL in other sessions or changes their privileges", Hint: "use 'phxsql config set' with the role " + need.String()}}
+	}
+	_, err := settingsChange(sh.o.File, now, req)
+	return req, err
+}
+
+// variableKey returns the key of the setting that a variable corresponds to.
+func variableKey(name string) string {
+	if key, ok := variableKeys[name]; ok {
+		return key
+	}
+	if strings.HasPrefix(name, config.ValidatePasswordPrefix) {
+		return name
+	}
+	return config.OptionKey(name)
+}
+
+// followCollation makes a change of collation_server also change character_set_server, as it does in
+// a running server.
+func followCollation(req *api.SettingsRequest) {
+	collation, charset := config.OptionKey("collation_server"), config.OptionKey("character_set_server")
+	if _, set := req.Set[charset]; set || slices.Contains(req.Unset, charset) {
+		return
+	}
+	if name, set := req.Set[collation]; set {
+		req.Set[charset], _, _ = strings.Cut(name, "_")
+	} else if slices.Contains(req.Unset, collation) {
+		req.Unset = append(req.Unset, charset)
+	}
+}
+
+// listItems returns the non-empty items of a comma-separated list.
+func listItems(list string) []string {
+	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
+}
+
+// mergeFlags returns the flags of a variable such as optimizer_switch after an assignment, which
+// leaves the flags that it does not name unchanged.
+func mergeFlags(before, assigned string) string {
+	flags := listItems(strings.ToLower(assigned))
+	if slices.Contains(flags, "default") {
+		return assigned
+	}
+	kept := slices.DeleteFunc(listItems(strings.ToLower(before)), func(old string) bool {
+		name, _, _ := strings.Cut(old, "=")
+		return slices.ContainsFunc(flags, func(flag string) bool { return strings.HasPrefix(flag, name+"=") })
+	})
+	return strings.Join(append(kept, flags...), ",")
+}
+
+// settingValue converts the value that is assigned to a variable to the value of its setting.
+func settingValue(now *config.Config, key, value string) string {
+	switch key {
+	case config.OptionKey("sql_mode"): // SET accepts the empty items that REPLACE() leaves, but an option file does not
+		return strings.Join(listItems(value), ",")
+	case config.OptionKey("optimizer_switch"), config.OptionKey("optimizer_trace"), config.OptionKey("optimizer_trace_features"):
+		return mergeFlags(now.SharedValue(key), value)
+	case config.RunEventsKey, statement.ValidatePassword, config.ValidatePasswordPrefix + "check_user_name":
+		if isTrue(value) || slices.Contains([]string{"OFF", "0", "FALSE"}, strings.ToUpper(value)) {
+			return strconv.FormatBool(isTrue(value))
+		}
+	case config.ValidatePasswordPrefix + "policy":
+		if n, err := strconv.Atoi(value); err == nil && n >= 0 && n < len(config.PasswordPolicies()) {
+			return config.PasswordPolicies()[n]
+		}
+		return strings.ToUpper(value)
+	}
+	return value
+}
+
+func isTrue(value string) bool {
+	return slices.Contains([]string{"ON", "1", "TRUE"}, strings.ToUpper(value))
+}
+
+// tryOption asks the running server whether it would accept the change of an option. An option file
+// tolerates more than SET GLOBAL does, and a startup option would make the followers restart.
+func (sh *Shared) tryOption(ctx context.Context, key string, values map[string]string) error {
+	name, isOption := strings.CutPrefix(key, config.OptionKey(""))
+	if !isOption {
+		return nil
+	}
+	value, set := values[key]
+	err := sh.o.Server.Options.Try(ctx, name, value, set)
+	refused, ok := errors.AsType[*mysql.MySQLError](err)
+	switch {
+	case errors.Is(err, mysqld.ErrEmptyValue):
+		return refuse(codeWrongValue, name+": "+err.Error(), "set it to DEFAULT")
+	case !ok:
+		return err
+	case refused.Number == codeReadOnly:
+		return refuse(codeReadOnly, refused.Message, "'phxsql config set mysqld."+name+" VALUE' sets it and restarts the servers")
+	}
+	return api.BadRequest("bad_setting", refused.Message, "").Because(&wire.Error{Code: refused.Number, State: string(refused.SQLState[:]), Message: refused.Message})
+}
+
+// awaitEffect waits until this node and its server use the settings of a request, which the log has
+// at the given position.
+func (sh *Shared) awaitEffect(ctx context.Context, at paxos.Instance, req api.SettingsRequest) error {
+	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
+	defer cancel()
+	keys := slices.AppendSeq(slices.Clone(req.Unset), maps.Keys(req.Set))
+	err := errors.New("this node has not read it from the log")
+	for range retry.Every(ctx, effectPoll) {
+		if paxos.Instance(sh.followed.Load()) < at {
+			continue
+		}
+		if err = sh.putIntoEffect(ctx, keys); err == nil {
+			break
+		}
+	}
+	return err
+}
+
+// putIntoEffect applies the settings to the server, and returns an error if one of the given keys is
+// not in effect.
+func (sh *Shared) putIntoEffect(ctx context.Context, keys []string) error {
+	left, _, err := sh.o.Server.Options.Apply(ctx)
+	if err != nil {
+		return err
+	}
+	for _, key := range keys {
+		switch {
+		case slices.Contains(left, strings.TrimPrefix(key, config.OptionKey(""))):
+			return fmt.Errorf("mysqld has refused %s", key)
+		case strings.HasPrefix(key, config.ValidatePasswordPrefix) && slices.Contains(left, mysqld.PasswordPolicyOption):
+			return errors.New("mysqld has refused the password policy")
+		case key == config.RunEventsKey:
+			var on bool
+			if err := sh.o.Server.QueryRow(ctx, "read event_scheduler", "SELECT @@GLOBAL.event_scheduler = 'ON'", &on); err != nil {
+				return err
+			}
+			if on != sh.Now().Engine.RunEvents {
+				return errors.New("the event scheduler has not changed its state")
+			}
+		}
+	}
+	return nil
+}
+
+// refuse returns the error for a refused variable, with the code that a MySQL client receives.
+func refuse(code uint16, reason, remedy string) error {
+	return api.BadRequest("bad_setting", reason, remedy).Because(clientError(code, reason, remedy))
+}
+
+// ClientError converts an error of SetGlobals to the error for a MySQL client. It returns nil if err
+// is nil.
+func ClientError(err error) *wire.Error {
+	if e, ok := errors.AsType[*wire.Error](err); ok || err == nil {
+		return e
+	}
+	e := api.ToError(err)
+	if e.Status == http.StatusBadRequest || e.Status == http.StatusForbidden {
+		return clientError(codeNeedsPrivilege, e.Reason, e.Hint)
+	}
+	return clientError(codeUnknown, e.Reason, e.Hint)
+}
+
+func clientError(code uint16, reason, remedy string) *wire.Error {
+	e := &wire.Error{Code: code, State: "HY000", Message: "phxsql: " + strings.Join(strings.Fields(reason), " ")}
+	if remedy != "" {
+		e.Message += "; " + remedy
+	}
+	if code == codeNeedsPrivilege || code == codeWrongValue {
+		e.State = "42000"
+	}
+	return e
+}

@@ -1,0 +1,281 @@
+package proxy
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
+	"github.com/phxsql/phxsql/internal/proxy/state"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
+)
+
+// No client has the privilege to set global variables. The proxy of the node that would execute an
+// administrator's SET GLOBAL sends a substitute instead, which only evaluates the expressions into a
+// user variable, and passes their values to Options.SetGlobals. The substitute has the same
+// parameters as the original and returns no rows, so it can also be prepared in its place.
+
+// GlobalChange is a change of global variables that an administrator has requested.
+type GlobalChange struct {
+	User, Client string // the user name and the address of the client
+	// Set holds the new values as text, by the lowercase name of the variable.
+	Set map[string]string
+	// Reset holds the variables that return to their defaults. If the value is true, the variable
+	// must have been set before.
+	Reset map[string]bool
+}
+
+const (
+	// globalValues is the user variable that receives the values: in hexadecimal or as nullValue,
+	// each followed by a comma.
+	globalValues = "@phxsql_globals"
+	nullValue    = "NULL"
+
+	codeNeedsPrivilege = 1227 // ER_SPECIFIC_ACCESS_DENIED_ERROR
+	codeWrongValue     = 1231 // ER_WRONG_VALUE_FOR_VAR
+	stateInvalid       = "42000"
+)
+
+// errNotAdministrator is MySQL's error for SET GLOBAL without the privilege.
+var errNotAdministrator = wire.Error{Code: codeNeedsPrivilege, State: stateInvalid,
+	Message: "Access denied; you need (at least one of) the SUPER or SYSTEM_VARIABLES_ADMIN privilege(s) for this operation"}
+
+// preparedGlobals holds, by statement ID, the prepared statements that change global variables. It
+// is used only for a forwarded session, whose state this node does not track. The server's
+// max_prepared_stmt_count limits its size.
+type preparedGlobals map[uint32]*statement.Global
+
+// send sends an admitted command to the server, unless it changes global variables. The parameter c
+// is nil if another member tracks the session's state.
+func (d *dispatcher) send(payload []byte, c *state.Command, o protocol.Observer) error {
+	g := d.globalOf(payload, c)
+	if g == nil {
+		return d.forward(payload, o)
+	}
+	allowed, err := d.isAdministrator()
+	switch code := payload[0]; {
+	case err != nil:
+		return err
+	case !allowed && code != wire.ComStmtExecute && !g.Component: // the server refuses the statement
+		return d.forward(payload, o)
+	case code == wire.ComStmtPrepare && c == nil:
+		return d.forward(d.substitute(code, g), &globalObserver{Observer: o, d: d, global: g})
+	case code == wire.ComStmtPrepare:
+		return d.forward(d.substitute(code, g), o)
+	case code == wire.ComQuery:
+		payload = d.substitute(code, g)
+	}
+	return d.setGlobals(payload, o, g, allowed)
+}
+
+// globalOf returns the statement that a command prepares or executes, if it changes global variables
+// of the local server.
+func (d *dispatcher) globalOf(payload []byte, c *state.Command) *statement.Global {
+	s := d.s
+	if s.port.proxy.opt.SetGlobals == nil || s.target.Kind != RouteLocal || len(payload) == 0 || len(payload) == wire.MaxPayload {
+		return nil
+	}
+	switch id, _ := protocol.StatementID(payload); payload[0] {
+	case wire.ComQuery, wire.ComStmtPrepare:
+		if at, ok := protocol.ArgumentOffset(payload, s.handshake.Caps); ok && statement.MayBeGlobal(payload[at:]) {
+			return statement.ParseGlobal(string(payload[at:]), d.syntax())
+		}
+	case wire.ComStmtExecute:
+		if c == nil {
+			return d.globals[id]
+		}
+		if statement.MayBeGlobal(c.Text) {
+			return statement.ParseGlobal(c.Text, c.Mode)
+		}
+	case wire.ComStmtClose:
+		delete(d.globals, id)
+	case wire.ComReset, wire.ComChangeUser:
+		d.globals = nil
+	}
+	return nil
+}
+
+// syntax returns the session's SQL syntax, as far as this node knows it.
+func (d *dispatcher) syntax() sqltext.Mode {
+	d.s.mu.Lock()
+	defer d.s.mu.Unlock()
+	mode := d.state.Mode()
+	mode.NoBackslashEscapes = d.s.conversation.Status()&wire.StatusNoBackslashEscapes != 0
+	return mode
+}
+
+// substitute returns the payload of the COM_QUERY or COM_STMT_PREPARE that evaluates the values of g.
+func (d *dispatcher) substitute(code byte, g *statement.Global) []byte {
+	text := "SET " + globalValues + " = CONCAT(''"
+	for _, a := range g.Assignments {
+		if a.Value != "" {
+			text += ", IFNULL(HEX(CONVERT((" + a.Value + ") USING utf8mb4)), '" + nullValue + "'), ','"
+		}
+	}
+	if text += ")"; code == wire.ComQuery {
+		return protocol.Query(text, d.s.handshake.Caps)
+	}
+	return append([]byte{code}, text...)
+}
+
+// restorable returns the payload with which a migration prepares a statement again.
+func (d *dispatcher) restorable(payload []byte) []byte {
+	if payload[0] == wire.ComStmtPrepare {
+		if g := d.globalOf(payload, nil); g != nil {
+			return d.substitute(payload[0], g)
+		}
+	}
+	return payload
+}
+
+// setGlobals executes the substitute of g, makes the change, and responds to the client. Once it has
+// sent the substitute, it never lets the command be dispatched again.
+func (d *dispatcher) setGlobals(substitute []byte, o protocol.Observer, g *statement.Global, allowed bool) error {
+	s := d.s
+	ok, values, err := d.evaluate(substitute, o)
+	refusal, refused := errors.AsType[*wire.Error](err)
+	switch {
+	case refused:
+	case err != nil:
+		s.finish(ending{kind: endCut, failure: outcomeUnknown(err.Error())})
+		return errDetached
+	case !allowed:
+		refusal = &errNotAdministrator
+	default:
+		refusal = d.changeGlobals(g, values)
+	}
+	if refusal == nil {
+		return d.respond(wire.AppendPacket(nil, 1, ok.Append(nil)))
+	}
+	var c state.Command
+	d.state.Describe(&c, protocol.Query("DO 0", s.handshake.Caps))
+	_ = c.Refuse(d, refusal) // it fails only if the server is lost, which does not change the outcome
+	return d.respond(wire.AppendError(nil, 1, *refusal))
+}
+
+// evaluate executes a substitute, and returns the content of globalValues and an OK packet for the
+// client. A server error is returned as a *wire.Error.
+func (d *dispatcher) evaluate(substitute []byte, o protocol.Observer) (ok protocol.Result, values string, err error) {
+	first, err := d.roundTrip(substitute, o)
+	if err != nil {
+		return ok, "", err
+	}
+	if first.Err != nil {
+		return ok, "", first.Err
+	}
+	read, err := d.ownQuery("SELECT CAST(CONVERT(" + globalValues + " USING ascii) AS BINARY) LIMIT 1")
+	if err != nil {
+		return ok, "", err
+	}
+	if len(read.Rows) != 1 {
+		return ok, "", fmt.Errorf("read the values of SET GLOBAL: %w", protocol.ErrProtocol)
+	}
+	last, err := d.ownQuery("SET " + globalValues + " = NULL")
+	if err != nil {
+		return ok, "", err
+	}
+	last.Result.AddChanges(first.Result.Changes)
+	return last.Result, string(protocol.Fields(read.Rows[0])[0]), nil
+}
+
+// ownQuery runs a statement in the session, and leaves the client's command untouched. A server
+// error is returned as a *wire.Error.
+func (d *dispatcher) ownQuery(sql string) (*protocol.Response, error) {
+	var c state.Command
+	payload := protocol.Query(sql, d.s.handshake.Caps)
+	d.state.Describe(&c, payload)
+	r, err := d.roundTrip(payload, &c)
+	if err == nil && r.Err != nil {
+		return nil, r.Err
+	}
+	return r, err
+}
+
+// changeGlobals passes the evaluated assignments of g to Options.SetGlobals.
+func (d *dispatcher) changeGlobals(g *statement.Global, values string) *wire.Error {
+	s := d.s
+	switch {
+	case !s.port.rw:
+		return new(failure(codeNeedsPrivilege, stateInvalid, "global variables are settings of the whole cluster; change them through the read-write port"))
+	case g.Unsupported != "":
+		return new(failure(codeNeedsPrivilege, stateInvalid, g.Unsupported))
+	}
+	change := GlobalChange{User: s.handshake.Login.User, Client: s.addr(), Set: map[string]string{}, Reset: map[string]bool{}}
+	for _, a := range g.Assignments {
+		delete(change.Set, a.Name) // the last assignment to a variable wins
+		delete(change.Reset, a.Name)
+		if a.Value == "" {
+			change.Reset[a.Name] = a.MustExist
+			continue
+		}
+		encoded, rest, found := strings.Cut(values, ",")
+		value, err := hex.DecodeString(encoded)
+		if !found || err != nil {
+			return &wire.Error{Code: codeWrongValue, State: stateInvalid, Message: fmt.Sprintf("Variable '%s' can't be set to the value of 'NULL'", a.Name)}
+		}
+		change.Set[a.Name], values = string(value), rest
+	}
+	ctx, cancel := s.context(math.MaxInt64)
+	defer cancel()
+	return s.port.proxy.opt.SetGlobals(ctx, change)
+}
+
+// isAdministrator reports whether the session has the global privileges CREATE USER and GRANT
+// OPTION, directly or through its active roles.
+func (d *dispatcher) isAdministrator() (bool, error) {
+	r, err := d.ownQuery("SHOW GRANTS")
+	if _, refused := errors.AsType[*wire.Error](err); refused { // for example, because the password has expired
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(r.Rows, func(row []byte) bool {
+		privileges, account, global := strings.Cut(string(protocol.Fields(row)[0]), " ON *.* TO ")
+		return global && !strings.ContainsAny(privileges, "`'\"") && strings.HasSuffix(account, " WITH GRANT OPTION") &&
+			(strings.Contains(privileges, "CREATE USER") || strings.Contains(privileges, "ALL PRIVILEGES"))
+	}), nil
+}
+
+// changesGlobals reports whether a command executes a statement that changes global variables.
+func changesGlobals(c *state.Command) bool {
+	return statement.MayBeGlobal(c.Text) && statement.ParseGlobal(c.Text, c.Mode) != nil
+}
+
+// globalObserver records the ID that the server assigns to the substitute of a prepared statement.
+type globalObserver struct {
+	protocol.Observer // can be nil
+	d                 *dispatcher
+	global            *statement.Global
+}
+
+// Result implements protocol.Observer. The response to COM_STMT_PREPARE has no result.
+func (o *globalObserver) Result(*protocol.Result) {}
+
+// Prepared implements protocol.Observer.
+func (o *globalObserver) Prepared(id uint32, parameters int, warnings uint16) uint32 {
+	if o.d.globals == nil {
+		o.d.globals = preparedGlobals{}
+	}
+	if o.d.globals[id] = o.global; o.Observer == nil {
+		return id
+	}
+	return o.Observer.Prepared(id, parameters, warnings)
+}
+
+// Done implements protocol.Observer.
+func (o *globalObserver) Done(code uint16) {
+	if o.Observer != nil {
+		o.Observer.Done(code)
+	}
+}
+
+// SetGlobals makes a change of global variables, and returns when it is in effect on the local
+// server. Otherwise it returns the error for the client.
+type SetGlobals func(ctx context.Context, c GlobalChange) *wire.Error

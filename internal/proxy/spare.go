@@ -1,0 +1,64 @@
+package proxy
+
+import (
+	"context"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/socket"
+)
+
+// When a limit on sessions has been reached, the proxy accepts Options.SpareSessions further
+// connections, so that an administrator can log in and end other sessions. Such a connection is
+// refused at its login, unless Options.MayUseSpare accepts its user name.
+
+// spareLookupTimeout limits a call of Options.MayUseSpare.
+const spareLookupTimeout = 2 * time.Second
+
+// spareSessions returns the number of sessions that may exceed a limit. There are none if TLS passes
+// through to the server, because it hides the user name.
+func (p *Proxy) spareSessions() int {
+	if p.opt.TLS == nil || p.opt.MayUseSpare == nil {
+		return 0
+	}
+	return p.opt.SpareSessions
+}
+
+// mayUseSpare reports whether a user may exceed a limit on sessions.
+func (p *Proxy) mayUseSpare(user string) bool {
+	return p.spareUsers.get(user, func() bool {
+		ctx, cancel := context.WithTimeout(context.Background(), spareLookupTimeout)
+		defer cancel()
+		return p.opt.MayUseSpare(ctx, user)
+	})
+}
+
+// takeSpare records that the session's connection to the local server exceeds
+// Options.ServerSessions. It returns errServerFull if the session is migrating, so that its user is
+// already known, and that user may not exceed the limit.
+func (s *session) takeSpare() error {
+	if s.migration.inProgress() {
+		if !s.port.proxy.mayUseSpare(s.handshake.Login.User) {
+			return errServerFull
+		}
+		return nil
+	}
+	s.excess.Store(new(refusal(s.port.name, errServerFull.Error(), 0)))
+	return nil
+}
+
+// admitLogin is called when the client's login packet has been parsed, and before it is sent to the
+// server. If the session exceeds a limit that applies to its user, admitLogin sends error 1040 with
+// the given sequence number, and returns that error.
+func (s *session) admitLogin(user string, seq byte) error {
+	excess := s.excess.Swap(nil)
+	if excess == nil {
+		return nil
+	}
+	socket.Leave(s.socket)
+	if s.port.proxy.mayUseSpare(user) {
+		return nil
+	}
+	_ = s.write(wire.AppendError(nil, seq, *excess)) // the session ends in any case
+	return excess
+}
