@@ -140,7 +140,7 @@ func (c Config) preferences(f *optionFile) {
 		f.set("mysql_native_password", "ON") // for imported accounts and old clients
 	}
 	if c.PerformanceSchema == PerformanceSchemaLean {
-		f.b.WriteString(LeanPerformanceSchemaOptions)
+		c.leanPerformanceSchema(f)
 	}
 }
 

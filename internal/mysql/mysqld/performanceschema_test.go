@@ -11,7 +11,7 @@ import (
 func TestLeanPerformanceSchemaStillExposesSessionState(t *testing.T) {
 	cfg := testConfig(t)
 	cfg.PerformanceSchema = PerformanceSchemaLean
-	cfg.Options = map[string]string{"performance_schema_digests_size": "123", "performance_schema_instrument": "transaction=ON"}
+	cfg.Options = map[string]string{"performance_schema_digests_size": "123", "performance_schema_instrument": "wait/io/socket/%=ON"}
 	s := startServer(t, cfg)
 	client := sql.OpenDB(sqltest.Connector(t, s))
 	defer client.Close()
@@ -30,11 +30,17 @@ func TestLeanPerformanceSchemaStillExposesSessionState(t *testing.T) {
 		"setup_threads WHERE name = 'thread/sql/replica_worker' AND enabled = 'YES'",
 		"setup_consumers WHERE name = 'events_stages_current' AND enabled = 'YES'",
 		// The user's options override the lean ones.
-		"setup_instruments WHERE name = 'transaction' AND enabled = 'YES'",
+		"setup_instruments WHERE name = 'wait/io/socket/sql/client_connection' AND enabled = 'YES'",
 		"global_variables WHERE variable_name = 'performance_schema_digests_size' AND variable_value = 123",
 	} {
 		if n := sqltest.Scan[int](t, s, "SELECT COUNT(*) FROM performance_schema."+rows); n != 1 {
 			t.Errorf("%s: %d rows, want 1", rows, n)
+		}
+	}
+	// Statistics that are not collected have no rows.
+	for _, name := range []string{"table_io_waits_summary_by_index_usage", "table_lock_waits_summary_by_table", "file_summary_by_event_name"} {
+		if n := sqltest.Scan[int](t, s, "SELECT COUNT(*) FROM performance_schema."+name); n != 0 {
+			t.Errorf("%s has %d rows", name, n)
 		}
 	}
 }
