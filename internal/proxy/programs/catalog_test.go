@@ -65,3 +65,20 @@ func TestRoutineNamesIgnoreAccents(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyUsesOfWritingProgramsMayWrite(t *testing.T) {
+	catalog := New(Source{})
+	for _, definition := range []string{
+		"CREATE FUNCTION total() RETURNS INT BEGIN DELETE FROM t; RETURN 1; END",
+		"CREATE TRIGGER g AFTER INSERT ON u FOR EACH ROW DO total()",
+		"CREATE OR REPLACE VIEW plain AS SELECT total FROM u",
+		"CREATE VIEW calling AS SELECT total()",
+	} {
+		catalog.Observe(definition, sqltext.Mode{})
+	}
+	for text, want := range map[string]bool{"SELECT total FROM u": false, "TABLE plain": false, "DO s.total()": true, "TABLE calling": true} {
+		if effects, _ := catalog.Effects(statement.WritesOf(text, sqltext.Mode{}).Names); (effects&statement.MayWrite != 0) != want {
+			t.Errorf("%s has the effects %b", text, effects)
+		}
+	}
+}

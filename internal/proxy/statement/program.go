@@ -50,7 +50,7 @@ func Programs(text string, mode sqltext.Mode) (defined []Program, relevant bool)
 		if d.Kind != ddl.View {
 			writer.Name = CallName(d.Kind == ddl.Procedure, name.Name)
 		}
-		writer.Effects, writer.Uses = writesOfProgram(text, mode)
+		writer.Effects, writer.Uses = writesOfProgram(text, mode, d.Next)
 		defined = append(defined, writer)
 	}
 	return defined, true

@@ -40,11 +40,14 @@ func CallName(procedure bool, routine string) Name {
 	return NameOf(routine) ^ 0x3c3c3c00
 }
 
-// writesOfProgram returns the effects and the sorted names of a routine or view, given its definition.
-func writesOfProgram(text string, mode sqltext.Mode) (Effects, []Name) {
+// writesOfProgram returns the effects and the sorted names of a routine or view, given its
+// definition and the number of tokens up to the end of its name.
+func writesOfProgram(text string, mode sqltext.Mode, head int) (Effects, []Name) {
 	w := writeScanner{program: true}
 	lexer := sqltext.NewLexer(text, mode)
-	lexer.Next() // CREATE or ALTER, which is not a statement of the body
+	for range head {
+		lexer.Next()
+	}
 	if w.scan(lexer); w.Certain || len(w.Tables) > 0 {
 		w.Effects |= MayWrite
 	}
