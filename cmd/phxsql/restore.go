@@ -69,7 +69,7 @@ unused name. With --database, it restores one database, which must be absent or 
 	f := cmd.Flags()
 	f.BoolVar(&o.latest, "latest", false, "restore to the latest point in the backups")
 	f.StringVar(&o.at, "at", "", "restore to this time, such as '2026-12-18 10:42:07'; local time unless followed by UTC, +08:00 or Asia/Shanghai")
-	f.BoolVar(&o.inexact, "allow-inexact", false, "accept a point in time that lacks rows which a consistency check repaired")
+	f.BoolVar(&o.inexact, "allow-inexact", false, "accept a point in time that lacks rows which a consistency check repaired, and unreadable tables")
 	f.StringVar(&o.before, "before", "", "restore to the point just before this GTID")
 	f.StringVar(&o.backup, "backup", "", "restore the daily, weekly or monthly full backup with this ID, from 'phxsql backup list'")
 	f.StringVar(&o.cluster, "cluster", "", "ID of the cluster to restore, if the target holds backups of several; ID.NUMBER selects a timeline")

@@ -13,6 +13,11 @@ import (
 
 // createCluster turns the server that has replayed the log into the only node of a new cluster.
 func (r *restorer) createCluster(ctx context.Context, p *replay, res *Result) error {
+	if err := checkReadable(ctx, p.server); errors.Is(err, errUnreadable) && r.o.AllowInexact {
+		r.o.Logger.Warn("restored tables are unreadable", "error", err)
+	} else if err != nil {
+		return err
+	}
 	xa, err := findPrepared(p.log, p.journal, p.from.base)
 	if err != nil {
 		return err

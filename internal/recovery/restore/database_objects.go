@@ -23,8 +23,9 @@ type object struct {
 type database struct {
 	collation string
 	tables    []*tableCopy
-	triggers  []object // defined on the staged tables
-	objects   []object // routines, views and events
+	triggers  []object        // defined on the staged tables
+	objects   []object        // routines, views and events
+	entries   []catalog.Entry // everything that the original database contains
 }
 
 func (d *database) result() DatabaseResult {
@@ -58,11 +59,11 @@ func (l *DatabaseLoader) read(ctx context.Context, source *tableSource, schema s
 	if err := table.Exec(ctx, source.conn, "USE "+sqltext.Name(schema)); err != nil {
 		return nil, fmt.Errorf("read database %s: %w", schema, err)
 	}
-	entries, err := catalog.List(ctx, source.conn, catalog.Scope{Schema: schema}, catalog.Contents...)
+	d.entries, err = catalog.List(ctx, source.conn, catalog.Scope{Schema: schema}, catalog.Contents...)
 	if err != nil {
 		return nil, fmt.Errorf("read database %s: %w", schema, err)
 	}
-	for _, e := range entries { // in this list, tables come before all other objects
+	for _, e := range d.entries { // in this list, tables come before all other objects
 		if e.Schema = schema; e.Kind == catalog.Table {
 			err = l.readTable(ctx, source, d, e.Qualified())
 		} else {
@@ -107,7 +108,7 @@ func (l *DatabaseLoader) readObject(ctx context.Context, source *tableSource, d 
 	if err != nil && !errors.Is(err, catalog.ErrUnrepresentable) {
 		return err
 	}
-	if e.Schema != l.into && qualifiesWith(o.Tokens(), schema) {
+	if e.Schema != l.into && qualifiesWith(o.Tokens(), schema, d.namesakeColumns(e.Schema)) {
 		return hint.Add(fmt.Errorf("the %v refers to %s by name, so its copy would use the original database", e.ID, e.Schema),
 			"restore the database under its own name, or restore single tables with --table")
 	}
@@ -133,15 +134,37 @@ func (o *object) moveToStagedTable(name string, tables []*tableCopy) bool {
 	return true
 }
 
+// namesakeColumns returns the columns of the table that has the same name as its database, in lower
+// case. The form name.column refers to such a column and not to the database. The result omits
+// columns that are named like an object of the database, because that form is then ambiguous.
+func (d *database) namesakeColumns(schema string) map[string]bool {
+	columns := map[string]bool{}
+	for _, t := range d.tables {
+		if t.final.Name == schema {
+			for _, c := range t.source.Columns {
+				columns[strings.ToLower(c.Name)] = true
+			}
+		}
+	}
+	for _, e := range d.entries {
+		delete(columns, strings.ToLower(e.Name))
+	}
+	return columns
+}
+
 // qualifiesWith reports whether a statement may contain a name that is qualified with the given
-// schema. It also searches strings that could be executed as prepared statements.
-func qualifiesWith(tokens sqltext.Tokens, schema string) bool {
+// schema. It also searches strings that could be executed as prepared statements. For the last
+// argument, see database.namesakeColumns.
+func qualifiesWith(tokens sqltext.Tokens, schema string, columns map[string]bool) bool {
 	dynamic := slices.ContainsFunc(tokens, func(t sqltext.Token) bool { return t.Is("prepare") })
 	for i, t := range tokens {
 		if t.IsName() && strings.EqualFold(t.Value(), schema) && tokens.Is(i+1, ".") {
-			return true
+			isColumn := columns[strings.ToLower(tokens.At(i+2).Value())] || len(columns) > 0 && tokens.Is(i+2, "*") && tokens.Is(i-1, "select", ",")
+			if !isColumn || tokens.Is(i+3, ".", "(") {
+				return true
+			}
 		}
-		if dynamic && t.Kind == sqltext.String && qualifiesWith(sqltext.Tokenize(t.Value(), sqltext.Mode{}), schema) {
+		if dynamic && t.Kind == sqltext.String && qualifiesWith(sqltext.Tokenize(t.Value(), sqltext.Mode{}), schema, columns) {
 			return true
 		}
 	}

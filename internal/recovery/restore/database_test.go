@@ -2,7 +2,10 @@ package restore
 
 import (
 	"database/sql"
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -25,6 +28,7 @@ var shopObjects = []string{
 	"CREATE FUNCTION twice(n INT) RETURNS INT DETERMINISTIC COMMENT 'é' RETURN n * 2 + LENGTH('👍') - 4",
 	"CREATE TRIGGER a BEFORE INSERT ON orders FOR EACH ROW SET NEW.n = twice(NEW.n)",
 	"CREATE TRIGGER shop.b BEFORE INSERT ON shop.orders FOR EACH ROW PRECEDES a SET NEW.n = NEW.n + 1",
+	"CREATE TABLE shop (id INT PRIMARY KEY)", "CREATE VIEW namesake AS SELECT id FROM shop",
 	"CREATE VIEW z AS SELECT twice(n) AS n, 'é👍' AS s FROM orders", "CREATE SQL SECURITY INVOKER VIEW y AS SELECT * FROM z",
 	"SET sql_mode = 'ANSI_QUOTES,NO_BACKSLASH_ESCAPES', time_zone = '+08:00'", "SET NAMES latin1",
 	"CREATE FUNCTION \"on\"() RETURNS TEXT DETERMINISTIC RETURN '\xe9\\'", "CREATE VIEW latin AS SELECT '\xe9' AS s",
@@ -114,6 +118,7 @@ func TestRestoreDatabaseReportsWhyItFails(t *testing.T) {
 		{"DROP DATABASE a", "there was no database a", ""},
 		{"CREATE DATABASE b; CREATE TABLE b.mine (id INT)", "not empty", "b mine"},
 		{"CREATE PROCEDURE a.p() DELETE FROM a.t", "refers to a by name", ""},
+		{"CREATE TABLE a.a (t INT); CREATE PROCEDURE a.p() DELETE FROM a.t", "refers to a by name", ""},
 		{"CREATE PROCEDURE a.p() PREPARE s FROM 'DELETE FROM `a`.t'", "refers to a by name", ""},
 		{"SET NAMES latin1; CREATE PROCEDURE a.p() DO 1; SET NAMES utf8mb4; ALTER PROCEDURE a.p COMMENT '中'", "latin1 cannot represent", "b t"},
 		{"SET time_zone = '+00:07'; INSERT INTO a.t (at) VALUES ('2026-01-01')", "cannot be copied exactly", ""},
@@ -128,5 +133,22 @@ func TestRestoreDatabaseReportsWhyItFails(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), c.message) || remaining != c.remaining {
 			t.Errorf("%s: got %v with %q remaining", c.setup, err, remaining)
 		}
+	}
+}
+
+// A server starts although the file of a table is missing, as it does without the key of a table.
+func TestUnreadableTablesAreReported(t *testing.T) {
+	s, conn := serverWithSession(t)
+	run(t, conn, "CREATE DATABASE a", "CREATE TABLE a.lost (id INT PRIMARY KEY)", "CREATE TABLE a.discarded (id INT PRIMARY KEY)",
+		"ALTER TABLE a.discarded DISCARD TABLESPACE")
+	if err := checkReadable(t.Context(), s); err != nil {
+		t.Fatal(err)
+	}
+	file := filepath.Join(queryText(t, conn, "SELECT @@datadir"), "a", "lost.ibd")
+	if err := errors.Join(s.Shutdown(t.Context()), os.Remove(file), s.Start(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	if err := checkReadable(t.Context(), s); !errors.Is(err, errUnreadable) || !strings.Contains(err.Error(), ": a.lost: ") {
+		t.Errorf("got %v", err)
 	}
 }

@@ -31,7 +31,7 @@ type Options struct {
 	Moment  archive.Moment
 	Keys    archive.Keys
 	// AllowInexact permits a restore whose data lacks the row repairs that a consistency check has
-	// made; see archive.Repair.
+	// made (see archive.Repair), or that contains unreadable tables.
 	AllowInexact bool
 	// Backup, if set, is the ID of the only full backup to use.
 	Backup string

@@ -1,0 +1,62 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/hint"
+)
+
+const (
+	// maxUnreadable limits how many tables an error names.
+	maxUnreadable = 10
+	// codeTablespaceDiscarded is the error for a table after DISCARD TABLESPACE. Such a table was
+	// unreadable in the old cluster too.
+	codeTablespaceDiscarded = 1814
+)
+
+var errUnreadable = errors.New("restored tables cannot be read")
+
+// checkReadable returns errUnreadable if the restored server cannot read one of its tables. The checksum
+// of a backup proves that the files are intact, but a server also starts if it cannot open some of
+// them, for example without the key of an encrypted table.
+func checkReadable(ctx context.Context, s *mysqld.Server) error {
+	conn, end, err := s.Session(ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
+	tables, err := catalog.List(ctx, conn, catalog.Scope{Except: catalog.SystemSchemas}, catalog.Table)
+	if err != nil {
+		return fmt.Errorf("check the restored tables: %w", err)
+	}
+	var names []string
+	var first error
+	for _, t := range tables {
+		switch _, err := table.Strings(ctx, conn, "SELECT 1 FROM "+t.Qualified().Quoted()+" LIMIT 1"); {
+		case err == nil, wire.HasCode(err, codeTablespaceDiscarded):
+		case !wire.IsServerError(err):
+			return fmt.Errorf("check the restored table %v: %w", t.Qualified(), err)
+		default:
+			if names = append(names, t.Qualified().String()); first == nil {
+				first = err
+			}
+		}
+	}
+	if first == nil {
+		return nil
+	}
+	list := strings.Join(names[:min(len(names), maxUnreadable)], ", ")
+	if len(names) > maxUnreadable {
+		list += fmt.Sprintf(" and %d more", len(names)-maxUnreadable)
+	}
+	return hint.Add(fmt.Errorf("%w: %s: %w", errUnreadable, list, first),
+		"for encrypted tables, install the keyring of the member that made the full backup, and repeat the command; "+
+			"--allow-inexact completes the restore although these tables are unreadable")
+}
