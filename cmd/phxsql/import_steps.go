@@ -24,9 +24,11 @@ replication continues. The command can be repeated after an interruption.
 If the account may not make the source read-only, do that first: with the read_only parameter of a
 hosted service, or with 'phxsql read-only on' for a PhxSQL cluster.
 
-The cut-over first waits for a comparison of all rows, unless one has run since the last table DDL;
---accept not_compared does not wait. It is refused while the import is paused, the replication lag is
-high, rows differ, or accounts would be locked out; see 'phxsql import status'.`,
+The cut-over first compares all rows, while the source still accepts writes. With --accept
+earlier_comparison, and if the source is a cluster, a comparison since the last table DDL counts;
+--accept not_compared does not wait at all. A table that is missing, differs or cannot be compared
+blocks the cut-over until --accept names it, as DB.TABLE. The cut-over is also refused while the import
+is paused, the replication lag is high, or accounts would be locked out; see 'phxsql import status'.`,
 		Args: noArgs,
 	}, io.out, func(ctx context.Context, c *api.Client, _ []string) (api.FollowResult, error) {
 		return migrate.Finish(ctx, c, req, func(compared *api.FollowCompared) {
@@ -35,7 +37,7 @@ high, rows differ, or accounts would be locked out; see 'phxsql import status'.`
 		})
 	}, renderFinished)
 	cmd.Flags().BoolVar(&req.Force, "force", false, "cut over even if rows differ or the source is unreachable; transactions that have not arrived are lost")
-	cmd.Flags().StringSliceVar(&req.Accept, "accept", nil, "checks to waive, by the names that 'phxsql import status' prints")
+	cmd.Flags().StringSliceVar(&req.Accept, "accept", nil, "checks to waive and tables to accept, by the names that a refusal prints")
 	return cmd
 }
 

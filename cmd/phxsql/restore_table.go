@@ -15,6 +15,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 	"github.com/spf13/cobra"
 
+	"github.com/phxsql/phxsql/internal/mysql/endpoint"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/hint"
@@ -117,10 +118,12 @@ func (t *restoreTable) validate(dir string) error {
 	return nil
 }
 
-func (t *restoreTable) account(io stdio) (c *mysql.Config, err error) {
-	c = mysqlConfig(t.user, withMySQLPort(t.to), "preferred")
-	c.Passwd, err = t.password.read(io.in)
-	return c, err
+func (t *restoreTable) account(io stdio) (*mysql.Config, error) {
+	password, err := t.password.read(io.in)
+	if err != nil {
+		return nil, err
+	}
+	return endpoint.Endpoint{Addrs: []string{withMySQLPort(t.to)}, User: t.user, Password: password}.Config()
 }
 
 func (t *restoreTable) tableRestore(io stdio) (*partialRestore, error) {

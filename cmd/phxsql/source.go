@@ -6,12 +6,10 @@ import (
 	"net"
 	"os"
 	"strings"
-	"time"
-
-	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/migration/importer"
 	"github.com/phxsql/phxsql/internal/migration/migrate"
+	"github.com/phxsql/phxsql/internal/mysql/endpoint"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/pki"
 	"github.com/phxsql/phxsql/internal/platform/textfile"
@@ -35,34 +33,31 @@ func (f *sourceFlags) resolve(ctx context.Context, io stdio, flag string) (s mig
 	for i, a := range addrs {
 		addrs[i] = withMySQLPort(a)
 	}
-	c := mysqlConfig(f.address[:at], addrs[0], f.tls)
-	s = migrate.NewSource(c, addrs[1:])
+	e := endpoint.Endpoint{Addrs: addrs, User: f.address[:at], TLS: endpoint.TLSMode(f.tls)}
 	if f.ca != "" {
-		if s.CA, err = textfile.Read(f.ca); err != nil {
+		if e.CA, err = textfile.Read(f.ca); err != nil {
 			return s, fmt.Errorf("read --tls-ca: %w", err)
 		}
-		c.TLSConfig = ""
-		if c.TLS, err = pki.SignedBy([]byte(s.CA)); err != nil {
+		if _, err = pki.SignedBy([]byte(e.CA)); err != nil {
 			return s, hint.Usage("--tls-ca "+f.ca+": "+err.Error(),
 				"specify the ca.pem in the source server's data directory; a cluster's is in mysqld/data of each node")
 		}
 	}
-	if c.Passwd, err = f.password.read(io.in); err != nil || c.Passwd != "" {
+	if e.Password, err = f.readPassword(ctx, io, e); err != nil {
 		return s, err
 	}
-	if text, ok := os.LookupEnv(importer.PasswordVariable); ok {
-		c.Passwd = text
-		return s, nil
-	}
-	c.Passwd, err = askPassword(ctx, io, "password of "+c.User+" at "+c.Addr+": ")
-	return s, err
+	return migrate.NewSource(e)
 }
 
-// mysqlConfig returns the settings for a connection to a MySQL server, without the password.
-func mysqlConfig(user, addr, tlsMode string) *mysql.Config {
-	c := mysql.NewConfig()
-	c.User, c.Net, c.Addr, c.TLSConfig, c.Timeout = user, "tcp", addr, tlsMode, 10*time.Second
-	return c
+// readPassword returns the password from the flags, the environment or a prompt.
+func (f *sourceFlags) readPassword(ctx context.Context, io stdio, e endpoint.Endpoint) (string, error) {
+	if password, err := f.password.read(io.in); err != nil || password != "" {
+		return password, err
+	}
+	if password, ok := os.LookupEnv(importer.PasswordVariable); ok {
+		return password, nil
+	}
+	return askPassword(ctx, io, "password of "+e.User+" at "+e.Addrs[0]+": ")
 }
 
 // withMySQLPort adds the default port of MySQL to an address that has none.

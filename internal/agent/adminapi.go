@@ -87,6 +87,7 @@ func (a *Agent) adminHandlers() []apiserver.Handler {
 		apiserver.Handle(api.VerifyBackup, a.backups.VerifyBackup),
 
 		apiserver.HandleResource(api.GetFollowStatus, a.replicator.FollowStatus),
+		apiserver.Handle(api.CheckFollow, a.replicator.CheckFollow),
 		apiserver.Handle(api.StartFollow, a.replicator.StartFollow),
 		apiserver.Handle(api.FinishFollow, a.replicator.FinishFollow),
 		apiserver.Handle(api.ResumeFollow, a.replicator.ResumeFollow),

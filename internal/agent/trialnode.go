@@ -4,15 +4,13 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"database/sql"
 	"fmt"
 	"log/slog"
 	"strings"
 	"time"
 
-	"github.com/go-sql-driver/mysql"
-
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/mysql/endpoint"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
@@ -60,17 +58,18 @@ func awaitTrialWrite(ctx context.Context, node *Agent) error {
 
 func trialWrite(ctx context.Context, node *Agent) error {
 	name := "trial_" + strings.ToLower(rand.Text()[:16])
-	c := mysql.NewConfig()
-	c.User, c.Passwd = name, rand.Text()+"a1!" // the suffix satisfies password policies
-	c.Net, c.Addr, c.TLSConfig, c.Logger = "tcp", node.listeners.rw.Addr().String(), "preferred", &mysql.NopLogger{}
-	if err := node.db.Accounts.Create(ctx, c.User, c.Passwd); err != nil {
-		return err
-	}
-	connector, err := mysql.NewConnector(c)
+	password := rand.Text() + "a1!" // the suffix satisfies password policies
+	c, err := endpoint.Endpoint{Addrs: []string{node.listeners.rw.Addr().String()}, User: name, Password: password}.Config()
 	if err != nil {
 		return err
 	}
-	db := sql.OpenDB(connector)
+	if err := node.db.Accounts.Create(ctx, name, password); err != nil {
+		return err
+	}
+	db, err := endpoint.Open(c)
+	if err != nil {
+		return err
+	}
 	defer db.Close()
 	for _, q := range []string{"CREATE DATABASE " + name,
 		"CREATE TABLE " + name + ".t (id INT PRIMARY KEY)", "INSERT INTO " + name + ".t VALUES (1)", "COMMIT"} {

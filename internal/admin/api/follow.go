@@ -26,6 +26,8 @@ type FollowStart struct {
 	// CA is the PEM certificate of the authority that signed the source server's certificate. If CA
 	// is set, the server must use TLS with a certificate from that authority.
 	CA string `json:"ca,omitempty"`
+	// TLS is the TLS mode if CA is not set: preferred (the default), true, skip-verify or false.
+	TLS string `json:"tls,omitempty"`
 	// GTIDs is the set of transactions that the cluster already has, if the source uses GTIDs.
 	// Otherwise File and Position are the start of the first missing transaction.
 	GTIDs    string `json:"gtids,omitempty"`
@@ -198,6 +200,17 @@ func (c *FollowCompared) AllDifferences() []RowDifference {
 	return list
 }
 
+// FollowCheck asks whether the leader can replicate from a source server. For the account and the
+// TLS settings, see FollowStart.
+type FollowCheck struct {
+	Addrs    []string `json:"addrs"` // host:port; the first address that responds is used
+	User     string   `json:"user"`
+	Password string   `json:"password"`
+	CA       string   `json:"ca,omitempty"`
+	TLS      string   `json:"tls,omitempty"`
+	By       string   `json:"by,omitempty"`
+}
+
 // NotCompared is the name of the error that is returned if a cut-over is requested before the rows
 // have been compared. The caller should retry later, or list this name in FollowFinish.Accept to
 // skip the comparison.
@@ -208,7 +221,8 @@ type FollowFinish struct {
 	// Force performs the cut-over even if rows differ. It also allows a cut-over without contacting
 	// the source server, in case that server is lost or was made read-only by other means.
 	Force bool `json:"force,omitempty"`
-	// Accept is a list of safety checks that the cut-over skips, by name.
+	// Accept is a list of safety checks that the cut-over skips, by name. It also names the objects,
+	// as schema.name, that may be missing, different or not compared.
 	Accept []string `json:"accept,omitempty"`
 	By     string   `json:"by,omitempty"`
 }
@@ -271,6 +285,17 @@ func (r *FollowStart) check() error {
 
 func (r *FollowStart) logAttrs() []any {
 	return []any{telemetry.KeyFrom, r.Address(), telemetry.KeyGTIDs, r.GTIDs, telemetry.KeyFile, r.File, telemetry.KeyUser, r.By}
+}
+
+func (r *FollowCheck) check() error {
+	if len(r.Addrs) == 0 || len(r.Addrs) > 1+maxOthers || r.User == "" {
+		return BadRequest("bad_source", "no valid source server is specified", "specify its addresses and an account")
+	}
+	return checkBy(r.By)
+}
+
+func (r *FollowCheck) logAttrs() []any {
+	return []any{telemetry.KeyFrom, r.Addrs, telemetry.KeyUser, r.By}
 }
 
 func (r *FollowFinish) check() error { return checkBy(r.By) }

@@ -230,6 +230,10 @@ var (
 	// GetFollowStatus returns the state of an import, without waiting for other nodes.
 	GetFollowStatus = resource[FollowStatus]("/v1/follow", AccessLook, statusTimeout,
 		Route{Summary: "The state of an import"})
+	// CheckFollow tests whether the leader can read the current end of a source server's binary log,
+	// and changes nothing. Only the field Problem of the result is set, if the leader cannot.
+	CheckFollow = post[FollowCheck, FollowStatus]("/v1/follow/check", AccessMembers, changeTimeout,
+		Route{Summary: "Test the leader's connection to a source server", LogMessage: "import check requested"})
 	// StartFollow starts replication from a source server. It returns once the leader is reading
 	// the source's binary log from the given position.
 	StartFollow = post[FollowStart, FollowStatus]("/v1/follow/start", AccessMembers, changeTimeout,

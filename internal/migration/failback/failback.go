@@ -18,6 +18,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/migration/importer"
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
+	"github.com/phxsql/phxsql/internal/mysql/endpoint"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -48,12 +49,12 @@ type Server struct {
 // Open connects to the server.
 func Open(ctx context.Context, c *mysql.Config) (*Server, error) {
 	c = c.Clone()
-	c.Logger, c.InterpolateParams = &mysql.NopLogger{}, true
-	connector, err := mysql.NewConnector(c)
+	c.InterpolateParams = true
+	db, err := endpoint.Open(c)
 	if err != nil {
-		return nil, fmt.Errorf("connect to %s: %w", c.Addr, err)
+		return nil, err
 	}
-	s := &Server{db: sql.OpenDB(connector)}
+	s := &Server{db: db}
 	err = s.db.QueryRowContext(ctx, "SELECT @@GLOBAL.server_uuid, @@GLOBAL.version, @@GLOBAL.gtid_mode = 'ON', @@GLOBAL.super_read_only").
 		Scan(&s.About.UUID, &s.About.Version, &s.About.GTIDs, &s.ReadOnly)
 	if err == nil {

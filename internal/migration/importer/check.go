@@ -27,6 +27,8 @@ type Facts struct {
 	// Try enables a trial run, which creates the source's definitions in scratch schemas of the
 	// cluster.
 	Try bool
+	// Findings are the results of checks that the cluster has run itself.
+	Findings []Finding
 }
 
 // checker is the state of one check.
@@ -59,11 +61,14 @@ var checks = []struct {
 	{"ascii columns", (*checker).asciiColumns},
 	{"spatial reference systems", (*checker).referenceSystems},
 	{"foreign keys", (*checker).foreignKeys},
+	{"cascades", (*checker).cascades},
 	{"the filter", (*checker).selection},
 	{"stored programs", (*checker).storedPrograms},
 	{"accounts", (*checker).accounts},
 	{"the MySQL series", (*checker).engine},
 	{"options", (*checker).options},
+	{"new sessions", (*checker).sessions},
+	{"time zones", (*checker).timeZones},
 	{"letter case", (*checker).letterCase},
 	{"long transactions", (*checker).longTransactions},
 	{"XA transactions", (*checker).preparedTransactions},
@@ -107,6 +112,7 @@ func Check(ctx context.Context, source *Source, to *Cluster, facts Facts) (Repor
 			return r, fmt.Errorf("check %s: %w", l.what, err)
 		}
 	}
+	r.add(facts.Findings...)
 	r.sort()
 	return r, nil
 }

@@ -21,6 +21,10 @@ var ignoredOptions = []string{
 	"default_table_encryption", "innodb_default_row_format", "lower_case_table_names",
 }
 
+// renamedOptions maps the names of variables in MySQL 5.7 to their current names. Some releases
+// have both.
+var renamedOptions = map[string]string{"tx_isolation": "transaction_isolation", "tx_read_only": "transaction_read_only"}
+
 // options compares the source's and the cluster's values of the server options that affect query
 // results.
 func (c *checker) options(context.Context) error {
@@ -29,23 +33,23 @@ func (c *checker) options(context.Context) error {
 	}
 	var differ, set []string
 	for name, theirs := range c.source.variables {
+		name = cmp.Or(renamedOptions[name], name)
 		ours, known := c.variables[name]
-		if _, common := mysqld.CommonOption(name); !common || !known || slices.Contains(ignoredOptions, name) || sameValue(name, theirs, ours) {
+		_, common := mysqld.CommonOption(name)
+		if !common && !slices.Contains(sessionOptions, name) || !known || slices.Contains(ignoredOptions, name) || sameValue(name, theirs, ours) {
 			continue
 		}
 		differ = append(differ, fmt.Sprintf("%s: %q on the source server, %q in the cluster", name, theirs, ours))
 		set = append(set, "mysqld."+name+" "+shellQuote(withoutRemovedModes(name, theirs)))
 	}
-	slices.Sort(differ)
-	slices.Sort(set)
+	differ, set = slices.Compact(slices.Sorted(slices.Values(differ))), slices.Compact(slices.Sorted(slices.Values(set)))
 	if len(set) > 0 {
 		c.report.add(Finding{
-			Name: "options", Severity: Warning, What: "options that change what statements store or return",
+			Name: "options", Severity: Warning, What: "options that change what statements store or return, or when they time out",
 			Do: "if applications depend on them: phxsql config set " + strings.Join(set, " "),
 		}.withObjects(differ))
 	}
 	c.maxAllowedPacket()
-	c.timeZones()
 	if c.variables["local_infile"] == "OFF" {
 		c.report.add(Finding{Name: "local_infile", Severity: Blocker, What: "the cluster does not allow LOAD DATA LOCAL, with which rows are copied",
 			Do: "phxsql config set mysqld.local_infile ON"})
@@ -87,23 +91,6 @@ func (c *checker) maxAllowedPacket() {
 			Name: "max_allowed_packet", Severity: Warning,
 			What: fmt.Sprintf("max_allowed_packet is %s on the source server and %s in the cluster: larger rows cannot be copied", display.Size(theirs), display.Size(ours)),
 			Do:   fmt.Sprintf("phxsql config set mysqld.max_allowed_packet %d", theirs),
-		})
-	}
-}
-
-// timeZones compares the system time zones.
-func (c *checker) timeZones() {
-	theirs, ours := c.source.variables, c.variables
-	if theirs["time_zone"] == "SYSTEM" && ours["time_zone"] == "SYSTEM" && theirs["system_time_zone"] != ours["system_time_zone"] {
-		weight := Warning
-		if slices.ContainsFunc(c.objects, func(o Object) bool { return o.Kind == catalog.Event && o.TimeZone == "SYSTEM" }) {
-			weight = Blocker
-		}
-		c.report.add(Finding{
-			Name: "time_zone", Severity: weight,
-			What: fmt.Sprintf("the time zone is %s on the source server and %s in the cluster: NOW() and TIMESTAMP columns show different times, and event schedules and TIMESTAMP defaults in replicated DDL shift",
-				theirs["system_time_zone"], ours["system_time_zone"]),
-			Do: "phxsql config set engine.time_zone ZONE, with the zone of the source server's machine, such as Asia/Shanghai",
 		})
 	}
 }

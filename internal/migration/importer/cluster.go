@@ -9,6 +9,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/migration/acl"
+	"github.com/phxsql/phxsql/internal/mysql/endpoint"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/hint"
@@ -22,14 +23,13 @@ type Cluster struct {
 // OpenCluster creates a connection pool for the cluster. It does not connect yet.
 func OpenCluster(c *mysql.Config) (*Cluster, error) {
 	c = c.Clone()
-	c.Logger = &mysql.NopLogger{} // disable the driver's log, because the driver also returns each error that it logs
-	c.MaxAllowedPacket = 0        // use the server's value
+	c.MaxAllowedPacket = 0 // use the server's value
 	c.InterpolateParams, c.ParseTime = true, false
-	connector, err := mysql.NewConnector(c)
+	db, err := endpoint.Open(c)
 	if err != nil {
-		return nil, fmt.Errorf("prepare connections to the cluster: %w", err)
+		return nil, err
 	}
-	return &Cluster{sql.OpenDB(connector)}, nil
+	return &Cluster{db}, nil
 }
 
 // Close closes all connections.

@@ -25,6 +25,9 @@ type View struct {
 	Here  *sql.Conn
 	// Source supplies the filter that selects the tables to compare.
 	Source *Source
+	// Stopped means that writes have stopped on both servers, so that tables without snapshots can
+	// be compared too.
+	Stopped bool
 }
 
 // Comparison compares all selected rows of the source server with a replica, chunk by chunk. Each
@@ -36,17 +39,29 @@ type Comparison struct {
 	// Rows and Tables count the rows and tables compared so far. The field About is the estimated
 	// total number of rows.
 	Rows, About, Tables int64
-	// Differ holds the chunks that differ. The comparison ends early once there are MaxDiffer such
-	// chunks.
+	// Differ holds the chunks that differ, up to maxDiffer. A table with further differences is
+	// listed in Skipped.
 	Differ []Difference
-	// Skipped are tables that cannot be compared, with the reasons.
-	Skipped []string
+	// Skipped are the tables that were not compared in full.
+	Skipped []Skip
 
 	remaining []catalog.TableStatus
 	listed    bool
 	cursor    table.Range // the key range that remains to be compared in the current table, which is remaining[0]
 	failures  int         // consecutive failures at this cursor
 }
+
+// Skip describes a table that was not compared in full.
+type Skip struct {
+	Table table.Name
+	Why   string
+	Rows  int64 // the estimated size of the table
+	// Permanent means that another attempt cannot succeed, even after writes have stopped.
+	Permanent bool
+}
+
+// String returns the table's name and the reason.
+func (s Skip) String() string { return s.Table.String() + ": " + s.Why }
 
 // Difference describes a chunk that differs.
 type Difference struct {
@@ -62,8 +77,8 @@ type Difference struct {
 }
 
 const (
-	// MaxDiffer is the number of differing chunks that ends a comparison.
-	MaxDiffer = 20
+	// maxDiffer limits the differing chunks that a comparison keeps.
+	maxDiffer = 20
 	// maxKeys limits how many differing rows are listed for a chunk. maxKeyText limits the length
 	// of each listed key value.
 	maxKeys, maxKeyText = 5, 40
@@ -157,7 +172,7 @@ func (c *Comparison) Next(ctx context.Context, v View) (rows int64, more bool, e
 			return 0, true, err
 		}
 	}
-	if len(c.remaining) == 0 || len(c.Differ) >= MaxDiffer {
+	if len(c.remaining) == 0 {
 		return 0, false, nil
 	}
 	current := c.remaining[0]
@@ -168,8 +183,7 @@ func (c *Comparison) Next(ctx context.Context, v View) (rows int64, more bool, e
 	if err == nil || len(c.remaining) == 0 || c.remaining[0] != current {
 		c.failures = 0
 	} else if c.failures++; c.failures >= maxCompareFailures && ctx.Err() == nil {
-		c.skip(c.remaining[0].Table, err.Error())
-		c.nextTable()
+		c.skip(Skip{Why: err.Error()})
 	}
 	c.Rows += rows
 	return rows, len(c.remaining) > 0, err
@@ -193,8 +207,11 @@ func (c *Comparison) List(ctx context.Context, v View) (err error) {
 	return nil
 }
 
-func (c *Comparison) skip(t table.Name, why string) {
-	c.Skipped = append(c.Skipped, t.String()+": "+why)
+// skip records that the current table is not compared in full, and advances to the next table.
+func (c *Comparison) skip(s Skip) {
+	s.Table, s.Rows = c.remaining[0].Table, c.remaining[0].Rows
+	c.Skipped = append(c.Skipped, s)
+	c.nextTable()
 }
 
 // nextTable advances to the next table.
@@ -207,8 +224,8 @@ func (c *Comparison) compareNextChunk(ctx context.Context, v View, current catal
 	definition, chunk, err := table.NextChunk(ctx, v.There, current.Table, c.cursor, chunkRows(current.RowLength, maxCompared))
 	switch {
 	case errors.Is(err, table.ErrNoChunkKey):
-		c.skip(current.Table, err.Error())
-		fallthrough
+		c.skip(Skip{Why: err.Error(), Permanent: true})
+		return 0, nil
 	case errors.Is(err, table.ErrNotFound):
 		c.nextTable()
 		return 0, nil
@@ -222,11 +239,14 @@ func (c *Comparison) compareNextChunk(ctx context.Context, v View, current catal
 	}
 	switch {
 	case d.Rows == 0 && d.What == "":
-	case !current.IsInnoDB():
-		c.skip(current.Table, "it differs, but a "+current.Engine+" table has no snapshot, so concurrent writes can be the cause")
-		c.nextTable()
+	case !current.IsInnoDB() && !v.Stopped:
+		c.skip(Skip{Why: "it differs, but a " + current.Engine + " table has no snapshot, so concurrent writes can be the cause"})
 		return rows, nil
-	case !slices.ContainsFunc(c.Differ, d.sameChunk):
+	case slices.ContainsFunc(c.Differ, d.sameChunk):
+	case len(c.Differ) >= maxDiffer:
+		c.skip(Skip{Why: "it has more differences than are listed"})
+		return rows, nil
+	default:
 		c.Differ = append(c.Differ, d)
 	}
 	if c.cursor = chunk.Rest(); chunk.Through == nil || d.What != "" {

@@ -39,7 +39,7 @@ func TestOnlyConfirmedDifferencesAreReported(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return View{there, here, from}
+		return View{There: there, Here: here, Source: from}
 	}
 	compareAll := func(c *Comparison, v View) {
 		t.Helper()

@@ -57,7 +57,7 @@ var edgeCaseSchema = []string{
 // settings.
 var expectedFindings = map[string]Severity{
 	"binlog_row_image": Blocker, "not_innodb": Blocker, "no_primary_key": Warning, "removed_functions": Warning, "localhost": Warning, "fewer_privileges": Warning,
-	"options": Warning, "max_allowed_packet": Warning, "no_gtids": Note,
+	"options": Warning, "max_allowed_packet": Warning, "no_gtids": Note, "time_zone": Blocker,
 }
 
 // runCheck checks the source server as an import does, and returns the findings by name.
@@ -79,7 +79,7 @@ func runCheck(t *testing.T, from *Source, to *Cluster, facts Facts) map[string]F
 
 func startEdgeCaseSource(t *testing.T) *sourceServer {
 	t.Helper()
-	old := startSource(t, "--gtid-mode=OFF", "--binlog-row-image=MINIMAL", "--group-concat-max-len=4711")
+	old := startSource(t, "--gtid-mode=OFF", "--binlog-row-image=MINIMAL", "--group-concat-max-len=4711", "--default-time-zone=+08:17")
 	queries := edgeCaseSchema
 	for i, q := range queries { // a view must be created after the view that it reads
 		if strings.HasPrefix(q, "CREATE VIEW shop.a_view") {

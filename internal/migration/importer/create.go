@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
@@ -175,7 +176,7 @@ func (m *objectCreator) createSchema(ctx context.Context, conn *sql.Conn, o Obje
 // the source server.
 func replace(ctx context.Context, conn *sql.Conn, o Object) error {
 	if o.Kind == catalog.Table {
-		o.Text = withoutLocations(o)
+		o.Text = rewrite.WithoutLocations(o.Text, sqltext.Mode{})
 	}
 	o.SQLMode = withoutRemovedModes("sql_mode", o.SQLMode)
 	var extra []string

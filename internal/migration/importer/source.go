@@ -13,6 +13,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/migration/filter"
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
+	"github.com/phxsql/phxsql/internal/mysql/endpoint"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -33,6 +34,7 @@ func IsSystemSchema(name string) bool { return slices.Contains(migrated.Except, 
 // Source is the source server of a migration.
 type Source struct {
 	db      *sql.DB
+	config  *mysql.Config
 	address string
 	Version Version
 	// variables are the server's global variables.
@@ -51,15 +53,14 @@ func (o *Source) Select(f filter.Filter) {
 // OpenSource connects to the source server.
 func OpenSource(ctx context.Context, c *mysql.Config) (*Source, error) {
 	c = c.Clone()
-	c.Logger = &mysql.NopLogger{} // disable the driver's log, because the driver also returns each error that it logs
-	c.MaxAllowedPacket = 0        // use the server's value
-	c.InterpolateParams = true    // avoid prepared statements, so that rows arrive as text, which can be forwarded unchanged
+	c.MaxAllowedPacket = 0     // use the server's value
+	c.InterpolateParams = true // avoid prepared statements, so that rows arrive as text, which can be forwarded unchanged
 	c.ParseTime = false
-	connector, err := mysql.NewConnector(c)
+	db, err := endpoint.Open(c)
 	if err != nil {
-		return nil, fmt.Errorf("prepare connections to the source server: %w", err)
+		return nil, err
 	}
-	o := &Source{db: sql.OpenDB(connector), address: c.Addr}
+	o := &Source{db: db, config: c, address: c.Addr}
 	if err := o.readServerInfo(ctx); err != nil {
 		return nil, errors.Join(err, o.Close())
 	}

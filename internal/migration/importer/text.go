@@ -51,22 +51,6 @@ func references(o Object) (names []table.Name) {
 	return names
 }
 
-// withoutLocations returns a table's definition without the clauses that refer to files and
-// connections of the source server.
-func withoutLocations(o Object) string {
-	s, e := o.Tokens(), sqltext.Editor{Text: o.Text}
-	for i := range s {
-		value := max(s.Skip(i, "data", "directory", "="), s.Skip(i, "index", "directory", "="), s.Skip(i, "connection", "="))
-		switch {
-		case value > i && s.At(value).Kind == sqltext.String:
-			e.Remove(s[i : value+1])
-		case s.Is(i, "tablespace") && s.At(i+1).Kind == sqltext.Quoted:
-			e.Remove(s[i:max(s.Skip(i+2, "storage", "disk"), s.Skip(i+2, "storage", "memory"))])
-		}
-	}
-	return e.String()
-}
-
 // unsupportedFunctions are built-in functions that were removed from MySQL, or that read files on
 // the server.
 var unsupportedFunctions = strings.Fields(`

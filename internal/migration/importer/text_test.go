@@ -25,13 +25,6 @@ func TestParseAndCompareVersions(t *testing.T) {
 	}
 }
 
-func TestTablespaceAndDirectoryClausesAreRemoved(t *testing.T) {
-	const text = "CREATE TABLE `t` (\n  `a` int\n) /*!50100 TABLESPACE `x``y` */ ENGINE=InnoDB DATA DIRECTORY='/mnt/a''b/' COMMENT='c CONNECTION=''x'''"
-	if got := withoutLocations(Object{Text: text}); got != "CREATE TABLE `t` (\n  `a` int\n) /*!50100 */ ENGINE=InnoDB COMMENT='c CONNECTION=''x'''" {
-		t.Error(got)
-	}
-}
-
 // Inserting and deleting rows does not change the checksum of a definition.
 func TestDefinitionChecksumIgnoresAutoIncrement(t *testing.T) {
 	table := func(text string) string {

@@ -15,42 +15,59 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/migration/acl"
 	"github.com/phxsql/phxsql/internal/migration/importer"
+	"github.com/phxsql/phxsql/internal/mysql/endpoint"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/retry"
-	"github.com/phxsql/phxsql/internal/platform/socket"
 )
 
 // Source specifies the server or cluster to replicate from.
 type Source struct {
-	Config *mysql.Config
-	CA     string   // PEM certificate of the CA that signed the server's certificate; if empty, the server is not verified
-	Others []string // addresses of the other members, if the source is a cluster
+	Config   *mysql.Config
+	endpoint endpoint.Endpoint // for the cluster's members, which connect in the same way as the command
 }
 
-// NewSource returns a source that connects to the first address that answers.
-func NewSource(config *mysql.Config, others []string) Source {
-	if len(others) > 0 {
-		config.DialFunc = dialFirst(append([]string{config.Addr}, others...))
-	}
-	return Source{Config: config, Others: others}
+// NewSource returns the source at an endpoint.
+func NewSource(e endpoint.Endpoint) (Source, error) {
+	config, err := e.Config()
+	return Source{config, e}, err
 }
 
 // startReplication fills in the source and the start position in req, and sends the request to the
 // cluster.
 func (s Source) startReplication(ctx context.Context, c *api.Client, at importer.Position, req api.FollowStart) (api.FollowStatus, error) {
-	host, port, err := net.SplitHostPort(s.Config.Addr)
+	e := s.endpoint
+	host, port, err := net.SplitHostPort(e.Addrs[0])
 	if err != nil {
 		return api.FollowStatus{}, err
 	}
 	if req.Port, err = strconv.Atoi(port); err != nil {
 		return api.FollowStatus{}, hint.Usage(fmt.Sprintf("%q is not a port number", port), "")
 	}
-	req.Host, req.User, req.Password = host, s.Config.User, s.Config.Passwd
-	req.CA, req.Others, req.By = s.CA, s.Others, c.By
+	req.Host, req.User, req.Password = host, e.User, e.Password
+	req.CA, req.Others, req.By = e.CA, e.Addrs[1:], c.By
+	if e.TLS != endpoint.TLSPreferred { // omit the default, because earlier releases reject the field
+		req.TLS = string(e.TLS)
+	}
 	if req.GTIDs = at.GTIDs; at.GTIDs == "" {
 		req.File, req.Position = at.File, at.Offset
 	}
 	return api.StartFollow.Call(ctx, c, req)
+}
+
+// checkFromLeader lets the cluster's leader connect to the source, and returns the resulting
+// findings.
+func (s Source) checkFromLeader(ctx context.Context, c *api.Client) []importer.Finding {
+	e := s.endpoint
+	st, err := api.CheckFollow.Call(ctx, c, api.FollowCheck{Addrs: e.Addrs, User: e.User, Password: e.Password, CA: e.CA, TLS: string(e.TLS), By: c.By})
+	switch {
+	case err != nil:
+		return []importer.Finding{{Name: "leader_unchecked", Severity: importer.Note,
+			What: "the leader's connection to the source server was not tested: " + err.Error(), Do: "make sure that every member reaches the source server"}}
+	case st.Problem != nil:
+		return []importer.Finding{{Name: st.Problem.Name, Severity: importer.Blocker,
+			What: "the cluster's leader cannot replicate from the source server: " + st.Problem.Reason, Do: st.Problem.Hint}}
+	}
+	return nil
 }
 
 // importAccount is a temporary administrator account in the cluster. The account exists only while
@@ -68,9 +85,10 @@ func withTarget(ctx context.Context, c *api.Client, f func(*importer.Cluster) er
 	if err := createImportAccount(ctx, c, password); err != nil {
 		return err
 	}
-	config := mysql.NewConfig()
-	config.User, config.Passwd, config.TLSConfig, config.Timeout = importAccount, password, "preferred", 10*time.Second
-	config.Net, config.Addr, config.DialFunc = "tcp", "cluster", dialMembers(st.Members)
+	config, err := endpoint.Endpoint{Addrs: memberAddrs(st.Members), User: importAccount, Password: password}.Config()
+	if err != nil {
+		return err
+	}
 	to, err := importer.OpenCluster(config)
 	if err != nil {
 		return err
@@ -122,9 +140,8 @@ func refuseReplicating(ctx context.Context, c *api.Client) error {
 	return err
 }
 
-// dialMembers returns a dial function that connects to the first member that answers. It tries the
-// master first.
-func dialMembers(members []api.MemberStatus) func(context.Context, string, string) (net.Conn, error) {
+// memberAddrs returns the read-write addresses of the members, with the master's address first.
+func memberAddrs(members []api.MemberStatus) []string {
 	var addrs []string
 	for _, m := range members {
 		if m.Master {
@@ -133,16 +150,5 @@ func dialMembers(members []api.MemberStatus) func(context.Context, string, strin
 			addrs = append(addrs, m.RWAddr)
 		}
 	}
-	return dialFirst(addrs)
-}
-
-// dialTimeout is the connection timeout for one address. A timeout is needed because a powered-off
-// machine never answers, not even to refuse the connection.
-const dialTimeout = 3 * time.Second
-
-// dialFirst connects to the first address that answers.
-func dialFirst(addrs []string) func(context.Context, string, string) (net.Conn, error) {
-	return func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return socket.DialFirst(ctx, &net.Dialer{Timeout: dialTimeout}, addrs...)
-	}
+	return addrs
 }

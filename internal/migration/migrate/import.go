@@ -143,6 +143,9 @@ func (i *Import) facts(ctx context.Context, c *api.Client) (importer.Facts, erro
 			f.Members = append(f.Members, host)
 		}
 	}
+	if err == nil && !i.CopyOnly {
+		f.Findings = i.Source.checkFromLeader(ctx, c)
+	}
 	return f, err
 }
 

@@ -31,7 +31,7 @@ func (a *sourceAccount) login(st State) (login, error) {
 	}
 	all := st.Addrs()
 	n := int(a.addrOffset.Load()) % len(all)
-	return login{slices.Concat(all[n:], all[:n]), st.User, string(password), st.CA}, nil
+	return login{Addrs: slices.Concat(all[n:], all[:n]), User: st.User, Password: string(password), TLS: st.TLS, CA: st.CA}, nil
 }
 
 // reseal re-encrypts the source account's password after a rotation of the cluster secret. This is

@@ -127,7 +127,7 @@ func (m *mirror) withSessions(ctx context.Context, creds login, src *source, do 
 		return fmt.Errorf("read the source server's accounts: %w", err)
 	}
 	s.local, s.job = own, acl.Job{Cluster: own, Execute: m.executeAccount, ID: imported.ID, Copied: imported.Accounts,
-		Password: creds.password, Replicated: s.cluster}
+		Password: creds.Password, Replicated: s.cluster}
 	if s.job.ID == "" { // replication was started without a copy
 		s.job.ID = "replication"
 	}

@@ -55,17 +55,32 @@ func (a *alterations) since(t time.Time) func(table.Name) bool {
 }
 
 // comparesRows reports whether a cut-over requires that all rows have been compared.
-func (c *cutover) comparesRows(accept []string) bool {
-	return c.o.Audit().Enabled && !slices.Contains(accept, api.NotCompared)
+func comparesRows(accept []string) bool { return !slices.Contains(accept, api.NotCompared) }
+
+// remainingTables returns a predicate that selects the tables for which the last complete
+// comparison proves nothing, because it skipped them or because they were altered after it started.
+// Tables that the operator has accepted are excluded. If no table remains, the predicate is nil.
+func (c *cutover) remainingTables(st State) func(table.Name) bool {
+	altered, skipped := c.altered.since(c.comparison.coveredFrom(st)), map[table.Name]bool{}
+	for _, s := range c.comparison.skippedTables() {
+		if !slices.Contains(st.Accept, s.Table.String()) {
+			skipped[s.Table] = true
+		}
+	}
+	if altered == nil && len(skipped) == 0 {
+		return nil
+	}
+	return func(n table.Name) bool {
+		return skipped[n] || altered != nil && altered(n) && !slices.Contains(st.Accept, n.String())
+	}
 }
 
-// compareAltered compares the rows of the tables that were altered after the last complete
-// comparison started. Writes on the source must have stopped, and this node's server must have
-// applied every write. The returned notices name the tables that were skipped.
-func (c *cutover) compareAltered(ctx context.Context, st State) ([]api.Problem, error) {
-	rows := importer.Comparison{Only: c.altered.since(c.comparison.coveredFrom(st))}
-	if rows.Only == nil || st.Force || !c.comparesRows(st.Accept) {
-		return nil, nil
+// compareRemaining compares the rows of the tables that remainingTables selects. Writes on the
+// source must have stopped, and this node's server must have applied every write.
+func (c *cutover) compareRemaining(ctx context.Context, st State) error {
+	rows := importer.Comparison{Only: c.remainingTables(st)}
+	if rows.Only == nil || st.Force || !comparesRows(st.Accept) {
+		return nil
 	}
 	limited, cancel := context.WithTimeout(ctx, finalCompareTimeout)
 	defer cancel()
@@ -78,17 +93,17 @@ func (c *cutover) compareAltered(ctx context.Context, st State) ([]api.Problem, 
 	})
 	switch {
 	case len(rows.Differ) > 0:
-		return nil, errRowsDiffer([]string{rows.Differ[0].String()})
+		_, err = rowsDiffer.judge(differingRows([]api.RowDifference{rows.Differ[0].Report()}), nil)
 	case rows.About > maxFinalCompareRows, err != nil && limited.Err() != nil:
-		return nil, api.Refused(api.NotCompared,
-			"table definitions or the leader changed during the cut-over, and comparing the rows again would stop writes for too long",
-			"repeat the command while no DDL runs on the source")
+		err = api.Refused(api.NotCompared,
+			"tables were altered or skipped, or the leader changed, and comparing their rows would stop writes for too long",
+			"repeat the command while no DDL runs on the source; 'phxsql import status' lists skipped tables, which --accept can name")
 	case err != nil:
-		return nil, fmt.Errorf("compare the altered tables: %w", err)
-	case len(rows.Skipped) > 0:
-		return []api.Problem{notice(api.NotCompared, "not compared with the source", rows.Skipped, "compare these tables yourself")}, nil
+		err = fmt.Errorf("compare the altered and skipped tables: %w", err)
+	default:
+		_, err = tablesSkipped.judge(skippedRows(rows.Skipped), nil)
 	}
-	return nil, nil
+	return err
 }
 
 // withStoppedSource calls f with snapshots of both servers. Writes must have stopped on both.
@@ -113,5 +128,5 @@ func (c *cutover) withStoppedSource(ctx context.Context, st State, f func(import
 		return err
 	}
 	defer end()
-	return f(importer.View{There: reader, Here: local, Source: src})
+	return f(importer.View{There: reader, Here: local, Source: src, Stopped: true})
 }

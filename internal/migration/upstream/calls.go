@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/migration/filter"
-	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/endpoint"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -40,6 +40,7 @@ func (f *Replicator) register() {
 	peers.Handle(f.o.Peers, callResume, f.onResume)
 	peers.Handle(f.o.Peers, callFailure, f.applier.onFailure)
 	peers.Handle(f.o.Peers, callReach, f.onReach)
+	peers.Handle(f.o.Peers, callCheck, f.onCheck)
 	f.mirror.registerAccounts()
 }
 
@@ -74,7 +75,7 @@ func (f *Replicator) onStart(ctx context.Context, _ paxos.NodeID, req api.Follow
 		return 0, err
 	}
 	st := State{Host: req.Host, Port: req.Port, User: req.User, Password: sealed, CA: req.CA, Others: req.Others, GTIDs: req.GTIDs, File: req.File,
-		Position: max(4, req.Position)}
+		Position: max(4, req.Position), TLS: endpoint.TLSMode(req.TLS)}
 	st.Filter = filter.Filter{Include: req.Include, Exclude: req.Exclude}
 	if err := st.Filter.Validate(); err != nil {
 		return 0, api.BadRequest("bad_filter", err.Error(), "a pattern is db or db.table, where * matches any characters")
@@ -82,7 +83,7 @@ func (f *Replicator) onStart(ctx context.Context, _ paxos.NodeID, req api.Follow
 	if i := slices.IndexFunc(st.Addrs(), f.o.Own); i >= 0 {
 		return 0, api.Refused("own_member", st.Addrs()[i]+" is a port of this cluster", "specify the other server")
 	}
-	a, err := f.probeSource(ctx, st, &req)
+	a, err := f.probeSource(ctx, &st, &req)
 	if err != nil {
 		return 0, err
 	}
@@ -112,9 +113,10 @@ func (f *Replicator) onStart(ctx context.Context, _ paxos.NodeID, req api.Follow
 	})
 }
 
-// probeSource verifies that the source's binary log can be read from the required position.
-func (f *Replicator) probeSource(ctx context.Context, st State, req *api.FollowStart) (sourceInfo, error) {
-	creds := login{st.Addrs(), st.User, req.Password, req.CA}
+// probeSource verifies that the source's binary log can be read from the required position, and
+// sets st.Anchor.
+func (f *Replicator) probeSource(ctx context.Context, st *State, req *api.FollowStart) (sourceInfo, error) {
+	creds := login{Addrs: st.Addrs(), User: st.User, Password: req.Password, TLS: st.TLS, CA: st.CA}
 	refused := func(err error) error {
 		return api.Refused("source_refuses", err.Error(),
 			"the leader must reach the server, with an account that has REPLICATION SLAVE and REPLICATION CLIENT").Because(err)
@@ -132,25 +134,18 @@ func (f *Replicator) probeSource(ctx context.Context, st State, req *api.FollowS
 		return a, err
 	}
 	if req.Back {
-		if err := f.checkNoErrantTransactions(ctx, st, src); err != nil {
+		if err := f.checkNoErrantTransactions(ctx, *st, src); err != nil {
 			return a, err
 		}
 	}
-	st.UUID, st.Numbers = a.uuid, newUUID().String()
-	r, err := f.dump(ctx, st, creds, src)
+	trial := *st
+	trial.UUID, trial.Numbers = a.uuid, newUUID().String()
+	r, err := f.dump(ctx, trial, creds, src)
 	if err == nil {
 		defer r.conn.Close() //nolint:errcheck // the connection was only used as a probe
 		_ = r.conn.SetDeadline(time.Now().Add(dialTimeout))
-		for range 2 { // if the position is unreadable, the server sends an error instead of one of the first two events
-			var h binlog.Header
-			var head []byte
-			if h, head, err = r.events.header(); err == nil {
-				_, err = r.event(h, head, false)
-			}
-			if err != nil {
-				break
-			}
-		}
+		err = r.readStart()
+		st.Anchor = r.anchor()
 	}
 	if errors.Is(err, ErrPurged) {
 		return a, api.Refused("source_purged", err.Error(), "increase the binary log retention on the source, and run the import again")

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -50,6 +49,8 @@ type comparison struct {
 	inherited []api.RowDifference // differences that an earlier leader found; reported until this comparison ends
 	rechecked notify.Broadcast    // signaled after the known differences have been compared again; a goroutine requests that recheck by waiting for the signal
 
+	skipped []importer.Skip // the tables that the last complete pass did not compare in full
+
 	began    time.Time // the start of the running pass; zero between passes
 	covered  time.Time // start time of the last complete pass over all rows
 	demanded time.Time // a complete comparison that starts after this time is required; set by the demand method
@@ -75,6 +76,13 @@ func (c *comparison) coveredFrom(st State) time.Time {
 		return time.Time{}
 	}
 	return c.covered
+}
+
+// skippedTables returns the tables that the last complete pass did not compare in full.
+func (c *comparison) skippedTables() []importer.Skip {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.skipped
 }
 
 // urgent reports whether the demand method has requested a comparison that is not complete yet.
@@ -121,7 +129,7 @@ func (c *comparison) begin(st State, inherited []api.RowDifference) {
 	if !c.source.sameSource(st) {
 		c.source, c.rows, c.inherited, c.status = st, importer.Comparison{}, inherited, api.FollowCompared{}
 		c.status.SetDifferences(inherited)
-		c.began, c.covered = time.Time{}, time.Time{}
+		c.began, c.covered, c.skipped = time.Time{}, time.Time{}, nil
 	}
 }
 
@@ -135,7 +143,11 @@ func (c *comparison) publish(done bool, problem error) {
 		s.Problem = rowdata.Message(problem.Error())
 	}
 	if done {
-		s.Skipped, s.Done, c.inherited = rowdata.Messages(c.rows.Skipped), time.Now().UTC(), nil
+		c.skipped, s.Done, c.inherited = c.rows.Skipped, time.Now().UTC(), nil
+		s.Skipped = nil
+		for _, skip := range c.skipped[:min(len(c.skipped), maxSkipped)] {
+			s.Skipped = append(s.Skipped, rowdata.Message(skip.String()))
+		}
 		c.covered, c.began = c.began, time.Time{}
 	}
 	list := slices.Clone(c.inherited)
@@ -157,7 +169,7 @@ func (c *comparison) finishRecheck() {
 
 // recheck requests another comparison of the rows that are known to differ, and returns the
 // differences that remain.
-func (c *comparison) recheck(ctx context.Context, st State) []string {
+func (c *comparison) recheck(ctx context.Context, st State) []api.RowDifference {
 	status := c.compared(st)
 	if status == nil || len(status.Differ) == 0 {
 		return nil
@@ -172,7 +184,7 @@ func (c *comparison) recheck(ctx context.Context, st State) []string {
 	if status = c.compared(st); status == nil {
 		return nil
 	}
-	return status.Differ
+	return status.Differences
 }
 
 // comparer compares rows during replication.
@@ -237,11 +249,10 @@ func (c *comparer) run(ctx context.Context, creds login) {
 }
 
 func openImporterSource(ctx context.Context, creds login) (*importer.Source, error) {
-	c, err := creds.config()
+	c, err := creds.Config()
 	if err != nil {
 		return nil, err
 	}
-	c.ReadTimeout = 0 // no timeout, because computing a checksum can take a long time
 	return importer.OpenSource(ctx, c)
 }
 
@@ -392,20 +403,3 @@ func (f *Replicator) announcedDifferences(st State) []api.RowDifference {
 	}
 	return nil
 }
-
-// checkRowsMatch refuses the cut-over while rows are known to differ.
-func (c *cutover) checkRowsMatch(ctx context.Context, st State) error {
-	differ := c.comparison.recheck(ctx, st)
-	if len(differ) == 0 {
-		return nil
-	}
-	return errRowsDiffer(differ)
-}
-
-func errRowsDiffer(differ []string) error {
-	return api.Refused("rows_differ", "rows differ between the cluster and the source server: "+strings.Join(differ, ", "),
-		recopyHint+", or cut over anyway: 'phxsql import finish --force'")
-}
-
-// recopyHint is the remedy for rows that differ.
-const recopyHint = "run 'phxsql import abort', then the same 'phxsql import' again, which copies only what differs"

@@ -1,9 +1,11 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/migration/filter"
@@ -32,6 +34,10 @@ func (d definition) String() string {
 	}
 	return text
 }
+
+// object returns the name with which the operator accepts a difference in d. A part of a table is
+// accepted with that table.
+func (d definition) object() string { return d.schema + "." + cmp.Or(d.table, d.name) }
 
 // tablePartsQueries list the columns and indexes of all tables.
 var tablePartsQueries = []string{
@@ -72,51 +78,67 @@ func readDefinitions(ctx context.Context, s table.Session, selected filter.Filte
 // the cluster. Columns and indexes are reported only for tables that exist on both sides. Other
 // objects are reported only if the cluster lacks them, because the cluster may have additional
 // objects of its own.
-func differingDefinitions(source, cluster map[definition]bool) (differ []string) {
+func differingDefinitions(source, cluster map[definition]bool) (differ []mismatch) {
 	shared := func(d definition) bool {
 		t := definition{"table", d.schema, d.table, ""}
 		return source[t] && cluster[t]
 	}
 	for d := range source {
 		if !cluster[d] && (d.table == "" || d.name == "" || shared(d)) {
-			differ = append(differ, d.String()+" is missing")
+			differ = append(differ, mismatch{d.object(), d.String() + " is missing"})
 		}
 	}
 	for d := range cluster {
 		if !source[d] && shared(d) {
-			differ = append(differ, d.String()+" is not on the source")
+			differ = append(differ, mismatch{d.object(), d.String() + " is not on the source"})
 		}
 	}
-	slices.Sort(differ)
+	slices.SortFunc(differ, compareMismatches)
 	return differ
 }
 
-// compareDefinitions returns a notice if object definitions differ between the source and the
-// cluster. It compares twice, because the cluster may not have applied the source's latest DDL yet.
-func (c *cutover) compareDefinitions(ctx context.Context, st State) []api.Problem {
+func compareMismatches(a, b mismatch) int { return cmp.Compare(a.text, b.text) }
+
+const (
+	// definitionRounds is how many consecutive comparisons must show a difference. One is not
+	// enough, because DDL can run on the source between the reads of the two servers.
+	definitionRounds = 3
+	// catchUpTimeout limits how long a round waits for the source's latest transactions.
+	catchUpTimeout = 2 * time.Second
+	// definitionsUnread is the name of the refusal if definitions cannot be read, and accepts that.
+	definitionsUnread = "definitions_unread"
+)
+
+// checkDefinitions refuses the cut-over if object definitions differ between the source and the
+// cluster.
+func (c *cutover) checkDefinitions(ctx context.Context, st State, accept []string) ([]api.Problem, error) {
 	differ, err := c.diffDefinitions(ctx, st)
-	if err == nil && len(differ) > 0 {
-		var again []string
+	for round := 1; round < definitionRounds && err == nil && len(differ) > 0; round++ {
+		var again []mismatch
 		again, err = c.diffDefinitions(ctx, st)
-		differ = slices.DeleteFunc(differ, func(d string) bool { _, found := slices.BinarySearch(again, d); return !found })
+		differ = slices.DeleteFunc(differ, func(m mismatch) bool {
+			_, found := slices.BinarySearchFunc(again, m, compareMismatches)
+			return !found
+		})
 	}
-	switch {
-	case err != nil:
-		return []api.Problem{{Name: "definitions_unread", Reason: "definitions were not compared with the source: " + err.Error(),
-			Hint: "compare them with mysqldump --no-data"}}
-	case len(differ) > 0:
-		return []api.Problem{notice("definitions_differ", "definitions differ from the source", differ, "run the missing DDL in the cluster")}
+	if err == nil {
+		return definitionsDiffer.judge(differ, accept)
 	}
-	return nil
+	reason := "definitions were not compared with the source: " + err.Error()
+	if slices.Contains(accept, definitionsUnread) {
+		return []api.Problem{{Name: definitionsUnread, Reason: reason, Hint: "compare them with mysqldump --no-data"}}, nil
+	}
+	return nil, api.Refused(definitionsUnread, reason,
+		"repeat the command, or cut over anyway: 'phxsql import finish --accept "+definitionsUnread+"'").Because(err)
 }
 
-func (c *cutover) diffDefinitions(ctx context.Context, st State) (differ []string, err error) {
+func (c *cutover) diffDefinitions(ctx context.Context, st State) (differ []mismatch, err error) {
 	err = c.mirror.withNewConn(ctx, st, func(ctx context.Context, s *mirrorSessions) error {
 		source, err := readDefinitions(ctx, s.source, st.Filter)
 		if err != nil {
 			return err
 		}
-		if err := c.awaitApplied(ctx, readyTimeout, c.voidedAt()); err != nil {
+		if err := c.catchUp(ctx, st); err != nil {
 			return err
 		}
 		cluster, err := readDefinitions(ctx, s.local, st.Filter)
@@ -124,4 +146,20 @@ func (c *cutover) diffDefinitions(ctx context.Context, st State) (differ []strin
 		return err
 	})
 	return differ, err
+}
+
+// catchUp waits until this node's server has applied what the source has committed so far.
+func (c *cutover) catchUp(ctx context.Context, st State) error {
+	err := c.account.withSource(st, func(src *source) error {
+		last, err := src.end(ctx)
+		if err == nil {
+			// Ignore a timeout: under constant load, some transaction may always be in flight.
+			_ = await(ctx, catchUpTimeout, func() bool { return c.logContains(st, last, c.stream.Load()) })
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return c.awaitApplied(ctx, readyTimeout, c.voidedAt())
 }

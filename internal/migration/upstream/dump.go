@@ -24,6 +24,8 @@ const (
 	// unlikely to collide with the ID of a real server, and it differs from the IDs that PhxSQL
 	// uses for replication within the cluster.
 	replicaID = 1<<32 - 4
+
+	codeCannotSendBinlog = 1236 // ER_SOURCE_FATAL_ERROR_READING_BINLOG
 )
 
 // ErrPurged means that the source has purged the binary log at the required position.
@@ -35,10 +37,14 @@ type dumpStart struct {
 	executed *gtid.Set // if nil, file and position are used
 	file     string
 	position uint64
+	probe    bool // the dump runs beside the replication stream, which it must not displace
 }
 
 // startDump requests the binary log. The server then streams its events.
 func startDump(c *client.Conn, at dumpStart, uuid gtid.UUID) error {
+	if at.probe {
+		uuid = newUUID() // the source ends any other dump with the same UUID
+	}
 	for _, sql := range []string{
 		fmt.Sprintf("SET @master_heartbeat_period = %d, @source_heartbeat_period = %[1]d", heartbeatPeriod.Nanoseconds()),
 		"SET @master_binlog_checksum = 'NONE', @source_binlog_checksum = 'NONE'", // tells the source that this client supports checksums, but does not require them; see readRotate
@@ -50,9 +56,11 @@ func startDump(c *client.Conn, at dumpStart, uuid gtid.UUID) error {
 	}
 	le := binary.LittleEndian
 	id := le.AppendUint32(nil, replicaID)
-	register := append(id, make([]byte, 13)...) // zero bytes for host, user, password, port, rank and source ID
-	if err := c.Do(append([]byte{wire.ComRegisterReplica}, register...)); err != nil {
-		return fmt.Errorf("register as a replica: %w", err)
+	if !at.probe {
+		register := append(id, make([]byte, 13)...) // zero bytes for host, user, password, port, rank and source ID
+		if err := c.Do(append([]byte{wire.ComRegisterReplica}, register...)); err != nil {
+			return fmt.Errorf("register as a replica: %w", err)
+		}
 	}
 	if at.executed == nil {
 		if at.position > 1<<32-1 {
@@ -95,7 +103,7 @@ func (p *packetReader) next() error {
 		return fmt.Errorf("read binary log: %w", err)
 	}
 	if e, ok := wire.ParseError(append(mark[:], rest...)); ok {
-		if e.Code == 1236 && (strings.Contains(e.Message, "purged") || strings.Contains(e.Message, "Could not find first log")) {
+		if e.Code == codeCannotSendBinlog && (strings.Contains(e.Message, "purged") || strings.Contains(e.Message, "Could not find first log")) {
 			return fmt.Errorf("read binary log: %w: %w", ErrPurged, e)
 		}
 		return fmt.Errorf("read binary log: %w", e)

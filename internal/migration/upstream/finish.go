@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -47,16 +48,21 @@ type Ended struct {
 // cutover checks and performs the cut-over on the leader.
 type cutover struct {
 	*node
-	account    *sourceAccount
-	comparison *comparison
-	mirror     *mirror
-	progress   *progress
-	status     func() *api.FollowStatus
-	altered    alterations
+	account      *sourceAccount
+	comparison   *comparison
+	mirror       *mirror
+	progress     *progress
+	status       func() *api.FollowStatus
+	verifyAnchor func(context.Context, State, *source) error
+	altered      alterations
+	stream       atomic.Pointer[stream] // the latest stream; nil until this node has connected to the source
 
 	mu        sync.Mutex
 	demanded  time.Time // the cut-over requires a row comparison that started after this time
 	requested time.Time // when a cut-over was last refused because the comparison was incomplete
+	// firstAttempt and lastAttempt are when the current series of requests for a cut-over began, and
+	// when it was last continued; see attemptsWithin.
+	firstAttempt, lastAttempt time.Time
 }
 
 // takeOver performs the cut-over: it stops writes on the source, waits until this node's server has
@@ -72,16 +78,14 @@ func (c *cutover) takeOver(ctx context.Context, st State, r *stream, src *source
 		}
 	}()
 	stopped, err := c.drain(ctx, st, r, src, done)
-	var skipped []api.Problem
 	if err == nil {
-		skipped, err = c.compareAltered(ctx, st)
+		err = c.compareRemaining(ctx, st)
 	}
 	var h handover
 	if err == nil {
 		h, err = c.mirror.synchronize(ctx, st, stopped)
 	}
 	if err == nil {
-		h.notices = append(h.notices, skipped...)
 		err = c.conclude(ctx, st, stopped, h)
 	}
 	switch {
@@ -127,7 +131,8 @@ func (c *cutover) drain(ctx context.Context, st State, r *stream, src *source, d
 
 // isUnreachable reports whether an error means that the source did not answer.
 func isUnreachable(err error) bool {
-	return !wire.IsServerError(err) && !errors.As(err, new(*api.Error)) && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, errNotChosen)
+	return !wire.IsServerError(err) && !errors.As(err, new(*api.Error)) && !errors.Is(err, context.DeadlineExceeded) &&
+		!errors.Is(err, errNotChosen) && !errors.Is(err, errLogReset)
 }
 
 // awaitLastTransaction makes the source read-only, and waits until the cluster's log has the
@@ -142,11 +147,16 @@ func (c *cutover) awaitLastTransaction(ctx context.Context, st State, r *stream,
 	if st.Force && (st.ReadOnly || err != nil) { // in a forced cut-over, rely on the operator to have stopped the applications
 		begun := time.Now()
 		err := await(ctx, idleTimeout, func() bool { return r.idleSince(begun) })
-		_ = c.progress.pollSource(ctx, src) // record the source's GTID set; if the source still accepts writes, the set shows which transactions the cluster lacks
+		_, _ = c.progress.pollSource(ctx, src) // record the source's GTID set; if the source still accepts writes, the set shows which transactions the cluster lacks
 		a, queryErr := src.info(ctx)
 		return queryErr == nil && a.readOnly, wrapWaitError(err)
 	}
 	if err != nil {
+		return false, err
+	}
+	if err := c.verifyAnchor(ctx, st, src); errors.Is(err, errLogReset) {
+		return false, hint.Add(err, recopyHint)
+	} else if err != nil {
 		return false, err
 	}
 	last, err := src.end(ctx)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -25,9 +26,15 @@ const (
 	// source is still writable during these checks.
 	readyTimeout = 10 * time.Second
 	// fewRows is the number of rows that can be compared in about a second. For the use of fewRows
-	// and repeatedWithin, see cutover.requireComparison.
+	// and repeatedWithin, see cutover.comparisonStart.
 	fewRows        = 100_000
 	repeatedWithin = 15 * time.Second
+	// attemptsWithin is the longest gap between two requests that belong to the same series of
+	// attempts. An operator who corrects the cause of a refusal does not wait for all rows again.
+	attemptsWithin = 10 * time.Minute
+	// acceptEarlierComparison is the name with which the operator lets a comparison count although it
+	// began before the first attempt.
+	acceptEarlierComparison = "earlier_comparison"
 )
 
 // FinishFollow performs the cut-over.
@@ -66,13 +73,10 @@ func (c *cutover) onFinish(ctx context.Context, _ paxos.NodeID, req api.FollowFi
 	}
 	var notices []api.Problem
 	if !req.Force {
-		if err := c.checkReady(ctx, st, req.Accept); err != nil {
+		var err error
+		if notices, err = c.check(ctx, st, req.Accept); err != nil {
 			return 0, err
 		}
-		if err := c.mirror.checkAccounts(ctx, st, req.Accept); err != nil {
-			return 0, err
-		}
-		notices = c.compareDefinitions(ctx, st)
 	}
 	readOnly, hadReadOnly, err := c.fencing(ctx, st, req.Force)
 	if err != nil && !req.Force {
@@ -119,9 +123,37 @@ func (c *cutover) fencing(ctx context.Context, st State, force bool) (readOnly, 
 	return readOnly, hadReadOnly, err
 }
 
-// checkReady refuses a cut-over that would fail or would keep clients waiting. The source stays
-// writable during the check.
-func (c *cutover) checkReady(ctx context.Context, st State, accept []string) error {
+// check runs the checks that precede a cut-over, while the source stays writable. It returns
+// notices about the mismatches that the operator has accepted.
+func (c *cutover) check(ctx context.Context, st State, accept []string) ([]api.Problem, error) {
+	err := c.account.withSource(st, func(src *source) error { return c.verifyAnchor(ctx, st, src) })
+	if errors.Is(err, errLogReset) { // checkReady reports a source that does not answer
+		return nil, api.Refused("source_reset", err.Error(), recopyHint)
+	}
+	if err := c.checkReady(ctx); err != nil {
+		return nil, err
+	}
+	if comparesRows(accept) {
+		if err := c.requireComparison(ctx, st, accept); err != nil {
+			return nil, err
+		}
+	}
+	if p := c.paused(); p != nil {
+		return nil, errPaused(p)
+	}
+	rows, err := c.checkRows(ctx, st, accept)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.mirror.checkAccounts(ctx, st, accept); err != nil {
+		return nil, err
+	}
+	definitions, err := c.checkDefinitions(ctx, st, accept)
+	return append(rows, definitions...), err
+}
+
+// checkReady refuses a cut-over that would fail or would keep clients waiting.
+func (c *cutover) checkReady(ctx context.Context) error {
 	err := await(ctx, readyTimeout, func() bool { now := c.status(); return now == nil || now.Connected || c.paused() != nil })
 	if err == nil && c.o.Behind() <= maxUnapplied {
 		err = c.awaitApplied(ctx, readyTimeout, c.voidedAt())
@@ -129,6 +161,9 @@ func (c *cutover) checkReady(ctx context.Context, st State, accept []string) err
 	switch now, p := c.status(), c.paused(); {
 	case p != nil:
 		return errPaused(p)
+	case now != nil && !now.Connected && now.Problem != nil:
+		return api.Refused("not_connected", "the leader is not connected to the source: "+now.Problem.Reason,
+			now.Problem.Hint+"; if the source is lost, use --force")
 	case now == nil || !now.Connected:
 		return api.Refused("not_connected", "the leader is not connected to the source", "see 'phxsql import status'; if the source is lost, use --force")
 	case err != nil || time.Duration(now.Lag) > maxLag || now.Unapplied > maxUnapplied:
@@ -136,38 +171,40 @@ func (c *cutover) checkReady(ctx context.Context, st State, accept []string) err
 			now.Unapplied),
 			"repeat the command when 'phxsql import status' shows a small lag")
 	}
-	if err := c.canServe(); err != nil {
-		return err
+	return c.canServe()
+}
+
+// comparisonStart returns the time after which a comparison must have started to count for a
+// request that arrives now. That is at least the time of the last table DDL.
+//
+// A plain MySQL server can change rows without logging them, so the comparison must also be newer
+// than the first of the operator's attempts. For a source with fewer than fewRows rows, it must be
+// newer than this request. A request that is refused for an incomplete comparison can be repeated
+// within the duration repeatedWithin. It then keeps its start time, so that continual DDL cannot
+// postpone the cut-over forever.
+func (c *cutover) comparisonStart(now time.Time, status *api.FollowCompared, mayBeUnlogged bool) time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if now.Sub(c.lastAttempt) > attemptsWithin {
+		c.firstAttempt = now
 	}
-	if c.comparesRows(accept) {
-		if err := c.requireComparison(ctx, st); err != nil {
-			return err
-		}
+	if c.lastAttempt = now; now.Sub(c.requested) <= repeatedWithin {
+		return c.demanded
 	}
-	if p := c.paused(); p != nil {
-		return errPaused(p)
+	switch c.demanded = c.altered.last(); {
+	case status != nil && !status.Done.IsZero() && status.RowsTotal < fewRows:
+		c.demanded = now
+	case mayBeUnlogged && c.firstAttempt.After(c.demanded):
+		c.demanded = c.firstAttempt
 	}
-	return c.checkRowsMatch(ctx, st)
+	return c.demanded
 }
 
 // requireComparison waits for a complete comparison of all rows, and refuses the cut-over if no
 // comparison finishes in time.
-//
-// A comparison counts only if it started after the last table DDL. If an earlier comparison showed
-// that the source has fewer than fewRows rows, a new comparison must start after this request. A
-// refused request can be repeated within the duration repeatedWithin. The repeated request keeps
-// the start time that the refused request required, so that continual DDL cannot postpone the
-// cut-over forever.
-func (c *cutover) requireComparison(ctx context.Context, st State) error {
-	status := c.comparison.compared(st)
-	c.mu.Lock()
-	if time.Since(c.requested) > repeatedWithin {
-		if c.demanded = c.altered.last(); status != nil && !status.Done.IsZero() && status.RowsTotal < fewRows {
-			c.demanded = time.Now()
-		}
-	}
-	since := c.demanded
-	c.mu.Unlock()
+func (c *cutover) requireComparison(ctx context.Context, st State, accept []string) error {
+	mayBeUnlogged := !c.stream.Load().readsCluster() && !slices.Contains(accept, acceptEarlierComparison)
+	since := c.comparisonStart(time.Now(), c.comparison.compared(st), mayBeUnlogged)
 	c.comparison.demand(since)
 	err := await(ctx, readyTimeout, func() bool { return c.comparison.coveredFrom(st).After(since) || c.paused() != nil })
 	c.mu.Lock()

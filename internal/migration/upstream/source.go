@@ -4,15 +4,13 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"net"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/go-sql-driver/mysql"
-
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/mysql/endpoint"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -30,41 +28,20 @@ const (
 // source is an SQL connection to the source server, separate from the binary log dump.
 type source struct{ db *sql.DB }
 
-// config returns the driver configuration for SQL connections.
-func (l login) config() (*mysql.Config, error) {
-	c := mysql.NewConfig()
-	c.User, c.Passwd, c.Net, c.Addr = l.user, l.password, "tcp", l.addrs[0]
-	c.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) { return l.connect(ctx) }
-	c.Timeout, c.ReadTimeout, c.TLSConfig = dialTimeout, 2*lockTimeout, "preferred"
-	c.Logger = nopLogger{} // disable the driver's log, because the driver also returns each error that it logs
-	if l.ca != "" {
-		var err error
-		if c.TLS, err = l.tls(); err != nil {
-			return nil, err
-		}
-		c.TLSConfig = ""
-	}
-	return c, nil
-}
-
 // openSource returns a source that connects on its first query.
 func openSource(creds login) (*source, error) {
-	c, err := creds.config()
+	c, err := creds.Config()
 	if err != nil {
 		return nil, err
 	}
-	connector, err := mysql.NewConnector(c)
+	c.ReadTimeout = 2 * lockTimeout
+	db, err := endpoint.Open(c)
 	if err != nil {
-		return nil, fmt.Errorf("connect to %s: %w", creds.addrs[0], err)
+		return nil, err
 	}
-	db := sql.OpenDB(connector)
 	db.SetMaxOpenConns(1)
 	return &source{db}, nil
 }
-
-type nopLogger struct{}
-
-func (nopLogger) Print(...any) {}
 
 func (s *source) close() { _ = s.db.Close() }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/migration/filter"
+	"github.com/phxsql/phxsql/internal/mysql/endpoint"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -20,6 +21,8 @@ type State struct {
 	User     string `json:"user"`
 	Password []byte `json:"password"`     // encrypted with the cluster secret
 	CA       string `json:"ca,omitempty"` // PEM of the CA that signed the source's certificate
+	// TLS is the TLS mode for connections to the source.
+	TLS endpoint.TLSMode `json:"tls,omitempty"`
 	// Others holds the host:port addresses of the source's other members, if the source is a
 	// cluster. The leader can replicate from any of them.
 	Others []string `json:"others,omitempty"`
@@ -35,6 +38,9 @@ type State struct {
 	Position uint64 `json:"position,omitempty"`
 	UUID     string `json:"uuid,omitempty"`
 	Numbers  string `json:"numbers,omitempty"`
+
+	// Anchor identifies the source's binary log at the start of the import.
+	Anchor anchor `json:"anchor,omitzero"`
 
 	// Filter selects what is replicated.
 	Filter    filter.Filter `json:"filter,omitzero"`

@@ -138,14 +138,14 @@ func (p *progress) setError(err error) {
 }
 
 // pollSource records the source's executed GTID set. If the source is lost, that set shows which
-// transactions the cluster lacks.
-func (p *progress) pollSource(ctx context.Context, src *source) error {
+// transactions the cluster lacks. It returns the end of the source's binary log.
+func (p *progress) pollSource(ctx context.Context, src *source) (binlogEnd, error) {
 	e, err := src.end(ctx)
 	if err != nil {
-		return err
+		return e, err
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.known = e.executed
-	return nil
+	return e, nil
 }

@@ -26,7 +26,9 @@ type stream struct {
 	events eventReader
 	feed   *feed
 
+	server       string // the source's server_uuid
 	file         string
+	created      uint32         // timestamp of the file's format description event; 0 until that is read
 	pos          uint64         // end position of the newest event
 	number       int64          // number of the newest transaction, if the cluster assigns GTIDs
 	assignedUUID gtid.UUID      // UUID of the GTIDs that the cluster assigns; zero if the source has GTIDs
@@ -41,6 +43,8 @@ type stream struct {
 
 	mu           sync.Mutex
 	done         binlogPos // all transactions before this position have been added to the feed
+	doneAnchor   anchor    // identifies the position done; see the anchor method
+	ofCluster    bool      // the source is a PhxSQL cluster
 	lag          time.Duration
 	lastReceived time.Time // arrival time of the last heartbeat or transaction
 	idle         bool      // true if a heartbeat arrived last, which means that nothing was left to read
@@ -82,6 +86,7 @@ func (r *stream) run(ctx context.Context) error {
 		if !inside {
 			r.mu.Lock()
 			r.done.file, r.done.position = r.file, r.pos
+			r.doneAnchor, r.ofCluster = r.anchor(), r.events.trusted
 			r.mu.Unlock()
 		}
 	}
@@ -135,7 +140,7 @@ func (r *stream) readFormatDescription(h binlog.Header, head []byte) error {
 	}
 	n := len(event) - binlog.ChecksumSize - 1
 	r.events.checksum = n > binlog.HeaderSize && event[n] == 1
-	r.events.trusted = h.ServerID == clusterServerID
+	r.events.trusted, r.created = h.ServerID == clusterServerID, h.Timestamp
 	if version := binlog.HeaderSize + 2; len(event) > version {
 		r.events.version = sqltext.ParseVersion(string(event[version:]))
 	}
@@ -158,7 +163,7 @@ func (r *stream) readRotate(h binlog.Header, head []byte) error {
 	if len(event) <= name || len(event) > name+binlog.MaxFileName {
 		return fmt.Errorf("read rotate event of %d bytes: %w", len(event), binlog.ErrMalformed)
 	}
-	r.file, r.pos = string(event[name:]), binary.LittleEndian.Uint64(event[binlog.HeaderSize:])
+	r.file, r.pos, r.created = string(event[name:]), binary.LittleEndian.Uint64(event[binlog.HeaderSize:]), 0
 	return nil
 }
 
@@ -230,6 +235,20 @@ func (r *stream) reached() (file string, position uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.done.file, r.done.position
+}
+
+// reachedAnchor returns the anchor of the position that the reached method returns.
+func (r *stream) reachedAnchor() anchor {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.doneAnchor
+}
+
+// readsCluster reports whether the source is known to be a PhxSQL cluster.
+func (r *stream) readsCluster() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.ofCluster
 }
 
 // recordLag records the replication lag, which is how old the newest transaction was when it

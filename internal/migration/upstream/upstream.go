@@ -81,6 +81,7 @@ type Replicator struct {
 	*node
 	progress
 	account    sourceAccount
+	anchor     newestAnchor
 	comparison comparison
 	applier    applier
 	mirror     mirror
@@ -94,7 +95,8 @@ func New(o Options) *Replicator {
 	f.account.o = &n.o
 	f.applier = applier{node: n, writer: writer{to: o.Log}}
 	f.mirror = mirror{node: n, account: &f.account, applier: &f.applier}
-	f.cutover = cutover{node: n, account: &f.account, comparison: &f.comparison, mirror: &f.mirror, progress: &f.progress, status: f.Status}
+	f.cutover = cutover{node: n, account: &f.account, comparison: &f.comparison, mirror: &f.mirror, progress: &f.progress, status: f.Status,
+		verifyAnchor: f.verifyAnchor}
 	f.register()
 	return f
 }
@@ -203,7 +205,7 @@ func (f *Replicator) replicate(ctx context.Context, st State, epoch uint64) time
 
 // isPermanent reports whether a new connection would fail with the same error.
 func isPermanent(err error) bool {
-	return errors.Is(err, ErrUnusableBinlog) || errors.Is(err, ErrPurged) || errors.Is(err, errDiverged)
+	return errors.Is(err, ErrUnusableBinlog) || errors.Is(err, ErrPurged) || errors.Is(err, errDiverged) || errors.Is(err, errLogReset)
 }
 
 // errStateChanged means that this node must stop reading, or restart from a different source or
@@ -225,6 +227,7 @@ func (f *Replicator) read(nodeCtx context.Context, st State, epoch uint64) error
 	}
 	defer src.close()
 	f.o.Logger.Info("replicating from the source", telemetry.KeyAddr, st.Addr())
+	f.cutover.stream.Store(r)
 	f.setConnected()
 	done := make(chan error, 1)
 	streamCtx, ended := context.WithCancelCause(ctx)
@@ -242,6 +245,7 @@ func (f *Replicator) read(nodeCtx context.Context, st State, epoch uint64) error
 	cancel(err)
 	running.Wait()
 	f.recordPosition(r)
+	f.anchor.advance(st, r.reachedAnchor())
 	stopBackground()
 	// The outcome of all proposals must be known before reading resumes, or transactions could be
 	// proposed twice.
@@ -260,7 +264,10 @@ func (f *Replicator) open(ctx context.Context, st State, creds login, epoch uint
 	}
 	to := f.applier.writer.newFeed(epoch, f.o.Self, fail) // create the feed first, so that the feed is interrupted if any transaction is voided from now on
 	var r *stream
-	if err = f.checkContinuity(ctx, st, creds, src); err == nil {
+	if err = f.verifyAnchor(ctx, st, src); err == nil {
+		err = f.checkContinuity(ctx, st, creds, src)
+	}
+	if err == nil {
 		r, err = f.dump(ctx, st, creds, src)
 	}
 	if err != nil {
@@ -285,7 +292,7 @@ func (f *Replicator) dump(ctx context.Context, st State, creds login, src *sourc
 		return nil, fmt.Errorf("%w: another server (%s) with other binary log files is now at %s", ErrUnusableBinlog, a.uuid, st.Addr())
 	}
 	now, _ := f.o.Journal.Settings()
-	r, at := &stream{fresh: true, history: historyOf(f.o.Journal), voidedAt: journal.VoidKey.ChangedAt(now)}, dumpStart{}
+	r, at := &stream{server: a.uuid, fresh: true, history: historyOf(f.o.Journal), voidedAt: journal.VoidKey.ChangedAt(now)}, dumpStart{}
 	r.decision = decisionKey.Get(now)
 	if st.byPosition() {
 		m := st.mark(now)
@@ -322,6 +329,7 @@ func (f *Replicator) request(ctx context.Context, r *stream, creds login, at dum
 func (f *Replicator) watch(ctx context.Context, st State, r *stream, src *source, done <-chan error, endComparing func()) error {
 	asked, marked, answered := time.Now(), time.Now(), time.Now()
 	var unmarked pendingMark
+	var verified binlogPos
 	tick := time.NewTicker(checkInterval)
 	defer tick.Stop()
 	for {
@@ -336,6 +344,7 @@ func (f *Replicator) watch(ctx context.Context, st State, r *stream, src *source
 			return errStateChanged
 		}
 		f.recordPosition(r)
+		f.anchor.advance(st, r.reachedAnchor())
 		f.account.reseal(ctx, now)
 		switch {
 		case now.Finishing:
@@ -343,7 +352,13 @@ func (f *Replicator) watch(ctx context.Context, st State, r *stream, src *source
 			return f.cutover.takeOver(ctx, now, r, src, done)
 		case time.Since(asked) >= sourcePollInterval:
 			asked = time.Now()
-			if err := f.pollSource(ctx, src); err == nil || len(st.Others) == 0 && !isUnreachable(err) {
+			end, err := f.pollSource(ctx, src)
+			if err == nil {
+				err = f.verifyIfStalled(ctx, st, r, src, end, &verified)
+			}
+			if errors.Is(err, errLogReset) {
+				return err
+			} else if err == nil || len(st.Others) == 0 && !isUnreachable(err) {
 				answered = asked
 			} else if asked.Sub(answered) > readTimeout { // reconnect, because a partitioned member of a source cluster gets no new transactions
 				return fmt.Errorf("the source no longer reports its position: %w", err)

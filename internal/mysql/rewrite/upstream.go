@@ -18,10 +18,12 @@ func Followed(schema, text string, mode sqltext.Mode) (instead, why string) {
 		return "", Needless
 	case s.Is(0, "grant", "revoke"), d.Kind == ddl.Account, s.Is(0, "set") && s.Is(1, "password", "default"):
 		return "", Needless // skip the statement, because accounts are synchronized separately, from the source's grant tables
+	case d.Kind == ddl.Global && s.Is(d.Keyword, "tablespace"):
+		return "", Needless // each table gets its own file; see WithoutLocations
 	case s.Is(0, "install", "uninstall"), d.Kind == ddl.Function && s.Is(d.Next, "returns"):
 		return "", "members do not load plugins, components or loadable functions"
 	case d.Verb == ddl.Create, d.Verb == ddl.Alter:
-		text, _ = new(Session).Rewrite(text, Context{Mode: mode, Schema: schema})
+		text, _ = new(Session).Rewrite(WithoutLocations(text, mode), Context{Mode: mode, Schema: schema})
 	}
 	return text, ""
 }

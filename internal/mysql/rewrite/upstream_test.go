@@ -27,6 +27,9 @@ func TestStatementsFromSourceServerAreRewritten(t *testing.T) {
 		{"mysql", "CREATE INDEX i ON shop.t (a)", "CREATE INDEX i ON shop.t (a)", false},
 		{"shop", "ALTER TABLE t CHANGE engine memory INT", "ALTER TABLE t CHANGE engine memory INT", false},
 		{"mysql", "TRUNCATE shop.t", "TRUNCATE shop.t", false},
+		{"shop", "CREATE TABLESPACE cold ADD DATAFILE '/disk/cold.ibd'", "", true},
+		{"shop", "DROP UNDO TABLESPACE u", "", true},
+		{"shop", "ALTER TABLE t TABLESPACE cold, FORCE", "ALTER TABLE t TABLESPACE innodb_file_per_table, FORCE", false},
 		{"shop", "FLUSH TABLES", "", true},
 	} {
 		got, why := Followed(c.schema, c.text, sqltext.Mode{})

@@ -14,11 +14,3 @@ type Message string
 
 // Redacted is the text that redaction puts in place of a nonempty Message.
 const Redacted = "details require the role operate"
-
-// Messages converts a list of strings to a list of Message values.
-func Messages(texts []string) (list []Message) {
-	for _, text := range texts {
-		list = append(list, Message(text))
-	}
-	return list
-}

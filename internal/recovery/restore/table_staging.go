@@ -14,6 +14,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
+	"github.com/phxsql/phxsql/internal/mysql/endpoint"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -43,15 +44,14 @@ const (
 // newStaging returns the staging area for a table, or for a database if into.Name is empty.
 func newStaging(cluster *mysql.Config, into table.Name) (*staging, error) {
 	c := cluster.Clone()
-	c.Logger = &mysql.NopLogger{} // no logging is needed, because the driver also returns its errors
-	c.MaxAllowedPacket = 0        // use the server's limit
+	c.MaxAllowedPacket = 0 // use the server's limit
 	c.InterpolateParams, c.ParseTime = false, false
-	connector, err := mysql.NewConnector(c)
+	db, err := endpoint.Open(c)
 	if err != nil {
-		return nil, fmt.Errorf("prepare connections to the cluster: %w", err)
+		return nil, err
 	}
 	sum := sha256.Sum256([]byte(into.Name))
-	s := &staging{marker: table.Name{Schema: into.Schema, Name: fmt.Sprintf("phxsql_restoring_%x", sum[:8])}, db: sql.OpenDB(connector)}
+	s := &staging{marker: table.Name{Schema: into.Schema, Name: fmt.Sprintf("phxsql_restoring_%x", sum[:8])}, db: db}
 	s.session = reconnect.New(reconnect.Options{
 		DB: s.db, Prepare: clusterSession,
 		Lock: fmt.Sprintf("phxsql restore %x", sha256.Sum256([]byte(strings.ToLower(into.String()))))[:60],

@@ -30,6 +30,14 @@ func TestCutOverComparesTablesAlteredAfterInitialChecks(t *testing.T) {
 	fixture.ImportPassword(m.c, "secret-1")
 	m.run("import", "--from", "mover@"+addr)
 
+	// A reset of the binary log blocks even a cut-over that does not compare rows.
+	source.exec("RESET MASTER", "INSERT INTO shop.t VALUES (2, 'b')")
+	m.refused("binary log was reset", "import", "finish", "--accept", "not_compared")
+	m.sourceIsWritable()
+	m.run("import", "abort")
+	source.exec("DELETE FROM shop.t WHERE id = 2")
+	m.run("import", "--from", "mover@"+addr)
+
 	finish := func(late ...string) error {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 		defer cancel()

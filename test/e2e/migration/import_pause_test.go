@@ -188,7 +188,8 @@ func TestImportPausesAndResumes(t *testing.T) {
 	m.agrees(allRows)
 
 	source.exec("SET sql_log_bin = 0", "ALTER TABLE shop.t ADD UNIQUE unlogged (note)", "SET sql_log_bin = 1")
-	if out := m.run("import", "finish"); !strings.Contains(out, "from the source: unique index shop.t.unlogged is missing\n") {
+	m.refused("unique index shop.t.unlogged is missing", "import", "finish", "--accept", "shop.other")
+	if out := m.run("import", "finish", "--accept", "shop.t"); !strings.Contains(out, "from the source: unique index shop.t.unlogged is missing\n") {
 		t.Errorf("the definitions that differ are not named:\n%s", out)
 	}
 	source.isReadOnly("after the cut-over")

@@ -1,0 +1,93 @@
+package importer
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
+	"github.com/phxsql/phxsql/internal/mysql/endpoint"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+)
+
+// sessionOptions are the options that affect the sessions of applications, in addition to those
+// that must be equal on all members (see mysqld.CommonOption).
+var sessionOptions = strings.Fields(`
+	innodb_lock_wait_timeout interactive_timeout lc_messages lock_wait_timeout max_execution_time max_join_size
+	max_prepared_stmt_count max_user_connections net_read_timeout net_write_timeout wait_timeout`)
+
+// sessionDefaults are the variables that affect results, but have no option. Only SET GLOBAL
+// changes their defaults, until the next restart unless they are persisted.
+var sessionDefaults = strings.Fields("foreign_key_checks sql_auto_is_null sql_safe_updates sql_select_limit unique_checks")
+
+// sessions compares the state in which a new session begins, as far as no option determines it.
+func (c *checker) sessions(ctx context.Context) error {
+	var differ []string
+	for _, name := range sessionDefaults {
+		if theirs, ours := c.source.variables[name], c.variables[name]; ours != "" && theirs != ours {
+			differ = append(differ, fmt.Sprintf("SET SESSION %s = %s", name, theirs))
+		}
+	}
+	c.report.addFor(differ, Finding{Name: "session_defaults", Severity: Warning, What: "sessions begin with other values on the source server",
+		Do: "if applications depend on them, let them run these statements, or put them into mysqld.init_connect with 'phxsql config set'"})
+	charset, err := endpoint.LoginCharset(ctx, c.source.config)
+	if err == nil && charset != endpoint.Charset {
+		c.report.add(Finding{Name: "forced_character_set", Severity: Warning,
+			What: "the source server gives sessions the character set " + charset + " regardless of what the client requests, and the cluster does not",
+			Do:   "configure the applications for " + charset + ", or: phxsql config set mysqld.init_connect 'SET NAMES " + charset + "'"})
+	}
+	return err
+}
+
+// zoneOffsets returns the local times of a winter day and a summer day, in the time zone of new
+// sessions and in the system time zone. Names cannot be compared instead: CST is the abbreviation
+// of several zones, and +00:00 equals UTC.
+func zoneOffsets(ctx context.Context, server table.Queryer) (sessions, system string, err error) {
+	const times = "CONCAT(CONVERT_TZ('2025-01-15 12:00', '+00:00', %[1]s), CONVERT_TZ('2025-07-15 12:00', '+00:00', %[1]s))"
+	rows, err := table.Strings(ctx, server, "SELECT "+fmt.Sprintf(times, "@@GLOBAL.time_zone")+", "+fmt.Sprintf(times, "'SYSTEM'"))
+	if err != nil {
+		return "", "", err
+	}
+	return rows[0][0], rows[0][1], nil
+}
+
+// zoneName returns the name of the time zone of new sessions, given a server's variables.
+func zoneName(variables map[string]string) string {
+	if zone := variables["time_zone"]; zone != "SYSTEM" {
+		return zone
+	}
+	return "SYSTEM (" + variables["system_time_zone"] + ")"
+}
+
+// timeZones compares the time zones in which sessions and scheduled events run.
+func (c *checker) timeZones(ctx context.Context) error {
+	if c.target == nil {
+		return nil
+	}
+	theirs, theirSystem, err := zoneOffsets(ctx, c.conn)
+	if err != nil {
+		return err
+	}
+	ours, ourSystem, err := zoneOffsets(ctx, c.target.db)
+	if err != nil {
+		return err
+	}
+	f := Finding{
+		Name: "time_zone", Severity: Blocker,
+		What: fmt.Sprintf("the time zone is %s on the source server and %s in the cluster: NOW() and TIMESTAMP columns show different times",
+			zoneName(c.source.variables), zoneName(c.variables)),
+		Do: "phxsql config set engine.time_zone ZONE, with the zone of the source server's machine, such as Asia/Shanghai",
+	}
+	switch zone := c.source.variables["time_zone"]; {
+	case theirs != ours && (zone != "SYSTEM" || theirSystem == ourSystem):
+		f.Do = "phxsql config set mysqld.default_time_zone=" + shellQuote(zone)
+	case theirs != ours:
+	case theirSystem != ourSystem && slices.ContainsFunc(c.objects, func(o Object) bool { return o.Kind == catalog.Event && o.TimeZone == "SYSTEM" }):
+		f.What = "the machines of the source server and of the cluster have different time zones, which shifts the schedules of events"
+	default:
+		return nil
+	}
+	c.report.add(f)
+	return nil
+}

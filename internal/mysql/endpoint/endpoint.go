@@ -1,0 +1,118 @@
+// Package endpoint opens TCP connections to a MySQL server or to a cluster's client port, for
+// migrations and restores. All of them share one TLS policy and one character set. A node's
+// connections to its own server use a Unix socket instead; see package sqladmin.
+package endpoint
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/mysql/client"
+	"github.com/phxsql/phxsql/internal/platform/socket"
+)
+
+// Timeout limits how long it may take to connect. Several addresses share it equally, because a
+// machine that is powered off never answers.
+const Timeout = 10 * time.Second
+
+// Charset is the character set of every session. Its collation also exists in MySQL 5.7.
+const (
+	Charset     = "utf8mb4"
+	collation   = "utf8mb4_general_ci"
+	collationID = 45
+)
+
+// Endpoint is a server, with the account and the TLS settings for connecting to it.
+type Endpoint struct {
+	Addrs          []string // host:port; the first address that answers is used
+	User, Password string
+	TLS            TLSMode
+	// CA is the PEM certificate of an authority. If it is set, the server must present a
+	// certificate from that authority, regardless of the field TLS.
+	CA string
+}
+
+var errNoAddress = errors.New("connect to the server: no address is known")
+
+func (e Endpoint) connect(ctx context.Context) (net.Conn, error) {
+	d := net.Dialer{Timeout: Timeout / time.Duration(len(e.Addrs)), KeepAlive: 10 * time.Second}
+	c, err := socket.DialFirst(ctx, &d, e.Addrs...)
+	if err != nil {
+		return nil, fmt.Errorf("connect to %s: %w", strings.Join(e.Addrs, ", "), err)
+	}
+	return c, nil
+}
+
+// Config returns the driver configuration for Open.
+func (e Endpoint) Config() (*mysql.Config, error) {
+	conf, required, err := e.tlsConfig()
+	if err != nil {
+		return nil, err
+	}
+	c := mysql.NewConfig()
+	c.User, c.Passwd, c.Net, c.Addr, c.Timeout = e.User, e.Password, "tcp", e.Addrs[0], Timeout
+	c.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) { return e.connect(ctx) }
+	c.TLS, c.AllowFallbackToPlaintext = conf, !required
+	return c, nil
+}
+
+// Dial connects and logs in, for a caller that uses the protocol directly. The connection's
+// deadline remains set to Timeout.
+func (e Endpoint) Dial(ctx context.Context, o client.Options) (*client.Conn, error) {
+	conf, required, err := e.tlsConfig()
+	if err != nil {
+		return nil, err
+	}
+	nc, err := e.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer context.AfterFunc(ctx, func() { _ = nc.Close() })()
+	_ = nc.SetDeadline(time.Now().Add(Timeout))
+	c := client.New(nc, o)
+	err = c.Handshake(client.Config{User: e.User, Password: e.Password, Collation: collationID, PacketLimit: 1 << 30, TLS: conf, RequireTLS: required})
+	if err != nil {
+		_ = nc.Close()
+		return nil, fmt.Errorf("log in to %s as %s: %w", nc.RemoteAddr(), e.User, err)
+	}
+	return c, nil
+}
+
+// Open returns a pool that connects on first use. Each session runs SET NAMES, because a server can
+// override the character set of the login with skip-character-set-client-handshake or init_connect.
+func Open(c *mysql.Config) (*sql.DB, error) { return open(c, mysql.Charset(Charset, collation)) }
+
+func open(c *mysql.Config, options ...mysql.Option) (*sql.DB, error) {
+	c = c.Clone()
+	c.Logger = &mysql.NopLogger{} // the driver also returns each error that it logs
+	err := c.Apply(options...)
+	if err != nil {
+		return nil, fmt.Errorf("prepare connections to %s: %w", c.Addr, err)
+	}
+	connector, err := mysql.NewConnector(c)
+	if err != nil {
+		return nil, fmt.Errorf("prepare connections to %s: %w", c.Addr, err)
+	}
+	return sql.OpenDB(connector), nil
+}
+
+// LoginCharset returns the character set that the server gives to a client that requests Charset at
+// login and does not run SET NAMES.
+func LoginCharset(ctx context.Context, c *mysql.Config) (name string, err error) {
+	db, err := open(c)
+	if err != nil {
+		return "", err
+	}
+	defer db.Close()
+	if err := db.QueryRowContext(ctx, "SELECT @@SESSION.character_set_client").Scan(&name); err != nil {
+		return "", fmt.Errorf("read the character set of a new session: %w", err)
+	}
+	return name, nil
+}
