@@ -89,7 +89,7 @@ func (i *interruption) retry(d *dispatcher) error {
 func (i *interruption) killed(s *session) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return !i.returned && !s.kill.announced.IsZero()
+	return !i.returned && s.kill.expected()
 }
 
 // renamesTables reports whether the command is RENAME TABLE, which must not be retried on a new

@@ -29,6 +29,7 @@ type Kill struct {
 	ID       uint32
 	Query    bool // KILL QUERY
 	ReadOnly bool // the statement was received on the read-only port
+	Failed   bool // the statement was announced earlier, but has been denied
 }
 
 // ExpectKill announces a KILL that is about to be executed. If the target is a client of this node,
@@ -45,7 +46,7 @@ func (p *Proxy) ExpectKill(k Kill) (known []Client) {
 		}
 		s.mu.Lock()
 		if !s.hopped() && s.ending == nil {
-			s.kill.announced, s.kill.connection = time.Now(), !k.Query
+			s.kill.expect(k)
 			if current := s.handshake.Greeting.Connection; current != k.ID {
 				known = append(known, Client{Connection: current, Port: pt.name, Addr: s.address(s.socket), Via: p.opt.Node, User: s.handshake.Login.User})
 			}
@@ -63,7 +64,7 @@ const membersTimeout = time.Second
 
 // AnnounceKill calls ExpectKill on all members, and returns the results.
 func (p *Proxy) AnnounceKill(ctx context.Context, k Kill) []Client {
-	known := p.ExpectKill(Kill{ID: k.ID, Query: k.Query})
+	known := p.ExpectKill(Kill{ID: k.ID, Query: k.Query, Failed: k.Failed})
 	if p.opt.Members == nil {
 		return known
 	}
@@ -110,6 +111,9 @@ func (Killer) Answer(ctx context.Context, x *Exchange) error {
 	id, query, _ := parseKill(x.Command, x.Argument)
 	err := x.kill(ctx, Kill{ID: id, Query: query, ReadOnly: !x.s.port.rw})
 	if refused, ok := errors.AsType[*wire.Error](err); ok {
+		if refused.Code == codeKillDenied {
+			x.s.port.proxy.AnnounceKill(ctx, Kill{ID: id, Query: query, Failed: true})
+		}
 		_, err = x.Write(wire.AppendError(nil, 1, *refused))
 	} else if err == nil {
 		status := x.Status()

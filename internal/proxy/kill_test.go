@@ -42,6 +42,16 @@ func TestKillAcceptsOriginalConnectionIDAfterSessionMigration(t *testing.T) {
 		clients, login = append(clients, conn), append(login, connectionID(t, conn))
 	}
 	for range 2 {
+		if _, err := openDB(t, n.all[1].rw, "blank", nil).ExecContext(t.Context(), fmt.Sprint("KILL ", login[2])); !wire.HasCode(err, codeKillDenied) {
+			t.Errorf("another user's KILL: %v", err)
+		}
+		if s := n.all[2].Proxy.rw.ids.find(login[2]); s != nil {
+			s.mu.Lock()
+			if s.kill.endsSession() {
+				t.Error("a denied KILL would end the session at a change of master")
+			}
+			s.mu.Unlock()
+		}
 		n.switchOver(t)
 		for i, conn := range clients {
 			for _, through := range n.all {

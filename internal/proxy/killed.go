@@ -20,10 +20,10 @@ var errKilled = wire.Error{Code: 1317, State: "70100", Message: "Query execution
 
 // killState is what a session knows about KILL statements. The session's mu guards it.
 type killState struct {
-	// announced is when the last KILL for this session was announced. It is zero if no KILL can have
-	// affected the current command. The field connection is set unless that was a KILL QUERY.
-	announced  time.Time
-	connection bool
+	// queries and connections count the KILL QUERY and KILL CONNECTION statements that can have
+	// affected the current command. The last of them was announced at the given time.
+	queries, connections int
+	announced            time.Time
 	// listed is set if the session has read the process list of its server.
 	listed bool
 }
@@ -31,10 +31,26 @@ type killState struct {
 // maxListingLength is the longest command that is searched for a reference to the process list.
 const maxListingLength = 2048
 
+// expect records the announcement of a KILL, or withdraws it.
+func (k *killState) expect(kill Kill) {
+	n := &k.connections
+	if kill.Query {
+		n = &k.queries
+	}
+	if kill.Failed {
+		*n = max(0, *n-1)
+		return
+	}
+	*n++
+	k.announced = time.Now()
+}
+
+func (k *killState) expected() bool { return k.queries+k.connections > 0 }
+
 // observe is called for each command packet from the client.
 func (k *killState) observe(packet []byte) {
-	if !k.announced.IsZero() && time.Since(k.announced) > killNoticeAge {
-		k.announced, k.connection = time.Time{}, false
+	if k.expected() && time.Since(k.announced) > killNoticeAge {
+		k.queries, k.connections = 0, 0
 	}
 	if !k.listed && len(packet) <= maxListingLength {
 		k.listed = bytes.Contains(packet, []byte("rocesslist")) || bytes.Contains(packet, []byte("ROCESSLIST"))
@@ -43,7 +59,7 @@ func (k *killState) observe(packet []byte) {
 
 // endsSession reports whether a KILL explains why the server has closed the connection.
 func (k *killState) endsSession() bool {
-	return k.connection && time.Since(k.announced) <= killNoticeAge
+	return k.connections > 0 && time.Since(k.announced) <= killNoticeAge
 }
 
 // endIfKilled ends a session whose server has closed the connection because of a KILL.
