@@ -237,7 +237,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 	po.HurryGTIDs = a.db.Batches.Ledger().Hurry
 	po.Outcomes = outcome.New(a.journal.Journal, a.group, a.db.Tables, a.db.AwaitExecuted)
 	a.programs = newPrograms(a)
-	po.Programs, po.Revocations, po.Guard = a.programs, a.revocations, a.inputs
+	po.Programs, po.Guard = a.programs, a.inputs
 	p, err := proxy.New(po)
 	if err != nil {
 		return nil, err
@@ -304,7 +304,6 @@ func (a *Agent) buildMembers() {
 		Role: roleGuard{a}, Source: a.source, Journal: a.journal, Peers: a.peers, Key: a.key,
 		Members: func() []paxos.Member { return a.group.Leader().Members.List },
 		Master:  a.serves, Change: a.settings.Change, Stopped: a.loop.Done(), Logger: a.log,
-		Revocations: a.revocations,
 	})
 }
 

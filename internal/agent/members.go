@@ -27,7 +27,7 @@ func (a *Agent) announcement() (peers.Announcement, bool) {
 		Readers: a.readers.kept.Known(), EndsTLS: a.frontend.ports != nil, TellsPlace: true,
 		DrainNotices: true, Log: a.wal.Identity(), Member: a.member(), Options: a.commonOptions(),
 		ReadOnlyMode: true, Key: a.key.Public(), Barred: new(a.group.Barred()), Outage: s.AnnouncedOutage(time.Now()),
-		RetentionPeriods: true, BackupMember: a.backups.named(), Globals: true,
+		RetentionPeriods: true, ConvertsGrants: true, BackupMember: a.backups.named(), Globals: true,
 	}, true
 }
 
@@ -105,7 +105,7 @@ func (n localNode) CreateUser(ctx context.Context, name, password string) error 
 	if err != nil {
 		return err
 	}
-	return n.db.WithoutPasswordPolicy(ctx, func() error { return n.db.Accounts.Create(ctx, name, password) })
+	return n.db.WithoutPasswordPolicy(ctx, func() error { return n.accounts.CreateFirst(ctx, name, password) })
 }
 
 // remoteNodes exposes the other members to package membership.

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/cluster/accounts"
 	"github.com/phxsql/phxsql/internal/cluster/consistency"
 	"github.com/phxsql/phxsql/internal/cluster/errant"
 	"github.com/phxsql/phxsql/internal/cluster/flowcontrol"
@@ -47,9 +46,8 @@ type relays struct {
 	tail     *relay.Tails
 	intake   *flowcontrol.Intake
 
-	inspector   *sqladmin.Inspector
-	inputs      *inputs.Master
-	revocations *accounts.Revocations // watches the master's transactions for REVOKE statements
+	inspector *sqladmin.Inspector
+	inputs    *inputs.Master
 }
 
 // journalAdapter adapts a journal.Journal to the control loop's interface.
@@ -126,7 +124,7 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 		ServerID: sourceServerID, ServerUUID: deriveUUID(a.secret, "log"), ServerVersion: a.install.Version.Release(),
 		Workers: a.db.Parallelism(), RewriteCascades: rowevent.RewriteCascades, Alters: a.db.alters, SpatialIndexes: a.db.Spatial,
 		Batches: a.db.Batches, BatchedApply: func() bool { return a.settings.Now().Replication.BatchedApply },
-		Variables: a.db.Variables, VariableColumns: a.db.Replica.VariableColumns,
+		Variables: a.db.Variables, VariableColumns: a.db.Replica.VariableColumns, EndPartialRevokes: a.db.Accounts.EndPartialRevokes,
 		OmitSkipped: func() bool { s := a.loop.Last(); return s != nil && s.View.Restore.Accepted },
 		CaughtUp:    a.caughtUp, Errant: a.db.errant.Harmless, OnRefuse: a.sourceRefused,
 		HoldForAudit: func(ctx context.Context, text []byte) { a.auditor.Hold(ctx, text) }, Logger: a.component("source"),
@@ -141,7 +139,6 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 		},
 		Logger: a.log,
 	})
-	a.revocations = accounts.NewRevocations(a.db.Accounts, a.db.AwaitExecuted)
 	a.tail = relay.NewTails(ctx, func(epoch uint64) *relay.Tail { return a.newTail(ctx, epoch) }, a.db.releaseCommits)
 	return nil
 }
@@ -183,7 +180,7 @@ func (a *Agent) sourceRefused(err error) {
 func (a *Agent) newTail(ctx context.Context, epoch uint64) *relay.Tail {
 	user, password := a.db.Agent()
 	var cpus proc.RunQueue
-	return relay.NewTail(a.revocations.Watch(a.intake), a.journal, relay.TailOptions{
+	return relay.NewTail(a.intake, a.journal, relay.TailOptions{
 		Socket: a.db.Socket(), User: user, Password: password, ReplicaID: tailServerID, ReplicaUUID: deriveUUID(a.secret, "tail"),
 		Epoch: epoch, Node: uint64(a.cfg.Node.ID), Errant: a.db.errant.Harmless, Amender: a.inputs.NewAmender(ctx), Logger: a.component("tail"),
 		Saturated: func() bool { return a.settings.Now().Replication.GroupCommit && cpus.Long() },

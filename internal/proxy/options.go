@@ -47,9 +47,6 @@ type Options struct {
 	// Outcomes determines the outcome of commands whose master was lost. If Outcomes is nil, the
 	// outcome of these commands is reported as unknown.
 	Outcomes Outcomes
-	// Revocations, if set, delays the local server's response to a REVOKE statement until the
-	// statement has taken full effect.
-	Revocations Revocations
 	// Guard, if set, sees commands before they are sent to the local server.
 	Guard Guard
 	// Fresh waits until the local server has applied every write that was acknowledged before the

@@ -83,9 +83,6 @@ func (s *session) relay() bool {
 // reading.
 func (s *session) deliver(b []byte) bool {
 	gated := s.port.gated(s.target)
-	if gated && !s.awaitRevocations() {
-		return false
-	}
 	chosen := s.port.chosen(gated) // read the log position first: if the gate is open afterward, the position belongs to this node's epoch as master
 	if gated && !s.port.proxy.opt.Gate() && !s.awaitGate() {
 		return false

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 
 	"github.com/phxsql/phxsql/internal/cluster/peers"
@@ -56,22 +57,19 @@ type Options struct {
 	Change  journal.ChangeFunc
 	Stopped <-chan struct{} // closed when this node has stopped
 	Logger  *slog.Logger
-
-	// Revocations tracks the REVOKE statements that the proxy waits for. It may be nil.
-	Revocations *Revocations
 }
 
 // Keeper manages the accounts on this node. It is safe for concurrent use.
 type Keeper struct {
 	o    Options
 	done atomic.Uint64 // log position of the last completed rotation; see Rotated
+
+	converting sync.Mutex               // held while grants are converted
+	obstacles  atomic.Pointer[[]string] // what prevented the last conversion
 }
 
 // New returns the Keeper of a node, and registers the peer calls.
 func New(o Options) *Keeper {
-	if o.Revocations == nil {
-		o.Revocations = NewRevocations(o.Clients, nil)
-	}
 	a := &Keeper{o: o}
 	peers.Handle(o.Peers, callRotate, a.onRotate)
 	peers.Handle(o.Peers, callReset, a.onReset)

@@ -2,50 +2,114 @@ package accounts
 
 import (
 	"context"
+	"fmt"
+	"slices"
+	"strings"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// grantsRetryDelay is how long the master waits before it retries a failed GRANT. The delay is long
-// because a client's lock can make the statement fail indefinitely.
-const grantsRetryDelay = 10 * time.Second
+const (
+	// grantsRetryDelay is how long the master waits before it retries a failed conversion. The delay
+	// is long because a client's lock can make the statements fail indefinitely.
+	grantsRetryDelay = 10 * time.Second
+	// conversionTimeout limits one attempt, during which account statements of clients wait. The
+	// next attempt continues where it stopped.
+	conversionTimeout = time.Minute
+	// announcementWait is how long a new cluster waits to learn the releases of its members.
+	announcementWait = 3 * time.Second
+	// maxObstacles is the number of obstacles that the status names.
+	maxObstacles = 5
+)
 
-// granter runs on the master, and grants missing privileges to client accounts in two cases:
-//   - An earlier release created an administrator account. The account gets all privileges that
-//     the current release gives to administrators.
-//   - An account has a grant on a schema pattern. The account gets the same grant on each new
-//     schema that matches the pattern.
-type granter struct {
-	renewed bool           // true once the administrators' privileges have been updated since this node became the master
-	through paxos.Instance // log position of the last check that left no grant missing
-	pause   time.Time
+// converter runs on the master, and brings the grants of earlier releases up to date; see
+// account.Clients.Convert.
+type converter struct {
+	done     bool           // true once this node has seen the conversion complete since it became the master
+	through  paxos.Instance // log position of the last attempt
+	upgraded bool           // whether all members supported the conversion at the last attempt
+	pause    time.Time
 }
 
-// step grants any missing privileges. The parameter through is the current log position.
-func (g *granter) step(ctx context.Context, a *Keeper, through paxos.Instance) {
+// step attempts the conversion if anything has changed since the last attempt. The parameter
+// through is the current log position.
+func (c *converter) step(ctx context.Context, a *Keeper, through paxos.Instance) {
 	if !a.o.Master() {
-		g.renewed = false
+		*c = converter{}
 		return
 	}
-	if through == g.through && g.renewed || time.Now().Before(g.pause) {
+	upgraded := a.upgraded()
+	if c.done || through == c.through && upgraded == c.upgraded || time.Now().Before(c.pause) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
-	defer cancel()
-	err := error(nil)
-	if !g.renewed {
-		err = a.o.Clients.RenewAdmins(ctx)
-	}
-	if err == nil {
-		g.renewed = true
-		err = a.o.Revocations.grantPatterns(ctx)
-	}
+	done, err := a.convert(ctx, upgraded)
 	if err != nil {
-		g.pause = time.Now().Add(grantsRetryDelay)
-		a.o.Logger.Warn("client privileges not granted yet", telemetry.KeyError, err, telemetry.KeyHint, "retried automatically")
+		c.pause = time.Now().Add(grantsRetryDelay)
+		a.o.Logger.Warn("grants not converted yet", telemetry.KeyError, err, telemetry.KeyHint, "retried automatically")
 		return
 	}
-	g.through = through
+	*c = converter{done: done, through: through, upgraded: upgraded}
+}
+
+// upgraded reports whether all members support the conversion. A member that is down may run an
+// earlier release.
+func (a *Keeper) upgraded() bool {
+	return !slices.ContainsFunc(a.o.Members(), func(m paxos.Member) bool {
+		said, alive := a.o.Peers.Alive(m.ID)
+		return m.ID != a.o.Self && (!alive || !said.ConvertsGrants)
+	})
+}
+
+func (a *Keeper) convert(ctx context.Context, upgraded bool) (done bool, err error) {
+	a.converting.Lock()
+	defer a.converting.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, conversionTimeout)
+	defer cancel()
+	if err := a.o.Clients.RenewAdmins(ctx); err != nil {
+		return false, err
+	}
+	result, err := a.o.Clients.Convert(ctx, upgraded)
+	if err == nil {
+		a.obstacles.Store(&result.Obstacles)
+	}
+	return result.Done, err
+}
+
+// CreateFirst creates the first account of a new cluster, on the master. It converts the cluster
+// first, so that no client ever sees partial_revokes on, unless a member runs an earlier release.
+func (a *Keeper) CreateFirst(ctx context.Context, name, password string) error {
+	wait, cancel := context.WithTimeout(ctx, announcementWait)
+	defer cancel()
+	for range retry.Every(wait, accountsEvery/10) {
+		if a.upgraded() {
+			break
+		}
+	}
+	if _, err := a.convert(ctx, a.upgraded()); err != nil {
+		return err
+	}
+	a.converting.Lock()
+	defer a.converting.Unlock()
+	return a.o.Clients.Create(ctx, name, password)
+}
+
+// Problems reports the grants that keep the master from converting the cluster.
+func (a *Keeper) Problems() []api.Problem {
+	found := a.obstacles.Load()
+	if found == nil || len(*found) == 0 {
+		return nil
+	}
+	list := strings.Join((*found)[:min(len(*found), maxObstacles)], "; ")
+	if more := len(*found) - maxObstacles; more > 0 {
+		list += fmt.Sprintf("; and %d more", more)
+	}
+	return []api.Problem{{
+		Name:   "grants_not_converted",
+		Reason: "grants on patterns do not work as in MySQL, because partial_revokes cannot be turned off: " + list,
+		Hint:   "replace these privileges with grants on the schemas that the accounts need; the master then converts all grants",
+	}}
 }

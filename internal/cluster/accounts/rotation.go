@@ -43,11 +43,11 @@ const (
 // Rotated returns the log position of the last rotation that this node has completed.
 func (a *Keeper) Rotated() paxos.Instance { return paxos.Instance(a.done.Load()) }
 
-// Run performs rotations and grants missing privileges until ctx is canceled.
+// Run performs rotations and converts grants until ctx is canceled.
 func (a *Keeper) Run(ctx context.Context) {
 	var due journal.Setting
 	var forget time.Time
-	var grants granter
+	var grants converter
 	source, sourceOf := "", paxos.Instance(0) // the next replication password, and the rotation that it belongs to
 	for range retry.Every(ctx, accountsEvery) {
 		grants.step(ctx, a, a.o.Journal.Through())

@@ -85,6 +85,9 @@ type Announcement struct {
 	// DrainNotices is set if the sender supports version 4 of the hop header, which precedes a
 	// session that one member forwards to another.
 	DrainNotices bool `json:"drain_notices,omitempty"`
+	// ConvertsGrants is set if the sender protects the mysql schema without partial revokes, and
+	// turns partial_revokes off where the log says so.
+	ConvertsGrants bool `json:"converts_grants,omitempty"`
 	// Filters is set if the sender applies the include and exclude filters of an import.
 	Filters bool `json:"filters,omitempty"`
 	// ReadOnlyMode is set if the sender obeys the cluster's read-only mode.

@@ -14,7 +14,7 @@ import (
 // OracleArgs are the mysqld options that make a stock server behave like a cluster's servers, as
 // far as a session can observe.
 var OracleArgs = []string{
-	"--gtid-mode=ON", "--enforce-gtid-consistency=ON", "--log-bin=binlog", "--log-bin-trust-function-creators=ON", "--partial-revokes=ON",
+	"--gtid-mode=ON", "--enforce-gtid-consistency=ON", "--log-bin=binlog", "--log-bin-trust-function-creators=ON",
 	"--character-set-server=utf8mb4",
 }
 

@@ -99,8 +99,8 @@ func (g Grant) scope() Grant {
 	return g
 }
 
-// onPattern reports whether the grant's schema name is a pattern. A cluster expands a grant on a
-// pattern into grants on the matching schemas.
+// onPattern reports whether the grant's schema name is a pattern. Earlier releases expand a grant
+// on a pattern into grants on the matching schemas.
 func (g Grant) onPattern() bool { return g.Level == Schema && strings.ContainsAny(g.Schema, `%\`) }
 
 func (g Grant) compare(o Grant) int {

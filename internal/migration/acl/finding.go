@@ -50,6 +50,10 @@ var findingKinds = []Finding{
 		Do: "change or drop them on the source", After: "compare SHOW GRANTS on both servers, and correct them in the cluster",
 	},
 	{
+		Name: partialRevokes, Blocks: true, What: "accounts with partial revokes, which a cluster does not support; they do not get those global privileges",
+		Do: "on the source, replace them with grants on the schemas that the accounts need", After: "grant the privileges on the schemas that the accounts need",
+	},
+	{
 		Name: "same_name", What: "accounts that the cluster already had; they keep the cluster's password, and the source's may not work after the cut-over",
 		Do:    "if applications use the source's password, set it while the import replicates: " + resetHint,
 		After: "if applications use the source's password: " + resetHint,
@@ -113,6 +117,9 @@ func (r *Reconciler) classify(j *Job, t *target, a *Account, reachable bool) (na
 	same := have != nil && (have.Credentials == a.Credentials || have.convertedFrom(a) || a.verifiable() && a.Hash == "" && have.Hash == "")
 	if !managed && have != nil && !a.root() && !j.Replicated && t.lacks(have, a) {
 		names = append(names, "own_privileges")
+	}
+	if managed && len(t.restrictions(a)) > 0 {
+		names = append(names, partialRevokes)
 	}
 	_, _, usable := r.credentials(j, t, a)
 	switch socket := a.Plugin == "auth_socket"; {

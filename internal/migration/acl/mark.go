@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// These keys in an account's ATTRIBUTE are reserved for the cluster. Package account maintains
+// These keys in an account's ATTRIBUTE are reserved for the cluster. Earlier releases maintain
 // patternsKey.
 const (
 	markKey     = "phxsql_import"

@@ -27,9 +27,9 @@ type step struct {
 	text    string
 }
 
-// restricted is the name root@localhost. Every cluster has this account as a definer, with partial
-// revokes on the mysql schema. With GRANT ... AS root@localhost, the grantee inherits those partial
-// revokes.
+// restricted is the name root@localhost. Every cluster has this account as a definer. While
+// partial_revokes is on, it has partial revokes on the mysql schema. With GRANT ... AS
+// root@localhost, the grantee inherits those partial revokes.
 var restricted = Name{"root", "localhost"}
 
 var routineTypes = map[Level]string{Function: "FUNCTION", Procedure: "PROCEDURE"}

@@ -60,6 +60,9 @@ func TestClusterAccountsMatchSourceOnMySQL84(t *testing.T) {
 
 func reconcileInto(t *testing.T, cfg mysqld.Config) {
 	server := managed.StartWritable(t, cfg)
+	if c, err := server.Accounts.Convert(t.Context(), true); err != nil || !c.Done {
+		t.Fatal(c, err)
+	}
 	user, password := server.Agent()
 	cluster := open(t, server.Socket(), user, password)
 	all := []string{"5.7", "8.0"}
@@ -165,7 +168,7 @@ var (
 	words = regexp.MustCompile(`\w+`)
 	// clusterOnly matches the parts of SHOW GRANTS and SHOW CREATE USER output that appear only on
 	// a cluster, or only in later MySQL versions.
-	clusterOnly = regexp.MustCompile(`^REVOKE  ON .*|^REVOKE .* ON .mysql.\..*|"phxsql_import": \{[^}]*\}|ATTRIBUTE|PASSWORD (HISTORY|REUSE INTERVAL|REQUIRE CURRENT) DEFAULT`)
+	clusterOnly = regexp.MustCompile(`"phxsql_import": \{[^}]*\}|ATTRIBUTE|PASSWORD (HISTORY|REUSE INTERVAL|REQUIRE CURRENT) DEFAULT`)
 	credentials = regexp.MustCompile(`IDENTIFIED WITH '\w+'( AS '(\\.|[^'\\])*')?`)
 )
 
@@ -217,7 +220,7 @@ func (p *fixture) random() {
 		templates += "|CREATE ROLE $u|GRANT $u TO $u|GRANT $u TO $u WITH ADMIN OPTION|REVOKE $u FROM $u|SET DEFAULT ROLE ALL TO $u|SET DEFAULT ROLE NONE TO $u|" +
 			"ALTER USER $u IDENTIFIED BY 'next$n' RETAIN CURRENT PASSWORD|REVOKE SELECT ON shop.* FROM $u|REVOKE INSERT ON blog.* FROM $u"
 		grants += "|XA_RECOVER_ADMIN ON *.*|SHOW_ROUTINE, XA_RECOVER_ADMIN ON *.*"
-		p.source.Exec(p.t, "SET GLOBAL partial_revokes = ON")
+		p.source.Exec(p.t, "SET GLOBAL partial_revokes = OFF")
 	}
 	expand := func(macro string) string {
 		return map[string]func() string{
@@ -306,21 +309,23 @@ func (p *fixture) privileges() {
 	p.exec("CREATE TABLE shop.gone (id INT PRIMARY KEY)")
 	p.checkAccess(true, "direct", "", "SELECT * FROM shop.gone")
 	p.exec("DROP TABLE shop.gone")
+	p.checkAccess(false, "tenant", "", "UPDATE mysql.user SET super_priv = 'Y' LIMIT 0")
 	for _, user := range []string{"admin", "tenant"} {
-		p.checkAccess(false, user, "", "UPDATE mysql.user SET super_priv = 'Y' LIMIT 0")
 		p.checkAccess(false, user, "", "SET sql_log_bin = 0")
 	}
 
-	asMaster := func() {
-		if err := p.server.Accounts.GrantPatterns(p.t.Context()); err != nil {
-			p.t.Fatal(err)
-		}
-	}
-	asMaster()
 	p.source.Exec(p.t, "GRANT INSERT ON shop.* TO tenant", "REVOKE INSERT ON `sh%`.* FROM tenant")
 	p.sync()
-	asMaster()
 	p.checkAccess(true, "tenant", "", "INSERT IGNORE INTO shop.t (id) VALUES (1)")
+	if p.series == "5.7" {
+		return
+	}
+
+	// With partial_revokes, the source reads schema names literally.
+	p.source.Exec(p.t, "SET GLOBAL partial_revokes = ON", "CREATE USER most", "GRANT SELECT ON *.* TO most", "REVOKE SELECT ON shop.* FROM most")
+	p.expect(partialRevokes, "most@%")
+	p.checkAccess(false, "most", "", "SELECT * FROM shop.t")
+	p.checkAccess(false, "tenant", "", "SELECT * FROM blog.`a b`")
 }
 
 func (p *fixture) existingAccounts() {

@@ -19,6 +19,7 @@ type target struct {
 	absent     map[Grant]bool  // grant scopes whose table does not exist; set by the grantable method
 	dormant    []string        // grants that were omitted, because their column or routine does not exist
 	lowercase  bool            // lower_case_table_names
+	restricts  bool            // partial_revokes, which is on until a cluster of an earlier release is converted
 	localhost  bool            // true if all clients appear to the server to come from localhost
 }
 
@@ -47,7 +48,8 @@ func readTarget(ctx context.Context, q Queryer) (*target, error) {
 
 		"SELECT schema_name FROM information_schema.schemata":        func(r row) { t.schemas = append(t.schemas, r["schema_name"]) },
 		"SELECT @@lower_case_table_names l, @@skip_networking + 0 s": func(r row) { t.lowercase, t.localhost = r["l"] != "0", r["s"] != "0" },
-		"SHOW PRIVILEGES": func(r row) { t.privileges[strings.ToUpper(r["privilege"])] = true },
+		"SELECT @@partial_revokes + 0 p":                             func(r row) { t.restricts = r["p"] != "0" },
+		"SHOW PRIVILEGES":                                            func(r row) { t.privileges[strings.ToUpper(r["privilege"])] = true },
 	} {
 		rows, err := query(ctx, q, text)
 		if err != nil {

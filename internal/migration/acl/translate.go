@@ -14,10 +14,10 @@ var systemWrites = strings.Split(rewrite.SystemRevoked, ", ")
 
 // translate returns the grants that a source account should have in the cluster.
 func (t *target) translate(a *Account) []Grant {
-	all := t.globalGrants(a)
+	all := t.withoutRestricted(t.globalGrants(a), a)
 	global := &Account{Grants: sorted(slices.Clone(all))}
 	for _, p := range systemWrites {
-		if global.HasGlobal(p) {
+		if t.restricts && global.HasGlobal(p) {
 			all = append(all, Grant{Level: PartialRevoke, Schema: "mysql", Privilege: p})
 		}
 	}
@@ -27,8 +27,8 @@ func (t *target) translate(a *Account) []Grant {
 			g.Schema, g.Object = strings.ToLower(g.Schema), strings.ToLower(g.Object)
 		}
 		switch {
-		case g.Level == PartialRevoke && !global.HasGlobal(g.Privilege):
-		case g.Level != PartialRevoke && g.Schema == "mysql" && slices.Contains(systemWrites, g.Privilege):
+		case g.Level == PartialRevoke && (!t.restricts || !global.HasGlobal(g.Privilege)):
+		case g.Level != PartialRevoke && g.writesSystemSchema():
 		case g.Role.reserved():
 		default:
 			all = append(all, g)
@@ -75,10 +75,13 @@ func allowed(privilege string) []string {
 }
 
 // schemaGrants returns the schema-level grants that a source account should have in the cluster.
-// The cluster's server does not evaluate wildcard patterns in grants. Each schema therefore gets an
+// While partial_revokes is on, the server does not evaluate patterns. Each schema then gets an
 // explicit grant, with the privileges of the most specific pattern that matches it. The grant on
 // the pattern is kept as well, for schemas that are created later.
 func (t *target) schemaGrants(a *Account) []Grant {
+	if !t.restricts {
+		return patternGrants(a)
+	}
 	privileges := map[string][]string{}
 	var patterns []string
 	for _, g := range a.grantsAt(Schema) {

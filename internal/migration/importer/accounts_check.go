@@ -25,6 +25,7 @@ func (c *checker) accounts(ctx context.Context) error {
 		}
 		job.Cluster, job.ID, job.Copied = c.target.db, imported.ID, imported.Accounts
 	}
+	c.primaryGrants(source)
 	findings, err := acl.Examine(ctx, job)
 	if err != nil {
 		return err
@@ -39,6 +40,17 @@ func (c *checker) accounts(ctx context.Context) error {
 		c.report.add(Finding{Name: f.Name, Severity: Warning, What: f.What, Do: f.Do}.withObjects(f.Accounts))
 	}
 	return errors.Join(c.lostPrivileges(ctx, source), c.events(ctx))
+}
+
+// primaryGrants refuses a primary cluster that still runs with partial_revokes. Its account
+// statements are replicated, and would have another effect in a cluster that runs without it.
+func (c *checker) primaryGrants(source []acl.Account) {
+	if c.member && !c.facts.CopyOnly && len(source) > 0 && !source[0].Patterns && c.variables["partial_revokes"] != "ON" {
+		c.report.add(Finding{
+			Name: "grants_not_converted", Severity: Blocker, What: "the primary cluster runs with partial_revokes, and this cluster does not",
+			Do: "upgrade all members of the primary cluster, and see 'phxsql status' there",
+		})
+	}
 }
 
 // lostPrivileges reports accounts with privileges that clients of a cluster cannot have.

@@ -36,10 +36,13 @@ func CheckUserName(name string) error {
 }
 
 // Clients manages client accounts.
-type Clients struct{ server *sqladmin.Client }
+type Clients struct {
+	server  *sqladmin.Client
+	replica *sqladmin.Replica
+}
 
 // NewClients returns a Clients that manages the client accounts of a server.
-func NewClients(server *sqladmin.Client) *Clients { return &Clients{server} }
+func NewClients(server *sqladmin.Admin) *Clients { return &Clients{server.Client, server.Replica} }
 
 // Create creates a client account with GRANT OPTION and every privilege that does not endanger the
 // cluster. The statements are written to the binary log, so call it only on the master, while the
@@ -107,7 +110,7 @@ func (a *Clients) createDefiner(ctx context.Context) error {
 	if err := a.server.Exec(ctx, "create a definer", "GRANT "+strings.Join(rewrite.AdminPrivileges, ", ")+" ON *.* TO 'root'@'%'"); err != nil {
 		return err
 	}
-	return a.server.Exec(ctx, "create a definer", "REVOKE IF EXISTS "+rewrite.SystemRevoked+" ON mysql.* FROM 'root'@'%'")
+	return a.restrict(ctx, "root", "%")
 }
 
 // knownPrivileges filters the given privileges, and returns those that this server version

@@ -50,7 +50,7 @@ func (a *Clients) MakeAdmin(ctx context.Context, user, host string) error {
 	if err := a.server.Exec(ctx, "grant privileges", "GRANT "+list+" ON *.* TO ?@? WITH GRANT OPTION", user, host); err != nil {
 		return err
 	}
-	return a.server.Exec(ctx, "revoke privileges", "REVOKE IF EXISTS "+rewrite.SystemRevoked+" ON mysql.* FROM ?@?", user, host)
+	return a.restrict(ctx, user, host)
 }
 
 // RenewAdmins grants the current set of administrator privileges to the administrators that an

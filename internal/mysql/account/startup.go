@@ -24,7 +24,7 @@ const (
 // connections. It runs despite super_read_only, and adds nothing to the binary log or to a GTID
 // set.
 func initScript(secret string) string {
-	lines := []string{"SET SESSION sql_log_bin = 0", "SET SESSION sql_mode = ''"}
+	lines := []string{"SET SESSION sql_log_bin = 0", "SET SESSION sql_mode = ''", startMode}
 	lines = append(lines, agentAccounts(secret)...)
 	lines = append(lines, rootAsDefiner()...)
 	lines = append(lines, batch.StartStatements()...)
@@ -52,7 +52,8 @@ func agentAccounts(secret string) []string {
 // rootAsDefiner returns statements that lock the root account of a new data directory, and reduce
 // its privileges to what clients may have. Views and routines in a dump can then name
 // root@localhost as their definer. The statements take effect only once; afterward root is an
-// ordinary account.
+// ordinary account. A new data directory is at the beginning of the log, so root gets the partial
+// revokes that it has on every member there; see Clients.Convert.
 func rootAsDefiner() []string {
 	const root = "'root'@'localhost'"
 	lines := []string{"SET @phxsql_root = (SELECT COUNT(*) FROM mysql.global_grants WHERE user = 'root' AND host = 'localhost' AND priv = 'SYSTEM_USER')"}

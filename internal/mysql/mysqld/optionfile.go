@@ -177,7 +177,7 @@ func (c Config) identity(f *optionFile) {
 	f.set("innodb_buffer_pool_size", c.BufferPool)
 	f.set("performance_schema", onOff(c.PerformanceSchema != PerformanceSchemaOff))
 	f.common()
-	f.set("partial_revokes", "ON")         // keeps clients from changing the mysql schema
+	f.set("partial_revokes", "ON")         // the init file turns it off for converted data; see account.Clients.Convert
 	f.set("persisted_globals_load", "OFF") // SET PERSIST must not undo this file
 }
 

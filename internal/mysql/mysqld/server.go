@@ -97,7 +97,7 @@ func open(cfg Config) (*Server, error) {
 	if s.Agents, err = account.OpenAgents(s.Admin, life.forAdmin(), files); err != nil {
 		return nil, errors.Join(err, s.DB().Close())
 	}
-	s.Accounts = account.NewClients(s.Client)
+	s.Accounts = account.NewClients(s.Admin)
 	s.Copies = &Copies{Client: s.Client, cfg: cfg, life: life, data: s.Data, agents: s.Agents}
 	s.Options = &Options{Client: s.Client, cfg: cfg, life: life}
 	s.Logs = &Logs{Client: s.Client, cfg: cfg, seen: map[string]os.FileInfo{}}

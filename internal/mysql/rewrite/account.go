@@ -30,8 +30,13 @@ func soleAccount(s sqltext.Tokens) sqltext.Tokens {
 	return s.From(at)
 }
 
+// Reserved reports whether an account belongs to the server or to the agent.
+func Reserved(user, host string) bool {
+	return slices.Contains(reservedUsers, user) && host == "localhost"
+}
+
 func isReserved(account sqltext.Tokens) bool {
-	return slices.Contains(reservedUsers, account.At(0).Value()) && account.Is(1, "@") && account.At(2).Value() == "localhost"
+	return account.Is(1, "@") && Reserved(account.At(0).Value(), account.At(2).Value())
 }
 
 // account rewrites an account statement in a dump. It returns true if the statement needs no

@@ -2,8 +2,8 @@ package rewrite
 
 import "slices"
 
-// AdminPrivileges are the static privileges that a client administrator has on all schemas except
-// mysql.
+// AdminPrivileges are the static privileges that a client administrator has on all schemas. The
+// cluster refuses their use for changing the mysql schema; see package systemschema.
 //
 // The list deliberately omits these privileges:
 //
@@ -37,7 +37,7 @@ var AdminDynamic = []string{
 // allClientPrivileges is what ALL PRIVILEGES ON *.* grants to a client.
 var allClientPrivileges = append(slices.Clone(AdminPrivileges), AdminDynamic...)
 
-// SystemRevoked lists the privileges that are revoked on the mysql schema. Write access to its
-// tables would let a client grant any privilege, install code, or break the agent account.
+// SystemRevoked lists the privileges that are revoked on the mysql schema while a cluster runs with
+// partial_revokes, as earlier releases do.
 const SystemRevoked = "INSERT, UPDATE, DELETE, CREATE, DROP, REFERENCES, INDEX, ALTER, CREATE TEMPORARY TABLES, " +
 	"CREATE VIEW, CREATE ROUTINE, ALTER ROUTINE"

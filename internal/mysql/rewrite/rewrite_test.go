@@ -236,8 +236,9 @@ func TestHarmlessVariablesAreSetThroughStoredProcedures(t *testing.T) {
 
 func TestGrantsAreRewrittenToPermittedPrivileges(t *testing.T) {
 	play(t, []step{
-		{"GRANT ALL ON `my\\_app`.* TO u", "GRANT ALL ON `my_app`.* TO u"},
-		{"REVOKE ALL PRIVILEGES ON `my\\_app`.* FROM u", "REVOKE ALL PRIVILEGES ON `my_app`.* FROM u"},
+		{"GRANT ALL ON `my\\_app`.* TO u", "="},
+		{"REVOKE ALL PRIVILEGES ON `my%`.* FROM u", "="},
+		{"REVOKE IF EXISTS ALL PRIVILEGES ON *.* FROM u, v", "REVOKE IF EXISTS ALL, GRANT OPTION FROM u, v"},
 		{"GRANT SELECT ON `my_app`.* TO u", "="},
 		{"GRANT SELECT (a, b) ON `my\\_app`.t TO u", "="},
 		{"GRANT SELECT, RELOAD, SHOW DATABASES, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO cdc WITH GRANT OPTION",
@@ -258,13 +259,6 @@ func TestGrantsAreRewrittenToPermittedPrivileges(t *testing.T) {
 		{header, "="},
 		{"GRANT SELECT, SUPER, FILE ON *.* TO `a`@`%`", "GRANT SELECT ON *.* TO `a`@`%`"},
 		{"GRANT BINLOG_ADMIN,ROLE_ADMIN ON *.* TO `a`@`%`", "GRANT ROLE_ADMIN ON *.* TO `a`@`%`"},
-	})
-}
-
-func TestGrantOnSchemaPatternIsRewritten(t *testing.T) {
-	play(t, []step{
-		{"GRANT ALL ON `joe\\_%`.* /*! TO */ \"joe\"@'%' /* his */", "CALL mysql.phxsql_grant('GRANT ALL ON', 'joe\\\\_%', '.* TO `joe`@`%`')"},
-		{"GRANT ALL ON `a\\%`.* TO u", `CALL mysql.phxsql_grant('GRANT ALL ON', 'a\\%', '.* TO u')`},
 	})
 }
 

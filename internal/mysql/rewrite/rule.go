@@ -14,10 +14,6 @@ const (
 	ruleInstanceLock
 	ruleFlushLogs
 	rulePrivileges
-	ruleRevokeAll
-	ruleRevokeDynamic
-	ruleEscapedSchema
-	ruleSchemaPattern
 
 	// The remaining rules apply only in a dump.
 	ruleCollation
@@ -45,10 +41,6 @@ var messages = [numRules]string{
 	ruleInstanceLock:         "backup lock managed by a stored procedure",
 	ruleFlushLogs:            "logs are rotated by the node itself",
 	rulePrivileges:           "global privileges replaced with their cluster equivalents",
-	ruleRevokeAll:            "privileges revoked level by level",
-	ruleRevokeDynamic:        "dynamic privileges revoked by a stored procedure",
-	ruleEscapedSchema:        "escape characters removed from the schema name",
-	ruleSchemaPattern:        "statement applied to each matching schema",
 	ruleCollation:            "MariaDB collation replaced with the closest MySQL collation",
 	ruleDumpVariable:         "a dump does not change binary logging or server settings",
 	ruleSystemSchema:         "the schema mysql is not loaded; migrate accounts with mysqldump --users",
@@ -57,7 +49,7 @@ var messages = [numRules]string{
 	ruleDropUser:             "account dropped if it exists, unless it is loading the dump",
 	ruleNativePassword:       "mysql_native_password credentials ignored; a new account is locked",
 	ruleUnavailablePrivilege: "privileges that clients cannot hold are not granted",
-	ruleSystemRevoke:         "write privileges on the schema mysql are already revoked",
+	ruleSystemRevoke:         "clients cannot write to the schema mysql in any case",
 }
 
 func (r rule) warning() string { return "phxsql: " + messages[r] }

@@ -22,10 +22,6 @@ type Context struct {
 	Mode            sqltext.Mode
 	Schema          string
 	MultiStatements bool
-	// NoPartialRevokes means that the session's account is known to have no partial revokes. The
-	// field affects only the REVOKE statements that would be replaced with a procedure call; see
-	// RevokesByProcedure.
-	NoPartialRevokes bool
 }
 
 // Rewrite returns the text that the server should execute, and one warning for each rule that

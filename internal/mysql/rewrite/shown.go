@@ -6,14 +6,16 @@ import "strings"
 const ReadPrivilege = "GROUP_REPLICATION_STREAM"
 
 // ShownGrantWarning is the warning of a SHOW GRANTS whose result ShownGrant has changed.
-const ShownGrantWarning = "phxsql: " + ReadPrivilege + " is shown as REPLICATION SLAVE"
+const ShownGrantWarning = "phxsql: the equivalents of RELOAD and REPLICATION SLAVE are shown under those names"
 
-// ShownGrant replaces ReadPrivilege with REPLICATION SLAVE in a row of SHOW GRANTS, because the user
-// granted the privilege under that name and tools check for that name.
+// ShownGrant replaces the equivalents of RELOAD and REPLICATION SLAVE with those names in a row of
+// SHOW GRANTS, because the user granted the privileges under those names and tools check for them.
 func ShownGrant(grant string) string {
 	privileges, on, ok := strings.Cut(grant, " ON *.* TO ")
-	if !ok || strings.ContainsAny(privileges, "`'\"") {
+	list, granted := strings.CutPrefix(privileges, "GRANT ")
+	if !ok || !granted || strings.ContainsAny(list, "`'\"") {
 		return grant
 	}
-	return strings.Replace(privileges, ReadPrivilege, "REPLICATION SLAVE", 1) + " ON *.* TO " + on
+	// The server separates dynamic privileges with a comma alone, and lists them in their own row.
+	return "GRANT " + strings.Join(OriginalPrivileges(strings.Split(list, ",")), ",") + " ON *.* TO " + on
 }

@@ -29,9 +29,9 @@ func Followed(schema, text string, mode sqltext.Mode) (instead, why string) {
 }
 
 // FollowedCluster is like Followed for a statement from a primary cluster. It skips only statements
-// on that cluster's reserved accounts.
+// on that cluster's reserved accounts, except those that record the conversion of its grants.
 func FollowedCluster(text string, mode sqltext.Mode) (why string) {
-	if isReserved(soleAccount(sqltext.Head(text, mode, maxTokens))) {
+	if isReserved(soleAccount(sqltext.Head(text, mode, maxTokens))) && !RecordsConversion(text) {
 		return Needless
 	}
 	return ""

@@ -42,10 +42,11 @@ func TestStatementsFromSourceServerAreRewritten(t *testing.T) {
 func TestStandbySkipsStatementsOnReservedAccounts(t *testing.T) {
 	for text, skipped := range map[string]bool{
 		"ALTER USER 'phxsql_agent'@'localhost' IDENTIFIED WITH 'caching_sha2_password' AS 'x'": true,
-		"GRANT SELECT ON *.* TO 'app'@'%'":   false,
-		"CREATE USER 'app'@'%'":              false,
-		"DROP USER 'phxsql_app'@'%'":         false,
-		"CREATE TABLE phxsql_notes (id INT)": false,
+		"GRANT SELECT ON *.* TO 'app'@'%'":                                                 false,
+		`ALTER USER 'mysql.session'@'localhost' ATTRIBUTE '{\"phxsql_grants\": \"done\"}'`: false,
+		"CREATE USER 'app'@'%'":                                                            false,
+		"DROP USER 'phxsql_app'@'%'":                                                       false,
+		"CREATE TABLE phxsql_notes (id INT)":                                               false,
 	} {
 		if why := FollowedCluster(text, sqltext.Mode{}); (why != "") != skipped {
 			t.Errorf("%q: %q", text, why)

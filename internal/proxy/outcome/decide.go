@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
-	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
@@ -50,10 +49,7 @@ func Decide(s Statement, d Done) (Verdict, protocol.Result) {
 		return Partial, none
 	}
 	t := sqltext.Tokenize(s.Text[:min(len(s.Text), maxText)], s.Mode).Split(";")[0]
-	_, revokesPattern := rewrite.RevokedPattern(s.Text, s.Schema, s.Mode)
 	switch {
-	case revokesPattern: // the privileges may not yet be revoked on the schemas that match the pattern
-		return Partial, none
 	case kind == statement.Commit && !s.Chains && (len(t) == 1 || len(t) == 2 && t.Is(1, "work")), kind == statement.XA:
 		return Rebuilt, none
 	case s.InTransaction: // the statement may have committed the open transaction implicitly, and then failed

@@ -23,8 +23,8 @@ func TestDecide(t *testing.T) {
 		{open, Done{Transactions: 2}, "partial", []string{"COMMIT"}},
 		{Statement{InTransaction: true, Chains: true}, one, "partial", []string{"COMMIT"}},
 		{open, one, "partial", []string{"COMMIT AND CHAIN", "COMMIT WORK RELEASE", "COMMIT; DO 1", "CREATE TABLE x (a INT)"}},
-		{found, one, "partial", []string{"", "-- x\nCALL p()", "EXECUTE p", "REVOKE SELECT ON `a%`.* FROM u", "REVOKE ALL ON TABLE `a\\_b`.* FROM u"}},
-		{found, one, "0 0", []string{"REVOKE SELECT ON a.* FROM u@'%'", "REVOKE SELECT ON *.* FROM u", "REVOKE ALL ON `a%`.t FROM u", "REVOKE `r%` FROM u"}},
+		{found, one, "partial", []string{"", "-- x\nCALL p()", "EXECUTE p"}},
+		{found, one, "0 0", []string{"REVOKE SELECT ON `a%`.* FROM u@'%'", "REVOKE SELECT ON *.* FROM u", "REVOKE ALL ON `a%`.t FROM u", "REVOKE `r%` FROM u"}},
 		{found, one, "0 0", []string{"CREATE TABLE x (a INT)", "DROP TABLE k"}},
 		{found, one, "executed", []string{
 			"CREATE TABLE x SELECT * FROM k", "ALTER TABLE k ADD x INT", "DELETE FROM k", "SELECT f()", "CREATE DATABASE d",

@@ -25,7 +25,6 @@ type Command struct {
 
 	session  *Session
 	payload  []byte
-	original []byte // the payload before rewriting
 	own      statement.Analysis
 	prepared *prepared // the statement that the command refers to
 	settings *settings // the settings in effect for the current statement; nil if unknown
@@ -43,12 +42,8 @@ var noStatements = &statement.Analysis{}
 
 // Describe analyzes the first packet of a command and stores the result in c, reusing the memory of
 // c. The payload must remain valid until the command is done.
-func (s *Session) Describe(c *Command, payload []byte) { s.describe(c, payload, false) }
-
-// describe implements Describe. It passes noPartialRevokes to the statement rewriter; see
-// rewrite.Context.NoPartialRevokes.
-func (s *Session) describe(c *Command, payload []byte, noPartialRevokes bool) {
-	*c = Command{Analysis: noStatements, Mode: s.Mode(), Schema: s.settings.schema, session: s, payload: payload, original: payload, own: c.own,
+func (s *Session) Describe(c *Command, payload []byte) {
+	*c = Command{Analysis: noStatements, Mode: s.Mode(), Schema: s.settings.schema, session: s, payload: payload, own: c.own,
 		rewriter: s.rewriter}
 	if s.trackers.enabled && !s.trackers.refused && s.trackers.settingsKnown() {
 		c.settings = s.settings
@@ -58,7 +53,7 @@ func (s *Session) describe(c *Command, payload []byte, noPartialRevokes bool) {
 	}
 	switch p := c.prepared; {
 	case c.Code() == wire.ComQuery:
-		c.describeQuery(noPartialRevokes)
+		c.describeQuery()
 	case c.Code() == wire.ComStmtPrepare:
 		if text, notices := rewrite.Prepared(string(payload[1:]), c.Mode); len(notices) > 0 && len(text)+1 < wire.MaxPayload {
 			c.notices, c.payload = notices, append(payload[:1:1], text...)
@@ -68,7 +63,7 @@ func (s *Session) describe(c *Command, payload []byte, noPartialRevokes bool) {
 	}
 }
 
-func (c *Command) describeQuery(noPartialRevokes bool) {
+func (c *Command) describeQuery() {
 	s := c.session
 	at, ok := protocol.ArgumentOffset(c.payload, s.caps)
 	if !ok || len(c.payload) == wire.MaxPayload {
@@ -76,7 +71,7 @@ func (c *Command) describeQuery(noPartialRevokes bool) {
 		return
 	}
 	c.Text = string(c.payload[at:])
-	text, notices := c.rewriter.Rewrite(c.Text, rewrite.Context{Mode: c.Mode, Schema: c.Schema, MultiStatements: s.multi, NoPartialRevokes: noPartialRevokes})
+	text, notices := c.rewriter.Rewrite(c.Text, rewrite.Context{Mode: c.Mode, Schema: c.Schema, MultiStatements: s.multi})
 	if text != c.Text && at+len(text) < wire.MaxPayload {
 		c.Text, c.notices, c.payload = text, notices, append(c.payload[:at:at], text...)
 	}
@@ -196,9 +191,6 @@ func (c *Command) Admit(conn Conn, programs Programs) error {
 		return errLostStatement
 	}
 	if err := c.checkRowSafety(server); err != nil {
-		return err
-	}
-	if err := c.revokeDirectly(server); err != nil {
 		return err
 	}
 	if err := c.refuseUnreplicable(server); err != nil {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/credential"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
@@ -77,7 +78,7 @@ func (r *review) holds(grants *protocol.Response, schema string, privilege ...st
 		switch {
 		case t.Is(on+1, "*"):
 			global = true
-		case t.At(on+1).Value() != schema:
+		case t.At(on+1).Value() != schema && !credential.Like(schema, t.At(on+1).Value()):
 		case t.Is(0, "revoke"):
 			revoked = true
 		default:

@@ -107,7 +107,7 @@ func (c *Command) Done(code uint16) {
 		s.reset(s.settings.schema)
 		s.wasReset, s.trackers.staleSchema = true, stale
 	}
-	c.payload, c.original, c.Text = nil, nil, ""
+	c.payload, c.Text = nil, ""
 	if cap(c.own.Statements) > 4 || cap(c.own.Names) > 256 { // free large slices, so that an idle session holds little memory
 		c.own = statement.Analysis{}
 	}

@@ -117,6 +117,8 @@ func (r *review) statement(t sqltext.Tokens) error {
 	switch d := ddl.Parse(t); {
 	case t.Match(0, "xa", "prepare"):
 		return checkFormatID(t[2:])
+	case t.Is(0, "grant", "revoke"):
+		return r.schemaPattern(t)
 	case d.Verb != ddl.Create && d.Verb != ddl.Alter:
 	case d.Has(ddl.TransferTablespace):
 		return unreplicable("tablespace files cannot be replicated", "load the table from a dump, or with LOAD DATA LOCAL INFILE")
@@ -128,7 +130,7 @@ func (r *review) statement(t sqltext.Tokens) error {
 	case d.Kind == ddl.Event:
 		return checkSchedule(t)
 	case d.Kind == ddl.Account:
-		return checkCertificate(t, r.c.session.Mode())
+		return cmp.Or(checkCertificate(t, r.c.session.Mode()), r.warnOfLocalhost(t))
 	case d.Is(ddl.Create, ddl.Procedure, ddl.Function):
 		return r.creatorGrants(cmp.Or(d.Object().Schema, r.c.Schema))
 	}

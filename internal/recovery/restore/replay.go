@@ -91,7 +91,7 @@ func (r *restorer) serve(ctx context.Context, p *replay, fail func(error)) (sqla
 	options := relay.SourceOptions{
 		User: src.User, Password: src.Password, ServerID: 1<<32 - 2, ServerUUID: sourceUUID, ServerVersion: r.o.Install.Version.Release(),
 		Workers: p.server.Parallelism(), RewriteCascades: rowevent.RewriteCascades, SpatialIndexes: p.server.Spatial,
-		Variables: p.server.Variables, VariableColumns: p.server.Replica.VariableColumns,
+		Variables: p.server.Variables, VariableColumns: p.server.Replica.VariableColumns, EndPartialRevokes: p.server.Accounts.EndPartialRevokes,
 		Batches: p.server.Batches, BatchedApply: func() bool { return r.batched },
 		Logger:   r.o.Logger,
 		CaughtUp: func() (paxos.Instance, bool) { return p.from.Through, true },

@@ -5,8 +5,8 @@ import (
 	"context"
 	"encoding/binary"
 	"strconv"
-	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
@@ -76,19 +76,9 @@ func (s *Server) showReplicas(x Session, old bool) error {
 	return writeResultSet(x, columns, rows)
 }
 
-// showGrants answers SHOW GRANTS. In the result, it replaces readPrivilege with REPLICATION SLAVE,
-// because the user granted the privilege under that name and tools check for that name.
+// showGrants answers SHOW GRANTS; see rewrite.ShownGrant.
 func showGrants(x Session, text string) error {
-	return x.Amend(text, namedGrant, "phxsql: "+readPrivilege+" is shown as REPLICATION SLAVE")
-}
-
-// namedGrant replaces readPrivilege with REPLICATION SLAVE in the privilege list of a global GRANT.
-func namedGrant(grant string) string {
-	privileges, on, ok := strings.Cut(grant, " ON *.* TO ")
-	if !ok || strings.ContainsAny(privileges, "`'\"") {
-		return grant
-	}
-	return strings.Replace(privileges, readPrivilege, "REPLICATION SLAVE", 1) + " ON *.* TO " + on
+	return x.Amend(text, rewrite.ShownGrant, rewrite.ShownGrantWarning)
 }
 
 type column struct {

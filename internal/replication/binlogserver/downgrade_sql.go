@@ -40,7 +40,15 @@ func (f *FormerSource) isHousekeeping(q queryevent.Query) bool {
 		return strings.HasPrefix(s[account+4].Value(), `{"phxsql_`) || slices.Contains(f.InternalUsers, s[account].Value())
 	}
 	user, host := s.At(account).Value(), s.At(account+2).Value()
-	return slices.Contains(f.InternalUsers, user) || user == "root" && host == "%" && makesDefiner(s)
+	return slices.Contains(f.InternalUsers, user) || user == "root" && host == "%" && makesDefiner(s) || liftsRestrictions(s, account)
+}
+
+// liftsRestrictions reports whether a statement is a GRANT with which the agent removes partial
+// revokes on the mysql schema. The former source has no such revokes, and may lack the account.
+func liftsRestrictions(s sqltext.Tokens, account int) bool {
+	revoked := strings.Split(rewrite.SystemRevoked, ", ")
+	return s.Is(0, "grant") && s.Is(account+3, "as") && rewrite.Reserved(s.At(account+4).Value(), s.At(account+6).Value()) &&
+		!slices.ContainsFunc(privileges(s[1:max(s.Find(1, "on"), 1)]), func(p string) bool { return !slices.Contains(revoked, p) })
 }
 
 // makesDefiner reports whether a statement is part of the agent's setup of the locked account
@@ -96,7 +104,7 @@ func (f *FormerSource) convert(q queryevent.Query, text []byte) {
 
 // convertGrant rewrites a GRANT or REVOKE for the former source. If the cluster has replaced global
 // privileges in the statement, convertGrant restores the original privileges. It also removes the
-// grantor clause (AS account), which mysqld logs because partial revokes are enabled. The former
+// grantor clause (AS account), which mysqld logs while partial_revokes is on. The former
 // source has neither partial revokes nor the cluster's administrator account.
 func (f *FormerSource) convertGrant(s sqltext.Tokens, text []byte) {
 	first, on := s.SkipIfExists(1), s.Find(1, "on")
@@ -108,7 +116,7 @@ func (f *FormerSource) convertGrant(s sqltext.Tokens, text []byte) {
 	}
 	names := privileges(s[first:on])
 	original := rewrite.OriginalPrivileges(names)
-	if f.Version < versionRoles { // remove the role privileges, which this version lacks; the cluster adds DROP ROLE to a REVOKE of dynamic privileges
+	if f.Version < versionRoles { // remove the role privileges, which this version lacks
 		original = slices.DeleteFunc(slices.Clone(original), func(p string) bool { return p == "CREATE ROLE" || p == "DROP ROLE" })
 	}
 	if len(original) > 0 && !slices.Equal(original, names) {

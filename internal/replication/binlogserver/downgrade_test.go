@@ -52,6 +52,7 @@ func TestStatementsAreConvertedForFailback(t *testing.T) {
 	for text, want := range map[string]string{
 		"DROP USER IF EXISTS 'cluster-import'@'%'":                                          noOp,
 		"GRANT SELECT ON *.* TO 'cluster-import'@'%' AS 'a'@'%' WITH ROLE r, s":             noOp,
+		"GRANT INSERT, DROP ON *.* TO 'a'@'%' AS 'phxsql_agent'@'localhost' WITH ROLE NONE": noOp,
 		"DROP DATABASE IF EXISTS `phxsql_import`":                                           noOp,
 		"CREATE USER IF NOT EXISTS 'root'@'%' IDENTIFIED WITH 'x' AS 'y' ACCOUNT LOCK":      noOp,
 		"GRANT " + admin + " ON *.* TO 'root'@'%'":                                          noOp,

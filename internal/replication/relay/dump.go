@@ -271,6 +271,9 @@ func (d *dump) sendEvents(t *entry.Txn, events []byte) error {
 	if err := d.setVariables(events); err != nil {
 		return err
 	}
+	if err := d.endPartialRevokes(events); err != nil {
+		return err
+	}
 	applied, err := d.appliedEarly(t, events)
 	if err != nil {
 		return err

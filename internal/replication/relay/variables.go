@@ -1,10 +1,12 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 )
 
 // Variables controls the session variables of a replica's applier; see sqladmin.ApplierVariables.
@@ -36,4 +38,17 @@ func (d *dump) setVariables(events []byte) error {
 		return err
 	}
 	return failed
+}
+
+// endPartialRevokes turns partial_revokes off on the replica, if the master did so at this
+// transaction.
+func (d *dump) endPartialRevokes(events []byte) error {
+	if d.s.o.EndPartialRevokes == nil || !d.defines {
+		return nil
+	}
+	if text, ok := queryevent.SQL(binlog.AfterGTID(events)); !ok || !rewrite.RecordsConversion(text) {
+		return nil
+	}
+	failed, err := d.whileIdle(d.s.o.EndPartialRevokes)
+	return cmp.Or(err, failed)
 }

@@ -38,7 +38,7 @@ func newExternalReplica(t testing.TB, c *drill.Cluster, port string) *externalRe
 		t.Fatal(err)
 	}
 	o := &externalReplica{c: c, Server: mysqltest.Start(t, mysqltest.Options{Args: []string{
-		"--server-id=777", "--gtid-mode=ON", "--enforce-gtid-consistency=ON", "--skip-log-bin", "--partial-revokes=ON", "--sync-relay-log=0",
+		"--server-id=777", "--gtid-mode=ON", "--enforce-gtid-consistency=ON", "--skip-log-bin", "--sync-relay-log=0",
 		"--innodb-flush-log-at-trx-commit=0", "--replica-net-timeout=4", "--max-allowed-packet=1G",
 	}})}
 	o.follow(t, port, "SOURCE_AUTO_POSITION=1")

@@ -98,7 +98,7 @@ func TestImportHandlesChangesToAccountsAndScheduledEvents(t *testing.T) {
 	for user, password := range map[string]string{"u_web": "wp", "u_last": "late", "u_both": "of the source", moverUser: sourcePassword} {
 		shows(fixture.OpenAs(t, node.RW, user, password), "SELECT COUNT(id) >= 0 FROM shop.ticks", "1")
 	}
-	shows(own, "SELECT user_attributes->>'$.Restrictions[0].Database' FROM mysql.user WHERE user = 'u_new'", "mysql")
+	shows(own, "SELECT CONCAT(insert_priv, @@partial_revokes) FROM mysql.user WHERE user = 'u_new'", "Y0")
 	const statuses = ": late DISABLED,tick ENABLED,was_off ENABLED,was_on DISABLED"
 	shows(own, events, "OFF"+statuses)
 	shows(own, settings, "author@% ANSI_QUOTES,NO_BACKSLASH_ESCAPES,NO_ENGINE_SUBSTITUTION +03:00 latin1 latin1_swedish_ci")

@@ -145,10 +145,9 @@ func awaitDifferences(t *testing.T, c *drill.Cluster, ctx context.Context, m *dr
 var grants = []string{
 	"CREATE USER ops IDENTIFIED BY 'x'", "CREATE USER dev IDENTIFIED BY 'x' PASSWORD HISTORY 3 FAILED_LOGIN_ATTEMPTS 3 PASSWORD_LOCK_TIME 1 COMMENT 'it''s'",
 	"CREATE USER random IDENTIFIED BY RANDOM PASSWORD", "ALTER USER dev IDENTIFIED BY 'y' RETAIN CURRENT PASSWORD",
-	// The granting account has a partial revoke on the mysql schema. The grantee inherits that
-	// partial revoke, and these statements add further partial revokes.
-	"GRANT SELECT, INSERT, UPDATE, CREATE ROUTINE ON *.* TO ops", "REVOKE INSERT, UPDATE ON two.* FROM ops",
-	"REVOKE UPDATE ON shop.* FROM ops", "REVOKE SELECT ON one.* FROM ops",
+	"GRANT SELECT, INSERT, UPDATE, CREATE ROUTINE ON *.* TO ops", "GRANT SELECT, UPDATE ON `sh%`.* TO ops",
+	"REVOKE UPDATE ON `sh%`.* FROM ops",
+	"REVOKE IF EXISTS INSERT ON two.* FROM ops", // with partial_revokes on, a follower would add a partial revoke
 	"GRANT SELECT, DELETE ON shop.* TO dev WITH GRANT OPTION",
 	"GRANT UPDATE (v), INSERT ON shop.none TO dev", "GRANT ROLE_ADMIN, XA_RECOVER_ADMIN ON *.* TO dev",
 	"CREATE ROLE reader, writer", "GRANT SELECT ON shop.* TO reader", "GRANT reader TO writer",

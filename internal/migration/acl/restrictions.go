@@ -1,0 +1,42 @@
+package acl
+
+import (
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+)
+
+// partialRevokes is the name of the finding for accounts whose partial revokes the cluster cannot
+// represent.
+const partialRevokes = "partial_revokes"
+
+// restrictions returns the partial revokes of a source account that the cluster cannot represent.
+// Write privileges on the mysql schema do not count, because no client can use them.
+func (t *target) restrictions(a *Account) []Grant {
+	return slices.DeleteFunc(a.grantsAt(PartialRevoke), func(g Grant) bool { return t.restricts || g.writesSystemSchema() })
+}
+
+func (g Grant) writesSystemSchema() bool {
+	return g.Schema == "mysql" && slices.Contains(systemWrites, g.Privilege)
+}
+
+// withoutRestricted removes the global privileges that are partially revoked on the source, so that
+// the account gets no access that it lacks there.
+func (t *target) withoutRestricted(global []Grant, a *Account) []Grant {
+	restrictions := t.restrictions(a)
+	return slices.DeleteFunc(global, func(g Grant) bool {
+		return slices.ContainsFunc(restrictions, func(r Grant) bool { return r.Privilege == g.Privilege })
+	})
+}
+
+// patternGrants returns the schema-level grants of a source account for a server that matches
+// patterns. If the source does not match them, the names are escaped.
+func patternGrants(a *Account) []Grant {
+	grants := a.grantsAt(Schema)
+	for i := range grants {
+		if !a.Patterns {
+			grants[i].Schema = sqltext.Pattern(grants[i].Schema)
+		}
+	}
+	return grants
+}

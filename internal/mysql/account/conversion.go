@@ -1,0 +1,158 @@
+package account
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+
+	"github.com/phxsql/phxsql/internal/mysql/reconnect"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+)
+
+// Earlier releases run mysqld with partial_revokes on. The variable changes the effect of GRANT and
+// REVOKE, so every server must apply a statement with the value that its master had. The value is
+// therefore a function of the log position: it is on at the beginning of every log, and off from
+// the statement that sets rewrite.ConversionAttribute. This holds for a follower, a restore and a
+// standby cluster alike:
+//
+//   - At its start, a server derives the value from its data; see startMode.
+//   - The replication source switches a server just before that statement; see
+//     Clients.EndPartialRevokes.
+//
+// A new cluster is converted before it gets its first account.
+
+// The values of rewrite.ConversionAttribute. The attribute is absent before the conversion.
+const (
+	stageSwitched = "switched" // partial_revokes is off, but obsolete grants may remain
+	stageDone     = "done"
+)
+
+// stageQuery is an SQL expression for the value of rewrite.ConversionAttribute, or an empty string.
+const stageQuery = "IFNULL((SELECT user_attributes->>'$.metadata." + rewrite.ConversionAttribute +
+	"' FROM mysql.user WHERE user = '" + rewrite.ConversionUser + "' AND host = 'localhost'), '')"
+
+// startMode is the statement of the init file that sets partial_revokes. The server would refuse to
+// turn the variable off while a partial revoke exists.
+const startMode = "SET GLOBAL partial_revokes = IF(" + stageQuery + " = ''" +
+	" OR EXISTS (SELECT 1 FROM mysql.user WHERE JSON_LENGTH(user_attributes, '$.Restrictions')), 'ON', 'OFF')"
+
+// lockGrantTables blocks the account statements of all other sessions.
+const lockGrantTables = "LOCK TABLES mysql.user WRITE, mysql.db WRITE, mysql.tables_priv WRITE, mysql.columns_priv WRITE," +
+	" mysql.procs_priv WRITE, mysql.proxies_priv WRITE, mysql.role_edges WRITE, mysql.default_roles WRITE," +
+	" mysql.global_grants WRITE, mysql.password_history WRITE"
+
+// errPartialRevokesExist is the error code for turning partial_revokes off while an account has a
+// partial revoke.
+const errPartialRevokesExist = 3896
+
+// Conversion is the result of Clients.Convert.
+type Conversion struct {
+	Done bool
+	// Obstacles describes the grants that have no equivalent without partial_revokes.
+	Obstacles []string
+}
+
+// Convert turns partial_revokes off for the whole cluster, and changes the grants so that each
+// account keeps its access. It writes to the binary log, and can be interrupted at any point and
+// repeated on any master. The parameter upgraded reports whether all members support the
+// conversion. If they do not, or if there are obstacles, Convert only completes the REVOKE
+// statements on patterns that an earlier release has expanded.
+func (a *Clients) Convert(ctx context.Context, upgraded bool) (Conversion, error) {
+	conn, err := a.server.DB().Conn(ctx)
+	if err != nil {
+		return Conversion{}, fmt.Errorf("convert grants: %w", err)
+	}
+	defer conn.Close()
+	// The first pass takes no lock, because a cluster can stay unconverted indefinitely.
+	g, err := readGrantTables(ctx, conn)
+	if err != nil || g.stage == stageDone {
+		return Conversion{Done: err == nil}, err
+	}
+	if g.stage == "" {
+		statements := g.completeRevokes()
+		if upgraded {
+			statements = append(statements, g.liftRestrictions(false)...)
+		}
+		if err := execAll(ctx, conn, statements); err != nil || !upgraded {
+			return Conversion{}, err
+		}
+		if obstacles := g.obstacles(); len(obstacles) > 0 {
+			return Conversion{Obstacles: obstacles}, nil
+		}
+	}
+	defer reconnect.Discard(conn) // releases the locks
+	if err := execAll(ctx, conn, []string{sqladmin.ShortLockWait, lockGrantTables}); err != nil {
+		return Conversion{}, err
+	}
+	return convertLocked(ctx, conn)
+}
+
+// convertLocked performs the conversion on a connection that has locked the grant tables.
+func convertLocked(ctx context.Context, conn *sql.Conn) (Conversion, error) {
+	g, err := readGrantTables(ctx, conn)
+	if err != nil {
+		return Conversion{}, err
+	}
+	if g.stage == "" {
+		statements := g.completeRevokes()
+		if obstacles := g.obstacles(); len(obstacles) > 0 {
+			return Conversion{Obstacles: obstacles}, nil
+		}
+		statements = append(append(statements, g.liftRestrictions(true)...), g.prepare()...)
+		if err := execAll(ctx, conn, statements); err != nil {
+			return Conversion{}, err
+		}
+	}
+	// Cancellation must not separate these statements, or the master would differ from its
+	// followers. They end at the latest when the server stops.
+	if err := execAll(context.WithoutCancel(ctx), conn, []string{recordStage(stageSwitched), "SET GLOBAL partial_revokes = OFF"}); err != nil {
+		return Conversion{}, err
+	}
+	if g, err = readGrantTables(ctx, conn); err != nil {
+		return Conversion{}, err
+	}
+	// The last statement also clears the server's cache of schema privileges.
+	err = execAll(ctx, conn, append(g.cleanUp(), recordStage(stageDone)))
+	return Conversion{Done: err == nil}, err
+}
+
+func recordStage(stage string) string {
+	return fmt.Sprintf(`ALTER USER '%s'@'localhost' ATTRIBUTE '{%q: %q}'`, rewrite.ConversionUser, rewrite.ConversionAttribute, stage)
+}
+
+func execAll(ctx context.Context, conn *sql.Conn, statements []string) error {
+	if err := table.Exec(ctx, conn, statements...); err != nil {
+		return fmt.Errorf("convert grants: %w", err)
+	}
+	return nil
+}
+
+// EndPartialRevokes turns partial_revokes off on a replica, once it has executed the GTID set. Call
+// it before the replica receives a statement for which rewrite.RecordsConversion is true. A replica
+// that has partial revokes which its master lacked keeps them, and continues to replicate.
+func (a *Clients) EndPartialRevokes(ctx context.Context, executed string) error {
+	if err := a.replica.AwaitExecuted(ctx, executed); err != nil {
+		return err
+	}
+	err := a.server.Exec(ctx, "turn partial_revokes off", "SET GLOBAL partial_revokes = OFF")
+	if wire.HasCode(err, errPartialRevokesExist) {
+		a.server.Logger().Error("grants on patterns have no effect on this member", telemetry.KeyError, err,
+			telemetry.KeyHint, "its partial revokes differ from the master's; rebuild it")
+		return nil
+	}
+	return err
+}
+
+// restrict revokes the write privileges on the mysql schema from an account, unless the cluster has
+// been converted. Until then, a member may run a release that does not protect that schema itself.
+func (a *Clients) restrict(ctx context.Context, user, host string) error {
+	var on bool
+	if err := a.server.QueryRow(ctx, "read partial_revokes", "SELECT @@partial_revokes", &on); err != nil || !on {
+		return err
+	}
+	return a.server.Exec(ctx, "revoke privileges", "REVOKE IF EXISTS "+rewrite.SystemRevoked+" ON mysql.* FROM ?@?", user, host)
+}

@@ -1,0 +1,245 @@
+package account
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/phxsql/phxsql/internal/mysql/credential"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+)
+
+// patternAttribute is the account attribute in which earlier releases record how they have expanded
+// grants on patterns into grants on the matching schemas. It has these keys:
+//
+//	k<hash>:        the pattern has been expanded for the schema; see expansionKey.
+//	p<hex pattern>: the last known privileges of the pattern.
+//	o<hex schema>:  the privileges that were granted on the schema by name.
+//	r<hex schema>:  the conversion revokes the grant on the schema once partial_revokes is off.
+const patternAttribute = "phxsql_patterns"
+
+// maxSchemaName is the length in characters of the longest schema name or pattern in a grant.
+const maxSchemaName = 64
+
+func noteKey(kind, name string) string { return fmt.Sprintf("%s%X", kind, name) }
+
+func expansionKey(pattern, schema string) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%X.%X", pattern, schema))
+	return fmt.Sprintf("k%x", sum[:8])
+}
+
+// noted returns the keys of patternAttribute that begin with the given letter, by decoded name.
+func (e *grantee) noted(kind string) map[string]privileges {
+	all := map[string]privileges{}
+	for key, value := range e.notes {
+		digits, ok := strings.CutPrefix(key, kind)
+		name, err := hex.DecodeString(digits)
+		if n, _ := value.(float64); ok && err == nil && n > 0 {
+			all[string(name)] = privileges(n)
+		}
+	}
+	return all
+}
+
+// note returns the statement that changes keys of patternAttribute, if there are any. The value 0
+// removes a key.
+func (e *grantee) note(changes map[string]privileges) []string {
+	var pairs []string
+	for _, key := range slices.Sorted(maps.Keys(changes)) {
+		value := "null"
+		if changes[key] != 0 {
+			value = fmt.Sprint(uint32(changes[key]))
+		}
+		pairs = append(pairs, fmt.Sprintf("%q: %s", key, value))
+	}
+	if pairs == nil {
+		return nil
+	}
+	return []string{e.setAttribute("{" + strings.Join(pairs, ", ") + "}")}
+}
+
+func (e *grantee) setAttribute(value string) string {
+	return fmt.Sprintf(`ALTER USER IF EXISTS %s ATTRIBUTE '{%q: %s}'`, e.name, patternAttribute, value)
+}
+
+// set returns the statements that change the grant on a schema or pattern, and updates e.grants.
+func (e *grantee) set(schema string, want privileges) (statements []string) {
+	have, on := e.grants[schema], " ON "+sqltext.Name(schema)+".* "
+	if lost := have &^ want; lost != 0 {
+		statements = append(statements, "REVOKE "+strings.Join(lost.names(), ", ")+on+"FROM "+e.name)
+	}
+	if gained := want &^ have; gained != 0 {
+		statements = append(statements, "GRANT "+strings.Join(gained.names(), ", ")+on+"TO "+e.name)
+	}
+	if e.grants[schema] = want; want == 0 {
+		delete(e.grants, schema)
+	}
+	return statements
+}
+
+// isPattern reports whether earlier releases treat the name in a grant as a pattern. An underscore
+// alone does not make it one.
+func (g *grantTables) isPattern(name string) bool {
+	_, exists := slices.BinarySearch(g.schemas, name)
+	return !exists && strings.ContainsAny(name, `%\`)
+}
+
+// literals returns the schemas on which a grantee has a grant by name.
+func (g *grantTables) literals(e *grantee) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(e.grants)), g.isPattern)
+}
+
+// matching returns the patterns among the grants that match a schema.
+func (g *grantTables) matching(grants map[string]privileges, schema string) (patterns []string, all privileges) {
+	for name, held := range grants {
+		if g.isPattern(name) && credential.Like(schema, name) {
+			patterns, all = append(patterns, name), all|held
+		}
+	}
+	slices.Sort(patterns)
+	return patterns, all
+}
+
+func isSystemSchema(name string) bool {
+	return name == "mysql" || name == "sys" || name == "performance_schema"
+}
+
+// completeRevokes returns the statements that apply a REVOKE to the grants that were derived from
+// the revoked grant: the expansions of a pattern, and the escaped copies that an interrupted
+// conversion has made.
+func (g *grantTables) completeRevokes() (statements []string) {
+	for _, e := range g.grantees {
+		recorded, own, changes := e.noted("p"), e.noted("o"), map[string]privileges{}
+		for _, schema := range g.literals(e) {
+			_, before := g.matching(recorded, schema)
+			if _, now := g.matching(e.grants, schema); !isSystemSchema(schema) {
+				statements = append(statements, e.set(schema, e.grants[schema]&^(before&^now&^own[schema]))...)
+			}
+		}
+		for schema := range e.noted("r") {
+			if e.grants[schema] == 0 {
+				statements = append(statements, e.set(sqltext.Pattern(schema), 0)...)
+				changes[noteKey("r", schema)] = 0
+			}
+		}
+		for kind, notes := range map[string]map[string]privileges{"p": recorded, "o": own} {
+			for name, held := range notes {
+				if held&^e.grants[name] != 0 {
+					changes[noteKey(kind, name)] = held & e.grants[name]
+				}
+			}
+		}
+		statements = append(statements, e.note(changes)...)
+	}
+	return statements
+}
+
+// liftRestrictions returns the statements that remove the cluster's own partial revokes. Repeating
+// a global grant does that, and has no other effect. With everywhere set, it also covers accounts
+// without a partial revoke on this server, because members can differ in them.
+func (g *grantTables) liftRestrictions(everywhere bool) (statements []string) {
+	for _, e := range g.grantees {
+		held := slices.DeleteFunc(e.global.names(), func(p string) bool { return !slices.Contains(systemWrites, p) })
+		own := slices.ContainsFunc(e.restrictions, func(r restriction) bool { return !r.ofCluster() })
+		if len(held) > 0 && !own && (everywhere || len(e.restrictions) > 0) {
+			statements = append(statements, "GRANT "+strings.Join(held, ", ")+" ON *.* TO "+e.name)
+		}
+	}
+	return statements
+}
+
+// obstacles describes the grants whose effect cannot be kept without partial_revokes.
+func (g *grantTables) obstacles() (found []string) {
+	for _, e := range g.grantees {
+		for _, r := range e.restrictions {
+			if !r.ofCluster() {
+				found = append(found, fmt.Sprintf("%s has a partial revoke on %s", e.name, sqltext.Name(r.Database)))
+			}
+		}
+		literals := g.literals(e)
+		for _, schema := range literals {
+			if utf8.RuneCountInString(sqltext.Pattern(schema)) > maxSchemaName {
+				found = append(found, fmt.Sprintf("%s has a grant on %s, whose name is too long to be escaped", e.name, sqltext.Name(schema)))
+			}
+		}
+		if len(literals) == len(e.grants) {
+			continue
+		}
+		for _, schema := range g.schemas {
+			patterns, _ := g.matching(e.grants, schema)
+			if i := slices.IndexFunc(patterns, func(p string) bool { return e.wouldGain(p, schema) }); i >= 0 {
+				found = append(found, fmt.Sprintf("%s would gain privileges on %s through its grant on %s", e.name, sqltext.Name(schema), sqltext.Name(patterns[i])))
+			}
+		}
+	}
+	return found
+}
+
+// wouldGain reports whether a pattern would give privileges on a matching schema that were
+// withheld: they were revoked there, or it is a system schema, for which no pattern was expanded.
+func (e *grantee) wouldGain(pattern, schema string) bool {
+	switch held := e.grants[schema]; {
+	case e.grants[pattern]&^held&^e.global == 0:
+		return false
+	case held != 0: // the server prefers the grant by name, but with active roles it combines patterns
+		return e.inRoles && pattern != sqltext.Pattern(schema)
+	}
+	return isSystemSchema(schema) || e.notes[expansionKey(pattern, schema)] != nil
+}
+
+// isExpansion reports whether the grant on a schema only repeats the grants on patterns, whichever
+// of them the server prefers.
+func (g *grantTables) isExpansion(e *grantee, schema string) bool {
+	patterns, _ := g.matching(e.grants, schema)
+	return len(patterns) > 0 && !isSystemSchema(schema) && e.notes[noteKey("o", schema)] == nil &&
+		!slices.ContainsFunc(patterns, func(p string) bool { return e.grants[p] != e.grants[schema] })
+}
+
+// prepare returns the statements that precede the switch. They change no access while
+// partial_revokes is on: they mark the grants that cleanUp revokes, and copy each grant whose name
+// would become a pattern to the escaped name.
+func (g *grantTables) prepare() (statements []string) {
+	// With active roles, a grant by name hides the patterns of the account and of its other roles.
+	hidden := map[string]bool{}
+	for _, e := range g.grantees {
+		for _, schema := range g.literals(e) {
+			hidden[schema] = hidden[schema] || e.inRoles && !g.isExpansion(e, schema)
+		}
+	}
+	for _, e := range g.grantees {
+		var copies []string
+		changes := map[string]privileges{}
+		for schema := range e.noted("r") {
+			changes[noteKey("r", schema)] = 0
+		}
+		for _, schema := range g.literals(e) {
+			switch escaped := sqltext.Pattern(schema); {
+			case g.isExpansion(e, schema) && (!e.inRoles || !hidden[schema]):
+			case escaped == schema:
+				continue
+			default:
+				copies = append(copies, e.set(escaped, e.grants[schema])...)
+			}
+			changes[noteKey("r", schema)] = 1
+		}
+		statements = append(append(statements, e.note(changes)...), copies...)
+	}
+	return statements
+}
+
+// cleanUp returns the statements that follow the switch.
+func (g *grantTables) cleanUp() (statements []string) {
+	for _, e := range g.grantees {
+		for _, schema := range slices.Sorted(maps.Keys(e.noted("r"))) {
+			statements = append(statements, e.set(schema, 0)...)
+		}
+		if e.notes != nil {
+			statements = append(statements, e.setAttribute("null"))
+		}
+	}
+	return statements
+}

@@ -1,0 +1,123 @@
+package account
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+)
+
+var convertedSchemas = []string{"joe1", "joe2", "joe_3", "my_app", "myxapp", "other"}
+
+// expanded returns the statements with which earlier releases grant SELECT on a pattern that
+// matches the given schemas.
+func expanded(user, pattern string, schemas ...string) []string {
+	statements := []string{"GRANT SELECT ON `" + pattern + "`.* TO " + user}
+	notes := map[string]privileges{noteKey("p", pattern): 1}
+	for _, schema := range schemas {
+		statements, notes[expansionKey(pattern, schema)] = append(statements, "GRANT SELECT ON "+schema+".* TO "+user), 1
+	}
+	return append(statements, (&grantee{name: user}).note(notes)...)
+}
+
+// access returns what each user may do in convertedSchemas.
+func access(t *testing.T, s *Server, users ...string) (allowed []string) {
+	t.Helper()
+	for _, user := range users {
+		db := sqltest.Connect(t, s, user, "")
+		for _, schema := range convertedSchemas {
+			for _, verb := range []string{"SELECT *", "DELETE"} {
+				if _, err := db.ExecContext(sqltest.Context(t), verb+" FROM "+schema+".t"); err == nil {
+					allowed = append(allowed, user+" "+verb+" "+schema)
+				}
+			}
+		}
+		_ = db.Close()
+	}
+	return allowed
+}
+
+// Accounts of an earlier release have the same access after the conversion, even if it is
+// interrupted. It waits for old members, and for grants that it cannot preserve.
+func TestConversionKeepsAccess(t *testing.T) {
+	t.Parallel()
+	s, admin := withClient(t)
+	exec := func(statements ...string) {
+		t.Helper()
+		for _, q := range statements {
+			if _, err := admin.ExecContext(sqltest.Context(t), q); err != nil {
+				t.Fatalf("%s: %v", q, err)
+			}
+		}
+	}
+	convert := func(upgraded bool, want Conversion) {
+		t.Helper()
+		got, err := s.Accounts.Convert(sqltest.Context(t), upgraded)
+		var on bool
+		if err == nil {
+			err = s.QueryRow(sqltest.Context(t), "read", "SELECT @@partial_revokes", &on)
+		}
+		if err != nil || fmt.Sprint(got) != fmt.Sprint(want) || on == want.Done {
+			t.Fatalf("%+v (%v), partial_revokes is %v; want %+v", got, err, on, want)
+		}
+	}
+	for _, schema := range convertedSchemas {
+		exec("CREATE DATABASE "+schema, "CREATE TABLE "+schema+".t (a INT PRIMARY KEY)")
+	}
+	users := []string{"plain", "pattern", "mixed", "member", "writer", "revoked", "late"}
+	joe := func(user string) []string { return expanded(user, "joe%", "joe1", "joe2", "joe_3") }
+	exec("CREATE USER gap, wide, "+strings.Join(users, ", "), "CREATE ROLE r", "GRANT r TO member", "SET DEFAULT ROLE r TO member",
+		"GRANT SELECT, DELETE ON my_app.* TO plain, late", "GRANT DELETE ON joe1.* TO mixed, member", "GRANT DELETE ON joe_3.* TO mixed",
+		"GRANT SELECT, DELETE ON *.* TO writer", "REVOKE SELECT ON other.* FROM writer")
+	exec(slices.Concat(joe("pattern"), joe("mixed"), joe("r"), joe("revoked"), joe("gap"), expanded("wide", "my%", "my_app", "myxapp"))...)
+	exec("REVOKE SELECT ON joe2.* FROM gap", "REVOKE SELECT ON `joe%`.* FROM revoked")
+
+	convert(false, Conversion{})
+	if got := access(t, s, "revoked"); got != nil {
+		t.Errorf("a revoked pattern leaves %q", got)
+	}
+	convert(true, Conversion{Obstacles: []string{
+		"`gap`@`%` would gain privileges on `joe2` through its grant on `joe%`",
+		"`wide`@`%` would gain privileges on `mysql` through its grant on `my%`",
+		"`writer`@`%` has a partial revoke on `other`",
+	}})
+	exec("DROP USER gap, wide", "GRANT SELECT ON other.* TO writer")
+
+	// A master fails just before the switch, and a client then revokes a grant that has been copied.
+	g, err := readGrantTables(sqltest.Context(t), s.DB())
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := slices.DeleteFunc(access(t, s, users...), func(a string) bool { return strings.HasPrefix(a, "late") })
+	for _, q := range append(g.prepare(), "REVOKE ALL ON my_app.* FROM late") {
+		sqltest.Exec(t, s, q)
+	}
+	for range 2 {
+		convert(true, Conversion{Done: true})
+		if got := access(t, s, users...); !slices.Equal(got, want) {
+			t.Errorf("allowed are\n%q, want\n%q", got, want)
+		}
+	}
+	for user, want := range map[string]string{"plain": "GRANT SELECT, DELETE ON `my\\_app`.* TO @`%`\n", "pattern": "GRANT SELECT ON `joe%`.* TO @`%`\n"} {
+		if got := grants(t, s, user); got != "GRANT USAGE ON *.* TO @`%`\n"+want {
+			t.Errorf("%s has\n%s", user, got)
+		}
+	}
+
+	if err := s.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	sqltest.Start(t, s)
+	sqltest.SetWritable(t, s, true) // a crash can roll back the last commits, which a node would replay from the log
+	convert(true, Conversion{Done: true})
+	var left int
+	if err := s.QueryRow(sqltest.Context(t), "count", "SELECT COUNT(*) FROM mysql.user WHERE INSTR(user_attributes, '"+patternAttribute+"')", &left); err != nil || left > 0 {
+		t.Errorf("%d accounts still have the attribute: %v", left, err)
+	}
+	if !rewrite.RecordsConversion(recordStage(stageDone)) {
+		t.Error("replicas do not recognize the conversion")
+	}
+}
