@@ -340,7 +340,7 @@ func (in Install) serverPaths() []string {
 		"--basedir=" + in.Basedir,
 		"--lc-messages-dir=" + filepath.Join(in.Basedir, "share/mysql"),
 		"--character-sets-dir=" + filepath.Join(in.Basedir, "share/mysql/charsets"),
-		"--plugin-dir=" + filepath.Join(in.Basedir, "lib/mysql/plugin"),
+		"--plugin-dir=" + filepath.Join(in.Basedir, treePlugins),
 	}
 }
 

@@ -81,14 +81,24 @@ var ErrNoSpace = errors.New("not enough disk space for a copy of the data")
 
 // Fetch clones the donor's data next to the local data. The server must be running, and keeps using
 // its own data. If Fetch returns nil, the clone is complete and durable.
-func (c *Copies) Fetch(ctx context.Context, d Donor) error {
+func (c *Copies) Fetch(ctx context.Context, d Donor) (err error) {
 	c.life.work.Lock()
 	defer c.life.work.Unlock()
 	dir := c.cfg.path(dataCopyName)
 	if err := c.cfg.discard(dataCopyName); err != nil {
 		return err
 	}
-	err := c.cfg.checkFreeSpace(d.Bytes)
+	// The server checks that it could load each of the donor's plugins. It is read-only, so no client
+	// can install one meanwhile.
+	if _, err := c.life.plugins.open(ctx); err != nil {
+		return err
+	}
+	defer func() {
+		if failed := c.life.plugins.restrict(); failed != nil {
+			err = errors.Join(err, failed, c.life.Kill())
+		}
+	}()
+	err = c.cfg.checkFreeSpace(d.Bytes)
 	if _, exists := c.data.Refused(); exists && errors.Is(err, ErrNoSpace) {
 		err = errors.Join(c.cfg.discard(dataRefusedName), c.cfg.checkFreeSpace(d.Bytes))
 	}

@@ -28,6 +28,7 @@
 //	DIR/error.log      the server's error log; error.log.1 is the previous one
 //	DIR/mysqld.pid     written by the server
 //	DIR/mysqld.sock    the server's Unix socket
+//	DIR/plugins        the server's plugin_dir: a link to the engine's, or to DIR/plugins.runtime
 //	DIR/data           the data directory; DIR/data.new during initialization
 //	DIR/data.copy      a clone of another server, while it is being received
 //	DIR/data.old       the data that a clone replaced, until the clone is verified

@@ -88,7 +88,7 @@ func open(cfg Config) (*Server, error) {
 	} else if err != nil && !errors.Is(err, ErrNotInitialized) {
 		return nil, err
 	}
-	life := &supervisor{log: cfg.Logger, errorLog: cfg.path(errorLogName)}
+	life := &supervisor{log: cfg.Logger, errorLog: cfg.path(errorLogName), plugins: pluginLink{cfg: cfg}}
 	s := &Server{supervisor: life, cfg: cfg, Data: &Data{cfg}}
 	if s.Admin, err = sqladmin.Open(s.adminConfig(), life.forAdmin()); err != nil {
 		return nil, err
@@ -194,12 +194,17 @@ func (s *Server) launch(ctx context.Context, args ...string) (p *process, offset
 	if err := s.cfg.Install.CheckUnchanged(ctx); err != nil {
 		return nil, 0, err
 	}
+	plugins, err := s.plugins.open(ctx)
+	if err != nil {
+		return nil, 0, err
+	}
 	log, offset, err := s.cfg.openErrorLog()
 	if err != nil {
 		return nil, 0, err
 	}
 	defer log.Close() //nolint:errcheck // the child has its own descriptor
 	cmd := s.cfg.Install.Command(context.Background(), "mysqld", args...)
+	cmd.Args = append(cmd.Args, plugins) // comes last, to override the directory of a private tree
 	cmd.Dir, cmd.Env = s.cfg.Dir, s.Options.environment(cmd.Env)
 	cmd.Stdout, cmd.Stderr = log, log
 	if s.cfg.Wrap != nil {
@@ -245,7 +250,7 @@ func (s *Server) run(ctx context.Context, args ...string) error {
 	if err := emptyDir(s.cfg.path(loadName)); err != nil {
 		return fmt.Errorf("start mysqld: %w", err)
 	}
-	p, offset, err := s.launch(ctx, append([]string{"--defaults-file=" + s.cfg.path(cnfName)}, args...)...)
+	p, offset, err := s.launch(ctx, append([]string{"--defaults-file=" + s.cfg.path(cnfName), permanentClone}, args...)...)
 	if err != nil {
 		return fmt.Errorf("start mysqld: %w", err)
 	}
@@ -257,6 +262,9 @@ func (s *Server) run(ctx context.Context, args ...string) error {
 			return errors.Join(err, kerr)
 		}
 		return err
+	}
+	if err := s.plugins.restrict(); err != nil {
+		return errors.Join(fmt.Errorf("start mysqld: %w", err), p.kill())
 	}
 	s.markReady()
 	s.Batches.SilenceGTIDMessages(ctx)

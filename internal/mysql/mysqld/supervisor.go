@@ -16,6 +16,7 @@ import (
 type supervisor struct {
 	log      *slog.Logger
 	errorLog string // path of the server's error log
+	plugins  pluginLink
 
 	// work is held while the server is started or its data is replaced. Other operations hold this
 	// lock to keep the server running with unchanged data. Kill does not acquire it.

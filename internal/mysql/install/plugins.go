@@ -1,0 +1,32 @@
+package install
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"regexp"
+)
+
+// pluginDirLine matches the value of plugin_dir in the output of "mysqld --verbose --help".
+var pluginDirLine = regexp.MustCompile(`(?m)^plugin-dir +(/.*)$`)
+
+// PluginDir returns the directory of the engine's plugins and components. Unless the engine is a
+// private tree, PluginDir runs the server program to find it.
+func (in Install) PluginDir(ctx context.Context) (string, error) {
+	if in.Private() {
+		return filepath.Join(in.Basedir, treePlugins), nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, versionTimeout)
+	defer cancel()
+	out, err := in.Command(ctx, "mysqld", "--no-defaults", "--verbose", "--help").Output()
+	if m := pluginDirLine.FindSubmatch(out); m != nil {
+		return filepath.Clean(string(m[1])), nil
+	}
+	if err != nil {
+		return "", fmt.Errorf("find the plugin directory of %s: %w", in.Server, err)
+	}
+	return "", fmt.Errorf("find the plugin directory of %s: its help text does not name one", in.Server)
+}
+
+// treePlugins is the plugin directory of a private tree, relative to the base directory.
+const treePlugins = "lib/mysql/plugin"

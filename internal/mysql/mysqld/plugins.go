@@ -1,0 +1,73 @@
+package mysqld
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// INSTALL PLUGIN and INSTALL COMPONENT need only the INSERT privilege on the mysql schema, and are
+// not logged. A client could therefore load a plugin such as auth_socket, which would bypass
+// authentication. To prevent this, the server's plugin_dir is a symbolic link. While the server
+// starts, the link points to the engine's own directory, so the server loads whatever its
+// configuration asks for. Afterward, it points to a directory with only the run-time components.
+
+const (
+	pluginsName        = "plugins"         // the link
+	runtimePluginsName = "plugins.runtime" // links to the run-time components
+
+	// permanentClone is the option that forbids UNINSTALL PLUGIN for the clone plugin.
+	permanentClone = "--clone=FORCE_PLUS_PERMANENT"
+)
+
+// runtimeComponents lists the name prefixes of the components that the node can load into a running
+// server: for MD5() and SHA1(), for the password policy, and for log_error_services.
+var runtimeComponents = []string{"component_classic_hashing.", "component_validate_password.", "component_log_"}
+
+// pluginLink manages the server's plugin_dir. Its callers hold supervisor.work.
+type pluginLink struct {
+	cfg    Config
+	engine string // the engine's plugin directory; empty until it is first needed
+}
+
+// open makes all of the engine's plugins available. It returns the command-line option for mysqld.
+func (p *pluginLink) open(ctx context.Context) (option string, err error) {
+	if p.engine == "" {
+		if p.engine, err = p.cfg.Install.PluginDir(ctx); err != nil {
+			return "", err
+		}
+	}
+	return "--plugin-dir=" + p.cfg.path(pluginsName), p.pointTo(p.engine)
+}
+
+// restrict leaves only the run-time components available. It must follow a call of open.
+func (p *pluginLink) restrict() error {
+	dir := p.cfg.path(runtimePluginsName)
+	files, err := os.ReadDir(p.engine)
+	if err == nil {
+		err = errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o750))
+	}
+	for _, f := range files {
+		if err == nil && slices.ContainsFunc(runtimeComponents, func(prefix string) bool { return strings.HasPrefix(f.Name(), prefix) }) {
+			err = os.Symlink(filepath.Join(p.engine, f.Name()), filepath.Join(dir, f.Name()))
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("restrict the plugin directory: %w", err)
+	}
+	return p.pointTo(runtimePluginsName)
+}
+
+// pointTo replaces the link. It also replaces a directory, which a copy of the node's files can have
+// in place of the link.
+func (p *pluginLink) pointTo(target string) error {
+	link := p.cfg.path(pluginsName)
+	if err := errors.Join(os.RemoveAll(link), os.Symlink(target, link)); err != nil {
+		return fmt.Errorf("link the plugin directory: %w", err)
+	}
+	return nil
+}
