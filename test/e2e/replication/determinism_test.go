@@ -394,4 +394,13 @@ func refusedComputations(t *testing.T, c *drill.Cluster) {
 		t.Fatal(err)
 	}
 	checkResultOnMembers(t, ctx, c, "nested", "SELECT * FROM t", "{1 true}")
+
+	// A write to a grant table that the proxy cannot recognize must be rolled back too.
+	conn = sessionOn(t, ctx, db, nil, "hidden")
+	execAll(t, ctx, conn, "CREATE PROCEDURE run(s TEXT) BEGIN SET @s = s; PREPARE s FROM @s; EXECUTE s; END")
+	refused(`CALL run("UPDATE mysql.user SET Super_priv = 'Y' WHERE user = 'root'")`, "command denied")
+	if err := c.WaitHealthy(ctx); err != nil {
+		t.Fatal(err)
+	}
+	checkResultOnMembers(t, ctx, c, "hidden", "SELECT COUNT(*) FROM mysql.user WHERE user = 'root' AND Super_priv = 'Y'", "{0 true}")
 }
