@@ -54,6 +54,10 @@ func (a *Clients) Create(ctx context.Context, name, password string) error {
 	if err := CheckUserName(name); err != nil {
 		return err
 	}
+	return a.WithoutPasswordPolicy(ctx, func() error { return a.create(ctx, name, password) })
+}
+
+func (a *Clients) create(ctx context.Context, name, password string) error {
 	if unfinished, err := a.locked(ctx, name); err != nil {
 		return err
 	} else if unfinished {
