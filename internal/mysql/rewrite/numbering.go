@@ -73,15 +73,3 @@ func NumberingOf(text string, mode sqltext.Mode) (n Numbering, ok bool) {
 	}
 	return n, ok
 }
-
-// Prepared is like Session.Rewrite, but for the text of a COM_STMT_PREPARE command. It applies only
-// one rule, which forces ALGORITHM=COPY when ALTER TABLE adds an AUTO_INCREMENT column.
-func Prepared(text string, mode sqltext.Mode) (rewritten string, warnings []string) {
-	s := alterTable(text, mode)
-	if s == nil {
-		return text, nil
-	}
-	r := newRewriter(text, Context{Mode: mode}, Session{})
-	r.numbering(s.From(ddl.Parse(s).Next))
-	return r.editor.String(), r.warnings
-}

@@ -20,7 +20,8 @@ type rewriter struct {
 	lexer    sqltext.Lexer
 	editor   sqltext.Editor
 	warnings []string
-	depth    int // nesting depth of compound statements in a stored program
+	depth    int  // nesting depth of compound statements in a stored program
+	prepared bool // the text is that of a prepared statement
 }
 
 // stmt is the text between two semicolons.
@@ -111,14 +112,20 @@ func (r *rewriter) apply(s stmt) {
 		r.instanceLock(s)
 	case s.Is(0, "flush"):
 		r.flushLogs(s)
+	case s.Is(0, "prepare"):
+		r.prepare(s)
 	case s.Is(0, "use"):
 		r.Schema = s.At(1).Value()
 	}
 }
 
-func (r *rewriter) warn(why rule) {
-	if w := why.warning(); !slices.Contains(r.warnings, w) {
-		r.warnings = append(r.warnings, w)
+func (r *rewriter) warn(why rule) { r.addWarnings(why.warning()) }
+
+func (r *rewriter) addWarnings(warnings ...string) {
+	for _, w := range warnings {
+		if !slices.Contains(r.warnings, w) {
+			r.warnings = append(r.warnings, w)
+		}
 	}
 }
 
@@ -142,12 +149,15 @@ func (r *rewriter) call(s stmt, why rule, procedure string, arguments ...string)
 // would commit implicitly, and otherwise a SIGNAL that only raises a warning. The server still
 // responds, so the order of results and the status flags stay correct.
 func (r *rewriter) skip(s stmt, why rule) {
-	if s.Is(0, "set", "insert", "replace") {
+	switch {
+	case !s.Is(0, "set", "insert", "replace"):
+		r.editor.ReplaceRange(s.from, s.to, "COMMIT AND NO CHAIN NO RELEASE")
+		r.warn(why)
+	case r.prepared:
+		r.skipPrepared(s, why)
+	default:
 		r.editor.ReplaceRange(s.from, s.to, "SIGNAL SQLSTATE '01000' SET MESSAGE_TEXT = '"+why.warning()+"'")
-		return
 	}
-	r.editor.ReplaceRange(s.from, s.to, "COMMIT AND NO CHAIN NO RELEASE")
-	r.warn(why)
 }
 
 // join returns the text of tokens without comments.

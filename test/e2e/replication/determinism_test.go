@@ -53,7 +53,7 @@ var computations = []computation{
 	{"numbers by a prepared statement", shuffled(200, "?"+addKey), numbered},
 	{"numbers in one text", []string{strings.Join(shuffled(200, "ALTER TABLE t ORDER BY e", addKey), "; ")}, numbered},
 	{"numbers by EXECUTE", shuffled(200, "SELECT CONCAT('ALTER TABLE ', 't', ' ADD id SERIAL') INTO @s", "PREPARE s FROM @s", "EXECUTE s"), numbered},
-	{"numbers by a hidden copy", shuffled(200, "SET old_alter_table = ON, auto_increment_increment = 3", "PREPARE s FROM '"+addKey+"'", "EXECUTE s"), numbered},
+	{"numbers by a hidden copy", shuffled(200, "SET old_alter_table = ON, auto_increment_increment = 3", "SET @s = '"+addKey+"'", "PREPARE s FROM @s", "EXECUTE s"), numbered},
 	{"numbers by a procedure", shuffled(200, "CREATE PROCEDURE p() BEGIN DO 1; "+addKey+"; END", "CALL p()"), numbered},
 	{"numbers by dynamic SQL in a procedure", shuffled(200,
 		"CREATE PROCEDURE p(name TEXT) BEGIN SET @s = CONCAT('ALTER TABLE ', name, ' ADD id SERIAL'); PREPARE s FROM @s; EXECUTE s; END", "CALL p('t')"),
