@@ -104,7 +104,7 @@ func (a *Agent) member() api.MemberStatus {
 	}
 	m.Problems = slices.Insert(m.Problems, 0, a.peers.Refused()...)
 	m.Problems = slices.Insert(m.Problems, 0, a.roster.Problems()...)
-	m.Problems = append(m.Problems, a.frontend.problems()...)
+	m.Problems, m.Notices = append(m.Problems, a.frontend.problems()...), a.frontend.notices
 	m.Problems = append(m.Problems, fullTextProblems(a.db.FullText.Unrepaired())...)
 	m.Problems = append(m.Problems, a.addresses.Problems()...)
 	m.Problems = append(m.Problems, a.settings.Problems(s.Serves())...)
