@@ -47,12 +47,12 @@ func Dumped(text string, mode sqltext.Mode) string {
 }
 
 // rewrittenVerbs are the first keywords of the statements that can be rewritten outside a dump.
-var rewrittenVerbs = []string{"set", "grant", "revoke", "lock", "unlock", "flush", "create", "alter"}
+var rewrittenVerbs = []string{"set", "grant", "revoke", "lock", "unlock", "flush", "create", "alter", "prepare"}
 
 // mayRewrite quickly reports whether any rule might apply to a text. It can return false positives,
 // because it treats every semicolon as the end of a statement.
 func mayRewrite(text string, c Context) bool {
-	const longestVerb = len("revoke")
+	const longestVerb = len("prepare")
 	if l := sqltext.NewLexer(text, c.Mode); l.Next().Is(rewrittenVerbs...) {
 		return true
 	}

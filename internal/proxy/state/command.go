@@ -60,6 +60,7 @@ func (s *Session) Describe(c *Command, payload []byte) {
 		}
 	case c.Code() == wire.ComStmtExecute && p != nil:
 		c.Analysis, c.Text, c.Mode, c.Schema, c.settings = p.analysis, p.text, p.settings.mode, p.settings.schema, p.settings
+		c.notices = p.notices
 	}
 }
 

@@ -41,7 +41,7 @@ func (c *Command) Result(r *protocol.Result) {
 		c.prepared.cursor = c.Code() != wire.ComStmtReset && r.Status&(wire.StatusCursor|wire.StatusLastRow) == wire.StatusCursor
 	}
 	switch c.Code() {
-	case wire.ComQuery:
+	case wire.ComQuery, wire.ComStmtExecute:
 		if r.Status&wire.StatusMoreResults == 0 {
 			r.Warnings += min(uint16(len(c.notices)), ^r.Warnings)
 		}
@@ -71,7 +71,7 @@ func (c *Command) recordRowCount(r *protocol.Result, kind statement.Kind) {
 // Prepared implements protocol.Observer.
 func (c *Command) Prepared(id uint32, parameters int, warnings uint16) uint32 {
 	s := c.session
-	p := &prepared{id: id, parameters: parameters, settings: s.settings, analysis: statement.Unknown}
+	p := &prepared{id: id, parameters: parameters, settings: s.settings, analysis: statement.Unknown, notices: c.notices}
 	if len(c.payload) < wire.MaxPayload {
 		p.text = string(c.payload[1:])
 		p.analysis = c.analyze(new(statement.Analysis), p.text, false)

@@ -22,6 +22,7 @@ type prepared struct {
 	text     string    // the statement's SQL text; "" if the text is unknown or was too large to keep
 	settings *settings // the settings in effect when the statement was prepared; nil if unknown
 	analysis *statement.Analysis
+	notices  []string // the warnings about rewrites, which each execution repeats
 	// missing is set if the current server does not have the statement, because preparing it failed.
 	missing bool
 	// doubtful is set if it is unknown whether the server has a prepared statement with this name.
