@@ -13,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/systemschema"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/replication/relay"
 )
 
@@ -85,10 +86,14 @@ func (c *systemCheck) event(ctx context.Context, event binlog.Event) error {
 		return nil
 	}
 	q, _ := queryevent.Parse(event)
-	if !containsAny(q.Schema, systemschema.Name) && !containsAny(q.Text, systemschema.Name, "soname") {
+	if !containsAny(q.Schema, systemschema.Name) && !containsAny(q.Text, systemschema.Name, "soname", "grant") {
 		return nil
 	}
-	for _, change := range systemschema.Definitions(sqltext.Tokenize(q.Text, q.Mode), q.Schema) {
+	s := sqltext.Tokenize(q.Text, q.Mode)
+	if withheld := systemschema.Withheld(s, q.Schema); len(withheld) > 0 { // the node logs no such GRANT either
+		return c.refuse(withheld[0].Refusal())
+	}
+	for _, change := range systemschema.Definitions(s, q.Schema) {
 		if !c.m.isSystemSchema(ctx, change.Schema) {
 			continue
 		}
@@ -104,7 +109,11 @@ func (c *systemCheck) admit(change systemschema.Change) error {
 	if c.m.writesScratch(c.connection, change.Table) || strings.HasPrefix(change.Table, timeZone) && c.m.o.FillsZones(c.connection) {
 		return nil
 	}
-	e := change.Refusal()
+	return c.refuse(change.Refusal())
+}
+
+// refuse reports an error to the transaction's client, and returns the error for the relay.
+func (c *systemCheck) refuse(e *wire.Error) error {
 	c.m.o.Refuse(c.connection, e)
 	return errors.New(strings.TrimPrefix(e.Message, "phxsql: "))
 }

@@ -55,19 +55,22 @@ func TestClientChangesToTheSystemSchemaAreRefusedAtCommit(t *testing.T) {
 		events  []byte
 		refused uint32 // the connection that gets an error; 0 if the transaction is accepted
 	}{
-		"grant table":              {rows(client, "BEGIN", "mysql", "user"), client},
-		"XA":                       {rows(client, "XA START X'61',X'',1", "mysql", "db"), client},
-		"time zones by a client":   {rows(client, "BEGIN", "mysql", "time_zone"), client},
-		"time zones by the node":   {rows(zones, "BEGIN", "mysql", "time_zone"), 0},
-		"grant table by the node":  {rows(zones, "BEGIN", "mysql", "user"), zones},
-		"scratch table by client":  {rows(client, "BEGIN", "mysql", "phxsql_scratch_1"), client},
-		"scratch table by node":    {rows(scratch, "BEGIN", "mysql", "phxsql_scratch_1"), 0},
-		"schema with similar name": {rows(client, "BEGIN", "MySQL", "user"), 0},
-		"DDL":                      {queryOn(client, "RENAME TABLE d.t TO mysql.t"), client},
-		"DDL with rows":            {slices.Concat(queryOn(client, "BEGIN"), queryOn(client, "CREATE TABLE mysql.t (a INT)")), client},
-		"loadable function":        {queryOn(client, "CREATE FUNCTION f RETURNS INT SONAME 'f.so'"), client},
-		"GRANT":                    {queryOn(client, "GRANT INSERT ON mysql.* TO a"), 0},
-		"maintenance":              {queryOn(client, "ANALYZE TABLE mysql.user"), 0},
+		"grant table":               {rows(client, "BEGIN", "mysql", "user"), client},
+		"XA":                        {rows(client, "XA START X'61',X'',1", "mysql", "db"), client},
+		"time zones by a client":    {rows(client, "BEGIN", "mysql", "time_zone"), client},
+		"time zones by the node":    {rows(zones, "BEGIN", "mysql", "time_zone"), 0},
+		"grant table by the node":   {rows(zones, "BEGIN", "mysql", "user"), zones},
+		"scratch table by client":   {rows(client, "BEGIN", "mysql", "phxsql_scratch_1"), client},
+		"scratch table by node":     {rows(scratch, "BEGIN", "mysql", "phxsql_scratch_1"), 0},
+		"schema with similar name":  {rows(client, "BEGIN", "MySQL", "user"), 0},
+		"DDL":                       {queryOn(client, "RENAME TABLE d.t TO mysql.t"), client},
+		"DDL with rows":             {slices.Concat(queryOn(client, "BEGIN"), queryOn(client, "CREATE TABLE mysql.t (a INT)")), client},
+		"loadable function":         {queryOn(client, "CREATE FUNCTION f RETURNS INT SONAME 'f.so'"), client},
+		"GRANT":                     {queryOn(client, "GRANT INSERT ON mysql.* TO a"), 0},
+		"withheld privilege":        {queryOn(client, "GRANT SELECT, SYSTEM_USER ON *.* TO 'a'@'%'"), client},
+		"withheld static privilege": {queryOn(client, "GRANT ALL PRIVILEGES ON *.* TO 'a'@'%'"), client},
+		"available privileges":      {queryOn(client, "GRANT CREATE TEMPORARY TABLES, ROLE_ADMIN ON *.* TO 'a'@'%' WITH GRANT OPTION"), 0},
+		"maintenance":               {queryOn(client, "ANALYZE TABLE mysql.user"), 0},
 	} {
 		for _, events := range [][]byte{c.events, compressed(t, c.events)} {
 			for _, size := range []int{1, 50, len(events) - 1, len(events)} {
@@ -84,7 +87,7 @@ func TestClientChangesToTheSystemSchemaAreRefusedAtCommit(t *testing.T) {
 				for at := size; at < len(events) && err == nil; at += size {
 					err = amendment.Observe(events[at:min(at+size, len(events))], at+size >= len(events))
 				}
-				if refused != c.refused || (err != nil) != (c.refused != 0) || err != nil && !strings.Contains(err.Error(), "mysql schema") {
+				if refused != c.refused || (err != nil) != (c.refused != 0) || err != nil && !strings.Contains(err.Error(), "clients cannot") {
 					t.Errorf("%s, %d bytes in parts of %d: connection %d is refused: %v", name, len(events), size, refused, err)
 				}
 			}

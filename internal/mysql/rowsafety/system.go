@@ -12,7 +12,8 @@ import (
 )
 
 // CheckSystemSchema returns the error for a text that changes the mysql schema, or that defines a
-// stored program or a view that can change it. Otherwise it returns nil.
+// stored program or a view that can change it. A GRANT of a dynamic privilege that clients cannot
+// have counts as such a change. Otherwise it returns nil.
 func (s Session) CheckSystemSchema(text string) (refusal *wire.Error, err error) {
 	f := systemFinder{session: s}
 	tokens := sqltext.Tokenize(text, s.Mode)
@@ -20,6 +21,9 @@ func (s Session) CheckSystemSchema(text string) (refusal *wire.Error, err error)
 		f.variable(tokens.At(4))
 	}
 	f.text(tokens, s.Schema)
+	if f.withheld != "" {
+		return f.withheld.Refusal(), f.err
+	}
 	for _, c := range f.changes {
 		if c.Schema == systemschema.Name || f.value("@@lower_case_table_names") != "0" {
 			return c.Refusal(), f.err
@@ -30,9 +34,10 @@ func (s Session) CheckSystemSchema(text string) (refusal *wire.Error, err error)
 
 // systemFinder collects the changes that statements make to the mysql schema.
 type systemFinder struct {
-	session Session
-	changes []systemschema.Change
-	err     error // the error of the last query that failed
+	session  Session
+	changes  []systemschema.Change
+	withheld systemschema.Privilege // a granted privilege that clients cannot have
+	err      error                  // the error of the last query that failed
 }
 
 // value evaluates an expression in the session. It returns "" if that fails.
@@ -88,6 +93,17 @@ func (f *systemFinder) body(s sqltext.Tokens, schema string) {
 		if begins && s.Is(i, "create", "alter", "drop", "rename", "truncate", "install", "uninstall", "prepare") && !s.Is(i+1, "(") {
 			f.statement(before(s.From(i), ";"), schema)
 		}
+		if s.Match(i, "grant") && !s.Is(i+1, "option") {
+			f.grant(before(s.From(i), ";"), schema)
+		}
+	}
+}
+
+// grant examines a GRANT statement. If it has a static privilege that clients cannot have, the
+// server refuses it with another error.
+func (f *systemFinder) grant(s sqltext.Tokens, schema string) {
+	if all := systemschema.Withheld(s, schema); len(all) > 0 && !slices.ContainsFunc(all, systemschema.Privilege.Static) {
+		f.withheld = all[0]
 	}
 }
 
@@ -102,6 +118,8 @@ func (f *systemFinder) statement(s sqltext.Tokens, schema string) {
 	switch d := ddl.Parse(s); {
 	case s.Is(0, "insert", "replace", "update", "delete", "with"):
 		f.rows(s, schema)
+	case s.Is(0, "grant"):
+		f.grant(s, schema)
 	case s.Is(0, "load"):
 		if into := s.Find(0, "into"); into >= 0 {
 			table, _ := nameAt(s, s.Skip(into+1, "table"), schema)

@@ -38,7 +38,17 @@ func TestChangesToTheSystemSchemaAreRecognized(t *testing.T) {
 			"DROP DATABASE mysql", "USE mysql; ALTER DATABASE CHARACTER SET latin1", "CREATE PROCEDURE mysql.p() DO 1",
 			"USE mysql; DROP FUNCTION IF EXISTS f", "CREATE AGGREGATE FUNCTION f RETURNS INT SONAME 'f.so'",
 		},
+		1227: {
+			"GRANT SYSTEM_USER ON *.* TO u", "grant select, `system_user` on table * . * to u", "GRANT 'Binlog_Admin' ON *.* TO u",
+			`GRANT "CLONE_ADMIN" ON *.* TO u`, "GRANT /* ON d.* */ USAGE /*!80000 , SYSTEM_USER */ ON *.* TO u", "GRANT SYSTEM_USER (a) ON *.* TO u",
+			"GRANT FUTURE_ADMIN ON *.* TO u", "DO 1; GRANT SYSTEM_USER ON *.* TO u", "PREPARE s FROM 'GRANT SYSTEM_USER ON * TO u'",
+			"CREATE PROCEDURE p() BEGIN DECLARE EXIT HANDLER FOR NOT FOUND GRANT SYSTEM_USER ON *.* TO u; END",
+			"SET @s = CONCAT('GRANT SYSTEM_USER ON *.* TO ', @u); PREPARE s FROM @s",
+		},
 		0: {
+			"GRANT USAGE, GRANT OPTION, show databases, `role_admin` ON *.* TO system_user", "GRANT SUPER, SYSTEM_USER ON *.* TO u",
+			"GRANT system_user TO u", "GRANT ALL ON * TO u", "GRANT PROXY ON a TO u", "REVOKE SYSTEM_USER ON *.* FROM u", "GRANT", "GRANT ON *.*",
+			"CREATE PROCEDURE p() REVOKE GRANT OPTION, SYSTEM_USER ON *.* FROM u",
 			"SELECT * FROM mysql.user FOR UPDATE", "INSERT INTO t SELECT user FROM mysql.user ON DUPLICATE KEY UPDATE a = 1",
 			"UPDATE t JOIN mysql.user u ON u.user = t.a SET b = u.host", "DELETE t FROM t JOIN mysql.user u", "UPDATE t SET mysql = 1",
 			"DELETE FROM t WHERE a IN (SELECT user FROM mysql.user)", "INSERT INTO t VALUES ('DELETE FROM mysql.user')", "DELETE FROM MySQL.user",

@@ -48,7 +48,7 @@ func (c *Command) mayChangeSystemSchema() bool {
 		return true
 	case a.Has(statement.Other, statement.Compound, statement.CreateTemporary, statement.DropTable, statement.RenameTable):
 		lower := strings.ToLower(c.Text) // the analysis omits the names in a stored program
-		if strings.Contains(lower, systemschema.Name) || strings.Contains(lower, "install") || strings.Contains(lower, "soname") {
+		if slices.ContainsFunc([]string{systemschema.Name, "install", "soname", "grant"}, func(word string) bool { return strings.Contains(lower, word) }) {
 			return true
 		}
 	case !a.Has(statement.Insert, statement.Update):

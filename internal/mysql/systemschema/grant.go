@@ -1,0 +1,59 @@
+package systemschema
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
+
+const errSpecificAccess = 1227 // ER_SPECIFIC_ACCESS_DENIED_ERROR
+
+// grantable lists the global privileges that clients may grant.
+var grantable = slices.Concat(rewrite.AdminPrivileges, rewrite.AdminDynamic, []string{"USAGE", "GRANT OPTION"})
+
+// Privilege is the name, in uppercase, of a global privilege that clients cannot have.
+type Privilege string
+
+// Static reports whether the privilege is, or includes, a static privilege. The server itself
+// refuses to grant those, because no client has them.
+func (p Privilege) Static() bool {
+	return slices.Contains([]Privilege{
+		"ALL", "ALL PRIVILEGES", "CREATE TABLESPACE", "FILE", "RELOAD", "REPLICATION SLAVE", "SHUTDOWN", "SUPER",
+	}, p)
+}
+
+// Refusal returns the error for a client that grants the privilege. It has the code that MySQL uses
+// if the grantor lacks a dynamic privilege.
+func (p Privilege) Refusal() *wire.Error {
+	return &wire.Error{Code: errSpecificAccess, State: "42000", Message: "phxsql: Access denied; clients cannot have the " + string(p) +
+		" privilege (hint: remove it from the statement; SHOW GRANTS for an administrator lists the available privileges)"}
+}
+
+// Withheld returns the privileges in a global GRANT statement that clients cannot have, including
+// unknown ones. The parameter current is the default schema.
+//
+// MySQL lets an account with UPDATE on the mysql schema grant any dynamic privilege, even one that
+// the account does not have.
+func Withheld(s sqltext.Tokens, current string) (withheld []Privilege) {
+	if !s.Is(0, "grant") {
+		return nil
+	}
+	on := s.Find(1, "on")
+	level := s.Skip(on+1, "table")
+	if on < 0 || !s.Is(level, "*") || !s.Is(level+1, ".") && current != "" {
+		return nil
+	}
+	for _, item := range s[1:on].Split(",") {
+		var words []string
+		for i := 0; item.At(i).IsName() || item.At(i).Kind == sqltext.String; i++ { // a column list can follow
+			words = append(words, strings.ToUpper(item[i].Value()))
+		}
+		if name := strings.Join(words, " "); name != "" && !slices.Contains(grantable, name) {
+			withheld = append(withheld, Privilege(name))
+		}
+	}
+	return withheld
+}
