@@ -97,7 +97,7 @@ func (a *Keeper) CreateFirst(ctx context.Context, name, password string) error {
 	return a.o.Clients.Create(ctx, name, password)
 }
 
-// Problems reports the grants that keep the master from converting the cluster.
+// Problems reports the grants and objects that keep the master from converting the cluster.
 func (a *Keeper) Problems() []api.Problem {
 	found := a.obstacles.Load()
 	if found == nil || len(*found) == 0 {
@@ -110,6 +110,6 @@ func (a *Keeper) Problems() []api.Problem {
 	return []api.Problem{{
 		Name:   "grants_not_converted",
 		Reason: "grants on patterns do not work as in MySQL, because partial_revokes cannot be turned off: " + list,
-		Hint:   "replace these privileges with grants on the schemas that the accounts need; the master then converts all grants",
+		Hint:   "replace such privileges with grants on the schemas that the accounts need, and drop or redefine such objects; the master then converts all grants",
 	}}
 }

@@ -115,8 +115,13 @@ func (c *systemCheck) admit(change systemschema.Change) error {
 // refuse reports an error to the transaction's client, and returns the error for the relay.
 func (c *systemCheck) refuse(e *wire.Error) error {
 	c.m.o.Refuse(c.connection, e)
-	return errors.New(strings.TrimPrefix(e.Message, "phxsql: "))
+	return errors.New(strings.TrimPrefix(e.Message, "phxsql: ") + eventRemedy)
 }
+
+// eventRemedy ends the logged reason for a refusal. A transaction does not show whether a scheduled
+// event has made it, and such an event runs again on the next master.
+const eventRemedy = "; if this repeats, a scheduled event may be the cause:" +
+	" run 'phxsql config set engine.run_events false', then drop the event"
 
 // writesScratch reports whether a connection is one with which the node writes to a scratch table.
 func (m *Master) writesScratch(connection uint32, name string) bool {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/rowsafety"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
@@ -134,7 +135,7 @@ func (c *checker) foreignKeys(ctx context.Context) error {
 // storedPrograms reports loadable functions, and stored programs that would fail when they run in
 // the cluster.
 func (c *checker) storedPrograms(ctx context.Context) error {
-	var broken, collated []string
+	var broken, collated, writers []string
 	for _, o := range byKind(c.objects, catalog.Function, catalog.Procedure, catalog.View, catalog.Trigger, catalog.Event) {
 		if m := unsupportedSyntax(o.Text, o.Mode()); m != "" {
 			broken = append(broken, fmt.Sprintf("%s.%s: %s", o.Schema, o.Name, m))
@@ -142,7 +143,17 @@ func (c *checker) storedPrograms(ctx context.Context) error {
 		if c.source.Version.Before(8, 0, 1) && rewrite.ConvertsToUTF8MB4(o.Text, o.Mode()) {
 			collated = append(collated, o.Schema+"."+o.Name)
 		}
+		if changes, err := rowsafety.ChangesSystemSchema(ctx, c.conn, o); err != nil {
+			return err
+		} else if changes {
+			writers = append(writers, o.Schema+"."+o.Name)
+		}
 	}
+	c.report.addFor(writers, Finding{
+		Name: "changes_mysql_schema", Severity: Blocker,
+		What: "stored programs and updatable views that can change the mysql schema: in a cluster, each such change fails and causes a failover",
+		Do:   "drop or change them on the source server; define such a view with ALGORITHM = TEMPTABLE",
+	})
 	c.report.addFor(collated, Finding{
 		Name: "utf8mb4_collation", Severity: Warning,
 		What: "stored programs and views that convert to utf8mb4, whose default collation is no longer utf8mb4_general_ci: comparisons can change or fail",

@@ -57,7 +57,7 @@ var edgeCaseSchema = []string{
 // settings.
 var expectedFindings = map[string]Severity{
 	"binlog_row_image": Blocker, "not_innodb": Blocker, "no_primary_key": Warning, "removed_functions": Warning, "localhost": Warning, "fewer_privileges": Warning,
-	"options": Warning, "max_allowed_packet": Warning, "no_gtids": Note, "time_zone": Blocker,
+	"options": Warning, "max_allowed_packet": Warning, "no_gtids": Note, "time_zone": Blocker, "changes_mysql_schema": Blocker,
 }
 
 // runCheck checks the source server as an import does, and returns the findings by name.
@@ -95,7 +95,12 @@ func TestCopyPreservesRowsAndDefinitions(t *testing.T) {
 	old := startEdgeCaseSource(t)
 	config, server := newCluster(t)
 	from, to := openBoth(t, old, config)
+	run(t, old.db, "CREATE EVENT shop.rotate ON SCHEDULE EVERY 1 DAY DISABLE DO TRUNCATE mysql.slow_log")
 	findings := runCheck(t, from, to, Facts{Free: 1 << 20})
+	run(t, old.db, "DROP EVENT shop.rotate")
+	if got := findings["changes_mysql_schema"].Objects; len(got) != 1 || got[0] != "shop.rotate" {
+		t.Errorf("the objects that change the mysql schema are %q", got)
+	}
 	for name, weight := range expectedFindings {
 		if findings[name].Severity != weight {
 			t.Errorf("%s is %+v, want severity %q", name, findings[name], weight)

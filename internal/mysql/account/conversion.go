@@ -52,7 +52,8 @@ const errPartialRevokesExist = 3896
 // Conversion is the result of Clients.Convert.
 type Conversion struct {
 	Done bool
-	// Obstacles describes the grants that have no equivalent without partial_revokes.
+	// Obstacles describes the grants that have no equivalent without partial_revokes, and the
+	// objects that can change the mysql schema.
 	Obstacles []string
 }
 
@@ -80,8 +81,9 @@ func (a *Clients) Convert(ctx context.Context, upgraded bool) (Conversion, error
 		if err := execAll(ctx, conn, statements); err != nil || !upgraded {
 			return Conversion{}, err
 		}
-		if obstacles := g.obstacles(); len(obstacles) > 0 {
-			return Conversion{Obstacles: obstacles}, nil
+		writers, err := systemWriters(ctx, conn)
+		if obstacles := append(g.obstacles(), writers...); err != nil || len(obstacles) > 0 {
+			return Conversion{Obstacles: obstacles}, err
 		}
 	}
 	defer reconnect.Discard(conn) // releases the locks

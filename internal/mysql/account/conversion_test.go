@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 )
 
@@ -85,6 +86,22 @@ func TestConversionKeepsAccess(t *testing.T) {
 		"`writer`@`%` has a partial revoke on `other`",
 	}})
 	exec("DROP USER gap, wide", "GRANT SELECT ON other.* TO writer")
+
+	exec("CREATE EVENT other.e ON SCHEDULE EVERY 1 DAY DISABLE DO TRUNCATE mysql.slow_log",
+		"CREATE PROCEDURE other.p() BEGIN SELECT 'it''s'; DELETE FROM mysql.db; END",
+		"CREATE TRIGGER other.g AFTER INSERT ON other.t FOR EACH ROW UPDATE mysql.db SET db = ''",
+		"CREATE VIEW other.v AS SELECT user FROM mysql.user",
+		"CREATE ALGORITHM = TEMPTABLE VIEW other.harmless AS SELECT user FROM mysql.user",
+		"CREATE PROCEDURE other.reader() INSERT INTO other.t SELECT COUNT(*) FROM mysql.user")
+	var writers []string
+	for _, id := range []catalog.ID{
+		{Kind: catalog.Event, Name: "e"}, {Kind: catalog.Procedure, Name: "p"}, {Kind: catalog.Trigger, Name: "g"}, {Kind: catalog.View, Name: "v"},
+	} {
+		id.Schema = "other"
+		writers = append(writers, fmt.Sprintf("%v can change the mysql schema", id))
+	}
+	convert(true, Conversion{Obstacles: writers})
+	exec("DROP EVENT other.e", "DROP PROCEDURE other.p", "DROP TRIGGER other.g", "DROP VIEW other.v")
 
 	// A master fails just before the switch, and a client then revokes a grant that has been copied.
 	g, err := readGrantTables(sqltest.Context(t), s.DB())

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
+	"github.com/phxsql/phxsql/internal/mysql/rowsafety"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/hint"
@@ -16,7 +17,7 @@ import (
 // object is a view or a stored program, ready to be created in the cluster.
 type object struct {
 	catalog.Object
-	unusable error // if set, explains why the object's definition would not recreate the same object
+	unusable error // if set, explains why the object cannot be recreated
 }
 
 // database holds the definitions of a restored database.
@@ -100,6 +101,11 @@ func (l *DatabaseLoader) readObject(ctx context.Context, source *tableSource, d 
 		o.unusable = err
 	} else if err != nil {
 		return fmt.Errorf("read %v: %w", e.ID, err)
+	}
+	if changes, err := rowsafety.ChangesSystemSchema(ctx, source.conn, o.Object); err != nil {
+		return fmt.Errorf("examine %v: %w", e.ID, err)
+	} else if changes {
+		o.unusable = errors.New("it can change the mysql schema, which a cluster does not allow")
 	}
 	if o.Schema = l.into; e.Kind == catalog.Trigger && o.unusable == nil && !o.moveToStagedTable(e.Table, d.tables) {
 		return fmt.Errorf("find the table of %v", e.ID)

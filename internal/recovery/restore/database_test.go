@@ -122,6 +122,7 @@ func TestRestoreDatabaseReportsWhyItFails(t *testing.T) {
 		{"CREATE PROCEDURE a.p() PREPARE s FROM 'DELETE FROM `a`.t'", "refers to a by name", ""},
 		{"SET NAMES latin1; CREATE PROCEDURE a.p() DO 1; SET NAMES utf8mb4; ALTER PROCEDURE a.p COMMENT '中'", "latin1 cannot represent", "b t"},
 		{"SET time_zone = '+00:07'; INSERT INTO a.t (at) VALUES ('2026-01-01')", "cannot be copied exactly", ""},
+		{"CREATE EVENT a.e ON SCHEDULE EVERY 1 DAY DISABLE DO TRUNCATE mysql.slow_log", "can change the mysql schema", "b t"},
 		{"CREATE VIEW a.v AS SELECT wall FROM a.t; ALTER TABLE a.t DROP wall", "create view b.v", "b t"},
 	} {
 		run(t, conn, "DROP DATABASE IF EXISTS a", "DROP DATABASE IF EXISTS b", "CREATE DATABASE a",
