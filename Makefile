@@ -18,6 +18,8 @@ SNAPSHOT_FAULTS    ?= 100
 DRIVERS_FLAGS ?=
 SESSIONS      ?= 100000
 SESSION_FLAGS ?=
+ACCOUNTS      ?= 10000
+ACCOUNT_FLAGS ?=
 OLD_ENGINES   ?= 8.4.2 9.5.0
 SOAK_FLAGS    ?= --faults 1000
 RESTORE_FLAGS ?= --restores 200 --faults 20
@@ -175,7 +177,10 @@ test-drivers: ## Go, Node.js, Python, PHP and Java pools across switchovers and 
 	$(GO_ENV) $(GO) run ./test/drivers $(DRIVERS_FLAGS)
 
 test-sessions: ## compare SESSIONS generated sessions with a stock server across switchovers and kills
-	$(LONG) $(GO_ENV) $(GO) test ./test/e2e/sessions -count=1 -v -timeout 3h -run TestSessionsMatchStockServer -sessions $(SESSIONS) -sessions-batch 1000 $(SESSION_FLAGS)
+	$(LONG) $(GO_ENV) $(GO) test ./test/e2e/sessions -count=1 -v -timeout 3h -run TestSessionsMatchStockServer/applications -sessions $(SESSIONS) -sessions-batch 1000 $(SESSION_FLAGS)
+
+test-accounts: ## compare ACCOUNTS sequences of account statements with a stock server across switchovers and kills
+	$(LONG) $(GO_ENV) $(GO) test ./test/e2e/sessions -count=1 -v -timeout 3h -run TestSessionsMatchStockServer/accounts -accounts $(ACCOUNTS) -accounts-batch 100 $(ACCOUNT_FLAGS)
 
 ##@ Soak and conformance tests
 

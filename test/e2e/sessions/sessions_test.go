@@ -60,10 +60,18 @@ var (
 	sessionDrain  = flag.Duration("sessions-drain", 5*time.Second, "switchover.drain of the cluster")
 )
 
-// TestSessionsMatchStockServer runs client sessions across switchovers and kills. Each client must
-// see either the result that a stock server returns, or an error that correctly describes the
-// outcome.
+// TestSessionsMatchStockServer compares one cluster with one stock server, first with application
+// sessions and then with account statements.
 func TestSessionsMatchStockServer(t *testing.T) {
+	c := fixture.Start(t, drill.Options{Extra: fmt.Sprintf(sessionLimits, fixture.Size("2s", "5s"), *sessionDrain)})
+	stock := mysqltest.Start(quietOracle{t}, mysqltest.Options{Template: mysqltest.Template{Engine: fixture.Engine}, Args: sessiondiff.OracleArgs, TCP: true})
+	t.Run("applications", func(t *testing.T) { compareSessions(t, c, stock) })
+	t.Run("accounts", func(t *testing.T) { compareAccounts(t, c, stock) })
+}
+
+// compareSessions runs client sessions across switchovers and kills. Each client must see either
+// the result that a stock server returns, or an error that correctly describes the outcome.
+func compareSessions(t *testing.T, c *drill.Cluster, stock *mysqltest.Server) {
 	if *fixture.EngineSeries != "" {
 		// Skip COM_CHANGE_USER. After that command, stock MySQL 8.4.2 keeps the previous account's
 		// roles, so its results cannot serve as the reference.
@@ -73,8 +81,11 @@ func TestSessionsMatchStockServer(t *testing.T) {
 	if err != nil || *sessionBatch < 1 || *sessionCount < 1 {
 		t.Fatalf("-sessions and -sessions-batch must be positive, and -sessions-skip valid (%v)", err)
 	}
-	c := fixture.Start(t, drill.Options{Extra: fmt.Sprintf(sessionLimits, fixture.Size("2s", "5s"), *sessionDrain)})
-	plans, tester := sessionPlans(t, c), sessionTester(t, c)
+	plans := sessionPlans(t, c, *sessionFaults)
+	tester := &sessiondiff.Tester{
+		Target: sessionTarget(t, c),
+		Oracle: sessiondiff.Oracle{DB: stock.DB, Endpoint: sessiondiff.Endpoint{Network: "unix", Address: stock.Socket}},
+	}
 	if err := tester.Setup(t.Context(), skip); err != nil {
 		t.Fatal(err)
 	}
@@ -132,8 +143,7 @@ func reportSessions(t *testing.T, tester *sessiondiff.Tester, report *sessiondif
 	}
 }
 
-func sessionTester(t *testing.T, c *drill.Cluster) *sessiondiff.Tester {
-	stock := mysqltest.Start(quietOracle{t}, mysqltest.Options{Template: mysqltest.Template{Engine: fixture.Engine}, Args: sessiondiff.OracleArgs})
+func sessionTarget(t *testing.T, c *drill.Cluster) sessiondiff.Target {
 	db, err := c.Open(c.Nodes[0].RW, "")
 	if err != nil {
 		t.Fatal(err)
@@ -147,10 +157,7 @@ func sessionTester(t *testing.T, c *drill.Cluster) *sessiondiff.Tester {
 		}
 		return all, err
 	}
-	return &sessiondiff.Tester{
-		Target: sessiondiff.Target{DB: db, Endpoints: endpoints},
-		Oracle: sessiondiff.Oracle{DB: stock.DB, Endpoint: sessiondiff.Endpoint{Network: "unix", Address: stock.Socket}},
-	}
+	return sessiondiff.Target{DB: db, Endpoints: endpoints}
 }
 
 // quietOracle keeps the stock server's error log out of the failure report.
@@ -171,9 +178,9 @@ func masterFirst(ctx context.Context, c *drill.Cluster) (drill.Nodes, error) {
 	return slices.Concat(c.Nodes[i:], c.Nodes[:i]), nil
 }
 
-func sessionPlans(t *testing.T, c *drill.Cluster) (plans [][]sessiondiff.Fault) {
+func sessionPlans(t *testing.T, c *drill.Cluster, cycle string) (plans [][]sessiondiff.Fault) {
 	known := regexp.MustCompile(`^(switchover|(kill|mysqld)(-unread|-committed)?)$`)
-	for names := range strings.SplitSeq(*sessionFaults, ",") {
+	for names := range strings.SplitSeq(cycle, ",") {
 		var plan []sessiondiff.Fault
 		for name := range strings.SplitSeq(names, "+") {
 			if known.MatchString(name) {

@@ -1,0 +1,30 @@
+package accountdiff
+
+// credentials holds the passwords of a sequence's user accounts. It only chooses the password for a
+// login; the stock server decides whether that login must succeed.
+type credentials map[account]passwords
+
+type passwords struct{ current, previous string }
+
+func (c credentials) create(password string, accounts []account) {
+	for _, a := range accounts {
+		if _, exists := c[a]; !exists {
+			c[a] = passwords{password, "never valid"}
+		}
+	}
+}
+
+func (c credentials) change(a account, password string) {
+	if old, exists := c[a]; exists {
+		c[a] = passwords{password, old.current}
+	}
+}
+
+// match returns the account that a login from a loopback address uses.
+func (c credentials) match(user string) account {
+	specific := account{user, "127.%"}
+	if _, exists := c[specific]; exists {
+		return specific
+	}
+	return account{user, "%"}
+}

@@ -1,0 +1,60 @@
+package accountdiff
+
+import (
+	"slices"
+	"strings"
+)
+
+// exception is a documented case in which the cluster does not do what a stock server does. The
+// constants are the complete list; each says what the test requires instead.
+type exception string
+
+const (
+	// forbiddenGrant is a GRANT of one of forbiddenPrivileges. It must fail and change nothing.
+	forbiddenGrant exception = "GRANT of a privilege that clients cannot hold"
+	// untranslatedGrant is a GRANT or REVOKE of a key of equivalents inside a routine, where the
+	// proxy cannot translate it. It may fail, and must then change nothing.
+	untranslatedGrant exception = "ALL, RELOAD or REPLICATION SLAVE in a routine"
+	// outdatedID is a KILL that is prepared or inside a routine, with an ID from before a change of
+	// master. It may fail with error 1094, and must then end no session.
+	outdatedID exception = "KILL of an ID from an earlier master, prepared or in a routine"
+	// changedAccount is a session whose account or roles have changed so that it could not log in
+	// again. A change of master may close it.
+	changedAccount exception = "session of a changed account closed"
+	// lostState is a session on the node that failed, or one that has called a routine.
+	// A failover may close it.
+	lostState exception = "session closed by a failover"
+	// lostValue is a routine with dynamic SQL in a session that has survived a failover. The routine
+	// could read the lost LAST_INSERT_ID(), so the session may be closed before it runs.
+	lostValue exception = "dynamic SQL in a routine after a failover"
+)
+
+var forbiddenPrivileges = []string{"SUPER", "FILE", "SHUTDOWN", "SYSTEM_VARIABLES_ADMIN", "SYSTEM_USER", "BINLOG_ADMIN"}
+
+// equivalents maps the global privileges that the cluster translates to the privileges that the
+// stock server is given instead.
+var equivalents = map[string]string{
+	"RELOAD":            "FLUSH_OPTIMIZER_COSTS, FLUSH_STATUS, FLUSH_TABLES, FLUSH_USER_RESOURCES",
+	"REPLICATION SLAVE": "GROUP_REPLICATION_STREAM",
+	"ALL": "SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, PROCESS, REFERENCES, INDEX, ALTER, SHOW DATABASES, " +
+		"CREATE TEMPORARY TABLES, LOCK TABLES, EXECUTE, REPLICATION CLIENT, CREATE VIEW, SHOW VIEW, CREATE ROUTINE, " +
+		"ALTER ROUTINE, CREATE USER, EVENT, TRIGGER, CREATE ROLE, DROP ROLE, ALLOW_NONEXISTENT_DEFINER, " +
+		"APPLICATION_PASSWORD_ADMIN, CONNECTION_ADMIN, FLUSH_OPTIMIZER_COSTS, FLUSH_PRIVILEGES, FLUSH_STATUS, FLUSH_TABLES, " +
+		"FLUSH_USER_RESOURCES, GROUP_REPLICATION_STREAM, ROLE_ADMIN, SET_ANY_DEFINER, SHOW_ROUTINE, XA_RECOVER_ADMIN",
+}
+
+// withEquivalents expands RELOAD and REPLICATION SLAVE in the cluster's rows of SHOW GRANTS, which
+// displays their equivalents under these names among the dynamic privileges.
+func withEquivalents(rows []string) (replaced []string) {
+	for _, row := range rows {
+		list, rest, global := strings.Cut(strings.TrimPrefix(row, "GRANT "), " ON *.* ")
+		if global && (strings.Contains(list, "RELOAD") || strings.Contains(list, "REPLICATION SLAVE")) {
+			for _, name := range []string{"RELOAD", "REPLICATION SLAVE"} {
+				list = strings.Replace(list, name, strings.ReplaceAll(equivalents[name], " ", ""), 1)
+			}
+			row = "GRANT " + strings.Join(slices.Sorted(strings.SplitSeq(list, ",")), ",") + " ON *.* " + rest
+		}
+		replaced = append(replaced, row)
+	}
+	return replaced
+}

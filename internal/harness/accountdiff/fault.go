@@ -1,0 +1,101 @@
+package accountdiff
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// crossFault sends the sequence's statement while the master changes, and then checks the grants
+// and the sessions. The caller has opened the administrator's session.
+func (r *runner) crossFault() error {
+	admin := r.sessions[""]
+	<-r.released
+	time.Sleep(r.spread * time.Duration(r.seed%16) / 16)
+	got := admin.cluster.query(r.ctx, r.during.text)
+	<-r.ended
+	r.running <- struct{}{}
+	defer func() { <-r.running }()
+	r.logf("-- %s of the master at %s", r.fault.Name, r.nodes[0])
+	uncertain, err := r.replayInterrupted(admin, got)
+	if err != nil {
+		return err
+	}
+	for _, user := range slices.Sorted(maps.Keys(r.sessions)) {
+		if err := r.resume(user); err != nil {
+			return err
+		}
+	}
+	if admin, err = r.session(""); err != nil {
+		return err
+	}
+	if uncertain && r.compareGrants(admin) != nil {
+		admin.stock.query(r.ctx, r.during.text)
+	}
+	return r.compareGrants(admin)
+}
+
+// replayInterrupted executes or skips the interrupted statement on the stock server, according to
+// what the cluster's response says. It reports whether the response leaves that open.
+func (r *runner) replayInterrupted(admin *session, got outcome) (uncertain bool, err error) {
+	switch {
+	case got.says(errDeadlock, "phxsql") && !r.fault.Planned, got.says(errShutdown, "nothing was done"):
+	case got.disconnected():
+		uncertain = true
+	case got.says(errUnknown, "do not repeat it") && !r.fault.Planned:
+		got = outcome{}
+		fallthrough
+	default:
+		return false, r.compare(r.during.describe(admin), got, admin.stock.query(r.ctx, r.during.text))
+	}
+	r.logf("%s -- %v", r.during.describe(admin), got)
+	return uncertain, nil
+}
+
+// resume checks that a session has survived the fault, unless an exception applies.
+func (r *runner) resume(user string) error {
+	s := r.sessions[user]
+	got := s.cluster.query(r.ctx, "DO 0")
+	renewed := !s.accountChanged && r.renewStockSession(s)
+	nodeFailed := strings.HasPrefix(r.fault.Name, "kill") && s.address == r.nodes[0]
+	switch {
+	case got.err == nil && renewed:
+		s.migrated = true
+		return nil
+	case got.err == nil:
+		r.end(user) // the stock server has no session to compare it with
+		return nil
+	case got.disconnected() && !renewed:
+		r.allow(changedAccount)
+	case got.disconnected() && !r.fault.Planned && (nodeFailed || s.usedRoutine):
+		r.allow(lostState)
+	default:
+		return fmt.Errorf("resume the session of %s at %s\n\tcluster: %v\n\tstock:   OK", s.user, s.address, got)
+	}
+	if !nodeFailed { // the IDs of a failed node's clients can be used again
+		r.lostIDs = append(r.lostIDs, s.cluster.greeting.connectionID())
+	}
+	r.end(user)
+	return nil
+}
+
+// renewStockSession replaces the connection to the stock server with a new one that has the same
+// account and roles, because a migrated session has its privileges as at a login. It reports
+// whether that is possible.
+func (r *runner) renewStockSession(s *session) bool {
+	if s.user == administrator {
+		return true // its privileges never change
+	}
+	if r.credentials[r.credentials.match(s.user)].current != s.password {
+		return false // a failed login could lock the account
+	}
+	const identity = "SELECT CURRENT_USER()"
+	before := s.stock.query(r.ctx, identity)
+	roles, err := s.stock.value(r.ctx, "SELECT CURRENT_ROLE()")
+	s.stock.close()
+	s.stock, _ = connect(r.ctx, r.stock, s.user, s.password)
+	return err == nil && s.stock != nil && slices.Equal(before.rows, s.stock.query(r.ctx, identity).rows) &&
+		s.stock.query(r.ctx, "SET ROLE "+roles).err == nil
+}

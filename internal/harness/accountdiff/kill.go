@@ -1,0 +1,155 @@
+package accountdiff
+
+import (
+	"errors"
+	"fmt"
+	"time"
+)
+
+const killQuery = "KILL QUERY"
+
+// idSource is the place from which a KILL takes its connection ID.
+type idSource string
+
+const (
+	fromHandshake       idSource = "the handshake"
+	fromFunction        idSource = "CONNECTION_ID()"
+	fromFunctionAtLogin idSource = "CONNECTION_ID() at login"
+	fromProcessList     idSource = "the process list"
+	fromLostSession     idSource = "the handshake of a closed session"
+)
+
+// kill is a step that kills a user's session or its statement. If the KILL hits another session,
+// that session's next step reports the difference.
+type kill struct {
+	statement // the text lacks the ID
+	victim    string
+	busy      bool // the victim is executing a statement
+	source    idSource
+}
+
+// killOutcome is what the killer and the victim observe.
+type killOutcome struct {
+	outcome
+	victim string
+}
+
+const (
+	victimConnected = "connected"
+	victimClosed    = "closed"
+)
+
+func (k kill) run(r *runner) error {
+	admin, err := r.session("")
+	if err != nil {
+		return err
+	}
+	victim, err := r.session(k.victim)
+	if err != nil {
+		return err
+	}
+	killer := admin
+	// Like a driver, a user sends KILL through a new connection. So does dynamic SQL; see lostValue.
+	if k.user != "" || k.form == inDynamicRoutine {
+		if killer, err = r.openAs(k.user); killer == nil {
+			return err
+		}
+		defer killer.close()
+	}
+	killer.usedRoutine = killer.usedRoutine || k.form >= inDynamicRoutine
+	if k.source == fromLostSession {
+		return k.killLostSessions(r, killer)
+	}
+	if victim == nil {
+		return nil
+	}
+	return k.compare(r, admin, killer, victim)
+}
+
+func (k kill) compare(r *runner, admin, killer, victim *session) error {
+	action := fmt.Sprintf("%s the ID of %s from %s (busy: %t, migrated: %t)", k.describe(killer), k.victim, k.source, k.busy, victim.migrated)
+	got, err := k.execute(r, admin.cluster, killer.cluster, victim.cluster)
+	if err != nil {
+		return fmt.Errorf("%s: on the cluster: %w", action, err)
+	}
+	outdated := victim.migrated && (k.source == fromHandshake || k.source == fromFunctionAtLogin)
+	if outdated && k.form != asText && got.code() == errUnknownThread && got.victim == victimConnected {
+		r.allow(outdatedID)
+		return nil
+	}
+	want, err := k.execute(r, admin.stock, killer.stock, victim.stock)
+	if err != nil {
+		return fmt.Errorf("%s: on the stock server: %w", action, err)
+	}
+	if want.victim == victimClosed {
+		r.end(k.victim)
+	}
+	return errors.Join(r.compare(action, got.outcome, want.outcome),
+		r.compare("state of the victim", outcome{rows: []string{got.victim}}, outcome{rows: []string{want.victim}}))
+}
+
+// killLostSessions checks that the IDs of closed sessions have not passed to other sessions.
+func (k kill) killLostSessions(r *runner, killer *session) error {
+	for _, id := range r.lostIDs {
+		if got := killer.cluster.send(r.ctx, k.form, k.text+" "+id, r.seed); got.code() != errUnknownThread {
+			return fmt.Errorf("%s %s, from %s\n\tcluster: %v\n\twant error %d", k.describe(killer), id, k.source, got, errUnknownThread)
+		}
+	}
+	return nil
+}
+
+// execute performs the step on one of the two systems.
+func (k kill) execute(r *runner, admin, killer, victim *client) (o killOutcome, err error) {
+	id := victim.greeting.connectionID()
+	switch k.source {
+	case fromFunctionAtLogin:
+		id = victim.loginID
+	case fromFunction:
+		if id, err = victim.value(r.ctx, "SELECT CONNECTION_ID()"); err != nil {
+			return o, err
+		}
+	}
+	if k.busy || k.source == fromProcessList {
+		o.outcome, err = k.interrupt(r, admin, killer, victim, id)
+	} else {
+		o.outcome = killer.send(r.ctx, k.form, k.text+" "+id, r.seed)
+	}
+	// MySQL can deliver a KILL QUERY to the next statement of a session that has just become idle.
+	switch next := victim.query(r.ctx, "DO 0"); {
+	case next.disconnected():
+		o.victim = victimClosed
+	case next.err == nil || next.code() == errInterrupted:
+		o.victim = victimConnected
+	default:
+		o.victim = next.String()
+	}
+	return o, err
+}
+
+// interrupt sends the KILL while the victim executes a long statement. If the KILL fails, the
+// administrator ends that statement.
+func (k kill) interrupt(r *runner, admin, killer, victim *client, id string) (outcome, error) {
+	sleep := fmt.Sprintf("SELECT SLEEP(30) AS victim_%d", r.seed)
+	ended := make(chan outcome, 1)
+	go func() { ended <- victim.query(r.ctx, sleep) }()
+	var listed outcome
+	for pause := time.Millisecond; len(listed.rows) == 0; pause = min(2*pause, time.Second) {
+		select {
+		case o := <-ended:
+			return o, fmt.Errorf("find %q in the process list: it ended with %v", sleep, o)
+		case <-time.After(pause):
+			listed = admin.query(r.ctx, "SELECT id FROM information_schema.processlist WHERE state = 'User sleep' AND info = "+literal(sleep))
+		}
+	}
+	if k.source == fromProcessList {
+		id = listed.rows[0]
+	}
+	o := killer.send(r.ctx, k.form, k.text+" "+id, r.seed)
+	if o.err != nil {
+		admin.query(r.ctx, killQuery+" "+listed.rows[0])
+	}
+	if slept := <-ended; len(slept.rows) == 1 && slept.rows[0] == "0" {
+		return o, fmt.Errorf("interrupt the victim: KILL returned %v, but the statement completed", o)
+	}
+	return o, nil
+}

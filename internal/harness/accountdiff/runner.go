@@ -1,0 +1,128 @@
+package accountdiff
+
+import (
+	"context"
+	"fmt"
+	"slices"
+)
+
+// session is a pair of connections of one user, to the cluster and to the stock server.
+type session struct {
+	cluster, stock *client
+	user, password string
+	address        string // of the cluster's node
+	migrated       bool
+	accountChanged bool // see changedAccount
+	usedRoutine    bool // see lostState
+}
+
+func (s *session) close() {
+	s.cluster.close()
+	s.stock.close()
+}
+
+// runner executes one sequence.
+type runner struct {
+	Sequence
+	*batch
+	ctx         context.Context
+	credentials credentials
+	sessions    map[string]*session // by user; the administrator's key is empty
+	logins      int
+	lostIDs     []string // handshake IDs of the sessions that the fault has closed on surviving nodes
+	result      Result
+}
+
+func (r *runner) logf(format string, args ...any) {
+	r.result.Trace = append(r.result.Trace, fmt.Sprintf(format, args...))
+}
+
+func (r *runner) allow(e exception) {
+	r.logf("-- documented: %s", e)
+	r.result.Exceptions = append(r.result.Exceptions, string(e))
+}
+
+// compare records an action in the trace, and returns an error if its outcomes differ. The texts of
+// error messages are not compared.
+func (r *runner) compare(action string, cluster, stock outcome) error {
+	r.result.Comparisons++
+	same := (cluster.err == nil) == (stock.err == nil) && cluster.code() == stock.code() &&
+		slices.Equal(withEquivalents(cluster.rows), stock.rows)
+	if !same {
+		return fmt.Errorf("%s\n\tcluster: %v\n\tstock:   %v", action, cluster, stock)
+	}
+	r.logf("%s -- %d", action, stock.code())
+	return nil
+}
+
+// open logs in to both systems, each time through the next node. The session is nil if the login
+// has failed.
+func (r *runner) open(user, password string) (*session, error) {
+	r.logins++
+	s := &session{user: user, password: password, address: r.nodes[(r.node+r.logins)%len(r.nodes)]}
+	var got, want outcome
+	s.cluster, got = connect(r.ctx, s.address, user, password)
+	s.stock, want = connect(r.ctx, r.stock, user, password)
+	err := r.compare(fmt.Sprintf("log in as %s with %q at %s", user, password, s.address), got, want)
+	if err != nil || want.err != nil {
+		s.close()
+		return nil, err
+	}
+	return s, nil
+}
+
+// openAs is like open, but uses the current password. An empty user means the administrator, whose
+// login must succeed.
+func (r *runner) openAs(user string) (*session, error) {
+	if user != "" {
+		return r.open(user, r.credentials[r.credentials.match(user)].current)
+	}
+	s, err := r.open(administrator, adminPassword)
+	if s == nil && err == nil {
+		err = fmt.Errorf("log in as %s: refused by both systems", administrator)
+	}
+	return s, err
+}
+
+// session returns the user's session, and opens it if necessary. The session is nil if the user
+// cannot log in.
+func (r *runner) session(user string) (s *session, err error) {
+	if s = r.sessions[user]; s == nil {
+		if s, err = r.openAs(user); s != nil {
+			r.sessions[user] = s
+		}
+	}
+	return s, err
+}
+
+func (r *runner) end(user string) {
+	if s := r.sessions[user]; s != nil {
+		s.close()
+		delete(r.sessions, user)
+	}
+}
+
+func (r *runner) query(s *session, text string) error {
+	return r.compare(s.user+": "+text, s.cluster.query(r.ctx, text), s.stock.query(r.ctx, text))
+}
+
+func (r *runner) runSteps(steps []step) error {
+	for _, s := range steps {
+		if err := s.run(r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// compareGrants compares SHOW GRANTS for all accounts of the sequence. The trace keeps only a
+// difference.
+func (r *runner) compareGrants(s *session) error {
+	defer func(n int) { r.result.Trace = r.result.Trace[:n] }(len(r.result.Trace))
+	for _, a := range r.accounts {
+		if err := r.query(s, "SHOW GRANTS FOR "+a.String()); err != nil {
+			return fmt.Errorf("at %s: %w", s.address, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,103 @@
+package accountdiff
+
+import (
+	"cmp"
+	"fmt"
+)
+
+// statement is a step that executes one statement.
+type statement struct {
+	user       string // empty for the administrator
+	text       string
+	form       form
+	accounts   []account         // the accounts whose logins the statement can affect
+	effect     func(credentials) // if not nil, is called when the statement has succeeded
+	forbidden  bool              // see forbiddenGrant
+	equivalent string            // if not empty, the stock server executes this text; see equivalents
+}
+
+func (st statement) describe(s *session) string {
+	return fmt.Sprintf("%s, %v: %s", s.user, st.form, st.text)
+}
+
+func (st statement) run(r *runner) error {
+	s, err := r.session(st.user)
+	if s == nil {
+		return err
+	}
+	s.usedRoutine = s.usedRoutine || st.form >= inDynamicRoutine
+	got := s.cluster.send(r.ctx, st.form, st.text, r.seed)
+	switch refused := got.err != nil && !got.disconnected(); {
+	case st.forbidden && !refused:
+		return fmt.Errorf("%s\n\tcluster: %v\n\twant a refusal", st.describe(s), got)
+	case st.forbidden:
+		r.allow(forbiddenGrant)
+		return nil
+	case got.says(errShutdown, "[lost_value]") && st.form == inDynamicRoutine && s.migrated && !r.fault.Planned:
+		r.allow(lostValue)
+		r.end(st.user)
+		return st.run(r)
+	case st.equivalent != "" && st.form >= inDynamicRoutine && refused:
+		r.allow(untranslatedGrant)
+		return nil
+	}
+	want := s.stock.send(r.ctx, st.form, cmp.Or(st.equivalent, st.text), r.seed)
+	if want.err == nil {
+		st.record(r)
+	}
+	return r.compare(st.describe(s), got, want)
+}
+
+// record notes the effects of a statement that has succeeded.
+func (st statement) record(r *runner) {
+	if st.effect != nil {
+		st.effect(r.credentials)
+	}
+	for _, a := range st.accounts {
+		if s := r.sessions[a.user]; s != nil {
+			s.accountChanged = true
+		}
+	}
+}
+
+// probe is a step that compares what a user can do.
+type probe struct {
+	user      string
+	reconnect bool
+	queries   []string
+}
+
+func (p probe) run(r *runner) error {
+	if p.reconnect {
+		r.end(p.user)
+	}
+	s, err := r.session(p.user)
+	for i := 0; s != nil && err == nil && i < len(p.queries); i++ {
+		err = r.query(s, p.queries[i])
+	}
+	return err
+}
+
+// login is a step that opens a new session.
+type login struct {
+	user     string
+	previous bool // use the password from before the last change
+	discard  bool // close the new session, and keep the user's existing one
+}
+
+func (l login) run(r *runner) error {
+	known := r.credentials[r.credentials.match(l.user)]
+	if l.previous {
+		known.current = known.previous
+	}
+	s, err := r.open(l.user, known.current)
+	switch {
+	case s == nil:
+	case l.discard:
+		s.close()
+	default:
+		r.end(l.user)
+		r.sessions[l.user] = s
+	}
+	return err
+}
