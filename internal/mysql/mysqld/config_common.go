@@ -123,7 +123,9 @@ func (o *Options) configured() Config {
 	c.Options, c.MaxConnections = o.wanted(), o.wantedConnections()
 	o.applied = newRuntimeOptions(c.Options, o.zone)
 	o.applied.connections = c.MaxConnections
-	delete(o.applied.options, namedZone(c.Options)) // do not record a named time zone as applied: it is set only after the server has started
+	for _, name := range setAfterStart(c.Options) {
+		delete(o.applied.options, name)
+	}
 	return c
 }
 
@@ -143,6 +145,12 @@ func withCommon(own, others map[string]string) map[string]string {
 		}
 	}
 	return all
+}
+
+// setAfterStart returns the options that Apply sets on the running server, because the server cannot
+// start with them. With transaction_read_only, the clone plugin fails to create its tables.
+func setAfterStart(options map[string]string) []string {
+	return []string{namedZone(options), "transaction_read_only"}
 }
 
 // namedZone returns "default_time_zone" if that option is set to a named zone, such as

@@ -95,9 +95,9 @@ func (c Config) runOptionFile() string {
 	var f optionFile
 	c.preferences(&f)
 	f.comment("the user's options")
-	later := namedZone(c.Options)
+	later := setAfterStart(c.Options)
 	for _, name := range slices.Sorted(maps.Keys(c.Options)) {
-		if usual, _ := CommonOption(name); usual == later {
+		if usual, _ := CommonOption(name); slices.Contains(later, usual) {
 			continue
 		}
 		if v := c.Options[name]; v == "" && !textOptions[canonical(name)] {
