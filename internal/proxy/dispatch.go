@@ -117,6 +117,10 @@ func (d *dispatcher) dispatch(draining bool) error {
 		}
 	}
 	err := c.Admit(d, s.port.proxy.opt.Programs)
+	if shortened, ok := errors.AsType[*state.Shortened](err); ok {
+		d.packet = wire.AppendPacket(nil, d.packet[3], shortened.Payload)
+		return d.dispatch(false)
+	}
 	if err == nil {
 		err = d.reads.await(s, c)
 	}

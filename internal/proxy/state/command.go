@@ -316,12 +316,16 @@ func (c *Command) Refuse(conn Conn, e *wire.Error) error {
 	return nil
 }
 
-// signal runs SIGNAL to put a proxy-generated error into the server's diagnostics area.
-func (s *Session) signal(conn Conn, e *wire.Error) error {
+// signalText returns a statement that fails with the given error.
+func signalText(e *wire.Error) string {
 	const maxMessage = 128 // maximum number of characters in MESSAGE_TEXT
 	message := fmt.Sprintf("%.*s", maxMessage, e.Message)
-	_, err := conn.Do(protocol.Query(fmt.Sprintf("SIGNAL SQLSTATE %s SET MYSQL_ERRNO = %d, MESSAGE_TEXT = _utf8mb4 X'%x'", sqltext.Text(e.State), e.Code,
-		message), s.caps))
+	return fmt.Sprintf("SIGNAL SQLSTATE %s SET MYSQL_ERRNO = %d, MESSAGE_TEXT = _utf8mb4 X'%x'", sqltext.Text(e.State), e.Code, message)
+}
+
+// signal runs SIGNAL to put a proxy-generated error into the server's diagnostics area.
+func (s *Session) signal(conn Conn, e *wire.Error) error {
+	_, err := conn.Do(protocol.Query(signalText(e), s.caps))
 	if err == nil {
 		s.last.setRowCount(-1)
 		s.last.setDiagnostics(1, nil)
