@@ -236,6 +236,7 @@ func (d *localServer) MakeWritable(ctx context.Context) error {
 	d.role.Lock()
 	defer d.role.Unlock()
 	d.xa.done.Store(false)
+	d.applyOptions(ctx)
 	if err := d.Binlog.HoldCommits(ctx); err != nil {
 		return err
 	}
@@ -245,6 +246,16 @@ func (d *localServer) MakeWritable(ctx context.Context) error {
 	d.fenced.Store(false)
 	d.evicting.Store(false)
 	return d.Binlog.CommitsHeld(ctx)
+}
+
+// applyOptions applies recent changes of the cluster's options, which a follower does only
+// periodically. A failure must not prevent a promotion; the periodic check repeats and reports it.
+func (d *localServer) applyOptions(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	if _, _, err := d.Options.Apply(ctx); err != nil {
+		d.log.Warn("options not changed before the promotion", telemetry.KeyError, err)
+	}
 }
 
 // fenceGrace is how long running statements and table locks may delay Fence.
