@@ -14,6 +14,8 @@ type Session struct {
 	// Query runs a query in the session and returns its rows, with "" for NULL. A server error is
 	// returned as a *wire.Error.
 	Query func(text string) ([][]string, error)
+	// Dynamic is set if the text calls a routine with dynamic SQL, which may execute its arguments.
+	Dynamic bool
 }
 
 // name identifies a table, a trigger or a routine.

@@ -73,7 +73,7 @@ func (f *systemFinder) text(tokens sqltext.Tokens, schema string) {
 			f.body(rewrite.Body(s), d.Object().Schema)
 		}
 	}
-	if tokens.Find(0, "prepare") < 0 {
+	if !f.session.Dynamic && tokens.Find(0, "prepare") < 0 {
 		return
 	}
 	// Any string can become the beginning of a prepared statement. Its names may be incomplete, so

@@ -191,6 +191,9 @@ func (c *Command) Admit(conn Conn, programs Programs) error {
 	if p := c.prepared; p != nil && p.missing && (p.doubtful || p.text == "" && c.Analysis.Kind() == statement.Execute) {
 		return errLostStatement
 	}
+	if err := c.protectSystemSchema(server, programs); err != nil {
+		return err
+	}
 	if err := c.checkRowSafety(server); err != nil {
 		return err
 	}

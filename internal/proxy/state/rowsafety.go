@@ -14,11 +14,8 @@ var jsonType = statement.NameOf(rowsafety.TypeFunction)
 
 // checkRowSafety returns a *wire.Error if the command would produce row events that followers
 // cannot apply exactly. If the session lacks the privilege to read the table definitions, the
-// command is allowed. Changes to the mysql schema are refused too.
+// command is allowed.
 func (c *Command) checkRowSafety(server server) error {
-	if err := c.protectSystemSchema(server); err != nil {
-		return err
-	}
 	defines := c.Analysis.Has(statement.Other, statement.RenameTable, statement.Compound) && rowsafety.MayDefine(c.Text, c.Mode)
 	changes := c.Analysis.Has(statement.Update) && slices.Contains(c.Analysis.Names, jsonType)
 	joins := slices.ContainsFunc(c.Analysis.Statements, func(s statement.Statement) bool { return s.Joins })

@@ -17,8 +17,9 @@ var systemSchema = statement.NameOf(systemschema.Name)
 
 // protectSystemSchema returns a *wire.Error if the command visibly changes the mysql schema. The
 // master would refuse such a change at commit, but would have to restart to roll it back.
-func (c *Command) protectSystemSchema(server server) error {
-	if !c.mayChangeSystemSchema() {
+func (c *Command) protectSystemSchema(server server, programs Programs) error {
+	dynamic := c.Analysis.Has(statement.Call) && c.Indirect(programs)&statement.RunsDynamicSQL != 0
+	if !dynamic && !c.mayChangeSystemSchema() {
 		return nil
 	}
 	text := c.Text
@@ -34,7 +35,7 @@ func (c *Command) protectSystemSchema(server server) error {
 		}
 	}
 	in := inspection{session: c.session, server: server}
-	check := rowsafety.Session{Schema: c.Schema, Mode: c.Mode, Query: in.query}.CheckSystemSchema
+	check := rowsafety.Session{Schema: c.Schema, Mode: c.Mode, Query: in.query, Dynamic: dynamic}.CheckSystemSchema
 	refusal, err := check(text)
 	allowed := 0
 	if refusal != nil && err == nil && c.Code() == wire.ComQuery && c.session.multi {
