@@ -15,12 +15,11 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// accountFaultCycle lists the faults to inject, one for each batch of sequences. The default, fixed
-// sample uses the first two.
+// accountFaultCycle lists the faults to inject, one for each batch of sequences.
 const accountFaultCycle = "switchover,mysqld-committed,switchover,kill,switchover,kill-committed,switchover,mysqld"
 
 var (
-	accountCount  = flag.Int("accounts", 60, "number of sequences of account statements")
+	accountCount  = flag.Int("accounts", 0, "number of sequences of account statements; see 'make test-accounts'")
 	accountBatch  = flag.Int("accounts-batch", 30, "concurrent sequences per fault")
 	accountSeed   = flag.Uint64("accounts-seed", 0, "seed of the first sequence; the others follow consecutively")
 	accountFaults = flag.String("accounts-faults", accountFaultCycle, "faults of successive batches")
@@ -29,8 +28,8 @@ var (
 // compareAccounts runs generated account statements, logins and KILL statements across switchovers
 // and kills. Error codes, the access of each account and SHOW GRANTS must match the stock server.
 func compareAccounts(t *testing.T, c *drill.Cluster, stock *mysqltest.Server) {
-	if *accountCount < 1 || *accountBatch < 1 {
-		t.Fatal("-accounts and -accounts-batch must be positive")
+	if *accountBatch < 1 {
+		t.Fatal("-accounts-batch must be positive")
 	}
 	tester := &accountdiff.Tester{Target: sessionTarget(t, c), Stock: stock.DB, StockAddress: stock.Addr}
 	for _, n := range c.Nodes {
