@@ -395,12 +395,19 @@ func refusedComputations(t *testing.T, c *drill.Cluster) {
 	}
 	checkResultOnMembers(t, ctx, c, "nested", "SELECT * FROM t", "{1 true}")
 
-	// A write to a grant table that the proxy cannot recognize must be rolled back too.
+	// The proxy refuses a write to a grant table that it can recognize. A hidden one must be rolled
+	// back at commit time.
+	const escalate = "UPDATE mysql.user SET Super_priv = 'Y' WHERE user = 'root'"
 	conn = sessionOn(t, ctx, db, nil, "hidden")
 	execAll(t, ctx, conn, "CREATE PROCEDURE run(s TEXT) BEGIN SET @s = s; PREPARE s FROM @s; EXECUTE s; END")
-	refused(`CALL run("UPDATE mysql.user SET Super_priv = 'Y' WHERE user = 'root'")`, "command denied")
+	refused(`CALL run("`+escalate+`")`, "command denied")
+	m = fixture.Master(t, c, ctx)
+	refused(fmt.Sprintf("CALL run(CONVERT(X'%x' USING utf8mb4))", escalate), "command denied")
 	if err := c.WaitHealthy(ctx); err != nil {
 		t.Fatal(err)
+	}
+	if why, err := c.Run(ctx, "why", "--addr", m.Admin); err != nil || !strings.Contains(why, "command denied") {
+		t.Errorf("the history shows no refusal at commit time: %v\n%s", err, why)
 	}
 	checkResultOnMembers(t, ctx, c, "hidden", "SELECT COUNT(*) FROM mysql.user WHERE user = 'root' AND Super_priv = 'Y'", "{0 true}")
 }
