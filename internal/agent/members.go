@@ -105,7 +105,7 @@ func (n localNode) CreateUser(ctx context.Context, name, password string) error 
 	if err != nil {
 		return err
 	}
-	return n.db.WithoutPasswordPolicy(ctx, func() error { return n.accounts.CreateFirst(ctx, name, password) })
+	return n.accounts.CreateFirst(ctx, name, password)
 }
 
 // remoteNodes exposes the other members to package membership.

@@ -68,14 +68,14 @@ func (a *Keeper) onReset(ctx context.Context, _ paxos.NodeID, req api.ResetReque
 	case target == account.Client{}: // the requested administrator account does not exist yet
 		user, _ := req.Name()
 		target = account.Client{User: user, Host: "%", Admin: true}
-		err = a.o.Clients.WithoutPasswordPolicy(ctx, func() error { return a.o.Clients.Create(ctx, user, req.Password) })
+		err = a.o.Clients.Create(ctx, user, req.Password)
 	default:
 		if req.Admin {
 			target.Admin = true
 			err = a.o.Clients.MakeAdmin(ctx, target.User, target.Host)
 		}
 		if err == nil {
-			err = a.o.Clients.WithoutPasswordPolicy(ctx, func() error { return a.o.Clients.SetPassword(ctx, target.User, target.Host, req.Password) })
+			err = a.o.Clients.SetPassword(ctx, target.User, target.Host, req.Password)
 		}
 	}
 	if refused, ok := errors.AsType[*mysql.MySQLError](err); ok {

@@ -54,7 +54,7 @@ func (a *Clients) Create(ctx context.Context, name, password string) error {
 	if err := CheckUserName(name); err != nil {
 		return err
 	}
-	return a.WithoutPasswordPolicy(ctx, func() error { return a.create(ctx, name, password) })
+	return a.server.WithoutPasswordPolicy(ctx, func() error { return a.create(ctx, name, password) })
 }
 
 func (a *Clients) create(ctx context.Context, name, password string) error {

@@ -35,9 +35,11 @@ func (a *Clients) List(ctx context.Context) ([]Client, error) {
 }
 
 // SetPassword changes the password of a client account and unlocks it. Like Create, it writes to
-// the binary log.
+// the binary log, and is exempt from the password policy.
 func (a *Clients) SetPassword(ctx context.Context, user, host, password string) error {
-	return a.server.Exec(ctx, "set password", "ALTER USER ?@? IDENTIFIED BY ? ACCOUNT UNLOCK", user, host, password)
+	return a.server.WithoutPasswordPolicy(ctx, func() error {
+		return a.server.Exec(ctx, "set password", "ALTER USER ?@? IDENTIFIED BY ? ACCOUNT UNLOCK", user, host, password)
+	})
 }
 
 // MakeAdmin grants an existing account the privileges that Create gives to a new account.

@@ -17,9 +17,3 @@ func (a *Clients) IsConnectionAdmin(ctx context.Context, user string) (bool, err
 	}
 	return is, nil
 }
-
-// WithoutPasswordPolicy calls f while the server accepts every password; see
-// sqladmin.Client.WithoutPasswordPolicy.
-func (a *Clients) WithoutPasswordPolicy(ctx context.Context, f func() error) error {
-	return a.server.WithoutPasswordPolicy(ctx, f)
-}
