@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
 // noKey is the placeholder for the key column in a chunk that has a rule. It makes older releases
@@ -257,9 +258,4 @@ func differing(a, b []Named) []string {
 }
 
 // FormatNames formats a list of names for display, truncating it if it is long.
-func FormatNames(names []string) string {
-	if len(names) > maxShownNames {
-		return strings.Join(names[:maxShownNames], ", ") + fmt.Sprintf(" and %d more", len(names)-maxShownNames)
-	}
-	return strings.Join(names, ", ")
-}
+func FormatNames(names []string) string { return display.List(names, maxShownNames) }

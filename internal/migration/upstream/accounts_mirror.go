@@ -16,6 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/migration/importer"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -81,11 +82,7 @@ func (m *mirror) lastFindings() []acl.Finding {
 }
 
 func notice(name, what string, objects []string, do string) api.Problem {
-	list := strings.Join(objects[:min(len(objects), maxNamed)], ", ")
-	if len(objects) > maxNamed {
-		list += fmt.Sprintf(" and %d more", len(objects)-maxNamed)
-	}
-	return api.Problem{Name: name, Reason: what + ": " + list, Hint: do}
+	return api.Problem{Name: name, Reason: what + ": " + display.List(objects, maxNamed), Hint: do}
 }
 
 // mirrorSessions holds the source and local sessions of one reconciliation.

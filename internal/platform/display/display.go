@@ -3,6 +3,7 @@ package display
 
 import (
 	"strconv"
+	"strings"
 	"unicode/utf8"
 )
 
@@ -41,6 +42,14 @@ func ClipRunes(s string, limit int) string {
 		limit--
 	}
 	return s
+}
+
+// List joins up to limit items with commas, and says how many it has omitted.
+func List(items []string, limit int) string {
+	if len(items) <= limit {
+		return strings.Join(items, ", ")
+	}
+	return strings.Join(items[:limit], ", ") + " and " + strconv.Itoa(len(items)-limit) + " more"
 }
 
 // Size formats a number of bytes in binary units, such as KiB or MiB. Values below 10 are shown

@@ -35,3 +35,11 @@ func TestByteSizeFormatting(t *testing.T) {
 		}
 	}
 }
+
+func TestListCountsOmittedItems(t *testing.T) {
+	for n, want := range []string{"", "a", "a, b", "a, b and 1 more"} {
+		if got := List([]string{"a", "b", "c"}[:n], 2); got != want {
+			t.Errorf("%d items: got %q, want %q", n, got, want)
+		}
+	}
+}

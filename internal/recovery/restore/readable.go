@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
@@ -52,11 +52,7 @@ func checkReadable(ctx context.Context, s *mysqld.Server) error {
 	if first == nil {
 		return nil
 	}
-	list := strings.Join(names[:min(len(names), maxUnreadable)], ", ")
-	if len(names) > maxUnreadable {
-		list += fmt.Sprintf(" and %d more", len(names)-maxUnreadable)
-	}
-	return hint.Add(fmt.Errorf("%w: %s: %w", errUnreadable, list, first),
+	return hint.Add(fmt.Errorf("%w: %s: %w", errUnreadable, display.List(names, maxUnreadable), first),
 		"for encrypted tables, install the keyring of the member that made the full backup, and repeat the command; "+
 			"--allow-inexact completes the restore although these tables are unreadable")
 }
