@@ -3,6 +3,7 @@ package acl
 import (
 	"slices"
 
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
@@ -17,7 +18,7 @@ func (t *target) restrictions(a *Account) []Grant {
 }
 
 func (g Grant) writesSystemSchema() bool {
-	return g.Schema == "mysql" && slices.Contains(systemWrites, g.Privilege)
+	return g.Schema == "mysql" && slices.Contains(rewrite.SystemWrites, g.Privilege)
 }
 
 // withoutRestricted removes the global privileges that are partially revoked on the source, so that

@@ -9,14 +9,11 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// systemWrites are the privileges that no client has on the mysql schema.
-var systemWrites = strings.Split(rewrite.SystemRevoked, ", ")
-
 // translate returns the grants that a source account should have in the cluster.
 func (t *target) translate(a *Account) []Grant {
 	all := t.withoutRestricted(t.globalGrants(a), a)
 	global := &Account{Grants: sorted(slices.Clone(all))}
-	for _, p := range systemWrites {
+	for _, p := range rewrite.SystemWrites {
 		if t.restricts && global.HasGlobal(p) {
 			all = append(all, Grant{Level: PartialRevoke, Schema: "mysql", Privilege: p})
 		}

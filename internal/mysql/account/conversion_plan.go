@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/phxsql/phxsql/internal/mysql/credential"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
@@ -143,7 +144,7 @@ func (g *grantTables) completeRevokes() (statements []string) {
 // without a partial revoke on this server, because members can differ in them.
 func (g *grantTables) liftRestrictions(everywhere bool) (statements []string) {
 	for _, e := range g.grantees {
-		held := slices.DeleteFunc(e.global.names(), func(p string) bool { return !slices.Contains(systemWrites, p) })
+		held := slices.DeleteFunc(e.global.names(), func(p string) bool { return !slices.Contains(rewrite.SystemWrites, p) })
 		own := slices.ContainsFunc(e.restrictions, func(r restriction) bool { return !r.ofCluster() })
 		if len(held) > 0 && !own && (everywhere || len(e.restrictions) > 0) {
 			statements = append(statements, "GRANT "+strings.Join(held, ", ")+" ON *.* TO "+e.name)

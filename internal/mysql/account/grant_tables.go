@@ -26,9 +26,6 @@ var schemaPrivileges = []struct{ column, name string }{
 	{"grant_priv", "GRANT OPTION"},
 }
 
-// systemWrites are the privileges that earlier releases revoke on the mysql schema.
-var systemWrites = strings.Split(rewrite.SystemRevoked, ", ")
-
 // names returns the names of the privileges.
 func (p privileges) names() (names []string) {
 	for i, known := range schemaPrivileges {
@@ -74,7 +71,7 @@ type restriction struct {
 // ofCluster reports whether the partial revoke is one with which earlier releases protect the mysql
 // schema.
 func (r restriction) ofCluster() bool {
-	return r.Database == "mysql" && !slices.ContainsFunc(r.Privileges, func(p string) bool { return !slices.Contains(systemWrites, p) })
+	return r.Database == "mysql" && !slices.ContainsFunc(r.Privileges, func(p string) bool { return !slices.Contains(rewrite.SystemWrites, p) })
 }
 
 // readGrantTables reads a server's grants. It uses no table aliases, which LOCK TABLES would forbid.

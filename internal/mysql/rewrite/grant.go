@@ -96,8 +96,8 @@ func (r *rewriter) globalPrivileges(list sqltext.Tokens, dumped bool) {
 // systemRevoke removes the write privileges from a REVOKE on the mysql schema. A dump from an
 // earlier release has such partial revokes, which are neither needed nor possible.
 func (r *rewriter) systemRevoke(s stmt, list sqltext.Tokens) {
-	names, revoked := privilegeNames(list), strings.Split(SystemRevoked, ", ")
-	switch kept := slices.DeleteFunc(names, func(name string) bool { return slices.Contains(revoked, name) }); len(kept) {
+	names := privilegeNames(list)
+	switch kept := slices.DeleteFunc(names, func(name string) bool { return slices.Contains(SystemWrites, name) }); len(kept) {
 	case len(names):
 	case 0:
 		r.skip(s, ruleSystemRevoke)

@@ -1,6 +1,9 @@
 package rewrite
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // AdminPrivileges are the static privileges that a client administrator has on all schemas. The
 // cluster refuses their use for changing the mysql schema; see package systemschema.
@@ -41,3 +44,6 @@ var allClientPrivileges = append(slices.Clone(AdminPrivileges), AdminDynamic...)
 // partial_revokes, as earlier releases do.
 const SystemRevoked = "INSERT, UPDATE, DELETE, CREATE, DROP, REFERENCES, INDEX, ALTER, CREATE TEMPORARY TABLES, " +
 	"CREATE VIEW, CREATE ROUTINE, ALTER ROUTINE"
+
+// SystemWrites holds the privileges of SystemRevoked. No client can use them on the mysql schema.
+var SystemWrites = strings.Split(SystemRevoked, ", ")

@@ -2,7 +2,8 @@ package rewrite
 
 import "strings"
 
-// ReadPrivilege is the privilege that an account holds in place of REPLICATION SLAVE.
+// ReadPrivilege is the privilege that an account holds in place of REPLICATION SLAVE, which
+// would allow reading mysqld's own binary log.
 const ReadPrivilege = "GROUP_REPLICATION_STREAM"
 
 // ShownGrantWarning is the warning of a SHOW GRANTS whose result ShownGrant has changed.

@@ -46,9 +46,8 @@ func (f *FormerSource) isHousekeeping(q queryevent.Query) bool {
 // liftsRestrictions reports whether a statement is a GRANT with which the agent removes partial
 // revokes on the mysql schema. The former source has no such revokes, and may lack the account.
 func liftsRestrictions(s sqltext.Tokens, account int) bool {
-	revoked := strings.Split(rewrite.SystemRevoked, ", ")
 	return s.Is(0, "grant") && s.Is(account+3, "as") && rewrite.Reserved(s.At(account+4).Value(), s.At(account+6).Value()) &&
-		!slices.ContainsFunc(privileges(s[1:max(s.Find(1, "on"), 1)]), func(p string) bool { return !slices.Contains(revoked, p) })
+		!slices.ContainsFunc(privileges(s[1:max(s.Find(1, "on"), 1)]), func(p string) bool { return !slices.Contains(rewrite.SystemWrites, p) })
 }
 
 // makesDefiner reports whether a statement is part of the agent's setup of the locked account

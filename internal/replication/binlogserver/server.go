@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -178,11 +179,6 @@ func (s *Server) answer(ctx context.Context, x Session, command byte, argument [
 	return s.dump(ctx, x, r)
 }
 
-// readPrivilege is the privilege that clients actually get from GRANT REPLICATION SLAVE; see
-// package rewrite. The real REPLICATION SLAVE privilege is withheld, because it would allow reading
-// mysqld's own binary log.
-const readPrivilege = "GROUP_REPLICATION_STREAM"
-
 // mayRead asks the server whether the session may read the binary log.
 func mayRead(x Session) error {
 	_, grants, err := x.Query("SHOW GRANTS")
@@ -196,7 +192,7 @@ func mayRead(x Session) error {
 		}
 		for p := range strings.SplitSeq(strings.TrimPrefix(privileges, "GRANT "), ",") {
 			switch strings.TrimSpace(p) {
-			case readPrivilege, "REPLICATION SLAVE", "ALL PRIVILEGES":
+			case rewrite.ReadPrivilege, "REPLICATION SLAVE", "ALL PRIVILEGES":
 				return nil
 			}
 		}
