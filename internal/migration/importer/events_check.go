@@ -7,6 +7,10 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 )
 
+// AcceptEvents is the name of the finding that lists the enabled events. If it is accepted, a
+// copy-only import enables them in the cluster.
+const AcceptEvents = "events"
+
 // events reports which scheduled events will run in the cluster.
 func (c *checker) events(ctx context.Context) error {
 	events, err := catalog.Events(ctx, c.conn, migrated)
@@ -24,7 +28,7 @@ func (c *checker) events(ctx context.Context) error {
 		}
 	}
 	const enable = "to run them in the cluster: ALTER EVENT ... ENABLE"
-	f := Finding{Name: "events", Severity: Note, What: "enabled events: they run on the source until the cut-over, and then in the cluster", Do: "nothing"}
+	f := Finding{Name: AcceptEvents, Severity: Note, What: "enabled events: they run on the source until the cut-over, and then in the cluster", Do: "nothing"}
 	switch running := c.source.on("event_scheduler"); {
 	case !running && c.facts.CopyOnly:
 		f = Finding{Name: "scheduler_off", Severity: Warning, What: "the source's event scheduler is off, so its events are disabled in the cluster", Do: enable}
@@ -34,8 +38,8 @@ func (c *checker) events(ctx context.Context) error {
 			Do: "to start the scheduler after the cut-over: phxsql config set " + config.RunEventsKey + " true",
 		}
 	case c.facts.CopyOnly:
-		f.Severity, f.What = Warning, "enabled events: after the copy they run on both servers"
-		f.Do = "to prevent that, run SET GLOBAL event_scheduler = OFF on the source before the copy"
+		f.Severity, f.What = Warning, "enabled events: the source goes on running them, so they stay disabled in the cluster unless you accept this finding"
+		f.Do = "stop them on the source, then run ALTER EVENT ... ENABLE in the cluster; with --accept " + AcceptEvents + " they run on both servers"
 	}
 	if len(enabled) > 0 {
 		c.report.add(f.withObjects(enabled))

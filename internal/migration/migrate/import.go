@@ -177,10 +177,13 @@ func (i *Import) copy(ctx context.Context, to *importer.Cluster, res *Result) (e
 	}
 	res.Seconds = api.Seconds(time.Since(began))
 	i.OnCopied(res)
-	if i.CopyOnly {
+	switch {
+	case !i.CopyOnly:
+		return nil
+	case slices.Contains(i.Accept, importer.AcceptEvents):
 		return importer.Finish(ctx, to)
 	}
-	return nil
+	return importer.Forget(ctx, to) // the events stay disabled, because the source goes on running them
 }
 
 // checkMembers runs a consistency check after a copy. The check repairs followers whose rows differ
