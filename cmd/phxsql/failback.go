@@ -71,6 +71,9 @@ Repeat it to continue at another member.`,
 		if !link.Encrypted {
 			fmt.Fprintln(io.err, "replication is not encrypted: the source server and the cluster have no TLS version in common")
 		}
+		for _, p := range link.Notices {
+			renderProblem(io.out, "failback", p)
+		}
 		_, err = fmt.Fprintf(io.out, "the source server replicates from %s\n"+
 			"to fail back:  phxsql failback finish\nto cancel:     phxsql failback stop\n", link.Addr)
 		return err

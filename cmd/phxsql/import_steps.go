@@ -61,6 +61,7 @@ func renderFinished(w io.Writer, res api.FollowResult) error {
 }
 
 func importAbortCommand(io stdio) *cobra.Command {
+	var req api.FollowAbort
 	var remove bool
 	cmd := apiCommand(&cobra.Command{
 		Use:   "abort",
@@ -69,18 +70,21 @@ func importAbortCommand(io stdio) *cobra.Command {
 paused import, and cancels a cut-over that is not complete. The copied data stays in the cluster, and
 the next import from the same source reuses it. With --remove it is dropped.
 
-Point applications back at the source first: afterward, the cluster's ports lead to its own copy.`,
+Point applications back at the source first: afterward, the cluster's ports lead to its own copy.
+The command is refused while clients use the read-write ports.`,
 		Args: noArgs,
 	}, io.out, func(ctx context.Context, c *api.Client, _ []string) (migrate.Aborted, error) {
-		return migrate.Abort(ctx, c, remove, func(err error) { fmt.Fprintln(io.err, "warning:", err) })
+		return migrate.Abort(ctx, c, req, remove, func(err error) { fmt.Fprintln(io.err, "warning:", err) })
 	}, renderAborted)
+	cmd.Flags().BoolVar(&req.Force, "force", false, "abort although clients use the read-write ports; they then write to the cluster's copy")
 	cmd.Flags().BoolVar(&remove, "remove", false, "drop everything that the import has created in the cluster")
 	return cmd
 }
 
 func renderAborted(w io.Writer, done migrate.Aborted) error {
 	if done.Source != "" {
-		fmt.Fprintf(w, "the cluster has stopped replicating from %s; its ports now serve its own data\n", done.Source)
+		fmt.Fprintf(w, "the cluster has stopped replicating from %s; its ports now serve its own data\n"+
+			"writes through the cluster no longer reach that server\n", done.Source)
 	}
 	if done.Removed > 0 {
 		fmt.Fprintf(w, "removed: %d schemas, tables, accounts and other objects\n", done.Removed)

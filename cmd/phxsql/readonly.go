@@ -12,14 +12,16 @@ import (
 )
 
 func readOnlyCommand(std stdio) *cobra.Command {
-	return apiCommand(&cobra.Command{
+	var force bool
+	cmd := apiCommand(&cobra.Command{
 		Use:   "read-only on|off",
 		Short: "Stop or resume writes on the whole cluster",
 		Long: `Turn the cluster's read-only mode on or off. In this mode the master runs with super_read_only=ON:
 writes fail with error 1290 and scheduled events do not run, while reads and binary log readers go
 on. The mode survives failovers and restarts. The command returns when the last write has committed.
 
-Use it before a planned switchover to a standby cluster. 'phxsql import finish' turns it off.`,
+Use it before a planned switchover to a standby cluster. 'phxsql import finish' turns it off. After the
+standby has taken over, and after a failback, 'off' is refused: both sides would accept writes.`,
 		ValidArgs: []string{"on", "off"},
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 || args[0] != "on" && args[0] != "off" {
@@ -28,7 +30,7 @@ Use it before a planned switchover to a standby cluster. 'phxsql import finish' 
 			return nil
 		},
 	}, std.out, func(ctx context.Context, c *api.Client, args []string) (api.ReadOnlyResult, error) {
-		return api.SetReadOnly.Call(ctx, c, api.ReadOnlyRequest{Enabled: new(args[0] == "on"), By: c.By})
+		return api.SetReadOnly.Call(ctx, c, api.ReadOnlyRequest{Enabled: new(args[0] == "on"), Force: force, By: c.By})
 	}, func(w io.Writer, res api.ReadOnlyResult) error {
 		text := "the cluster accepts writes"
 		if res.Enabled {
@@ -37,6 +39,8 @@ Use it before a planned switchover to a standby cluster. 'phxsql import finish' 
 		_, err := fmt.Fprintln(w, text)
 		return err
 	})
+	cmd.Flags().BoolVar(&force, "force", false, "resume writes although another server has taken over from this cluster")
+	return cmd
 }
 
 // renderReadOnly prints a note in the status output if the cluster is in read-only mode.

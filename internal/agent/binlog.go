@@ -38,6 +38,7 @@ func newBinlogReaders(a *Agent) *binlogReaders {
 		Journal: b.journal, ServerVersion: a.install.Version.Release(),
 		ServerID: sourceServerID, Agent: sqladmin.AgentUser, CaughtUp: b.caughtUp, Logger: b.log,
 		FormerSource: a.failback.FormerSource, SettleGTIDs: a.db.Batches.Settle, Executed: a.db.allExecuted,
+		Supersede:  func(ctx context.Context) error { return a.readOnly.supersede(ctx, "standby") },
 		ServerUUID: func() gtid.UUID { return clusterUUID(a.roster.Cluster()) },
 	})
 	b.kept = readers.New(readers.Options{

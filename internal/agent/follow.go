@@ -25,6 +25,10 @@ func newReplicator(a *Agent) *upstream.Replicator {
 		Peers: a.peers, Secret: a.secret, Server: a.db,
 		Audit: func() config.Audit { return a.settings.Now().Audit }, Leads: o.leads, Transfer: a.group.Transfer,
 		Behind: func() uint64 { return o.last().View.Engine.Behind }, Lag: lag, Expedite: a.db.WaitExecuted, Replicates: o.replicates, Unfit: o.unfit,
+		Clients: func() upstream.Clients {
+			rw := a.proxy.Stats().RW
+			return upstream.Clients{Sessions: rw.Open + rw.Waiting, Bytes: rw.FromClient}
+		},
 		Change: a.settings.Change, Able: o.checkMembersSupportImport, Own: o.isMemberAddr, Record: a.events.Record, Logger: a.component("follower"),
 	})
 	a.db.retries = f.Retries

@@ -21,6 +21,10 @@ import (
 // api.ReadOnlyResult.
 const callReadOnly = "read_only"
 
+// callSupersede asks the leader to record that another server has taken over from the cluster. It
+// takes the author of the change.
+const callSupersede = "read_only_supersede"
+
 const (
 	// modeLimit is how long the master may take to enter or leave read-only mode. modePoll is how
 	// often the mode is checked meanwhile.
@@ -41,13 +45,24 @@ type readOnlyMode struct {
 func newReadOnlyMode(a *Agent) *readOnlyMode {
 	m := &readOnlyMode{peers: a.peers, settings: a.settings, loop: a.loop, journal: a.journal.Journal, chosen: a.group.Chosen}
 	peers.Handle(a.peers, callReadOnly, m.onRequest)
+	peers.Handle(a.peers, callSupersede, func(ctx context.Context, _ paxos.NodeID, by string) (peers.Nothing, error) {
+		return peers.Nothing{}, m.settings.Supersede(ctx, by)
+	})
 	return m
+}
+
+// supersede records that another server has taken over from the cluster.
+func (m *readOnlyMode) supersede(ctx context.Context, by string) error {
+	return m.peers.CallLeader(ctx, callSupersede, by, &peers.Nothing{})
 }
 
 // SetReadOnly serves api.SetReadOnly.
 func (m *readOnlyMode) SetReadOnly(ctx context.Context, req api.ReadOnlyRequest) (api.ReadOnlyResult, error) {
 	var res api.ReadOnlyResult
 	err := m.peers.CallLeader(ctx, callReadOnly, req, &res)
+	if err == nil && req.Superseded {
+		err = m.supersede(ctx, req.By)
+	}
 	return res, err
 }
 
@@ -57,7 +72,7 @@ func (m *readOnlyMode) onRequest(ctx context.Context, _ paxos.NodeID, req api.Re
 			"stop the writes on that server, or make this cluster the primary with 'phxsql import finish'")
 	}
 	on := req.Enabled == nil || *req.Enabled
-	if err := m.settings.ChangeReadOnly(ctx, on, req.By); err != nil {
+	if err := m.settings.ChangeReadOnly(ctx, req); err != nil {
 		return api.ReadOnlyResult{}, err
 	}
 	if err := m.await(ctx, on); err != nil || !on {

@@ -241,16 +241,22 @@ type FollowResult struct {
 	// GTIDs is the set of all transactions that the cluster had at the cut-over, including
 	// transactions from before replication began.
 	GTIDs string `json:"gtids"`
+	// SourceFile and SourcePosition are the end of the source's own binary log at the cut-over, if
+	// it is known. Only the response to a FormerSource request has them.
+	SourceFile     string `json:"source_file,omitempty"`
+	SourcePosition uint64 `json:"source_position,omitempty"`
 	// Lost describes what may be missing after a cut-over without the source server.
 	Lost string `json:"lost,omitempty"`
-	// Notices is a list of warnings about accounts and scheduled events that differ between the
-	// cluster and the source.
+	// Notices is a list of warnings about the source, and about what differs between it and the
+	// cluster.
 	Notices []Problem `json:"notices,omitempty"`
 }
 
 // FollowAbort stops replication from the source server.
 type FollowAbort struct {
-	By string `json:"by,omitempty"`
+	// Force aborts the import although clients reach the source through the cluster's ports.
+	Force bool   `json:"force,omitempty"`
+	By    string `json:"by,omitempty"`
 }
 
 // maxOthers is the maximum number of addresses in FollowStart.Others. No cluster has that many

@@ -6,6 +6,10 @@ import "github.com/phxsql/phxsql/internal/platform/telemetry"
 type ReadOnlyRequest struct {
 	// Enabled is required, so that an empty request cannot make a cluster writable.
 	Enabled *bool `json:"enabled"`
+	// Superseded records that another server has taken over from this cluster. It requires Enabled.
+	Superseded bool `json:"superseded,omitempty"`
+	// Force turns the mode off although another server has taken over.
+	Force bool `json:"force,omitempty"`
 	// By is the caller's self-reported identity, for the settings history.
 	By string `json:"by,omitempty"`
 }
@@ -13,6 +17,9 @@ type ReadOnlyRequest struct {
 func (r *ReadOnlyRequest) check() error {
 	if r.Enabled == nil {
 		return BadRequest("bad_mode", "the request does not specify a mode", `send {"enabled":true} or {"enabled":false}`)
+	}
+	if r.Superseded && !*r.Enabled {
+		return BadRequest("bad_mode", "a cluster that has been superseded must be read-only", `send {"enabled":true}`)
 	}
 	return checkBy(r.By)
 }

@@ -15,6 +15,36 @@ import (
 // configuration key: no node's file can set it, and a restored cluster does not inherit it.
 const ReadOnlyKey journal.Key[bool] = "read_only"
 
+// supersededKey records that another server has taken over from this cluster. It counts only for
+// the period of read-only mode in which it was set.
+const supersededKey journal.Key[bool] = "read_only.superseded"
+
+func superseded(s *journal.Settings) bool {
+	return ReadOnlyKey.IsSet(s) && supersededKey.ChangedAt(s) > ReadOnlyKey.ChangedAt(s)
+}
+
+// MarkSuperseded adds to a change that another server has taken over from this cluster, which must
+// be in read-only mode. The cluster then leaves that mode only at a cut-over, or if it is forced.
+func MarkSuperseded(c *entry.Change, now *journal.Settings) error {
+	switch {
+	case !ReadOnlyKey.IsSet(now):
+		return api.Refused("not_read_only", "the cluster is not in read-only mode", "run 'phxsql read-only on' first")
+	case superseded(now):
+		return nil
+	}
+	return supersededKey.Set(c, true)
+}
+
+// Supersede stores the change of MarkSuperseded in the log. It works only on the leader.
+func (sh *Shared) Supersede(ctx context.Context, by string) error {
+	_, err := sh.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
+		c := entry.Change{By: by}
+		err := MarkSuperseded(&c, now)
+		return c, err
+	})
+	return err
+}
+
 // ReadOnly reports whether the cluster is in read-only mode. It reads the journal directly, so that
 // a new leader knows the mode as soon as the leader has read its epoch from the log.
 func (sh *Shared) ReadOnly() bool {
@@ -24,17 +54,22 @@ func (sh *Shared) ReadOnly() bool {
 
 // ChangeReadOnly turns the cluster's read-only mode on or off by storing it in the log. It works
 // only on the leader.
-func (sh *Shared) ChangeReadOnly(ctx context.Context, on bool, by string) error {
+func (sh *Shared) ChangeReadOnly(ctx context.Context, req api.ReadOnlyRequest) error {
+	on := req.Enabled == nil || *req.Enabled
 	_, err := sh.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
-		c := entry.Change{By: by}
+		c := entry.Change{By: req.By}
 		switch {
+		case !on && superseded(now) && !req.Force:
+			return c, api.Refused("superseded", "another server has taken over from this cluster, and both would accept writes",
+				"'phxsql import back' makes this cluster its standby; if the other server accepts no writes, use --force")
 		case !on:
+			supersededKey.Unset(&c, now)
 			ReadOnlyKey.Unset(&c, now)
 		case !ReadOnlyKey.IsSet(now):
 			if err := sh.checkReadOnly(); err != nil {
 				return c, err
 			}
-			return ReadOnlyKey.Change(by, true)
+			return ReadOnlyKey.Change(req.By, true)
 		}
 		return c, nil
 	})

@@ -75,14 +75,6 @@ func Open(ctx context.Context, c *mysql.Config) (*Server, error) {
 
 const privilegesHint = "use an account with SUPER, RELOAD and EVENT on *.*, such as root"
 
-// CommittedBeyond returns the GTIDs that the server has executed, minus the given GTID set.
-func (s *Server) CommittedBeyond(ctx context.Context, set string) (others string, err error) {
-	if err := s.db.QueryRowContext(ctx, "SELECT GTID_SUBTRACT(@@GLOBAL.gtid_executed, ?)", set).Scan(&others); err != nil {
-		return "", fmt.Errorf("compare the source server's GTIDs with the cut-over: %w", err)
-	}
-	return strings.ReplaceAll(others, "\n", ""), nil
-}
-
 // Close closes all connections.
 func (s *Server) Close() error { return s.db.Close() }
 
@@ -118,7 +110,7 @@ func (s *Server) exec(ctx context.Context, statement string, args ...any) error 
 	return err
 }
 
-// Position is a position in the cluster's binary log.
+// Position is a position in a binary log.
 type Position struct {
 	File   string
 	Offset uint64

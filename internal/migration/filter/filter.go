@@ -50,6 +50,29 @@ func (f Filter) Schema(name string) bool {
 	return (len(f.Include) == 0 || f.any(f.Include, partly)) && !f.any(f.Exclude, matchesWholeSchema(name))
 }
 
+// WholeSchema reports whether every table of a database is selected, whatever its name.
+func (f Filter) WholeSchema(name string) bool {
+	name = f.fold(name)
+	partly := func(p pattern) bool { return p.schema.matches(name) }
+	return (len(f.Include) == 0 || f.any(f.Include, matchesWholeSchema(name))) && !f.any(f.Exclude, partly)
+}
+
+// Narrow returns a filter that excludes only the given databases and tables, as far as f excludes
+// them. Each object is a database name and a table name, which is empty for the database itself.
+func (f Filter) Narrow(objects [][]string) Filter {
+	quote := func(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" }
+	exact := Filter{IgnoreCase: f.IgnoreCase}
+	for _, o := range objects {
+		switch schema, name := o[0], o[1]; {
+		case name == "" && !f.Schema(schema):
+			exact.Exclude = append(exact.Exclude, quote(schema))
+		case name != "" && f.Schema(schema) && !f.Table(schema, name):
+			exact.Exclude = append(exact.Exclude, quote(schema)+"."+quote(name))
+		}
+	}
+	return exact
+}
+
 func matchesWholeSchema(schema string) func(pattern) bool {
 	return func(p pattern) bool { return p.schema.matches(schema) && p.table.matchesAll() }
 }

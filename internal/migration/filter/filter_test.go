@@ -28,6 +28,18 @@ func TestFilterSelectsTablesAndSchemas(t *testing.T) {
 	}
 }
 
+func TestNarrowedFilterExcludesOnlyExistingObjects(t *testing.T) {
+	f := Filter{Include: []string{"shop", "crm.user*", "blog"}, Exclude: []string{"shop.tmp_*"}}
+	if f.WholeSchema("shop") || f.WholeSchema("crm") || f.WholeSchema("new") || !f.WholeSchema("blog") {
+		t.Error("wrong databases are selected in full")
+	}
+	f = f.Narrow([][]string{{"shop", ""}, {"shop", "tmp_`*"}, {"crm", ""}, {"crm", "users"}, {"a.b", ""}, {"a.b", "t"}})
+	if f.Validate() != nil || f.Table("shop", "tmp_`*") || f.WholeSchema("shop") || f.Schema("a.b") ||
+		!f.Table("shop", "tmp_`1") || !f.WholeSchema("crm") || !f.WholeSchema("new") {
+		t.Errorf("narrowed to %v", f)
+	}
+}
+
 func TestMalformedPatternsAreRejected(t *testing.T) {
 	for _, text := range []string{"", ".", "a.", ".b", "a.b.c", "`a", "``", "a,b", "a b"} {
 		if (Filter{Exclude: []string{text}}).Validate() == nil {

@@ -60,14 +60,14 @@ type Aborted struct {
 
 // Abort stops replication. If the boolean argument is true, it also drops everything that the
 // import has created. An error that does not prevent the abort is passed to the callback.
-func Abort(ctx context.Context, c *api.Client, remove bool, warn func(error)) (done Aborted, err error) {
+func Abort(ctx context.Context, c *api.Client, req api.FollowAbort, remove bool, warn func(error)) (done Aborted, err error) {
 	st, err := api.GetFollowStatus.Call(ctx, c)
 	if err != nil {
 		return done, err
 	}
 	if st.State != api.FollowNone {
-		done.Source = st.Source
-		if st, err = api.AbortFollow.Call(ctx, c, api.FollowAbort{By: c.By}); err != nil {
+		done.Source, req.By = st.Source, c.By
+		if st, err = api.AbortFollow.Call(ctx, c, req); err != nil {
 			return done, err
 		}
 		if st.Problem != nil {

@@ -23,6 +23,7 @@ import (
 type FailbackLink struct {
 	Addr      string // the address at which the former source server reaches the cluster
 	Encrypted bool
+	Notices   []api.Problem // what the operator must know about the replication
 }
 
 // StartFailback makes the former source server a replica of the cluster, and returns when that
@@ -46,11 +47,16 @@ func StartFailback(ctx context.Context, c *api.Client, s *failback.Server, via s
 	if err != nil {
 		return res, err
 	}
-	if s.About.GTIDs && !r.Configured && !force {
-		if err := checkUnchanged(ctx, s, cutover.GTIDs); err != nil {
+	if !r.Configured && !force {
+		if res.Notices, err = checkUnchanged(ctx, s, cutover); err != nil {
 			return res, err
 		}
 	}
+	differences, err := s.Differences(ctx)
+	if err != nil {
+		return res, err
+	}
+	res.Notices = slices.Concat(res.Notices, cutover.Notices, differences)
 	if _, err := api.KeepReader.Call(ctx, c, api.ReaderRequest{Name: failback.User, By: c.By}); err != nil {
 		return res, err
 	}
@@ -88,13 +94,33 @@ func checkFormerSource(ctx context.Context, c *api.Client, s *failback.Server) (
 	return r, err
 }
 
-func checkUnchanged(ctx context.Context, s *failback.Server, atCutover string) error {
-	others, err := s.CommittedBeyond(ctx, atCutover)
-	if err != nil || others == "" {
-		return err
+// checkUnchanged refuses a server that has committed a transaction since the cut-over. It returns a
+// notice if the cut-over has not recorded enough to tell.
+func checkUnchanged(ctx context.Context, s *failback.Server, cutover api.FollowResult) (notices []api.Problem, err error) {
+	var found string
+	switch {
+	case s.About.GTIDs:
+		if found, err = s.CommittedBeyond(ctx, cutover.GTIDs); err != nil {
+			return nil, err
+		}
+	case cutover.SourceFile == "":
+		return []api.Problem{{
+			Name: "failback_unverified", Reason: "the cut-over has not recorded the end of the source's binary log, so later writes on the source were not detected",
+			Hint: "make sure that it has been read-only since the cut-over",
+		}}, nil
+	default:
+		if found, err = s.CommittedAfter(ctx, failback.Position{File: cutover.SourceFile, Offset: cutover.SourcePosition}); err != nil {
+			return nil, hint.Add(fmt.Errorf("verify that the source server is unchanged since the cut-over: %w", err),
+				"that needs its binary log and the REPLICATION SLAVE privilege; if you know that it is unchanged, use --force")
+		} else if found != "" {
+			found = "the first is at " + found
+		}
 	}
-	return hint.Add(errors.New("the source server has committed transactions since the cut-over: "+others),
-		"inspect them with mysqlbinlog --include-gtids (a restart logs the emptying of MEMORY tables); if they change no data that you need, use --force")
+	if found == "" {
+		return nil, nil
+	}
+	return nil, hint.Add(errors.New("the source server has committed transactions since the cut-over: "+found),
+		"inspect them with mysqlbinlog (a restart logs the emptying of MEMORY tables); if they change no data that you need, use --force")
 }
 
 // readsCluster reports whether the server is connected to this cluster as a replica.
@@ -161,14 +187,14 @@ func FinishFailback(ctx context.Context, c *api.Client, s *failback.Server, limi
 	}
 	switch {
 	case errors.Is(err, failback.ErrUnknownOutcome):
-		return hint.Add(err, "the cluster stays read-only; repeat the command")
+		return hint.Add(errors.Join(err, supersede(ctx, c)), "the cluster stays read-only; repeat the command")
 	case err != nil && !st.ReadOnly:
 		_, undone := setReadOnly(ctx, c, false)
 		return errors.Join(err, undone)
 	case err != nil:
 		return err
 	}
-	if err := errors.Join(s.EnableEvents(ctx, end.DisabledEvents), forgetFailback(ctx, c)); err != nil {
+	if err := errors.Join(supersede(ctx, c), s.EnableEvents(ctx, end.DisabledEvents), forgetFailback(ctx, c)); err != nil {
 		return hint.Add(err, "the source server accepts writes; repeat the command to complete the failback")
 	}
 	return s.Detach(ctx)
@@ -198,4 +224,13 @@ func forgetFailback(ctx context.Context, c *api.Client) error {
 
 func setReadOnly(ctx context.Context, c *api.Client, on bool) (api.ReadOnlyResult, error) {
 	return api.SetReadOnly.Call(ctx, c, api.ReadOnlyRequest{Enabled: &on, By: c.By})
+}
+
+// supersede makes the cluster refuse to leave read-only mode. It does nothing on an earlier release.
+func supersede(ctx context.Context, c *api.Client) error {
+	_, err := api.SetReadOnly.Call(ctx, c, api.ReadOnlyRequest{Enabled: new(true), Superseded: true, By: c.By})
+	if refused, ok := errors.AsType[*api.Error](err); ok && refused.Status == http.StatusBadRequest {
+		return nil
+	}
+	return err
 }

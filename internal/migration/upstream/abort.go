@@ -19,6 +19,11 @@ const releaseTimeout = 15 * time.Second
 // AbortFollow ends the import, and returns once a master is serving. If the source might still be
 // read-only after an interrupted cut-over, the returned status reports this as a problem.
 func (f *Replicator) AbortFollow(ctx context.Context, req api.FollowAbort) (api.FollowStatus, error) {
+	if !req.Force {
+		if err := f.checkNoClients(ctx); err != nil {
+			return api.FollowStatus{}, err
+		}
+	}
 	if err := f.callLeader(ctx, callAbort, req); err != nil {
 		return api.FollowStatus{}, err
 	}

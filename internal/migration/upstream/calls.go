@@ -9,6 +9,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/cluster/settings"
 	"github.com/phxsql/phxsql/internal/migration/filter"
 	"github.com/phxsql/phxsql/internal/mysql/endpoint"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
@@ -40,6 +41,7 @@ func (f *Replicator) register() {
 	peers.Handle(f.o.Peers, callResume, f.onResume)
 	peers.Handle(f.o.Peers, callFailure, f.applier.onFailure)
 	peers.Handle(f.o.Peers, callReach, f.onReach)
+	peers.Handle(f.o.Peers, callClients, f.onClients)
 	peers.Handle(f.o.Peers, callCheck, f.onCheck)
 	f.mirror.registerAccounts()
 }
@@ -109,6 +111,9 @@ func (f *Replicator) onStart(ctx context.Context, _ paxos.NodeID, req api.Follow
 		}
 		c := endImport(req.By, now)
 		err := errors.Join(stateKey.Set(&c, st), eventsKey.Set(&c, events))
+		if req.Back && settings.ReadOnlyKey.IsSet(now) {
+			err = errors.Join(err, settings.MarkSuperseded(&c, now))
+		}
 		return c, err
 	})
 }

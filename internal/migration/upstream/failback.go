@@ -23,15 +23,16 @@ const callFormer = "follow_former"
 
 type formerSource struct {
 	api.FormerSource
-	User string `json:"user,omitempty"` // the account with which the import logged in
+	User string    `json:"user,omitempty"` // the account with which the import logged in
+	Left remainder `json:"left,omitzero"`
 }
 
 // recordCutover extends the settings change that ends replication. It adds the information about
 // the source that a later failback needs. It also turns off the cluster's read-only mode, because a
 // former primary cluster stays in that mode until it is promoted again.
-func recordCutover(f *cutover, st State, now *journal.Settings, c *entry.Change) error {
+func recordCutover(f *cutover, st State, left remainder, now *journal.Settings, c *entry.Change) error {
 	settings.ReadOnlyKey.Unset(c, now)
-	former := formerSource{FormerSource: api.FormerSource{GTIDs: !st.byPosition()}, User: st.User}
+	former := formerSource{FormerSource: api.FormerSource{GTIDs: !st.byPosition()}, User: st.User, Left: left}
 	for _, s := range append(f.announcements(), f.status()) {
 		if s != nil && s.UUID != "" {
 			former.UUID, former.Version = s.UUID, s.Version
@@ -83,6 +84,9 @@ func (b *Failback) FormerSource() *binlogserver.FormerSource {
 		File: e.File, Position: e.Position, Executed: e.GTIDs,
 		InternalUsers: []string{failback.ImportUser, failback.User}, InternalSchemas: []string{importer.RecordSchema},
 	}
+	if !former.Left.Migrated.Empty() {
+		f.Migrated = former.Left.Migrated
+	}
 	if v, err := importer.ParseVersion(former.Version); err == nil {
 		f.UUID, f.GTIDs, f.Version = former.UUID, former.GTIDs, v.Major*10000+v.Minor*100+v.Patch
 		f.Users = []string{failback.User, former.User}
@@ -109,8 +113,17 @@ func (b *Failback) SetFormerSource(ctx context.Context, req api.FormerSource) (a
 		return api.FollowResult{}, err
 	}
 	err := b.journal.WaitThrough(ctx, at)
-	e, _, _ := b.cutover()
-	return api.FollowResult{At: e.At, Source: e.Source, File: e.File, Position: e.Position, GTIDs: e.GTIDs}, err
+	e, former, _ := b.cutover()
+	res := api.FollowResult{At: e.At, Source: e.Source, File: e.File, Position: e.Position, GTIDs: e.GTIDs,
+		SourceFile: former.Left.File, SourcePosition: former.Left.Position}
+	if !former.Left.Migrated.Empty() {
+		res.Notices = append(res.Notices, api.Problem{
+			Name:   "failback_excluded",
+			Reason: "the source has the only copy of the excluded objects, so DDL that would change them, such as DROP DATABASE, stops its replication",
+			Hint:   "if that happens, apply the statement there to the migrated objects only, and skip the transaction",
+		})
+	}
+	return res, err
 }
 
 func (b *Failback) onFormer(ctx context.Context, _ paxos.NodeID, req api.FormerSource) (paxos.Instance, error) {

@@ -86,7 +86,10 @@ func (c *cutover) takeOver(ctx context.Context, st State, r *stream, src *source
 		h, err = c.mirror.synchronize(ctx, st, stopped)
 	}
 	if err == nil {
-		err = c.conclude(ctx, st, stopped, h)
+		if stopped && r.readsCluster() {
+			h.notices = append(h.notices, src.supersede(ctx)...)
+		}
+		err = c.conclude(ctx, st, stopped, h, src.remainder(ctx, st.Filter))
 	}
 	switch {
 	case err == nil:
@@ -224,7 +227,7 @@ func truncateSet(set string) string {
 
 // conclude completes the cut-over by recording the end of the import in the log. The boolean
 // argument tells whether the cluster has every transaction of the source.
-func (c *cutover) conclude(ctx context.Context, st State, complete bool, h handover) error {
+func (c *cutover) conclude(ctx context.Context, st State, complete bool, h handover, left remainder) error {
 	if err := c.canServe(); err != nil {
 		return err
 	}
@@ -235,7 +238,7 @@ func (c *cutover) conclude(ctx context.Context, st State, complete bool, h hando
 	}
 	e := Ended{Source: st.Addr(), At: st.Since, GTIDs: truncateSet(all.String()), Notices: append(h.notices, st.Notices...)}
 	if !complete {
-		e.Lost = truncateSet(c.lost(st, have))
+		e.Lost, e.Notices = truncateSet(c.lost(st, have)), append(c.forcedNotices(st), e.Notices...)
 	}
 	if b := c.o.Journal.Binlog(); len(b.Files) > 0 {
 		last := b.Files[len(b.Files)-1]
@@ -246,7 +249,7 @@ func (c *cutover) conclude(ctx context.Context, st State, complete bool, h hando
 			return entry.Change{}, errStateChanged
 		}
 		change := endImport(systemAuthor, now)
-		err := errors.Join(endedKey.Set(&change, e), h.apply(now, &change), recordCutover(c, st, now, &change))
+		err := errors.Join(endedKey.Set(&change, e), h.apply(now, &change), recordCutover(c, st, left, now, &change))
 		return change, err
 	})
 	if err == nil {
@@ -326,7 +329,7 @@ func (c *cutover) finishWithoutSource(ctx context.Context, st State, epoch uint6
 		err = c.applyNow(ctx, cutoverTimeout, voidedAt)
 	}
 	if err == nil {
-		err = c.conclude(ctx, st, false, c.mirror.withoutSource(ctx))
+		err = c.conclude(ctx, st, false, c.mirror.withoutSource(ctx), remainder{Migrated: st.Filter})
 	}
 	if err != nil && !errors.Is(err, errStateChanged) && ctx.Err() == nil {
 		c.fail(ctx, err)

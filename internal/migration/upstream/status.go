@@ -17,6 +17,7 @@ type progress struct {
 	mu               sync.Mutex
 	status           api.FollowStatus // status of the current stream, or of the last stream if none is open
 	known            *gtid.Set        // the source's executed GTID set at the last poll
+	knownAt          time.Time        // the time of that poll
 	unreachableSince time.Time        // when the source became unreachable for this leader; zero if it is reachable
 }
 
@@ -70,7 +71,7 @@ func (p *progress) setIdle(importActive bool) {
 	defer p.mu.Unlock()
 	p.status.Connected, p.status.Problem, p.unreachableSince = false, nil, time.Time{}
 	if !importActive {
-		p.status, p.known = api.FollowStatus{}, nil
+		p.status, p.known, p.knownAt = api.FollowStatus{}, nil, time.Time{}
 	}
 }
 
@@ -146,6 +147,6 @@ func (p *progress) pollSource(ctx context.Context, src *source) (binlogEnd, erro
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.known = e.executed
+	p.known, p.knownAt = e.executed, time.Now()
 	return e, nil
 }

@@ -70,9 +70,11 @@ type Options struct {
 	// otherwise. If the argument is true, the members must also support filters.
 	Able func(filtered bool) error
 	// Own reports whether an address is a client port of a member of this cluster.
-	Own    func(addr string) bool
-	Record func(events.Event)
-	Logger *slog.Logger
+	Own func(addr string) bool
+	// Clients returns the current use of this node's read-write port.
+	Clients func() Clients
+	Record  func(events.Event)
+	Logger  *slog.Logger
 }
 
 // Replicator replicates from a server outside the cluster. It is active only while an import is

@@ -31,6 +31,8 @@ func (s *Server) statement(ctx context.Context, x Session, text string) error {
 		return s.showGTIDMode(x, st.column)
 	case statementSnapshot: // return no rows, as MySQL does; Percona Server would return a position in its local binary log, which is not valid in the cluster's binary log
 		return writeResultSet(x, []column{{"Variable_name", false}, {"Value", false}}, nil)
+	case statementSupersede:
+		return s.supersede(ctx, x)
 	case statementCutover:
 		return s.showCutover(x, st.column)
 	case statementReplicas, statementSlaveHosts:

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"slices"
+	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
@@ -33,6 +34,11 @@ const (
 	flagIgnorable = 0x80 // flag of an event that a replica need not understand
 )
 
+// stopStatement stops a replica, because the procedure does not exist. The replaced statement
+// follows in the comment. A syntax error would not do, because MySQL 5.7 parses even a transaction
+// that the operator has skipped by its GTID.
+const stopStatement = "CALL phxsql.excluded_from_import # "
+
 const typeIgnorable binlog.Type = 28
 
 // downgrader converts a stream of transactions for the server that the cluster was migrated from;
@@ -45,6 +51,7 @@ const typeIgnorable binlog.Type = 28
 //   - For a server before 9.6, foreign keys are disabled. That server would otherwise repeat the
 //     cascades that are already logged as rows.
 //   - The cluster's internal changes become empty transactions and ignorable events.
+//   - DDL on an object that the import has excluded is replaced with stopStatement.
 //   - Statements are converted by FormerSource.convert.
 //
 // Anything else is passed on unchanged, and stops the replica if it cannot be applied.
@@ -141,10 +148,13 @@ func (d *downgrader) statement(event []byte) (instead []byte, replaced bool) {
 	if !ok || q.Text == "BEGIN" || !binlog.Verify(event) {
 		return nil, false
 	}
+	h := d.header
+	h.ServerID = d.serverID
 	if d.events == 2 && d.to.isHousekeeping(q) {
-		h := d.header
-		h.ServerID = d.serverID
 		return queryevent.AppendNoOp(nil, h)
+	}
+	if d.to.changesExcluded(q) {
+		return queryevent.AppendSubstitute(nil, h, stopStatement+strings.Join(strings.Fields(q.Text), " ")), true
 	}
 	d.to.convert(q, event[len(event)-binlog.ChecksumSize-len(q.Text):][:len(q.Text)])
 	return nil, false

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
@@ -41,6 +42,27 @@ func (f *FormerSource) isHousekeeping(q queryevent.Query) bool {
 	}
 	user, host := s.At(account).Value(), s.At(account+2).Value()
 	return slices.Contains(f.InternalUsers, user) || user == "root" && host == "%" && makesDefiner(s) || liftsRestrictions(s, account)
+}
+
+// changesExcluded reports whether a statement may change or drop an object that the import has
+// excluded. The cluster logs such a statement although it lacks the object, for example DROP
+// DATABASE, DROP TABLE IF EXISTS and CREATE OR REPLACE VIEW.
+func (f *FormerSource) changesExcluded(q queryevent.Query) bool {
+	if f.Migrated == nil {
+		return false
+	}
+	d := q.DDL()
+	unconverted := func(n ddl.Name) bool { return strings.ContainsRune(n.Schema+n.Name, utf8.RuneError) }
+	switch {
+	case !slices.Contains([]ddl.Verb{ddl.Create, ddl.Alter, ddl.Drop, ddl.Rename, ddl.Truncate}, d.Verb):
+		return false
+	case d.Unknown && d.Kind != "", slices.ContainsFunc(d.Objects, unconverted):
+		return true
+	case d.Is(ddl.Drop, ddl.Database):
+		return !f.Migrated.WholeSchema(d.Object().Schema)
+	}
+	return slices.ContainsFunc(d.Tables(), func(n ddl.Name) bool { return !f.Migrated.Table(n.Schema, n.Name) }) ||
+		slices.ContainsFunc(d.Objects, func(n ddl.Name) bool { return !f.Migrated.Schema(n.Schema) })
 }
 
 // liftsRestrictions reports whether a statement is a GRANT with which the agent removes partial

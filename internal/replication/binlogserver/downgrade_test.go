@@ -67,21 +67,62 @@ func TestStatementsAreConvertedForFailback(t *testing.T) {
 		"GRANT PROCESS, GROUP_REPLICATION_STREAM ON *.* TO 'a'@'%' AS 'b'@'%' WITH ROLE r":  "GRANT PROCESS,REPLICATION SLAVE ON *.* TO 'a'@'%'",
 		"GRANT " + admin + ", " + strings.Join(rewrite.AdminDynamic, ", ") + " ON *.* TO a": "GRANT ALL PRIVILEGES ON *.* TO a",
 	} {
-		const status = 40 // the server never logs fewer bytes of status variables
-		body := slices.Concat(make([]byte, 11), []byte{status, 0, 0xff}, make([]byte, status), []byte(text))
-		stream := binlog.AppendEvent(beginTransaction(), binlog.Header{Type: binlog.Query}, body, 0)
-		var got []string
-		for _, e := range downgrade(t, source57, stream, func() int { return 7 })[1:] {
-			sql, _ := queryevent.SQL(e)
-			if got = append(got, strings.Fields(sql)...); !binlog.Verify(e) {
-				t.Errorf("%s: invalid checksum", text)
-			}
-		}
 		if want == "" {
 			want = text
 		}
-		if got := strings.Join(got, " "); got != want {
+		if got := downgradeStatement(t, source57, text); got != want {
 			t.Errorf("%s\n got %s\nwant %s", text, got, want)
+		}
+	}
+}
+
+// downgradeStatement returns the text that the former source receives for a statement.
+func downgradeStatement(t *testing.T, to FormerSource, text string) string {
+	const status = 40 // the server never logs fewer bytes of status variables
+	body := slices.Concat(make([]byte, 11), []byte{status, 0, 0xff}, make([]byte, status), []byte(text))
+	stream := binlog.AppendEvent(beginTransaction(), binlog.Header{Type: binlog.Query}, body, 0)
+	var got []string
+	for _, e := range downgrade(t, to, stream, func() int { return 7 })[1:] {
+		sql, _ := queryevent.SQL(e)
+		if got = append(got, strings.Fields(sql)...); !binlog.Verify(e) {
+			t.Errorf("%s: invalid checksum", text)
+		}
+	}
+	return strings.Join(got, " ")
+}
+
+// withoutLogs selects everything except the table shop.log and the database old.
+type withoutLogs struct{}
+
+func (withoutLogs) Table(schema, name string) bool {
+	return schema != "old" && schema+"."+name != "shop.log"
+}
+func (withoutLogs) Schema(name string) bool      { return name != "old" }
+func (withoutLogs) WholeSchema(name string) bool { return name != "old" && name != "shop" }
+
+func TestDDLOnExcludedObjectsStopsFailback(t *testing.T) {
+	to := source57
+	to.Migrated = withoutLogs{}
+	for text, stops := range map[string]bool{
+		"DROP DATABASE shop":                           true,
+		"DROP SCHEMA IF EXISTS old":                    true,
+		"DROP TABLE IF EXISTS shop.t, shop.log":        true,
+		"CREATE TABLE IF NOT EXISTS shop.log (id INT)": true,
+		"CREATE OR REPLACE VIEW shop.log AS SELECT 1":  true,
+		"DROP PROCEDURE IF EXISTS old.p":               true,
+		"DROP DATABASE blog":                           false,
+		"DROP TABLE shop.t":                            false,
+		"DROP PROCEDURE shop.log":                      false,
+		"ALTER DATABASE shop CHARSET latin1":           false,
+		"ANALYZE TABLE shop.log":                       false,
+		"DROP USER app":                                false,
+	} {
+		want := text
+		if stops {
+			want = stopStatement + text
+		}
+		if got := downgradeStatement(t, to, text); got != want {
+			t.Errorf("got %s, want %s", got, want)
 		}
 	}
 }

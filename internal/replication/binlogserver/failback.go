@@ -28,6 +28,16 @@ type FormerSource struct {
 	// InternalUsers and InternalSchemas are the accounts and schemas that were created for the
 	// migration. They do not exist on the former source.
 	InternalUsers, InternalSchemas []string
+	// Migrated selects the objects that the cluster has copied. The former source has the only copy
+	// of the others. It is nil if nothing was excluded.
+	Migrated Selection
+}
+
+// Selection selects databases and tables by name.
+type Selection interface {
+	Table(schema, name string) bool
+	Schema(name string) bool      // the database itself and its stored programs are selected
+	WholeSchema(name string) bool // everything in the database is selected
 }
 
 // CutoverQuery asks a cluster for the GTID set that it had at its last cut-over. The query requires

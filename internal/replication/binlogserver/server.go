@@ -58,6 +58,8 @@ type Options struct {
 	// FormerSource, if set, returns the server that the cluster was migrated from, or nil if there
 	// is no such server.
 	FormerSource func() *FormerSource
+	// Supersede, if set, records that a standby takes over; see SupersedeStatement.
+	Supersede func(ctx context.Context) error
 	// SettleGTIDs, if set, is called before each query of the server's GTID set.
 	SettleGTIDs func(ctx context.Context) error
 	// CatchUpTimeout is how long a reader that is ahead of this member waits for the log to catch up.
@@ -134,6 +136,8 @@ func (s *Server) takesStatement(st statement, command byte) bool {
 		return command == wire.ComQuery && st.alone()
 	case statementPort, statementCutover, statementSnapshot:
 		return command == wire.ComQuery && len(st.rest) == 0
+	case statementSupersede:
+		return command == wire.ComQuery && len(st.rest) == 0 && s.o.Supersede != nil
 	case statementGTIDMode:
 		return command == wire.ComQuery && len(st.rest) == 0 && s.formerSource() != nil
 	}

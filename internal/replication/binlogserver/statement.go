@@ -23,6 +23,7 @@ const (
 	statementGTIDMode
 	statementCutover
 	statementSnapshot
+	statementSupersede
 )
 
 // statement is a statement that this package handles.
@@ -49,6 +50,7 @@ var statementPrefixes = []struct {
 	{[]string{"select", "@@", "global", ".", "port"}, statementPort},
 	{[]string{"select", "@@", "global", ".", "gtid_mode"}, statementGTIDMode},
 	{[]string{"select", "@@", "global", ".", "phxsql_cutover_gtids"}, statementCutover},
+	{[]string{"do", "@@", "global", ".", "phxsql_supersede"}, statementSupersede},
 }
 
 // mayBeStatement is a fast check for whether this package may handle a statement. It returns false

@@ -5,6 +5,8 @@ import (
 	"database/sql"
 	"fmt"
 	"net"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -53,7 +55,9 @@ func newFailbackRun(t *testing.T, series string, gtids bool) *failbackRun {
 	r.source = mysqltest.Start(t, mysqltest.Options{Template: mysqltest.Template{Engine: mysqltest.Series(t, series)}, TCP: true, Args: args})
 	r.source.Exec(t, "CREATE USER mover IDENTIFIED BY 'secret-1', app IDENTIFIED BY 'secret-2'", "GRANT ALL ON *.* TO mover",
 		"CREATE DATABASE shop", "CREATE TABLE shop.t (id INT PRIMARY KEY)", "INSERT INTO shop.t VALUES (1)",
-		"CREATE EVENT shop.daily ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DO SELECT 1")
+		"CREATE EVENT shop.daily ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DO SELECT 1",
+		"CREATE TABLE shop.halves (id INT PRIMARY KEY, half DOUBLE AS (id / 2) STORED)",
+		"CREATE DATABASE archive", "CREATE TABLE archive.log (id INT PRIMARY KEY)", "INSERT INTO archive.log VALUES (1)")
 	nodes := 1
 	if gtids {
 		nodes = 3
@@ -65,9 +69,12 @@ func newFailbackRun(t *testing.T, series string, gtids bool) *failbackRun {
 
 func (r *failbackRun) run() {
 	t, to := r.t, "mover@"+r.source.Addr
-	fixture.MustRun(t, r.ctx, r.cluster, "import", "--from", to)
+	fixture.MustRun(t, r.ctx, r.cluster, "import", "--from", to, "--exclude", "archive.log")
+	r.abortIsRefusedWithClient()
 	fixture.MustRun(t, r.ctx, r.cluster, "import", "finish")
 	r.write("INSERT INTO shop.t VALUES (2)")
+	r.source.Exec(t, "FLUSH BINARY LOGS", "FLUSH PRIVILEGES") // a read-only server logs the second statement
+	r.refused("has committed transactions since the cut-over", "failback", "start", "--to", to)
 	if !r.legacy {
 		r.replicateManually()
 	}
@@ -77,7 +84,12 @@ func (r *failbackRun) run() {
 	if _, err := r.cluster.Run(r.ctx, "failback", "start", "--to", "blind@"+r.source.Addr); err == nil || !strings.Contains(err.Error(), "EVENT") {
 		t.Errorf("an account that cannot see the events: %v", err)
 	}
-	fixture.MustRun(t, r.ctx, r.cluster, "failback", "start", "--to", to)
+	out, err := r.cluster.Run(r.ctx, "failback", "start", "--to", to, "--force")
+	if err != nil || !strings.Contains(out, "failback_excluded") || !strings.Contains(out, "shop.halves.half") ||
+		strings.Contains(out, "failback_collation") != r.legacy {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	r.excludedTableSurvives()
 	r.write(failbackWork...)
 	if !r.legacy || !r.gtids {
 		r.write("CREATE TABLE shop.copied AS SELECT id, note FROM shop.parent")
@@ -107,6 +119,65 @@ func (r *failbackRun) run() {
 		return nil
 	})
 	r.verify()
+	r.refused("another server has taken over", "read-only", "off")
+	fixture.MustRun(t, r.ctx, r.cluster, "read-only", "off", "--force")
+	r.copiedEventStaysDisabled(to)
+}
+
+// refused runs a command that must fail with the given message.
+func (r *failbackRun) refused(message string, args ...string) {
+	r.t.Helper()
+	if out, err := r.cluster.Run(r.ctx, args...); err == nil || !strings.Contains(err.Error(), message) {
+		r.t.Fatalf("%v is not refused with %q: %v\n%s", args, message, err, out)
+	}
+}
+
+// abortIsRefusedWithClient tries to abort the import while a client reaches the source through the
+// cluster.
+func (r *failbackRun) abortIsRefusedWithClient() {
+	db := fixture.OpenAs(r.t, r.cluster.Nodes[len(r.cluster.Nodes)-1].RW, "mover", "secret-1")
+	defer db.Close()
+	source := r.value(r.source.DB, "SELECT @@server_uuid")
+	testenv.Eventually(r.t, "a session on the source", func() bool {
+		var uuid string
+		return db.QueryRowContext(r.ctx, "SELECT @@server_uuid").Scan(&uuid) == nil && uuid == source
+	})
+	r.refused("they would write to the copy", "import", "abort")
+}
+
+// excludedTableSurvives drops a database in the cluster that has an excluded table on the source.
+// Replication must stop there, and continue when the operator has dealt with the statement.
+func (r *failbackRun) excludedTableSurvives() {
+	const marker = "excluded_from_import # DROP DATABASE archive"
+	db := fixture.OpenAs(r.t, r.cluster.Nodes[0].RW, r.cluster.User, r.cluster.Password)
+	defer db.Close()
+	before := r.value(db, "SELECT @@GLOBAL.gtid_executed")
+	r.write("DROP DATABASE archive")
+	recent := r.value(db, "SELECT GTID_SUBTRACT(@@GLOBAL.gtid_executed, '"+before+"')")
+	r.awaitError(marker)
+	if rows := r.value(r.source.DB, "SELECT COUNT(*) FROM archive.log"); rows != "1" {
+		r.t.Fatalf("the excluded table has %s rows", rows)
+	}
+	stop, skip, start := "STOP REPLICA", []string{"SET GLOBAL sql_replica_skip_counter = 1"}, "START REPLICA"
+	if r.legacy {
+		stop, skip, start = "STOP SLAVE", []string{"SET GLOBAL sql_slave_skip_counter = 1"}, "START SLAVE"
+	}
+	if r.gtids {
+		failed := regexp.MustCompile(`^[^:]+:\d+`).FindString(r.value(r.source.DB, "SELECT GTID_SUBTRACT('"+recent+"', @@GLOBAL.gtid_executed)"))
+		skip = []string{"SET gtid_next = '" + failed + "'", "BEGIN", "COMMIT", "SET gtid_next = AUTOMATIC"}
+	}
+	r.source.Exec(r.t, slices.Concat([]string{stop, "SET GLOBAL super_read_only = OFF"}, skip,
+		[]string{"SET sql_log_bin = 0", "DROP DATABASE archive", "SET sql_log_bin = 1", "SET GLOBAL super_read_only = ON", start})...)
+}
+
+// copiedEventStaysDisabled makes a copy without replication. Its event must not run on both servers.
+func (r *failbackRun) copiedEventStaysDisabled(from string) {
+	r.source.Exec(r.t, "CREATE DATABASE jobs", "CREATE DEFINER = mover EVENT jobs.mail ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DO SELECT 1")
+	fixture.MustRun(r.t, r.ctx, r.cluster, "import", "--from", from, "--copy-only", "--include", "jobs")
+	db := fixture.OpenAs(r.t, r.cluster.Nodes[0].RW, r.cluster.User, r.cluster.Password)
+	if status := r.value(db, "SELECT status FROM information_schema.events WHERE event_schema = 'jobs'"); status != "DISABLED" {
+		r.t.Errorf("the copied event is %s", status)
+	}
 }
 
 // failbackWork holds typical statements of applications and administrators. The test runs them on
@@ -129,6 +200,7 @@ var failbackWork = []string{
 	"CREATE DEFINER = mover EVENT shop.off ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DISABLE DO SELECT 1",
 	"CREATE DATABASE phxsql_import", "CREATE TABLE phxsql_import.own (id INT PRIMARY KEY)",
 	"INSERT INTO phxsql_import.own VALUES (1)", "DROP DATABASE phxsql_import",
+	"SET NAMES latin1", "CREATE DEFINER = mover PROCEDURE shop.`caf\xe9`() DO 1", "SET NAMES utf8mb4",
 	"GRANT SELECT ON shop.* TO app", "GRANT RELOAD, REPLICATION SLAVE, PROCESS ON *.* TO app", "REVOKE RELOAD ON *.* FROM app",
 }
 
@@ -211,6 +283,7 @@ func (r *failbackRun) verify() {
 	}
 	for query, want := range map[string]string{
 		"SELECT GROUP_CONCAT(event_name ORDER BY event_name) FROM information_schema.events WHERE status = 'ENABLED'": "added,daily",
+		"SELECT HEX(routine_name) FROM information_schema.routines WHERE routine_schema = 'shop'":                     "636166C3A9",
 		"SELECT CONCAT(process_priv, repl_slave_priv, reload_priv) FROM mysql.user WHERE user = 'app'":                "YYN",
 		"SELECT COUNT(*) FROM mysql.user WHERE user LIKE 'cluster-%' OR user = 'root' AND host = '%'":                 "0",
 	} {

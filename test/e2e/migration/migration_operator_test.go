@@ -285,7 +285,7 @@ func (m *migration) importAgain() {
 	m.reimports++
 	m.load.idle()
 	resume := m.ledger.suspend(m.to.Nodes[0].RW)
-	m.mustRun(m.to.Run(m.ctx, "import", "abort"))
+	m.mustRun(m.to.Run(m.ctx, "import", "abort", "--force")) // the suspended client keeps its session
 	m.dropInvalidViews()
 	m.mustRun(m.to.Run(m.ctx, m.importArgs()...))
 	resume()

@@ -85,6 +85,9 @@ func TestPlannedSiteSwitchover(t *testing.T) {
 			return nil
 		})
 		requireReadOnly(t, ctx, primary, "INSERT INTO shop.ticks VALUES ()")
+		if out, err := primary.Run(ctx, "read-only", "off"); err == nil || !strings.Contains(err.Error(), "has taken over") {
+			t.Fatalf("the former primary resumes writes: %v\n%s", err, out)
+		}
 		primary, standby = standby, primary
 		fixture.MustRun(t, ctx, standby, "import", "back", "--from", from(primary))
 	}

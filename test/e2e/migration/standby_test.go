@@ -23,6 +23,7 @@ import (
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/lab/netlab"
 	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/replication/binlogserver"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
@@ -514,6 +515,9 @@ func TestStandbyClusterTakesOver(t *testing.T) {
 	if res.Lost != "" {
 		t.Errorf("it lacks %s", res.Lost)
 	}
+	if notices := fmt.Sprint(res.Notices); !strings.Contains(notices, "source_writable") || !strings.Contains(notices, "loss_unknown") {
+		t.Errorf("a forced promotion reports only %s", notices)
+	}
 	if err := second.Exec(ctx, "INSERT INTO shop.t VALUES (3)"); err != nil {
 		t.Fatal(err)
 	}
@@ -553,6 +557,19 @@ func TestStandbyClusterTakesOver(t *testing.T) {
 	}
 	if err := follow(second, first, res.GTIDs, true); err == nil || !strings.Contains(err.Error(), "without these transactions") {
 		t.Errorf("a cluster with %s follows one that had %s: %v", only, res.GTIDs, err)
+	}
+
+	// A standby can tell a primary that it takes over, but cannot stop the primary's writes.
+	site := fixture.OpenAs(t, second.Nodes[0].RW, "site", "secret-1")
+	if _, err := site.ExecContext(ctx, binlogserver.SupersedeStatement); err == nil || !strings.Contains(err.Error(), "not in read-only mode") {
+		t.Errorf("superseding a writable cluster: %v", err)
+	}
+	fixture.MustRun(t, ctx, second, "read-only", "on")
+	if _, err := site.ExecContext(ctx, binlogserver.SupersedeStatement); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := second.Run(ctx, "read-only", "off"); err == nil || !strings.Contains(err.Error(), "has taken over") {
+		t.Errorf("a superseded cluster resumes writes: %v\n%s", err, out)
 	}
 }
 

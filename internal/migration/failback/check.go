@@ -1,0 +1,87 @@
+package failback
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/platform/display"
+)
+
+// maxNamed is the number of objects that a notice names.
+const maxNamed = 10
+
+// CommittedBeyond returns the GTIDs that the server has executed, minus the given GTID set.
+func (s *Server) CommittedBeyond(ctx context.Context, set string) (others string, err error) {
+	if err := s.db.QueryRowContext(ctx, "SELECT GTID_SUBTRACT(@@GLOBAL.gtid_executed, ?)", set).Scan(&others); err != nil {
+		return "", fmt.Errorf("compare the source server's GTIDs with the cut-over: %w", err)
+	}
+	return strings.ReplaceAll(others, "\n", ""), nil
+}
+
+// CommittedAfter returns the position of the first transaction after a position in the server's own
+// binary log, or "" if there is none. It fails if the log no longer contains that position.
+func (s *Server) CommittedAfter(ctx context.Context, from Position) (first string, err error) {
+	logs, err := table.Records[map[string]string](ctx, s.db, "SHOW BINARY LOGS")
+	if err != nil {
+		return "", fmt.Errorf("list the source server's binary logs: %w", err)
+	}
+	size := func(log map[string]string) uint64 {
+		n, _ := strconv.ParseUint(log["file_size"], 10, 64)
+		return n
+	}
+	start := slices.IndexFunc(logs, func(log map[string]string) bool { return log["log_name"] == from.File })
+	if start < 0 || size(logs[start]) < from.Offset {
+		return "", fmt.Errorf("the source server's binary log no longer contains %v", from)
+	}
+	for _, log := range logs[start:] {
+		if from.File != log["log_name"] {
+			from = Position{File: log["log_name"], Offset: 4}
+		}
+		if size(log) == from.Offset {
+			continue
+		}
+		// Only two events precede the first transaction of a file, and it begins with a GTID event.
+		events, err := table.Records[map[string]string](ctx, s.db, "SHOW BINLOG EVENTS IN ? FROM ? LIMIT 3", from.File, from.Offset)
+		if err != nil {
+			return "", fmt.Errorf("read the source server's binary log at %v: %w", from, err)
+		}
+		for _, e := range events {
+			if !slices.Contains([]string{"Format_desc", "Previous_gtids", "Rotate", "Stop"}, e["event_type"]) {
+				return from.File + ":" + e["pos"], nil
+			}
+		}
+	}
+	return "", nil
+}
+
+// Differences describes what the server stores differently than the cluster, without an error.
+func (s *Server) Differences(ctx context.Context) (notices []api.Problem, err error) {
+	if s.version.Before(8, 0, 0) {
+		notices = append(notices, api.Problem{
+			Name:   "failback_collation",
+			Reason: "MySQL 5.7 lacks utf8mb4_0900_ai_ci, so new tables and databases get utf8mb4_general_ci there, which compares and sorts differently",
+			Hint:   "specify a collation that both servers have, such as utf8mb4_unicode_520_ci",
+		})
+	}
+	columns, err := table.Values[string](ctx, s.db, `SELECT CONCAT_WS('.', table_schema, table_name, column_name) FROM information_schema.columns
+		WHERE table_schema NOT IN (`+sqltext.TextList(catalog.SystemSchemas)+`) AND extra LIKE 'STORED GENERATED%' AND generation_expression LIKE '% / %'
+		ORDER BY 1`)
+	if err != nil {
+		return nil, fmt.Errorf("list the source server's generated columns: %w", err)
+	}
+	if len(columns) > 0 {
+		notices = append(notices, api.Problem{
+			Name:   "failback_generated",
+			Reason: "the source server computes these stored generated columns itself, and can round a division differently: " + display.List(columns, maxNamed),
+			Hint:   "make them ordinary columns, or compare their values before you fail back",
+		})
+	}
+	return notices, nil
+}

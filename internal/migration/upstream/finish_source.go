@@ -1,0 +1,86 @@
+package upstream
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/migration/filter"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/replication/binlogserver"
+)
+
+// This file holds what a cut-over records and reports about the source that it leaves behind.
+
+// maxNarrowed limits the encoded size of remainder.Migrated, because it is part of a settings change.
+const maxNarrowed = 6 << 10
+
+// remainder is the state in which a cut-over has left the source.
+type remainder struct {
+	// File and Position are the end of the source's binary log. File is empty if that is unknown.
+	File     string `json:"file,omitempty"`
+	Position uint64 `json:"position,omitempty"`
+	// Migrated excludes the objects that exist only on the source. If they could not be listed, it
+	// is the import's filter, which also excludes names that are not in use.
+	Migrated filter.Filter `json:"migrated,omitzero"`
+}
+
+// remainder describes the source, as far as it answers.
+func (s *source) remainder(ctx context.Context, f filter.Filter) remainder {
+	r := remainder{Migrated: f}
+	if end, err := s.end(ctx); err == nil {
+		r.File, r.Position = end.file, end.position
+	}
+	if f.Empty() {
+		return r
+	}
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	objects, err := table.Strings(ctx, s.db,
+		"SELECT schema_name, '' FROM information_schema.schemata UNION ALL SELECT table_schema, table_name FROM information_schema.tables")
+	if err != nil {
+		return r
+	}
+	exact := f.Narrow(slices.DeleteFunc(objects, func(o []string) bool { return isSystem(f, o[0]) }))
+	if text, err := json.Marshal(exact); err == nil && len(text) <= maxNarrowed {
+		r.Migrated = exact
+	}
+	return r
+}
+
+// supersede tells a source that is a cluster to stay in read-only mode. It returns a notice if that
+// fails, as it does with an earlier release.
+func (s *source) supersede(ctx context.Context) []api.Problem {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	if _, err := s.db.ExecContext(ctx, binlogserver.SupersedeStatement); err != nil {
+		return []api.Problem{{
+			Name: "source_not_told", Reason: "the former primary cluster has not recorded the cut-over: " + err.Error(),
+			Hint: "never run 'phxsql read-only off' there, because both clusters would accept writes",
+		}}
+	}
+	return nil
+}
+
+// forcedNotices returns the warnings about a cut-over that has not stopped the source's writes.
+func (c *cutover) forcedNotices(st State) []api.Problem {
+	notices := []api.Problem{{
+		Name: "source_writable", Reason: "the source was not made read-only; while it runs, and when it returns, it accepts writes that never reach the cluster",
+		Hint: "keep applications away from it; then run 'phxsql read-only on' there if it is a cluster, or else SET GLOBAL super_read_only = ON",
+	}}
+	if st.byPosition() {
+		return notices // the loss is described as the rest of the source's binary log, which is complete
+	}
+	c.progress.mu.Lock()
+	defer c.progress.mu.Unlock()
+	when := "it last answered"
+	if at := c.progress.knownAt; !at.IsZero() {
+		when = at.UTC().Format(time.DateTime) + " UTC"
+	}
+	return append(notices, api.Problem{
+		Name: "loss_unknown", Reason: "transactions that the source committed after " + when + " may be missing too, and cannot be named",
+		Hint: "when the source is available, compare its gtid_executed with the GTIDs of the cut-over in 'phxsql import status'",
+	})
+}

@@ -1,0 +1,19 @@
+package binlogserver
+
+import "context"
+
+// SupersedeStatement tells a cluster in read-only mode that its standby takes over. The cluster
+// then refuses to leave that mode unless it is forced. The statement requires the REPLICATION SLAVE
+// privilege, and fails on a cluster that accepts writes.
+const SupersedeStatement = "DO @@GLOBAL.phxsql_supersede"
+
+// supersede executes SupersedeStatement.
+func (s *Server) supersede(ctx context.Context, x Session) error {
+	if err := mayRead(x); err != nil {
+		return err
+	}
+	if err := s.o.Supersede(ctx); err != nil {
+		return refusal(codeRetry, stateGeneral, "phxsql: %v", err)
+	}
+	return writeOK(x)
+}
