@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"net"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/authcache"
 	"github.com/phxsql/phxsql/internal/proxy/outcome"
 	"github.com/phxsql/phxsql/internal/proxy/state"
@@ -335,5 +337,37 @@ func TestResponsesWaitForLease(t *testing.T) {
 	closed.Store(false)
 	if err := <-done; err != nil {
 		t.Errorf("the response after the gap: %v", err)
+	}
+}
+
+// hookedConn calls a function before each write.
+type hookedConn struct {
+	net.Conn
+	beforeWrite func()
+}
+
+func (c hookedConn) Write(b []byte) (int, error) {
+	c.beforeWrite()
+	return c.Conn.Write(b)
+}
+
+// The master gives up its role immediately after it has refused a commit. The client must receive
+// the refusal even if the two coincide.
+func TestRefusalAtCommitReachesClientDespiteCut(t *testing.T) {
+	const statement = "SELECT SLEEP(3), 'refused'"
+	l := startFailoverFixture(t)
+	id, done := connectionID(t, l.conn), make(chan error)
+	go func() {
+		_, err := l.conn.ExecContext(t.Context(), statement)
+		done <- err
+	}()
+	l.awaitRunning(t, statement)
+	s := l.master.Proxy.rw.ids.find(id)
+	s.mu.Lock()
+	s.client = hookedConn{s.client, func() { s.cut("the master is restarting") }}
+	s.mu.Unlock()
+	l.master.Refuse(id, &errNotAdministrator)
+	if err := <-done; !wire.HasCode(err, codeNeedsPrivilege) {
+		t.Errorf("got %v, want the refusal", err)
 	}
 }

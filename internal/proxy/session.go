@@ -84,6 +84,9 @@ type ending struct {
 	failure  wire.Error
 	always   bool
 	reported bool
+	// closing is set when the last packet is about to be written. That write has its own time limit,
+	// and is not interrupted.
+	closing bool
 }
 
 func newSession(pt *port, c net.Conn) *session {
@@ -168,6 +171,9 @@ func (s *session) conclude(e ending) {
 
 // interrupt ends all I/O of the session. The caller holds mu.
 func (s *session) interrupt() {
+	if s.ending != nil && s.ending.closing {
+		return
+	}
 	if s.attempt != nil {
 		s.attempt()
 	}
@@ -261,8 +267,9 @@ func (s *session) end() {
 	}
 	<-s.inbound.stopped
 	skipped := s.inbound.skipLongCommand()
-	_ = s.client.SetWriteDeadline(time.Now().Add(errorWriteTimeout))
 	s.mu.Lock()
+	s.ending.closing = true
+	_ = s.client.SetWriteDeadline(time.Now().Add(errorWriteTimeout))
 	last, returns := s.lastPacket(nil), s.drainer.returnsCommands()
 	if len(last) > 0 && s.migration.interrupted == nil && !s.conversation.ClientBusy() {
 		last[3] += skipped
