@@ -1,9 +1,11 @@
 package state
 
 import (
+	"context"
 	"slices"
 	"sort"
 	"strings"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/rowsafety"
@@ -18,8 +20,8 @@ var systemSchema = statement.NameOf(systemschema.Name)
 // protectSystemSchema returns a *wire.Error if the command visibly changes the mysql schema. The
 // master would refuse such a change at commit, but would have to restart to roll it back.
 func (c *Command) protectSystemSchema(server server, programs Programs) error {
-	dynamic := c.Analysis.Has(statement.Call) && c.Indirect(programs)&statement.RunsDynamicSQL != 0
-	if !dynamic && !c.mayChangeSystemSchema() {
+	calls := c.Analysis.Has(statement.Call) && (mentionsSystemChange(c.Text) || c.Indirect(programs)&statement.RunsDynamicSQL != 0)
+	if !calls && !c.mayChangeSystemSchema() {
 		return nil
 	}
 	text := c.Text
@@ -35,11 +37,15 @@ func (c *Command) protectSystemSchema(server server, programs Programs) error {
 		}
 	}
 	in := inspection{session: c.session, server: server}
-	check := rowsafety.Session{Schema: c.Schema, Mode: c.Mode, Query: in.query, Dynamic: dynamic}.CheckSystemSchema
-	refusal, err := check(text)
+	checked := rowsafety.Session{Schema: c.Schema, Mode: c.Mode, Query: in.query, Dynamic: calls}
+	refusal, err := checked.CheckSystemSchema(text)
+	if refusal != nil && calls && !c.callsDynamicSQL(programs) { // the arguments are only data
+		checked.Dynamic = false
+		refusal, err = checked.CheckSystemSchema(text)
+	}
 	allowed := 0
 	if refusal != nil && err == nil && c.Code() == wire.ComQuery && c.session.multi {
-		allowed, refusal, err = allowedPrefix(text, c.Mode, check)
+		allowed, refusal, err = allowedPrefix(text, c.Mode, checked.CheckSystemSchema)
 	}
 	if err := unlessRefused(err); err != nil {
 		return err
@@ -51,6 +57,21 @@ func (c *Command) protectSystemSchema(server server, programs Programs) error {
 		return &Shortened{slices.Concat(c.payload[:len(c.payload)-len(c.Text)+allowed], []byte(signalText(refusal)))}
 	}
 	return refusal
+}
+
+// callsDynamicSQL reports whether the command may run dynamic SQL through a stored program. Unlike
+// Indirect, it waits until the catalog includes all committed programs, because a client can call a
+// routine before the catalog has read its definition from the log.
+func (c *Command) callsDynamicSQL(programs Programs) bool {
+	var names statement.NameSet
+	names.Add(statement.NameOf(c.Schema))
+	for _, name := range c.Analysis.Names {
+		names.Add(name)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), catalogLimit)
+	defer cancel()
+	effects, err := programs.EffectsSince(ctx, &names, time.Now())
+	return err != nil || (effects|c.Indirect(programs))&statement.RunsDynamicSQL != 0
 }
 
 // Shortened is returned by Admit if a statement after the first is refused. Like the server, the
@@ -87,12 +108,17 @@ func (c *Command) mayChangeSystemSchema() bool {
 	case a.Has(statement.Prepare):
 		return true
 	case a.Has(statement.Other, statement.Compound, statement.CreateTemporary, statement.DropTable, statement.RenameTable):
-		lower := strings.ToLower(c.Text) // the analysis omits the names in a stored program
-		if slices.ContainsFunc([]string{systemschema.Name, "install", "soname", "grant"}, func(word string) bool { return strings.Contains(lower, word) }) {
+		if mentionsSystemChange(c.Text) { // the analysis omits the names in a stored program
 			return true
 		}
 	case !a.Has(statement.Insert, statement.Update):
 		return false
 	}
 	return strings.EqualFold(c.Schema, systemschema.Name) || slices.Contains(c.Analysis.Names, systemSchema)
+}
+
+// mentionsSystemChange reports whether a text contains a word that a refused statement needs.
+func mentionsSystemChange(text string) bool {
+	lower := strings.ToLower(text)
+	return slices.ContainsFunc([]string{systemschema.Name, "install", "soname", "grant"}, func(word string) bool { return strings.Contains(lower, word) })
 }
