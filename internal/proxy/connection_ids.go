@@ -123,6 +123,15 @@ func (h *heldIDs) has(id uint32) bool {
 	return ok
 }
 
+// retired reports whether an ID belonged to a session of an earlier master, and to no session of the
+// read-write port on this one. The server may have given it to a read-only session or to a thread
+// of its own before it became the master.
+func (l *connectionIDs) retired(id uint32) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.master != nil && l.master.has(id) && l.byID[id] == nil
+}
+
 // HeldIDs returns the connection IDs that a new master must skip, because clients of this node's
 // read-write port may know them.
 func (p *Proxy) HeldIDs() []uint32 {

@@ -111,6 +111,10 @@ func (d *dispatcher) dispatch(draining bool) error {
 	if err := d.describe(payload); err != nil {
 		return err
 	}
+	if text := d.preparedKillAsText(c); text != nil {
+		d.packet = wire.AppendPacket(nil, d.packet[3], text)
+		return d.dispatch(draining)
+	}
 	if draining && protocol.HasResponse(c.Code()) && !c.NeedsThisServer() {
 		if err := s.migration.handOff(); err != nil {
 			return err
@@ -129,6 +133,9 @@ func (d *dispatcher) dispatch(draining bool) error {
 	}
 	if err == nil {
 		err = d.refuseWrites(c)
+	}
+	if err == nil {
+		err = d.announceIndirectKill(c)
 	}
 	if refusal, ok := errors.AsType[*wire.Error](err); ok && len(payload) < wire.MaxPayload {
 		return d.refuse(refusal, d.packet[3]+1)

@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
 // Members is the proxy's access to the client sessions of the other members. A member that does not
@@ -87,12 +89,13 @@ func (Killer) Takes(command byte, argument []byte) bool {
 	return ok
 }
 
-func parseKill(command byte, argument []byte) (id uint32, query, ok bool) {
+// parseKill returns the operand of a KILL as an SQL expression.
+func parseKill(command byte, argument []byte) (operand string, query, ok bool) {
 	switch {
 	case command == wire.ComKill && len(argument) == 4:
-		return binary.LittleEndian.Uint32(argument), false, true
+		return fmt.Sprint(binary.LittleEndian.Uint32(argument)), false, true
 	case command != wire.ComQuery || len(argument) > maxKillLength:
-		return 0, false, false
+		return "", false, false
 	}
 	for _, c := range argument {
 		switch c {
@@ -103,13 +106,16 @@ func parseKill(command byte, argument []byte) (id uint32, query, ok bool) {
 		}
 		break
 	}
-	return 0, false, false
+	return "", false, false
 }
 
 // Answer implements Interceptor.
 func (Killer) Answer(ctx context.Context, x *Exchange) error {
-	id, query, _ := parseKill(x.Command, x.Argument)
-	err := x.kill(ctx, Kill{ID: id, Query: query, ReadOnly: !x.s.port.rw})
+	operand, query, _ := parseKill(x.Command, x.Argument)
+	id, err := x.connectionID(operand)
+	if err == nil {
+		err = x.kill(ctx, Kill{ID: id, Query: query, ReadOnly: !x.s.port.rw})
+	}
 	if refused, ok := errors.AsType[*wire.Error](err); ok {
 		if refused.Code == codeKillDenied {
 			x.s.port.proxy.AnnounceKill(ctx, Kill{ID: id, Query: query, Failed: true})
@@ -120,6 +126,38 @@ func (Killer) Answer(ctx context.Context, x *Exchange) error {
 		_, err = x.Write(wire.AppendPacket(nil, 1, []byte{wire.MarkOK, 0, 0, byte(status), byte(status >> 8), 0, 0}))
 	}
 	return err
+}
+
+// connectionID evaluates the operand of a KILL. Unlike MySQL, it does not truncate a large number to
+// the ID of another session.
+func (x *Exchange) connectionID(operand string) (uint32, error) {
+	id, err := strconv.ParseUint(operand, 10, 32)
+	if err == nil {
+		return uint32(id), nil
+	}
+	_, rows, err := x.Query("SELECT CAST(IFNULL(CAST(" + operand + " AS SIGNED), 0) AS BINARY) LIMIT 1")
+	if err != nil {
+		return 0, err
+	}
+	if len(rows) != 1 || len(rows[0]) != 1 {
+		return 0, fmt.Errorf("evaluate the operand of KILL: %w", protocol.ErrProtocol)
+	}
+	if id, err = strconv.ParseUint(string(rows[0][0]), 10, 32); err != nil {
+		return 0, unknownThread(string(rows[0][0]))
+	}
+	return uint32(id), nil
+}
+
+// unknownThread is MySQL's error for a KILL of a session that does not exist.
+func unknownThread(id string) *wire.Error {
+	return &wire.Error{Code: codeNoSession, State: stateGeneral, Message: "Unknown thread id: " + id}
+}
+
+// sessionsRemedy ends the message of a refused KILL.
+const sessionsRemedy = "; use 'phxsql sessions' and 'phxsql sessions end'"
+
+func ambiguousID(id uint32) *wire.Error {
+	return new(failure(codeNoSession, stateGeneral, fmt.Sprintf("connection ID %d can mean several sessions of the cluster", id)+sessionsRemedy))
 }
 
 // codeKillDenied is ER_KILL_DENIED_ERROR.
@@ -134,11 +172,12 @@ func (x *Exchange) kill(ctx context.Context, k Kill) error {
 		Connection: s.handshake.Greeting.Connection, Port: s.port.name, Addr: s.address(s.socket), User: s.handshake.Login.User,
 	}}
 	s.mu.Unlock()
-	const remedy = "; use 'phxsql sessions' and 'phxsql sessions end'"
 	target, local, ok := resolveKillTarget(caller, k, known, p.Clients())
 	switch {
+	case s.port.rw && len(known) == 0 && !caller.listed && p.rw.ids.retired(k.ID):
+		return unknownThread(fmt.Sprint(k.ID))
 	case !ok:
-		return new(failure(codeNoSession, stateGeneral, fmt.Sprintf("connection ID %d can mean several sessions of the cluster", k.ID)+remedy))
+		return ambiguousID(k.ID)
 	case local:
 		text := "KILL "
 		if k.Query {
@@ -147,9 +186,9 @@ func (x *Exchange) kill(ctx context.Context, k Kill) error {
 		_, _, err := x.Query(fmt.Sprint(text, target.Connection))
 		return err
 	case target.Port != p.ro.name || target.Via == p.opt.Node || target.Connection == k.ID: // only a handshake ID is unique in the cluster
-		return new(failure(codeNoSession, stateGeneral, fmt.Sprintf("the session with connection ID %d is not on this server", k.ID)+remedy))
+		return new(failure(codeNoSession, stateGeneral, fmt.Sprintf("the session with connection ID %d is not on this server", k.ID)+sessionsRemedy))
 	case target.User != caller.User: // only a user's own sessions need no privilege
-		return new(failure(codeKillDenied, stateGeneral, fmt.Sprintf("connection %d belongs to another user on member %d", k.ID, target.Via)+remedy))
+		return new(failure(codeKillDenied, stateGeneral, fmt.Sprintf("connection %d belongs to another user on member %d", k.ID, target.Via)+sessionsRemedy))
 	}
 	ctx, cancel := context.WithTimeout(ctx, membersTimeout)
 	defer cancel()

@@ -8,12 +8,14 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
 // errInterruptedQuery is the server's error for a statement that KILL QUERY has interrupted.
@@ -249,14 +251,87 @@ func TestResolveKillTarget(t *testing.T) {
 	}
 }
 
-func TestOnlyKillStatementsWithLiteralIDAreIntercepted(t *testing.T) {
+func TestOnlyKillStatementsWithSimpleOperandAreIntercepted(t *testing.T) {
 	k := Killer{}
-	for text, want := range map[string]bool{"KILL 1": true, "  /* x */ kill query 1": true, "KILL @a": false, "SELECT 1": false, "": false} {
+	for text, want := range map[string]bool{"KILL 1": true, "  /* x */ kill query 1": true, "KILL @a": true, "KILL CONNECTION_ID()": false, "SELECT 1": false, "": false} {
 		if got := k.Takes(wire.ComQuery, []byte(text)); got != want {
 			t.Errorf("%q: %v", text, got)
 		}
 	}
 	if !k.Takes(wire.ComKill, []byte{1, 0, 0, 0}) || k.Takes(wire.ComKill, nil) || k.Takes(wire.ComPing, nil) {
 		t.Error("wrong result for COM_KILL or COM_PING")
+	}
+}
+
+// Every form of KILL accepts the ID from the login after a migration, except that a routine fails.
+// No form reaches a read-only session that has this ID on the new master.
+func TestAllFormsOfKillFindMigratedSession(t *testing.T) {
+	realMysqld(t).exec(t, "CREATE PROCEDURE IF NOT EXISTS t.cancel(id INT) KILL QUERY id")
+	n := startNodes(t)
+	open := func(address string) *sql.Conn {
+		conn, err := openDB(t, address, "sha2", nil).Conn(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return conn
+	}
+	n.all[1].SetLocal(true, "")
+	reader := open(n.all[1].ro)
+	victim, killer, id := open(n.all[2].rw), open(n.all[2].rw), connectionID(t, reader)
+	// The nodes share one server, so the reader's ID is added to those that the victim has had.
+	ids, current := &n.all[2].Proxy.rw.ids, connectionID(t, victim)
+	session := ids.find(current)
+	ids.mu.Lock()
+	ids.add(session, id)
+	ids.mu.Unlock()
+	n.switchOver(t)
+	exec := func(statements ...string) (err error) {
+		for _, text := range statements {
+			if _, err = killer.ExecContext(t.Context(), strings.ReplaceAll(text, "ID", fmt.Sprint(id))); err != nil {
+				break
+			}
+		}
+		return err
+	}
+	for name, kill := range map[string]func() error{
+		"string":   func() error { return exec("KILL QUERY 'ID'") },
+		"variable": func() error { return exec("SET @v = ID", "KILL QUERY @v") },
+		"PREPARE":  func() error { return exec("PREPARE s FROM 'KILL QUERY ID'", "EXECUTE s") },
+		"COM_STMT_PREPARE": func() error {
+			s, err := killer.PrepareContext(t.Context(), fmt.Sprint("KILL QUERY ", id))
+			if err == nil {
+				defer s.Close()
+				_, err = s.ExecContext(t.Context())
+			}
+			return err
+		},
+	} {
+		ended := make(chan error, 1)
+		go func() {
+			ended <- victim.QueryRowContext(t.Context(), "SELECT COUNT(*) FROM t.k WHERE SLEEP(8) = 0").Scan(new(int))
+		}()
+		n.running(t, "SLEEP(8) = 0")
+		if err := kill(); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+		if err := <-ended; !wire.HasCode(err, errInterruptedQuery) {
+			t.Errorf("%s: the victim got %v", name, err)
+		}
+	}
+	if _, err := n.all[2].opt.Programs.EffectsSince(t.Context(), new(statement.NameSet), past); err != nil {
+		t.Fatal(err)
+	}
+	if err := exec("CALL t.cancel(ID)"); !wire.HasCode(err, codeNoSession) {
+		t.Errorf("a routine with an ambiguous ID: %v", err)
+	}
+	if _, err := openDB(t, n.all[0].rw, "sha2", nil).ExecContext(t.Context(), fmt.Sprint("KILL ", connectionID(t, victim))); err != nil {
+		t.Fatal(err)
+	}
+	testenv.Eventually(t, "the victim ends", func() bool { return victim.PingContext(t.Context()) != nil && ids.find(id) == nil })
+	if err := exec("KILL ID"); !wire.HasCode(err, codeNoSession) {
+		t.Errorf("the ID of a closed session: %v", err)
+	}
+	if err := reader.PingContext(t.Context()); err != nil {
+		t.Errorf("the read-only session: %v", err)
 	}
 }

@@ -64,7 +64,7 @@ func (k *killState) endsSession() bool {
 
 // endIfKilled ends a session whose server has closed the connection because of a KILL.
 //
-// A KILL in a stored program or a prepared statement is not announced. It needs attention only
+// A KILL in a stored program is not announced as such. It needs attention only
 // during a drain, when the session would otherwise continue on the next master. It is recognized by
 // the fact that the server is still running.
 func (s *session) endIfKilled() {

@@ -1,21 +1,31 @@
 package rewrite
 
-import (
-	"strconv"
+import "github.com/phxsql/phxsql/internal/mysql/sqltext"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
-)
-
-// Kill parses KILL [CONNECTION | QUERY] number. It reports false for any other text.
-func Kill(text string) (number uint32, query, ok bool) {
+// Kill parses KILL [CONNECTION | QUERY] and returns its operand, if that is a number, a string or a
+// user variable, possibly in parentheses. It reports false for any other text.
+func Kill(text string) (operand string, query, ok bool) {
 	l := sqltext.NewLexer(text, sqltext.Mode{})
 	if !l.Next().Is("kill") {
-		return 0, false, false
+		return "", false, false
 	}
 	t := l.Next()
 	if query = t.Is("query"); query || t.Is("connection") {
 		t = l.Next()
 	}
-	n, err := strconv.ParseUint(t.Text, 10, 32)
-	return uint32(n), query, err == nil && atEnd(l)
+	open := 0
+	for ; t.Is("("); t = l.Next() {
+		open++
+	}
+	switch operand = t.Text; {
+	case t.Is("@"):
+		name := l.Next()
+		operand, ok = operand+name.Text, name.IsName() || name.Kind == sqltext.String
+	default:
+		ok = t.Kind == sqltext.Number || t.Kind == sqltext.String
+	}
+	for ; ok && open > 0; open-- {
+		ok = l.Next().Is(")")
+	}
+	return operand, query, ok && atEnd(l)
 }

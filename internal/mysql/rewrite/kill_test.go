@@ -4,26 +4,29 @@ import "testing"
 
 func TestKillStatementIsParsed(t *testing.T) {
 	for _, c := range []struct {
-		text   string
-		number uint32
-		query  bool
+		text, operand string
+		query         bool
 	}{
-		{"KILL 57", 57, false},
-		{"/* ApplicationName=x */ kill\tquery 57 ;", 57, true},
-		{"KILL CONNECTION 4294967295", 4294967295, false},
-		{"KILL 57; SELECT 1", 0, false},
-		{"KILL 4294967296", 0, false},
-		{"KILL -1", 0, false},
-		{"KILL '57'", 0, false},
-		{"KILL CONNECTION_ID()", 0, false},
-		{"KILL QUERY", 0, false},
-		{"KILL 57 + 1", 0, false},
-		{"SELECT 57", 0, false},
-		{"", 0, false},
+		{"KILL 57", "57", false},
+		{"/* ApplicationName=x */ kill\tquery 57 ;", "57", true},
+		{"KILL CONNECTION 4294967295", "4294967295", false},
+		{"KILL '57'", "'57'", false},
+		{"KILL QUERY (( @id ))", "@id", true},
+		{"KILL @`a b`", "@`a b`", false},
+		{"KILL 57; SELECT 1", "", false},
+		{"KILL -1", "", false},
+		{"KILL (57", "", false},
+		{"KILL @a := 57", "", false},
+		{"KILL @@pseudo_thread_id", "", false},
+		{"KILL CONNECTION_ID()", "", false},
+		{"KILL QUERY", "", false},
+		{"KILL 57 + 1", "", false},
+		{"SELECT 57", "", false},
+		{"", "", false},
 	} {
-		number, query, ok := Kill(c.text)
-		if ok != (c.number != 0) || ok && (number != c.number || query != c.query) {
-			t.Errorf("%q: %d, %v, %v", c.text, number, query, ok)
+		operand, query, ok := Kill(c.text)
+		if ok != (c.operand != "") || ok && (operand != c.operand || query != c.query) {
+			t.Errorf("%q: %q, %v, %v", c.text, operand, query, ok)
 		}
 	}
 }

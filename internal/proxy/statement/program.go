@@ -104,6 +104,9 @@ func bodyEffects(l sqltext.Lexer, head sqltext.Tokens) (Effects, []Name) {
 
 func (b *body) keyword() {
 	t, ahead := b.token, b.lexer
+	if t.Is("kill") || t.Kind == sqltext.String && sqltext.Head(t.Value(), ahead.Mode, 1).Is(0, "kill") {
+		b.effects |= Kills
+	}
 	if t.Kind != sqltext.Word && !t.Is(";") || b.previous.Is(".", "@") {
 		return
 	}

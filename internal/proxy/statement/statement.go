@@ -48,6 +48,8 @@ const (
 	// the programs that its Names reach.
 	MayWrite
 	EnablesWrites
+	// Kills marks a stored program that contains KILL, as a statement or at the start of a string.
+	Kills
 
 	// All is the set of effects that an unknown text is assumed to have.
 	All = SetsReadPolicy - 1
