@@ -210,6 +210,7 @@ func (d *localServer) StartReplica(ctx context.Context) error {
 	}
 	d.owned.Store(false)
 	d.fenced.Store(false)
+	d.GTIDTable.Release()
 	if err := d.Binlog.ReleaseCommits(ctx); err != nil {
 		return err
 	}
@@ -237,6 +238,10 @@ func (d *localServer) MakeWritable(ctx context.Context) error {
 	defer d.role.Unlock()
 	d.xa.done.Store(false)
 	d.applyOptions(ctx)
+	d.reloadGrants(ctx)
+	if err := d.GTIDTable.Protect(ctx); err != nil {
+		return err
+	}
 	if err := d.Binlog.HoldCommits(ctx); err != nil {
 		return err
 	}
@@ -275,7 +280,7 @@ func (d *localServer) Fence(ctx context.Context) error {
 		d.log.Warn("sessions terminated: one of them delays read-only mode", telemetry.KeyCount, n, telemetry.KeyError, err)
 	})
 	defer kill.Stop()
-	return d.Binlog.SetReadOnly(ctx, true)
+	return d.endWrites(ctx)
 }
 
 // MakeReadOnly makes the server read-only. It first kills the remaining client sessions, because
@@ -288,7 +293,7 @@ func (d *localServer) MakeReadOnly(ctx context.Context) error {
 	if _, err := d.Sessions.KillClients(ctx); err != nil {
 		return err
 	}
-	return d.Binlog.SetReadOnly(ctx, true)
+	return d.endWrites(ctx)
 }
 
 // renewSource changes the password with which the server replicates. The caller holds d.role.

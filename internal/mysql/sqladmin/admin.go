@@ -116,6 +116,7 @@ type Admin struct {
 	Variables *ApplierVariables // the session variables of replication
 	Spatial   *SpatialIndexes   // indexes that are hidden from the applier
 	Binlog    *Binlog           // the binary log, read-only mode and semi-sync
+	GTIDTable *GTIDTable        // the table mysql.gtid_executed of a writable server
 	Sessions  *Sessions         // client sessions
 	Events    *Events           // scheduled events
 	Zones     *TimeZones        // the time zone tables
@@ -138,6 +139,7 @@ func Open(cfg Config, supervisor Supervisor) (*Admin, error) {
 		Binlog: &Binlog{Client: c}, Sessions: &Sessions{c}, Events: &Events{c}, Zones: &TimeZones{Client: c}, Tables: &Tables{c},
 	}
 	s.FullText = &FullTextIndexes{Client: c, local: s.local}
+	s.GTIDTable = &GTIDTable{Client: c, life: life, local: s.local}
 	s.Spatial = &SpatialIndexes{server: s}
 	s.Replica = &Replica{Client: c, sessions: s.Sessions, spatial: s.Spatial}
 	s.Variables = &ApplierVariables{replica: s.Replica, defaults: defaults}

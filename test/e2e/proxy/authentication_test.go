@@ -61,10 +61,19 @@ func TestClientAuthenticationOnAllPorts(t *testing.T) {
 			}
 		}
 	}
+	// MySQL applies this REVOKE to a dynamic privilege only when it reloads the grant tables. The failed
+	// statement makes the master do so, but not the followers.
+	fixture.NoError(t, c.Exec(ctx, "GRANT SELECT, ROLE_ADMIN ON *.* TO near@'127.0.0.%' WITH GRANT OPTION", "REVOKE GRANT OPTION ON *.* FROM near@'127.0.0.%'"))
+	if c.Exec(ctx, "CREATE USER near@'127.0.0.%'") == nil {
+		t.Error("an account was created twice")
+	}
 	if _, err := c.Run(ctx, "switchover"); err != nil {
 		t.Fatal(err)
 	}
 	plain("after a switchover")
+	if out, err := login(ctx, c, c.Nodes[0].RW, "near", "SHOW GRANTS"); err != nil || strings.Contains(out, "GRANT OPTION") {
+		t.Errorf("the grants after a switchover: %q, %v", out, err)
+	}
 	for _, n := range c.Nodes {
 		if err := n.KillAll(); err != nil {
 			t.Fatal(err)

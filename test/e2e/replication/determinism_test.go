@@ -410,4 +410,14 @@ func refusedComputations(t *testing.T, c *drill.Cluster) {
 		t.Errorf("the history shows no refusal at commit time: %v\n%s", err, why)
 	}
 	checkResultOnMembers(t, ctx, c, "hidden", "SELECT COUNT(*) FROM mysql.user WHERE user = 'root' AND Super_priv = 'Y'", "{0 true}")
+
+	// MySQL does not log a write to mysql.gtid_executed, so the master must revert it.
+	const invented = "3e11fa47-71ca-11e1-9e33-c80aa9429562"
+	conn = sessionOn(t, ctx, db, nil, "unlogged")
+	execAll(t, ctx, conn, fmt.Sprintf("CALL hidden.run(CONVERT(X'%x' USING utf8mb4))",
+		"INSERT INTO mysql.gtid_executed (source_uuid, gtid_tag, interval_start, interval_end) VALUES ('"+invented+"', '', 1, 1)"))
+	testenv.Eventually(t, "the invented GTID is removed", func() bool {
+		var n int
+		return conn.QueryRowContext(ctx, "SELECT COUNT(*) FROM mysql.gtid_executed WHERE source_uuid = ?", invented).Scan(&n) == nil && n == 0
+	})
 }

@@ -1,0 +1,75 @@
+package agent
+
+import (
+	"context"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+)
+
+const (
+	// roleChangeTimeout limits each operation of this file during a change of role, which its
+	// failure must not prevent.
+	roleChangeTimeout = time.Second
+	// gtidCheckTimeout limits a periodic check, which can be slow on a busy server.
+	gtidCheckTimeout = 10 * time.Second
+)
+
+// reloadGrants makes the server read the grant tables again. After some statements, such as REVOKE
+// GRANT OPTION ON *.*, MySQL's cache differs from these tables until the next reload. The old master
+// may have reloaded on its own, so a revoked privilege could otherwise return at a promotion.
+func (d *localServer) reloadGrants(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, roleChangeTimeout)
+	defer cancel()
+	if err := d.Exec(ctx, "reload the grant tables", "FLUSH NO_WRITE_TO_BINLOG PRIVILEGES"); err != nil {
+		d.log.Warn("grant tables not reloaded before the promotion", telemetry.KeyError, err)
+	}
+}
+
+// protectGTIDs reverts clients' changes to mysql.gtid_executed while the server is writable. It
+// checks once per second, until ctx is canceled.
+func (d *localServer) protectGTIDs(ctx context.Context) {
+	for range retry.Every(ctx, time.Second) {
+		if d.gtidsChanged(ctx, gtidCheckTimeout) {
+			d.role.Lock()
+			d.restoreGTIDs(ctx)
+			d.role.Unlock()
+		}
+	}
+}
+
+// endWrites sets super_read_only, and checks mysql.gtid_executed for the last time. The caller holds
+// the role mutex.
+func (d *localServer) endWrites(ctx context.Context) error {
+	if err := d.Binlog.SetReadOnly(ctx, true); err != nil {
+		return err
+	}
+	if d.gtidsChanged(ctx, roleChangeTimeout) {
+		d.restoreGTIDs(ctx)
+	}
+	d.GTIDTable.Release()
+	return nil
+}
+
+func (d *localServer) gtidsChanged(ctx context.Context, limit time.Duration) bool {
+	limited, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	changed, err := d.GTIDTable.Changed(limited)
+	if err != nil && ctx.Err() == nil && d.PID() != 0 {
+		d.log.Warn("mysql.gtid_executed not checked", telemetry.KeyError, err)
+	}
+	return changed
+}
+
+// restoreGTIDs restores mysql.gtid_executed, and logs the result. The caller holds the role mutex.
+func (d *localServer) restoreGTIDs(ctx context.Context) {
+	const hint = "find the stored program or the session that writes to this table, and revoke its privilege"
+	ctx, cancel := context.WithTimeout(ctx, roleChangeTimeout)
+	defer cancel()
+	if err := d.GTIDTable.Restore(ctx); err != nil {
+		d.log.Error("a client has changed mysql.gtid_executed, and the table is not restored yet", telemetry.KeyError, err, telemetry.KeyHint, hint)
+		return
+	}
+	d.log.Error("a client has changed mysql.gtid_executed; the table was restored", telemetry.KeyHint, hint)
+}

@@ -1,0 +1,160 @@
+package sqladmin
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"regexp"
+	"strings"
+	"sync"
+
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+)
+
+// GTIDTable protects mysql.gtid_executed on a writable server. MySQL lets an account with global
+// privileges change that table, and does not log the change. After a restart, the server would then
+// skip or repeat transactions. The set in memory is not affected, so the table can be restored.
+type GTIDTable struct {
+	*Client
+	life  *lifecycle
+	local *localWriter
+
+	mu   sync.Mutex // held during each operation
+	pid  int        // the process that is protected; 0 if none
+	seen *gtid.Set  // the table's content when it was last found correct
+}
+
+// Protect records the content of the table. Call it before clients can write.
+func (g *GTIDTable) Protect(ctx context.Context) (err error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.pid = g.life.PID()
+	if g.seen, _, err = readGTIDTable(ctx, g.db, ""); err != nil {
+		g.pid = 0
+	}
+	return err
+}
+
+// Release ends the protection, so that the node can change the server's GTIDs.
+func (g *GTIDTable) Release() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.pid = 0
+}
+
+// protected reports whether Protect applies to the running process. The caller holds mu.
+func (g *GTIDTable) protected() bool { return g.pid != 0 && g.pid == g.life.PID() }
+
+// Changed reports whether the table has lost a GTID, or has one that the server has not executed. It
+// returns false unless the running server is protected.
+func (g *GTIDTable) Changed(ctx context.Context) (bool, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.protected() {
+		return false, nil
+	}
+	stored, valid, err := readGTIDTable(ctx, g.db, "")
+	if err != nil {
+		return false, err
+	}
+	executed, committing, err := g.inMemory(ctx)
+	if err != nil {
+		return false, err
+	}
+	if !valid || !stored.ContainsSet(g.seen) || !committing.ContainsSet(stored.Minus(executed)) {
+		return g.protected(), nil
+	}
+	g.seen = stored
+	return false, nil
+}
+
+// Restore replaces the table's rows with the executed GTIDs, if the running server is protected. The
+// caller must prevent a change of the server's role meanwhile.
+func (g *GTIDTable) Restore(ctx context.Context) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.protected() {
+		return nil
+	}
+	if err := g.local.write(ctx, func(conn *sql.Conn) error { return g.replaceRows(ctx, conn) }); err != nil {
+		return fmt.Errorf("restore mysql.gtid_executed: %w", err)
+	}
+	return nil
+}
+
+// ownerIDs matches the thread IDs in the value of gtid_owned.
+var ownerIDs = regexp.MustCompile(`#[0-9]+`)
+
+// inMemory returns the executed GTIDs, and those of the transactions that are being committed.
+// InnoDB can store a GTID shortly before the server counts it as executed. The two sets together
+// include every GTID that the server had stored before the call.
+func (g *GTIDTable) inMemory(ctx context.Context) (executed, committing *gtid.Set, err error) {
+	var owned string
+	if err := g.QueryRow(ctx, "read gtid_owned", "SELECT @@GLOBAL.gtid_owned", &owned); err != nil {
+		return nil, nil, err
+	}
+	if committing, err = gtid.ParseSet(ownerIDs.ReplaceAllString(owned, "")); err != nil {
+		return nil, nil, err
+	}
+	executed, _, err = g.executed(ctx)
+	return executed, committing, err
+}
+
+// replaceRows rewrites the table in one transaction. Its locks make the server wait with its own
+// changes to the table.
+func (g *GTIDTable) replaceRows(ctx context.Context, conn *sql.Conn) error {
+	for _, statement := range []string{"SET TRANSACTION ISOLATION LEVEL REPEATABLE READ", "BEGIN"} {
+		if err := ExecOn(ctx, conn, "begin", statement); err != nil {
+			return err
+		}
+	}
+	stored, _, err := readGTIDTable(ctx, conn, " FOR UPDATE")
+	if err != nil {
+		return err
+	}
+	content, committing, err := g.inMemory(ctx)
+	if err != nil {
+		return err
+	}
+	content = content.Clone()
+	content.Union(stored.Minus(stored.Minus(committing)))
+	statements := []string{"DELETE FROM mysql.gtid_executed"}
+	for source, intervals := range content.Sources() {
+		var rows []string
+		for _, in := range intervals {
+			rows = append(rows, fmt.Sprintf("('%s', '%s', %d, %d)", source.UUID, source.Tag, in.First, in.Last))
+		}
+		statements = append(statements, "INSERT INTO mysql.gtid_executed (source_uuid, gtid_tag, interval_start, interval_end) VALUES "+strings.Join(rows, ", "))
+	}
+	for _, statement := range append(statements, "COMMIT") {
+		if err := ExecOn(ctx, conn, "replace the rows", statement); err != nil {
+			return err
+		}
+	}
+	g.seen = content
+	return nil
+}
+
+// readGTIDTable returns the GTIDs in mysql.gtid_executed, and reports whether all rows are valid.
+func readGTIDTable(ctx context.Context, db table.Queryer, locking string) (set *gtid.Set, valid bool, err error) {
+	rows, err := db.QueryContext(ctx, "SELECT source_uuid, gtid_tag, interval_start, interval_end FROM mysql.gtid_executed"+locking)
+	if err != nil {
+		return nil, false, fmt.Errorf("read mysql.gtid_executed: %w", err)
+	}
+	defer rows.Close()
+	set, valid = &gtid.Set{}, true
+	for rows.Next() {
+		var uuid, tag string
+		var in gtid.Interval
+		if err := rows.Scan(&uuid, &tag, &in.First, &in.Last); err != nil {
+			return nil, false, fmt.Errorf("read mysql.gtid_executed: %w", err)
+		}
+		if source, err := gtid.ParseUUID(uuid); err == nil && (tag == "" || gtid.ValidTag(tag)) && 0 < in.First && in.First <= in.Last {
+			set.AddInterval(gtid.Source{UUID: source, Tag: tag}, in)
+		} else {
+			valid = false
+		}
+	}
+	return set, valid, rows.Err()
+}

@@ -1,0 +1,78 @@
+package sqladmin
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
+)
+
+// Every kind of unlogged change to mysql.gtid_executed is found and reverted. The server's own changes
+// are never mistaken for one.
+func TestGTIDTableIsRestoredAfterUnloggedChanges(t *testing.T) {
+	t.Parallel()
+	s, ctx := startServer(t, sqltest.Config{}), sqltest.Context(t)
+	sqltest.SetWritable(t, s, true)
+	sqltest.Exec(t, s, "CREATE DATABASE d")
+	sqltest.Exec(t, s, "CREATE TABLE d.t (id SERIAL)")
+	if err := s.GTIDTable.Protect(ctx); err != nil {
+		t.Fatal(err)
+	}
+	check := func(when string, want bool) {
+		t.Helper()
+		if changed, err := s.GTIDTable.Changed(ctx); err != nil || changed != want {
+			t.Fatalf("%s: changed is %t, error %v", when, changed, err)
+		}
+	}
+	var writers sync.WaitGroup
+	done := make(chan struct{})
+	for range 4 {
+		writers.Go(func() {
+			for i := range 300 {
+				statement := "INSERT INTO d.t VALUES ()"
+				if i%100 == 99 {
+					statement = "FLUSH LOCAL BINARY LOGS" // compresses the table
+				}
+				if _, err := s.DB().ExecContext(ctx, statement); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	go func() { writers.Wait(); close(done) }()
+	for running := true; running; {
+		select {
+		case <-done:
+			running = false
+		default:
+		}
+		check("under load", false)
+	}
+
+	const other = "INSERT INTO mysql.gtid_executed (source_uuid, gtid_tag, interval_start, interval_end) VALUES ('%s', '', 1, 1)"
+	sqltest.Exec(t, s, "FLUSH LOCAL BINARY LOGS")
+	check("after a rotation", false)
+	for _, change := range []string{
+		"UPDATE mysql.gtid_executed SET interval_end = interval_end + 1",
+		"UPDATE mysql.gtid_executed SET interval_end = interval_end - 1",
+		"DELETE FROM mysql.gtid_executed",
+		fmt.Sprintf(other, "3e11fa47-71ca-11e1-9e33-c80aa9429562"),
+		fmt.Sprintf(other, "not a UUID"),
+	} {
+		sqltest.Exec(t, s, change)
+		check(change, true)
+		if err := s.GTIDTable.Restore(ctx); err != nil {
+			t.Fatal(err)
+		}
+		check("after the repair of "+change, false)
+		stored, valid, err := readGTIDTable(ctx, s.DB(), "")
+		if executed, _ := s.GTIDExecuted(ctx); err != nil || !valid || stored.String() != executed {
+			t.Errorf("%s: the table has %v, want %s; %v", change, stored, executed, err)
+		}
+	}
+	s.GTIDTable.Release()
+	sqltest.Exec(t, s, "DELETE FROM mysql.gtid_executed")
+	check("after Release", false)
+}
