@@ -20,6 +20,7 @@ const responseTimeout = 100 * time.Second
 const (
 	errShutdown      = 1053
 	errUnknownThread = 1094
+	errKillDenied    = 1095
 	errUnknown       = 1105
 	errDeadlock      = 1213
 	errInterrupted   = 1317
@@ -58,10 +59,11 @@ func (o outcome) String() string {
 
 // client is one connection to the cluster or to the stock server.
 type client struct {
-	pool     *sql.DB
-	conn     *sql.Conn
-	greeting greetingRecorder
-	loginID  string // CONNECTION_ID() directly after the login
+	pool       *sql.DB
+	conn       *sql.Conn
+	greeting   greetingRecorder
+	loginID    string // CONNECTION_ID() directly after the login
+	failedCall bool   // see possibleTransaction
 }
 
 // greetingRecorder keeps the first bytes that a server sends, because the driver does not expose
@@ -119,7 +121,9 @@ func (c *client) close() {
 }
 
 func (c *client) query(ctx context.Context, text string) outcome {
-	return collect(c.conn.QueryContext(ctx, text))
+	o := collect(c.conn.QueryContext(ctx, text))
+	c.failedCall = o.err != nil && (c.failedCall || strings.HasPrefix(text, "CALL ") || strings.HasPrefix(text, "EXECUTE "))
+	return o
 }
 
 // value returns the only row of a query.

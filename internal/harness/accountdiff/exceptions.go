@@ -1,6 +1,8 @@
 package accountdiff
 
 import (
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -15,9 +17,12 @@ const (
 	// untranslatedGrant is a GRANT or REVOKE of a key of equivalents inside a routine, where the
 	// proxy cannot translate it. It may fail, and must then change nothing.
 	untranslatedGrant exception = "ALL, RELOAD or REPLICATION SLAVE in a routine"
-	// outdatedID is a KILL that is prepared or inside a routine, with an ID from before a change of
-	// master. It may fail with error 1094, and must then end no session.
-	outdatedID exception = "KILL of an ID from an earlier master, prepared or in a routine"
+	// outdatedID is a KILL inside a routine, with an ID from before a change of master. It may fail
+	// with error 1094, or 1095 if a thread of the node has that ID. It must then end no session.
+	outdatedID exception = "KILL of an ID from an earlier master in a routine"
+	// ambiguousID is a KILL of an ID that two sessions have had, because a slow member has not told the
+	// new master in time which IDs to skip. It may be refused as such, and must then end no session.
+	ambiguousID exception = "KILL of an ID that can mean several sessions"
 	// changedAccount is a session whose account or roles have changed so that it could not log in
 	// again. A change of master may close it.
 	changedAccount exception = "session of a changed account closed"
@@ -27,7 +32,40 @@ const (
 	// lostValue is a routine with dynamic SQL in a session that has survived a failover. The routine
 	// could read the lost LAST_INSERT_ID(), so the session may be closed before it runs.
 	lostValue exception = "dynamic SQL in a routine after a failover"
+	// possibleTransaction is a session in which a CALL or EXECUTE has failed, with no success since.
+	// The error does not show whether a transaction has begun, so a failover may report error 1213.
+	possibleTransaction exception = "error 1213 after a failed CALL and a failover"
+	// undefinedOrder is a user with two schema patterns of equal rank. MySQL uses the first one that
+	// matches, and their order changes when it reloads the grant tables. If only one system denies
+	// such a user access, the sequence ends.
+	undefinedOrder exception = "overlapping patterns whose order MySQL does not define"
 )
+
+// errUndefinedOrder ends a sequence without a difference; see undefinedOrder.
+var errUndefinedOrder = errors.New(string(undefinedOrder))
+
+// accessDenied lists the errors for missing privileges on a schema, table, column or routine.
+var accessDenied = []uint16{1044, 1142, 1143, 1370}
+
+// hasEqualPatterns reports whether two grants of the user have patterns of equal rank. MySQL ranks a
+// pattern by the position of its first wildcard.
+func (r *runner) hasEqualPatterns(user string) bool {
+	admin, err := r.session("")
+	if err != nil {
+		return false
+	}
+	seen := map[string]bool{}
+	for _, grant := range admin.stock.query(r.ctx, "SELECT host, db FROM mysql.db WHERE user = "+literal(user)).rows {
+		host, pattern, _ := strings.Cut(grant, " | ")
+		wildcard := strings.IndexAny(strings.ReplaceAll(pattern, `\_`, "--"), "_%")
+		rank := fmt.Sprint(host, " ", wildcard)
+		if wildcard >= 0 && seen[rank] {
+			return true
+		}
+		seen[rank] = true
+	}
+	return false
+}
 
 var forbiddenPrivileges = []string{"SUPER", "FILE", "SHUTDOWN", "SYSTEM_VARIABLES_ADMIN", "SYSTEM_USER", "BINLOG_ADMIN"}
 

@@ -58,6 +58,10 @@ func (r *runner) replayInterrupted(admin *session, got outcome) (uncertain bool,
 func (r *runner) resume(user string) error {
 	s := r.sessions[user]
 	got := s.cluster.query(r.ctx, "DO 0")
+	if s.cluster.failedCall && !r.fault.Planned && got.says(errDeadlock, "phxsql") {
+		r.allow(possibleTransaction)
+		got = s.cluster.query(r.ctx, "DO 0")
+	}
 	renewed := !s.accountChanged && r.renewStockSession(s)
 	nodeFailed := strings.HasPrefix(r.fault.Name, "kill") && s.address == r.nodes[0]
 	switch {
@@ -82,8 +86,9 @@ func (r *runner) resume(user string) error {
 }
 
 // renewStockSession replaces the connection to the stock server with a new one that has the same
-// account and roles, because a migrated session has its privileges as at a login. It reports
-// whether that is possible.
+// account and roles, because a migrated session has its privileges as at a login. A switchover
+// preserves the active roles; a failover repeats the session's last SET ROLE. The result reports
+// whether the renewal is possible.
 func (r *runner) renewStockSession(s *session) bool {
 	if s.user == administrator {
 		return true // its privileges never change
@@ -94,8 +99,11 @@ func (r *runner) renewStockSession(s *session) bool {
 	const identity = "SELECT CURRENT_USER()"
 	before := s.stock.query(r.ctx, identity)
 	roles, err := s.stock.value(r.ctx, "SELECT CURRENT_ROLE()")
+	if !r.fault.Planned {
+		roles = s.roles
+	}
 	s.stock.close()
 	s.stock, _ = connect(r.ctx, r.stock, s.user, s.password)
 	return err == nil && s.stock != nil && slices.Equal(before.rows, s.stock.query(r.ctx, identity).rows) &&
-		s.stock.query(r.ctx, "SET ROLE "+roles).err == nil
+		(roles == "" || s.stock.query(r.ctx, "SET ROLE "+roles).err == nil)
 }

@@ -291,7 +291,8 @@ func (g *generator) kill() kill {
 	k := kill{
 		statement: g.asAdmin(pick(g, "KILL", "KILL CONNECTION", killQuery, killQuery)),
 		victim:    victim.user, busy: g.percent(60),
-		source: pick(g, fromHandshake, fromHandshake, fromFunction, fromFunctionAtLogin, fromProcessList, fromLostSession),
+		source:  pick(g, fromHandshake, fromHandshake, fromFunction, fromFunctionAtLogin, fromProcessList, fromLostSession),
+		operand: pick(g, "%s", "%s", "%s", "'%s'", "(%s)"),
 	}
 	if g.percent(50) {
 		k.statement = g.asUser(pick(g, victim, victim, g.user()), k.text)

@@ -26,7 +26,10 @@ type kill struct {
 	victim    string
 	busy      bool // the victim is executing a statement
 	source    idSource
+	operand   string // the format of the ID in the statement
 }
+
+func (k kill) withID(id string) string { return k.text + " " + fmt.Sprintf(k.operand, id) }
 
 // killOutcome is what the killer and the victim observe.
 type killOutcome struct {
@@ -73,8 +76,12 @@ func (k kill) compare(r *runner, admin, killer, victim *session) error {
 		return fmt.Errorf("%s: on the cluster: %w", action, err)
 	}
 	outdated := victim.migrated && (k.source == fromHandshake || k.source == fromFunctionAtLogin)
-	if outdated && k.form != asText && got.code() == errUnknownThread && got.victim == victimConnected {
+	if outdated && k.untranslated(got.outcome) && got.victim == victimConnected {
 		r.allow(outdatedID)
+		return nil
+	}
+	if got.says(errUnknownThread, "can mean several sessions") && got.victim == victimConnected {
+		r.allow(ambiguousID)
 		return nil
 	}
 	want, err := k.execute(r, admin.stock, killer.stock, victim.stock)
@@ -88,10 +95,15 @@ func (k kill) compare(r *runner, admin, killer, victim *session) error {
 		r.compare("state of the victim", outcome{rows: []string{got.victim}}, outcome{rows: []string{want.victim}}))
 }
 
+// untranslated reports whether the exception outdatedID allows the outcome.
+func (k kill) untranslated(got outcome) bool {
+	return k.form >= inDynamicRoutine && (got.code() == errUnknownThread || got.code() == errKillDenied)
+}
+
 // killLostSessions checks that the IDs of closed sessions have not passed to other sessions.
 func (k kill) killLostSessions(r *runner, killer *session) error {
 	for _, id := range r.lostIDs {
-		if got := killer.cluster.send(r.ctx, k.form, k.text+" "+id, r.seed); got.code() != errUnknownThread {
+		if got := killer.cluster.send(r.ctx, k.form, k.withID(id), r.seed); got.code() != errUnknownThread && !k.untranslated(got) {
 			return fmt.Errorf("%s %s, from %s\n\tcluster: %v\n\twant error %d", k.describe(killer), id, k.source, got, errUnknownThread)
 		}
 	}
@@ -112,7 +124,7 @@ func (k kill) execute(r *runner, admin, killer, victim *client) (o killOutcome, 
 	if k.busy || k.source == fromProcessList {
 		o.outcome, err = k.interrupt(r, admin, killer, victim, id)
 	} else {
-		o.outcome = killer.send(r.ctx, k.form, k.text+" "+id, r.seed)
+		o.outcome = killer.send(r.ctx, k.form, k.withID(id), r.seed)
 	}
 	// MySQL can deliver a KILL QUERY to the next statement of a session that has just become idle.
 	switch next := victim.query(r.ctx, "DO 0"); {
@@ -144,12 +156,12 @@ func (k kill) interrupt(r *runner, admin, killer, victim *client, id string) (ou
 	if k.source == fromProcessList {
 		id = listed.rows[0]
 	}
-	o := killer.send(r.ctx, k.form, k.text+" "+id, r.seed)
+	o := killer.send(r.ctx, k.form, k.withID(id), r.seed)
 	if o.err != nil {
 		admin.query(r.ctx, killQuery+" "+listed.rows[0])
 	}
-	if slept := <-ended; len(slept.rows) == 1 && slept.rows[0] == "0" {
-		return o, fmt.Errorf("interrupt the victim: KILL returned %v, but the statement completed", o)
+	if slept := <-ended; o.err == nil && len(slept.rows) == 1 && slept.rows[0] == "0" {
+		return o, errors.New("interrupt the victim: KILL succeeded, but the statement completed")
 	}
 	return o, nil
 }

@@ -91,6 +91,9 @@ func (t *Tester) Run(ctx context.Context, sequences []Sequence, fault sessiondif
 		for user := range r.sessions {
 			r.end(user)
 		}
+		if errors.Is(r.result.Difference, errUndefinedOrder) {
+			r.result.Difference = nil
+		}
 		results = append(results, r.result)
 	}
 	return results, errors.Join(err, t.dropAll(ctx))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // session is a pair of connections of one user, to the cluster and to the stock server.
@@ -11,6 +12,7 @@ type session struct {
 	cluster, stock *client
 	user, password string
 	address        string // of the cluster's node
+	roles          string // the argument of the last successful SET ROLE
 	migrated       bool
 	accountChanged bool // see changedAccount
 	usedRoutine    bool // see lostState
@@ -31,6 +33,8 @@ type runner struct {
 	logins      int
 	lostIDs     []string // handshake IDs of the sessions that the fault has closed on surviving nodes
 	result      Result
+
+	grantedAdminOption bool // see statement.outdatesCache
 }
 
 func (r *runner) logf(format string, args ...any) {
@@ -103,7 +107,18 @@ func (r *runner) end(user string) {
 }
 
 func (r *runner) query(s *session, text string) error {
-	return r.compare(s.user+": "+text, s.cluster.query(r.ctx, text), s.stock.query(r.ctx, text))
+	return r.compareAccess(s, s.user+": "+text, s.cluster.query(r.ctx, text), s.stock.query(r.ctx, text))
+}
+
+// compareAccess is like compare, for a statement whose outcome depends on the session's privileges.
+func (r *runner) compareAccess(s *session, action string, cluster, stock outcome) error {
+	err := r.compare(action, cluster, stock)
+	denied := slices.Contains(accessDenied, cluster.code()) || slices.Contains(accessDenied, stock.code())
+	if err != nil && (denied || strings.Contains(action, "SHOW DATABASES LIKE")) && r.hasEqualPatterns(s.user) {
+		r.allow(undefinedOrder)
+		return errUndefinedOrder
+	}
+	return err
 }
 
 func (r *runner) runSteps(steps []step) error {

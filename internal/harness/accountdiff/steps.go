@@ -3,6 +3,7 @@ package accountdiff
 import (
 	"cmp"
 	"fmt"
+	"strings"
 )
 
 // statement is a step that executes one statement.
@@ -42,14 +43,40 @@ func (st statement) run(r *runner) error {
 		return nil
 	}
 	want := s.stock.send(r.ctx, st.form, cmp.Or(st.equivalent, st.text), r.seed)
-	if want.err == nil {
-		st.record(r)
+	if err := r.compareAccess(s, st.describe(s), got, want); err != nil || want.err != nil {
+		return err
 	}
-	return r.compare(st.describe(s), got, want)
+	st.record(r, s)
+	if !st.outdatesCache(r) {
+		return nil
+	}
+	admin, err := r.session("")
+	if err != nil {
+		return err
+	}
+	return r.query(admin, "FLUSH PRIVILEGES")
+}
+
+// outdatesCache reports whether MySQL may apply the statement differently to its cache and to its
+// grant tables. Any failed account statement reloads that cache, so the stock server's results would
+// depend on the timing of other sequences.
+func (st statement) outdatesCache(r *runner) bool {
+	switch {
+	case strings.HasSuffix(st.text, " WITH ADMIN OPTION"):
+		r.grantedAdminOption = true
+	case strings.HasPrefix(st.text, "GRANT '"): // only the cache loses an existing ADMIN OPTION
+		return r.grantedAdminOption
+	case strings.HasPrefix(st.text, "RENAME USER"): // the cache keeps the order that the former host gave the grants
+		return true
+	}
+	return strings.Contains(st.text, "GRANT OPTION ON *.*") // the cache keeps the option for dynamic privileges
 }
 
 // record notes the effects of a statement that has succeeded.
-func (st statement) record(r *runner) {
+func (st statement) record(r *runner, in *session) {
+	if roles, ok := strings.CutPrefix(st.text, "SET ROLE "); ok {
+		in.roles = roles
+	}
 	if st.effect != nil {
 		st.effect(r.credentials)
 	}

@@ -19,7 +19,7 @@ import (
 const accountFaultCycle = "switchover,mysqld-committed,switchover,kill,switchover,kill-committed,switchover,mysqld"
 
 var (
-	accountCount  = flag.Int("accounts", 0, "number of sequences of account statements; see 'make test-accounts'")
+	accountCount  = flag.Int("accounts", 60, "number of sequences of account statements; see 'make test-accounts'")
 	accountBatch  = flag.Int("accounts-batch", 30, "concurrent sequences per fault")
 	accountSeed   = flag.Uint64("accounts-seed", 0, "seed of the first sequence; the others follow consecutively")
 	accountFaults = flag.String("accounts-faults", accountFaultCycle, "faults of successive batches")

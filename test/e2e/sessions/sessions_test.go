@@ -66,9 +66,7 @@ func TestSessionsMatchStockServer(t *testing.T) {
 	c := fixture.Start(t, drill.Options{Extra: fmt.Sprintf(sessionLimits, fixture.Size("2s", "5s"), *sessionDrain)})
 	stock := mysqltest.Start(quietOracle{t}, mysqltest.Options{Template: mysqltest.Template{Engine: fixture.Engine}, Args: sessiondiff.OracleArgs, TCP: true})
 	t.Run("applications", func(t *testing.T) { compareSessions(t, c, stock) })
-	if *accountCount > 0 {
-		t.Run("accounts", func(t *testing.T) { compareAccounts(t, c, stock) })
-	}
+	t.Run("accounts", func(t *testing.T) { compareAccounts(t, c, stock) })
 }
 
 // compareSessions runs client sessions across switchovers and kills. Each client must see either
