@@ -183,6 +183,6 @@ func (a *Agent) newTail(ctx context.Context, epoch uint64) *relay.Tail {
 	return relay.NewTail(a.intake, a.journal, relay.TailOptions{
 		Socket: a.db.Socket(), User: user, Password: password, ReplicaID: tailServerID, ReplicaUUID: deriveUUID(a.secret, "tail"),
 		Epoch: epoch, Node: uint64(a.cfg.Node.ID), Errant: a.db.errant.Harmless, Amender: a.inputs.NewAmender(ctx), Logger: a.component("tail"),
-		Saturated: func() bool { return a.settings.Now().Replication.GroupCommit && cpus.Long() },
+		ExpandDeletions: true, Saturated: func() bool { return a.settings.Now().Replication.GroupCommit && cpus.Long() },
 	})
 }

@@ -29,6 +29,7 @@ type expander struct {
 	innerSum uint32 // running checksum of the current inner event
 	begun    bool   // an inner event has been started, and its checksum is not yet written
 	marker   DeleteMarker
+	unmarked bool // the marker is not used
 }
 
 func (e *expander) write(b []byte) error { return e.split.Split(b, e.head, e.body) }
@@ -72,7 +73,9 @@ func (e *expander) innerHead(h binlog.Header, head []byte) error {
 
 func (e *expander) innerBody(b []byte) error {
 	e.innerSum = crc32.Update(e.innerSum, crc32.IEEETable, b)
-	b, _ = e.marker.Mark(b)
+	if !e.unmarked {
+		b, _ = e.marker.Mark(b)
+	}
 	return e.out(b)
 }
 

@@ -2,9 +2,16 @@ package relay
 
 import (
 	"errors"
+	"slices"
 	"testing"
 
 	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 func replicate(r *rig, follower *server, statements ...string) {
@@ -47,4 +54,60 @@ func referenceCycles(t *testing.T, r *rig, follower *server) {
 		"INSERT INTO ring VALUES (0, NULL), (1, 2), (2, 3), (3, 1), (4, 1), (5, 5)", "INSERT INTO hen TABLE ring", "INSERT INTO egg TABLE ring",
 		"SET foreign_key_checks = 1", "DELETE FROM ring WHERE id <= 1", "DELETE FROM hen WHERE id = 5", "DELETE FROM hen WHERE id = 1")
 	sameTables(t, r.master, follower, "t.ring", "t.hen", "t.egg")
+}
+
+// compressedDeletions checks that the log holds a compressed transaction without compression if it
+// needs marks. The transactions are small, large only when they are expanded, and large throughout.
+func compressedDeletions(t *testing.T, r *rig, follower *server) {
+	reattach := func(expands bool) {
+		r.drain()
+		r.stop()
+		<-r.ended
+		r.expands = expands
+		r.attach()
+	}
+	reattach(true)
+	defer reattach(false)
+	from, err := r.journal.ReadAfter(r.journal.Executed())
+	if err != nil {
+		t.Fatal(err)
+	}
+	kinds := &payloadList{before: r.journal.Executed()}
+	const noise = "WITH RECURSIVE n (i) AS (SELECT 100 UNION ALL SELECT i + 1 FROM n WHERE i < 999) SELECT i, CONCAT(RANDOM_BYTES(1000), RANDOM_BYTES(1000)) FROM n"
+	replicate(r, follower, "USE t", "SET binlog_transaction_compression = 1", "INSERT INTO owner VALUES (7, 'g')", "INSERT INTO owner "+noise,
+		"REPLACE INTO owner VALUES (1, 'h')", "REPLACE INTO owner VALUES (2, REPEAT('i', 3000000))", "REPLACE INTO owner "+noise,
+		"SET binlog_transaction_compression = 0")
+	sameTables(t, r.master, follower, "t.owner", "t.owned", "t.lent")
+	old := !mysqltest.Engine(t).Version.AtLeast(9, 6)
+	if err := from.Read(t.Context(), kinds); err != nil || !slices.Equal(kinds.compressed, []bool{true, true, old, old, old}) {
+		t.Errorf("compressed are %v, %v", kinds.compressed, err)
+	}
+}
+
+// payloadList is a journal.Visitor that records which of the new transactions are compressed.
+type payloadList struct {
+	before     *gtid.Set
+	events     []byte
+	compressed []bool
+}
+
+func (*payloadList) File(journal.Files) error { return nil }
+
+func (l *payloadList) Transaction(t *entry.Txn, _ journal.Position) (bool, error) {
+	l.events = nil
+	return !l.before.Contains(t.GTID), nil
+}
+
+func (l *payloadList) Events(b []byte) error {
+	l.events = append(l.events, b...)
+	return nil
+}
+
+func (l *payloadList) Committed(*entry.Txn) error {
+	if l.events == nil {
+		return nil
+	}
+	first, _, err := binlog.Cut(binlog.AfterGTID(l.events))
+	l.compressed = append(l.compressed, err == nil && first.Type() == binlog.TransactionPayload)
+	return err
 }

@@ -30,11 +30,9 @@ func (s *stream) beginTxn(h binlog.Header) error {
 		// if it were acknowledged as a duplicate, it would never reach the log.
 		return fmt.Errorf("read dump: %w: %v is already in the log", ErrDiverged, tx.GTID)
 	case tx.Length > uint64(s.t.o.ChunkSize):
-		if err := s.proposeGroup(); err != nil {
+		if err := s.beginChunks(); err != nil {
 			return err
 		}
-		s.mode, s.offset = chunking, 0
-		s.bl.Start(s.t.o.Epoch, s.t.o.Node, s.t.o.ChunkSize)
 	default:
 		if err := s.joinGroup(int(tx.Length), len(event)); err != nil {
 			return err
@@ -53,6 +51,19 @@ func (s *stream) beginTxn(h binlog.Header) error {
 		s.bl.Append(event)
 	}
 	return s.advance(len(event))
+}
+
+// beginChunks proposes the complete transactions that are waiting, and starts the first chunk of the
+// current transaction.
+func (s *stream) beginChunks() error {
+	if s.bl.Len() > 0 {
+		if err := s.proposeGroup(); err != nil {
+			return err
+		}
+	}
+	s.mode, s.offset = chunking, 0
+	s.bl.Start(s.t.o.Epoch, s.t.o.Node, s.t.o.ChunkSize)
+	return nil
 }
 
 // joinGroup reserves space for a transaction in the current group. If the transaction has not fully
@@ -83,12 +94,16 @@ func (s *stream) readTxnEvent(h binlog.Header) error {
 		return fmt.Errorf("read dump: %w: %v event of %d bytes at %s:%d, only %d are left of transaction %v",
 			ErrUnfit, h.Type, h.Size, s.file, h.LogPos, s.left, s.txn.GTID)
 	}
-	switch s.mode {
-	case skipping:
+	switch {
+	case s.mode == skipping:
 		if err := s.discard(h); err != nil {
 			return err
 		}
-	case grouping:
+	case h.Type == binlog.TransactionPayload && s.t.o.ExpandDeletions && uint64(len(s.bl.Open()))+uint64(h.Size) == s.txn.Size:
+		if err := s.readPayload(h); err != nil {
+			return err
+		}
+	case s.mode == grouping:
 		event := s.bl.Extend(int(h.Size))
 		if err := s.read(event); err != nil {
 			return err
@@ -97,8 +112,8 @@ func (s *stream) readTxnEvent(h binlog.Header) error {
 		if err := s.endEvent(h); err != nil {
 			return err
 		}
-	case chunking:
-		if err := s.readChunks(int(h.Size)); err != nil {
+	default:
+		if err := s.fillChunks(int(h.Size), s.read); err != nil {
 			return err
 		}
 		if err := s.endEvent(h); err != nil {
@@ -108,9 +123,9 @@ func (s *stream) readTxnEvent(h binlog.Header) error {
 	return s.advance(int(h.Size))
 }
 
-// readChunks reads n bytes of the event into as many chunks as needed. A full chunk is proposed
+// fillChunks reads n bytes of the transaction into as many chunks as needed. A full chunk is proposed
 // only when more data follows, so that the last chunk is never empty.
-func (s *stream) readChunks(n int) error {
+func (s *stream) fillChunks(n int, read func([]byte) error) error {
 	for n > 0 {
 		free := s.t.o.ChunkSize - s.bl.Len()
 		if free <= 0 {
@@ -130,7 +145,7 @@ func (s *stream) readChunks(n int) error {
 			continue
 		}
 		k := min(n, free)
-		if err := s.read(s.bl.Extend(k)); err != nil {
+		if err := read(s.bl.Extend(k)); err != nil {
 			return err
 		}
 		n -= k

@@ -34,7 +34,8 @@ type rig struct {
 	tail    *Tail
 	ended   chan error
 	stop    context.CancelFunc
-	killed  int // ID of the last dump session that was killed
+	expands bool // see TailOptions.ExpandDeletions
+	killed  int  // ID of the last dump session that was killed
 }
 
 const testEpoch, testNode = 7, 3
@@ -68,6 +69,7 @@ func TestRelayWithRealServers(t *testing.T) {
 		{"ConcurrentStatements", func(t *testing.T) { concurrentStatements(t, r, follower) }},
 		{"EveryKindOfTransaction", func(t *testing.T) { everyKindOfTransaction(t, r, follower) }},
 		{"ReplacedParents", func(t *testing.T) { replacedParents(t, r, follower) }},
+		{"CompressedDeletions", func(t *testing.T) { compressedDeletions(t, r, follower) }},
 		{"ReferenceCycles", func(t *testing.T) { referenceCycles(t, r, follower) }},
 		{"CascadesAndTriggers", func(t *testing.T) { cascadesAndTriggers(t, r, follower) }},
 		{"FollowerResumes", func(t *testing.T) { followerResumes(t, r, follower, source) }},
@@ -112,7 +114,7 @@ func newRig(t *testing.T, args ...string) *rig {
 func (r *rig) options() TailOptions {
 	return TailOptions{
 		Socket: r.master.Socket, User: agentUser, Password: agentPassword, ReplicaID: 999, ReplicaUUID: gtid.UUID{1, 2, 3},
-		Epoch: testEpoch, Node: testNode, Logger: quiet(),
+		Epoch: testEpoch, Node: testNode, ExpandDeletions: r.expands, Logger: quiet(),
 	}
 }
 

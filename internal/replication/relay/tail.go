@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/semisync"
 	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -75,6 +76,9 @@ type TailOptions struct {
 	Errant ErrantFunc
 	// Amender, if set, sees each transaction before it is proposed.
 	Amender Amender
+	// ExpandDeletions logs a compressed transaction without compression if readers of the log need
+	// its deletions marked; see rowevent.DeleteMarker.
+	ExpandDeletions bool
 	// Saturated, if set, reports whether threads are queued for the CPUs. While it returns true,
 	// commits wait briefly for each other; see groupCommit.
 	Saturated func() bool
@@ -112,6 +116,7 @@ type Tail struct {
 	before   *gtid.Set // transactions that were in the log when the Tail started
 	proposed *gtid.Set // transactions that this Tail has proposed
 	rowless  rowlessXA
+	payloads rowevent.Payloads
 
 	pid       int32 // process ID of the server
 	doneFn    func(paxos.Instance, error)
@@ -157,6 +162,7 @@ func (t *Tail) Run(ctx context.Context) error {
 	defer cancel(nil)
 	t.cancel = cancel
 	defer t.rowless.reader.Close()
+	defer t.payloads.Close()
 	t.before = t.ledger.Executed()
 	backoff := retry.Backoff{Min: 20 * time.Millisecond, Max: 500 * time.Millisecond}
 	detachedAt := time.Now()

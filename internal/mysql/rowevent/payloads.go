@@ -1,0 +1,30 @@
+package rowevent
+
+// Payloads reads complete transaction payload events, that is, compressed transactions. The memory
+// that it needs does not depend on their uncompressed size. The zero value is ready to use. Call
+// Close after the last use.
+type Payloads struct{ expander expander }
+
+// Measure returns the size of the events that Expand would write. It also reports whether
+// DeleteMarker would mark any of them.
+func (p *Payloads) Measure(payload []byte) (size int, marked bool, err error) {
+	var marker DeleteMarker
+	err = p.Expand(payload, func(b []byte) error {
+		size += len(b)
+		if !marked {
+			_, marked = marker.Mark(b)
+		}
+		return nil
+	})
+	return size, marked, err
+}
+
+// Expand passes the events of a payload to out, in parts of any size. It adds their checksums, and
+// changes nothing else.
+func (p *Payloads) Expand(payload []byte, out func([]byte) error) error {
+	p.expander = expander{out: out, payload: p.expander.payload, unmarked: true}
+	return p.expander.write(payload)
+}
+
+// Close releases the resources used for decompression.
+func (p *Payloads) Close() { p.expander.payload.close() }

@@ -1,0 +1,55 @@
+package relay
+
+import (
+	"bytes"
+	"fmt"
+
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+)
+
+// readPayload reads the event that holds a compressed transaction. If rowevent.DeleteMarker would
+// mark the transaction, its events are logged without compression. Readers of the cluster's binary
+// log can only get corrections that keep the size of a transaction, and marking compressed events
+// would change it.
+//
+// The payload is held in memory, because the first chunk already states the transaction's size.
+// MySQL limits a payload to 1 GiB, and also holds it in memory.
+func (s *stream) readPayload(h binlog.Header) error {
+	payload := make([]byte, h.Size)
+	if err := s.read(payload); err != nil {
+		return err
+	}
+	if err := s.endEvent(h); err != nil {
+		return err
+	}
+	size, marked, err := s.t.payloads.Measure(payload)
+	if err != nil {
+		return fmt.Errorf("read dump: %w: transaction %v: %w", ErrUnfit, s.txn.GTID, err)
+	}
+	gtidEvent, resized := binlog.AppendWithLength(nil, s.bl.Open(), size)
+	if !marked || !resized {
+		return s.collect(payload)
+	}
+	s.bl.Replace()
+	if s.txn.Size = uint64(len(gtidEvent) + size); s.txn.Size > uint64(s.t.o.ChunkSize) {
+		if err := s.beginChunks(); err != nil {
+			return err
+		}
+		s.t.begin()
+	}
+	s.bl.Append(gtidEvent)
+	return s.t.payloads.Expand(payload, s.collect)
+}
+
+// collect adds events that are already in memory to the current transaction.
+func (s *stream) collect(events []byte) error {
+	if s.mode == grouping {
+		s.bl.Append(events)
+		return nil
+	}
+	r := bytes.NewReader(events)
+	return s.fillChunks(len(events), func(p []byte) error {
+		_, err := r.Read(p)
+		return err
+	})
+}
