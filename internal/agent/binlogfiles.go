@@ -18,31 +18,46 @@ import (
 const callBeginFile = "binlog_begin_file"
 
 // beginFileRequest asks the leader to start a new binary log file. A member sends this request if
-// it knows the start position of no existing file.
+// it can serve no existing file from its beginning.
 type beginFileRequest struct {
 	// Through is the log position that the member's journal has reached. Any binary log file that
 	// starts after this position satisfies the request.
 	Through paxos.Instance `json:"through"`
+	// Number is the number for the new file, if the member knows that of the current file.
+	Number uint64 `json:"number,omitempty"`
 }
 
 const (
 	fileCheckInterval = 10 * time.Second
-	// fileStep is added to the binary log file number each time a member requests a new file. The
-	// step is large, so that the new number is unused on all members. Numbers otherwise advance
-	// only at a change of master or after 128 MiB, which uses far fewer numbers.
+	// fileStep is added to the binary log file number each time a member requests a new file without
+	// a number. The step is large, so that the new number is unused on all members. Numbers otherwise
+	// advance only at a change of master, after a clone or after 128 MiB, which uses far fewer.
 	fileStep = 1_000_000
 )
 
-// ensureFilesKnown asks the leader to start a new binary log file whenever this node does not know
-// the start position of any file. The positions can be unknown if an older release, which did not
-// track files, has trimmed the node's log.
+// ensureFilesKnown asks the leader to start a new binary log file whenever this node has never had
+// the beginning of the current one. That is the case after a clone, or if an older release, which
+// did not track files, has trimmed the node's log. Some readers search each listed file from its
+// beginning.
+//
+// A file whose beginning the node has purged itself stays current. It would otherwise no longer be
+// listed, and readers that check the list would refuse to resume in it.
 func (b *binlogReaders) ensureFilesKnown(ctx context.Context) {
+	var whole uint64 // the latest file whose beginning this node has had
 	for range retry.Every(ctx, fileCheckInterval) {
-		through := b.journal.Through()
-		if need, sure := b.caughtUp(); !sure || through < need || len(b.journal.Binlog().Files) > 0 {
+		req, served := beginFileRequest{Through: b.journal.Through()}, b.journal.Binlog()
+		if len(served.Files) > 0 {
+			current := served.Files[len(served.Files)-1].Number
+			if !served.Partial || current == whole {
+				whole = current
+				continue
+			}
+			req.Number = current + 1
+		}
+		if need, sure := b.caughtUp(); !sure || req.Through < need {
 			continue
 		}
-		if err := b.peers.CallLeader(ctx, callBeginFile, beginFileRequest{Through: through}, nil); err != nil {
+		if err := b.peers.CallLeader(ctx, callBeginFile, req, nil); err != nil {
 			b.log.Debug("binary log files not initialized", telemetry.KeyError, err)
 		}
 	}
@@ -61,7 +76,10 @@ func (change changeSettings) beginFile(ctx context.Context, _ paxos.NodeID, w be
 		if err != nil && newest.Value != "" {
 			return entry.Change{}, api.Refused("bad_file", "the setting "+string(journal.FilesKey)+" is "+newest.Value, "")
 		}
-		return journal.FilesKey.Change("phxsql", n+fileStep)
+		if w.Number == 0 {
+			return journal.FilesKey.Change("phxsql", n+fileStep)
+		}
+		return journal.FilesKey.Change("phxsql", max(n, w.Number))
 	})
 	return peers.Nothing{}, err
 }

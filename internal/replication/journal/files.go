@@ -168,7 +168,8 @@ func (f Files) before(number uint64) bool {
 
 // Binlog describes the part of the cluster's binlog that this member can serve.
 type Binlog struct {
-	Files    []File // the files, oldest first; if the list has only one file, that file's beginning may have been trimmed
+	Files    []File // the files, oldest first
+	Partial  bool   // Files has only the current file, and its beginning has been trimmed
 	Executed *gtid.Set
 	Purged   *gtid.Set // transactions that this member can no longer serve
 }
@@ -185,6 +186,10 @@ func (j *Journal) Binlog() Binlog {
 	}
 	if c := j.index.readable(first); c != nil {
 		b.Purged = c.executed.Clone()
+		for len(b.Files) > 1 && !c.files.before(b.Files[0].Number) {
+			b.Files = b.Files[1:]
+		}
+		b.Partial = len(b.Files) == 1 && !c.files.before(b.Files[0].Number)
 	}
 	return b
 }

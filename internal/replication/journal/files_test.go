@@ -147,6 +147,11 @@ func TestBinlogIsTheSameOnAllMembers(t *testing.T) {
 		if got := readAll(t, j2, Position{base.Files.Number, base.Files.End}); !slices.Equal(got, all[len(all)-len(got):]) {
 			t.Fatalf("from instance %d it reads\n%v\nnot\n%v", base.Next, got, all[len(all)-len(got):])
 		}
+		listed := j2.Binlog()
+		_, err = j2.ReadAt(Position{listed.Files[0].Number, 4})
+		if listed.Partial != (err != nil) {
+			t.Fatalf("from instance %d it lists %+v, and the first file begins with %v", base.Next, listed, err)
+		}
 		if got, want := j2.Binlog(), j.Binlog(); !got.Executed.Equal(want.Executed) || got.Files[len(got.Files)-1] != want.Files[len(want.Files)-1] {
 			t.Fatalf("from instance %d it ends at %+v, want %+v", base.Next, got, want)
 		} else if !got.Purged.Equal(base.Executed) || !want.Purged.Empty() {
