@@ -1,6 +1,7 @@
 // Command canal reads the changes of a table from the binary log with go-mysql's canal library, as
 // a Go application would. It prints the events that it receives, in the format that 'make compat'
-// expects: one check and its result per line.
+// expects: one check and its result per line. With a database and a position as arguments, it
+// follows that database instead; see follower.
 package main
 
 import (
@@ -47,18 +48,28 @@ func (r *rowPrinter) String() string { return r.mode }
 func main() {
 	ctx, cancel := context.WithTimeout(context.Background(), runTimeout)
 	defer cancel()
-	if err := run(ctx, "by position"); err != nil {
+	var err error
+	if len(os.Args) == 3 {
+		err = follow(ctx, os.Args[1], os.Args[2])
+	} else {
+		err = run(ctx, "by position")
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "canal:", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context, mode string) error {
+func newConfig() *canal.Config {
 	cfg := canal.NewDefaultConfig()
 	cfg.Addr, cfg.User, cfg.Password = os.Getenv("DB_ADDR"), os.Getenv("DB_USER"), os.Getenv("DB_PASSWORD")
 	cfg.Dump.ExecutionPath = "" // skip the initial mysqldump
 	cfg.Logger = slog.New(slog.NewTextHandler(io.Discard, nil))
-	c, err := canal.NewCanal(cfg)
+	return cfg
+}
+
+func run(ctx context.Context, mode string) error {
+	c, err := canal.NewCanal(newConfig())
 	if err != nil {
 		return err
 	}

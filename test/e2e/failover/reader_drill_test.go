@@ -1,0 +1,248 @@
+package failover
+
+import (
+	"context"
+	"database/sql"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/test/e2e/fixture"
+)
+
+var readerFaults = flag.Int("reader-faults", 0, "run TestReadersResume with this many faults")
+
+// readerDrill is a cluster with external readers of its binary log.
+type readerDrill struct {
+	c        *drill.Cluster
+	rand     *rand.Rand
+	replicas [2]*externalReplica // the first resumes by GTID, the second by file and position
+	mirrors  []*mirror
+}
+
+// TestReadersResume moves real readers between all ports while followers lag, masters are switched
+// and nodes are killed. In the end, each reader must have the rows of the tables. Odd seeds compress
+// transactions.
+func TestReadersResume(t *testing.T) {
+	if *readerFaults == 0 {
+		testenv.RunBy(t, "reader-drill")
+	}
+	seed := testenv.Seed(t, 1)
+	ctx := fixture.Timeout(t, time.Duration(5+*readerFaults)*time.Minute)
+	d := &readerDrill{c: fixture.Start(t, drill.Options{}), rand: rand.New(rand.NewPCG(seed, 0))}
+	d.start(t, ctx, seed%2 == 1)
+	identity := watchIdentity(t, ctx, d.c)
+	stop := writeRows(t, ctx, d.c, seed)
+	faults := []drill.Fault{lagFollowers, drill.Switchover, drill.KillMaster, d.killFollower(), drill.Switchover, drill.KillMasterServer, drill.KillAll}
+	for i := range *readerFaults {
+		if i%len(faults) == 0 {
+			d.rand.Shuffle(len(faults), func(a, b int) { faults[a], faults[b] = faults[b], faults[a] })
+		}
+		f := faults[i%len(faults)]
+		t.Log(f.Name)
+		if f.Name == drill.Switchover.Name {
+			identity(func() { fixture.InjectAndHeal(t, ctx, d.c, f) })
+		} else {
+			fixture.InjectAndHeal(t, ctx, d.c, f)
+		}
+		fixture.NoError(t, d.c.WaitServing(ctx))
+		d.move(t)
+	}
+	d.listsWholeFiles(t, ctx)
+	stop()
+	fixture.NoError(t, d.c.WaitHealthy(ctx))
+	fixture.NoError(t, d.c.Exec(ctx, "INSERT INTO shop.parent VALUES (-1, 0, 'last')"))
+	for _, o := range d.replicas {
+		o.verify(t)
+	}
+	for _, m := range d.mirrors {
+		m.verify(t, ctx, d.c, mysqltest.Engine(t).Version.AtLeast(9, 6))
+	}
+}
+
+// start creates the tables and starts the readers.
+func (d *readerDrill) start(t *testing.T, ctx context.Context, compress bool) {
+	for i := range d.replicas {
+		d.replicas[i] = newExternalReplica(t, d.c, d.c.Nodes[i].RO)
+	}
+	fixture.NoError(t, d.c.Exec(ctx, "CREATE DATABASE shop", "CREATE TABLE shop.parent (id INT PRIMARY KEY, n INT, note MEDIUMTEXT)",
+		"CREATE TABLE shop.child (id INT PRIMARY KEY, parent INT, note MEDIUMTEXT,"+
+			" FOREIGN KEY (parent) REFERENCES shop.parent (id) ON UPDATE CASCADE ON DELETE CASCADE)",
+		"GRANT SELECT ON shop.* TO outside", fmt.Sprint("SET GLOBAL binlog_transaction_compression = ", compress)))
+	fixture.NoError(t, d.c.WaitHealthy(ctx))
+	status := strings.Split(strings.TrimSpace(fixture.MySQLClient(t, ctx, d.c, d.c.Nodes[0].RW, "SHOW BINARY LOG STATUS")), "\t")
+	positions := []string{strings.ReplaceAll(status[4], `\n`, "")}
+	if !compress { // canal has no position for a compressed transaction
+		positions = append(positions, status[0]+"@"+status[1])
+	}
+	program := buildCanal(t, ctx)
+	for _, at := range positions {
+		d.mirrors = append(d.mirrors, startMirror(t, ctx, program, at, ports(d.c), d.rand.Uint64()))
+	}
+}
+
+func ports(c *drill.Cluster) (all []string) {
+	for _, n := range c.Nodes {
+		all = append(all, n.RW, n.RO)
+	}
+	return all
+}
+
+// move interrupts some of the readers, which then resume at another port.
+func (d *readerDrill) move(t *testing.T) {
+	all := ports(d.c)
+	for i, o := range d.replicas {
+		if s := o.status(t); s["Replica_IO_Running"] == "No" || s["Replica_SQL_Running"] == "No" {
+			t.Fatalf("replica %d has stopped: %v", i, s)
+		}
+		if d.rand.IntN(3) == 0 {
+			continue
+		}
+		o.Exec(t, "STOP REPLICA")
+		at := "SOURCE_AUTO_POSITION=1"
+		if s := o.status(t); i == 1 && s["Relay_Source_Log_File"] != "" {
+			at = fmt.Sprintf("SOURCE_AUTO_POSITION=0, SOURCE_LOG_FILE='%s', SOURCE_LOG_POS=%s", s["Relay_Source_Log_File"], s["Exec_Source_Log_Pos"])
+		}
+		o.follow(t, all[d.rand.IntN(len(all))], at)
+	}
+	for _, m := range d.mirrors {
+		if d.rand.IntN(3) > 0 {
+			m.interrupt()
+		}
+	}
+}
+
+// lagFollowers keeps all followers from applying transactions for three seconds.
+var lagFollowers = drill.Fault{Name: "let the followers lag", Inject: func(ctx context.Context, c *drill.Cluster, m *drill.Node) error {
+	return fixture.ForOtherNodes(c, m, func(n *drill.Node) error {
+		db, err := c.Open(n.RO, "shop")
+		if err != nil {
+			return err
+		}
+		defer db.Close()
+		db.SetMaxOpenConns(1)
+		return table.Exec(ctx, db, "LOCK TABLES parent READ", "DO SLEEP(3)")
+	})
+}}
+
+func (d *readerDrill) killFollower() drill.Fault {
+	return drill.Fault{Name: "kill a follower", Inject: func(_ context.Context, c *drill.Cluster, m *drill.Node) error {
+		n := fixture.OtherNode(c, m, c.Nodes[d.rand.IntN(len(c.Nodes))])
+		if err := n.KillAll(); err != nil {
+			return err
+		}
+		return n.Start()
+	}}
+}
+
+// listsWholeFiles adds a member, whose log begins within a file. The cluster must then start a
+// file that this member can serve from its beginning, and the readers must continue in that file.
+func (d *readerDrill) listsWholeFiles(t *testing.T, ctx context.Context) {
+	n := fixture.JoinNode(t, d.c, 4, "1 voter, 2 voter, 3 voter, 4 voter")
+	db := fixture.OpenAs(t, n.RO, "outside", "secret-1")
+	fixture.NoError(t, d.c.WaitServing(ctx))
+	testenv.EventuallyNil(t, "the first listed file has its beginning", func() error {
+		var file string
+		if err := db.QueryRowContext(ctx, "SHOW BINARY LOGS").Scan(&file, new(int), new(string)); err != nil {
+			return err
+		}
+		return table.Exec(ctx, db, "SHOW BINLOG EVENTS IN '"+file+"' LIMIT 1")
+	})
+}
+
+// watchIdentity returns a function that runs a switchover. Statements that were prepared before it
+// must return the same server ID and UUID afterward, on every node.
+func watchIdentity(t *testing.T, ctx context.Context, c *drill.Cluster) func(switchover func()) {
+	var first string
+	check := func(s *sql.Stmt) {
+		var identity string
+		fixture.NoError(t, s.QueryRowContext(ctx).Scan(&identity))
+		if first == "" {
+			first = identity
+		}
+		if identity != first {
+			t.Errorf("the server is %s, and was %s", identity, first)
+		}
+	}
+	return func(switchover func()) {
+		var statements []*sql.Stmt
+		for _, n := range c.Nodes {
+			conn, err := fixture.OpenAs(t, n.RW, "outside", "secret-1").Conn(ctx)
+			fixture.NoError(t, err)
+			t.Cleanup(func() { _ = conn.Close() })
+			s, err := conn.PrepareContext(ctx, "SELECT CONCAT_WS(' ', @@server_id, @@server_uuid)") //nolint:sqlclosecheck // closed with its connection
+			fixture.NoError(t, err)
+			check(s)
+			statements = append(statements, s)
+		}
+		switchover()
+		for _, s := range statements {
+			check(s)
+		}
+	}
+}
+
+// writeRows changes the tables through every node until stop is called. Errors are ignored, because
+// the readers are compared with the tables.
+func writeRows(t *testing.T, ctx context.Context, c *drill.Cluster, seed uint64) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var writers sync.WaitGroup
+	var succeeded atomic.Int64
+	for i, n := range c.Nodes {
+		db, err := c.Open(n.RW, "shop")
+		fixture.NoError(t, err)
+		db.SetMaxOpenConns(1)
+		r := rand.New(rand.NewPCG(seed, uint64(i+1)))
+		writers.Go(func() {
+			defer db.Close()
+			for range retry.Every(ctx, 50*time.Millisecond) {
+				statements := []string{rowChange(r, i)}
+				if r.IntN(3) == 0 {
+					statements = []string{"BEGIN", statements[0], rowChange(r, i), rowChange(r, i), "COMMIT"}
+				}
+				for _, q := range statements {
+					if _, err := db.ExecContext(context.WithoutCancel(ctx), q); err == nil {
+						succeeded.Add(1)
+					}
+				}
+			}
+		})
+	}
+	stop = sync.OnceFunc(func() {
+		cancel()
+		writers.Wait()
+		t.Logf("%d statements have succeeded", succeeded.Load())
+	})
+	t.Cleanup(stop)
+	return stop
+}
+
+// rowChange returns a statement that changes rows of one writer.
+func rowChange(r *rand.Rand, writer int) string {
+	key := func(n int) int { return writer*1000 + r.IntN(n) }
+	note := fmt.Sprintf("'%d'", r.Uint32())
+	if r.IntN(100) == 0 {
+		note = "REPEAT(" + note + ", 150000)" // the transaction is split into chunks
+	}
+	switch r.IntN(10) {
+	case 0, 1, 2:
+		return fmt.Sprintf("REPLACE INTO parent VALUES (%d, 0, %s)", key(20), note)
+	case 3, 4, 5:
+		return fmt.Sprintf("REPLACE INTO child VALUES (%d, %d, %s)", key(100), key(20), note)
+	case 6:
+		return fmt.Sprintf("UPDATE parent SET id = %d WHERE id = %d", key(20), key(20))
+	case 7:
+		return fmt.Sprintf("DELETE FROM parent WHERE id = %d AND n > 1", key(20))
+	}
+	return fmt.Sprintf("UPDATE parent SET n = n + 1, note = %s WHERE id = %d", note, key(20))
+}
