@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -72,6 +73,9 @@ func renderAudit(w io.Writer, res api.AuditResult) {
 	}
 	for _, d := range res.Diverged {
 		fmt.Fprintf(w, "node %d differed from the master in %s: %s; %s\n", d.Node, strings.Join(d.Tables, ", "), d.Where, d.Outcome())
+	}
+	if slices.ContainsFunc(res.Diverged, func(d api.AuditDivergence) bool { return d.Repaired > 0 || d.Failed != "" }) {
+		fmt.Fprintf(w, "  hint: %s\n", api.RepairHint)
 	}
 }
 

@@ -98,5 +98,8 @@ func renderReaders(w io.Writer, list api.ReaderList) error {
 	for _, why := range list.Incomplete {
 		fmt.Fprintf(w, "incomplete: %s\n", why)
 	}
+	for _, note := range list.Notes {
+		fmt.Fprintf(w, "note: %s\n", singleLine(note))
+	}
 	return nil
 }

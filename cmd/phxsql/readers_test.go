@@ -20,7 +20,7 @@ func (readNode) Readers(context.Context) (api.ReaderList, error) {
 	}}, Kept: []api.KeptReader{
 		{Name: "cdc", Server: 2, Seen: time.Now(), Connected: true, File: "binlog.000007", Position: 1234, Behind: 3 << 20},
 		{Name: "away", Server: 2, Seen: time.Now().Add(-time.Hour), File: "binlog.000001", Position: 4, Lost: true}, {Name: "new"},
-	}, Incomplete: []string{"member 3 is silent"}}, nil
+	}, Incomplete: []string{"member 3 is silent"}, Notes: []string{"cascades are not logged"}}, nil
 }
 
 func (readNode) KeepReader(_ context.Context, req api.ReaderRequest) (api.KeptReader, error) {
@@ -37,7 +37,7 @@ func TestBinlogReaderCommands(t *testing.T) {
 		apiserver.Handle(api.KeepReader, n.KeepReader), apiserver.Handle(api.ForgetReader, n.ForgetReader))
 	for _, c := range []struct{ args, want string }{
 		{"", "2:4711   cdc@%    orders x  binlog.000007:1234  3.0 MiB  1h30m\n"},
-		{"", "incomplete: member 3 is silent\n"},
+		{"", "incomplete: member 3 is silent\nnote: cascades are not logged\n"},
 		{"", "\ncdc           binlog.000007:1234  3.0 MiB  is connected to member 2\n"},
 		{"", "was last seen 1h00m ago; its position has been trimmed from the log\n"},
 		{"", "has not connected yet\n"},

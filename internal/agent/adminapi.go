@@ -39,7 +39,7 @@ func (a *Agent) adminHandlers() []apiserver.Handler {
 		}),
 		apiserver.HandleStream(api.FindChanges, a.changes.FindChanges),
 		apiserver.Handle(api.Undo, a.changes.Undo),
-		apiserver.HandleResource(api.ListReaders, a.readers.Readers),
+		apiserver.HandleResource(api.ListReaders, a.listReaders),
 		apiserver.Handle(api.KeepReader, a.readers.KeepReader),
 		apiserver.Handle(api.ForgetReader, a.readers.ForgetReader),
 

@@ -80,7 +80,7 @@ func (a *Agent) build(ctx context.Context) error {
 	a.changes = undo.NewChanges(undo.ChangesOptions{
 		Self: a.cfg.Node.ID, Journal: a.journal.Journal, Server: a.db,
 		ServerVersion: a.install.Version.Release(), Peers: a.peers, Serves: a.serves, Chosen: a.group.Chosen,
-		SpoolDir: a.cfg.Node.DataDir,
+		SpoolDir: a.cfg.Node.DataDir, Cascades: a.db.Tables.Cascades,
 	})
 	gate, err := a.buildProxy()
 	if err != nil {

@@ -89,6 +89,11 @@ func TestStatementsThatFollowersCannotApplyAreRefused(t *testing.T) {
 				t.Errorf("%q: %s: got %v, want a refusal: %v", c.statements, q, err, want)
 			}
 		}
+		var message string
+		_ = db.QueryRow("SHOW WARNINGS").Scan(new(string), new(int), &message) // there may be no row
+		if want := !c.refused && strings.HasPrefix(c.statements[0], keyed); want != strings.Contains(message, "external replicas stop") {
+			t.Errorf("%q: got the warning %q, want one for readers: %v", c.statements, message, want)
+		}
 		_ = db.Close()
 	}
 

@@ -5,6 +5,9 @@ import (
 	"strings"
 )
 
+// RepairHint says what a repair means for external replicas.
+const RepairHint = "a repair is not in the binary log, so compare these tables on external replicas too"
+
 // Outcome describes how a difference was resolved, or why it was not.
 func (d AuditDivergence) Outcome() string {
 	switch {

@@ -89,4 +89,6 @@ type ReaderList struct {
 	Kept []KeptReader `json:"kept"`
 	// Incomplete describes the members whose readers are not known, with the reasons.
 	Incomplete []string `json:"silent,omitempty"`
+	// Notes describe changes that readers do not receive.
+	Notes []string `json:"notes,omitempty"`
 }

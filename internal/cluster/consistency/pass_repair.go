@@ -298,6 +298,7 @@ func (p *pass) recordVerdict(v *Verdict, e *events.Audit) {
 	if v.Outvoted {
 		ev.Reason += "; the followers agreed with each other, but DDL explains the difference or an operator has accepted the master's rows"
 	}
+	ev.Reason += "; " + api.RepairHint
 	log("rows differ", telemetry.KeyMember, uint64(v.Node), telemetry.KeyReason, ev.Reason, telemetry.KeyHint, hint)
 	p.a.o.Record(ev)
 	p.res.Diverged = append(p.res.Diverged, api.AuditDivergence{Node: v.Node, Tables: e.Differ, Where: string(e.Range),

@@ -44,7 +44,11 @@ func (s Session) CheckDefinitions(text string) (reason string, err error) {
 			continue
 		}
 		for _, found := range c.cycles() {
-			if c.err == nil && !slices.ContainsFunc(known, func(k cycle) bool { return k.trigger.name == found.trigger.name }) {
+			switch {
+			case c.err != nil, slices.ContainsFunc(known, found.within):
+			case found.corrected:
+				s.warnOfReaders(fmt.Sprint("the trigger ", found.trigger.name), found)
+			default:
 				return found.String(), nil
 			}
 		}
@@ -61,6 +65,26 @@ func (t trigger) runsEarly() bool { return t.before && t.event != inserts }
 type cycle struct {
 	trigger trigger
 	parent  name
+	// corrected is set if followers can apply the changes, because package rowevent corrects the
+	// events for them. Readers of the binary log get the events as they were logged.
+	corrected bool
+}
+
+// within reports whether a known cycle of the same trigger is at least as harmful as c.
+func (c cycle) within(known cycle) bool {
+	return known.trigger.name == c.trigger.name && (c.corrected || !known.corrected)
+}
+
+// warnOfReaders warns of a corrected cycle. The subject is the trigger or the statement.
+func (s Session) warnOfReaders(subject string, c cycle) {
+	result := "receive its deletion twice"
+	if c.trigger.event == updates {
+		result = "receive it with the old value of the foreign key"
+	}
+	if s.Warn != nil {
+		s.Warn(fmt.Sprintf("phxsql: if %s changes a row of %s also through the foreign key to %s, external replicas stop, and other readers of the binary log %s",
+			subject, c.trigger.table, c.parent, result))
+	}
 }
 
 func (c cycle) String() string {
@@ -82,7 +106,8 @@ func (c *catalog) cycles() (found []cycle) {
 }
 
 // follow traces the changes that a trigger causes. It returns a cycle if these changes lead back to
-// the trigger's own table in a way that cannot be replicated. Otherwise it returns nil.
+// the trigger's own table in a way that cannot be replicated, or only with a correction. Otherwise
+// it returns nil.
 func (c *catalog) follow(t trigger) *cycle {
 	w := walk{catalog: c, start: t, run: map[*body]bool{}, cascaded: map[change]bool{}}
 	w.execute(t.body)
@@ -134,8 +159,10 @@ func (w *walk) cascade(ch change) {
 			continue
 		}
 		for _, effect := range k.effects(ch) {
-			if effect.table == w.start.table && w.found == nil && !w.replicates(effect) {
-				w.found = &cycle{w.start, k.parent}
+			if effect.table == w.start.table && (w.found == nil || w.found.corrected) {
+				if replicates := w.replicates(effect); !replicates || effect.event == w.start.event {
+					w.found = &cycle{w.start, k.parent, replicates}
+				}
 			}
 			w.cascade(effect)
 		}

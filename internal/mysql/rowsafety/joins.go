@@ -34,7 +34,11 @@ func (s Session) CheckJoins(text string) (reason string, err error) {
 			return "", c.err
 		}
 		for _, r := range b.tables {
-			if found := c.follow(trigger{table: c.table(r.table), event: b.changes[0].event, body: &body{changes: b.changes}}); found != nil {
+			switch found := c.follow(trigger{table: c.table(r.table), event: b.changes[0].event, body: &body{changes: b.changes}}); {
+			case found == nil:
+			case found.corrected:
+				s.warnOfReaders("the statement", *found)
+			default:
 				return fmt.Sprintf("the statement would change %s both directly and through its foreign key to %s, which followers cannot replicate; "+
 					"change the tables in separate statements, or leave %[1]s to the foreign key", found.trigger.table, found.parent), nil
 			}

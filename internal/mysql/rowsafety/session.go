@@ -14,6 +14,9 @@ type Session struct {
 	// Query runs a query in the session and returns its rows, with "" for NULL. A server error is
 	// returned as a *wire.Error.
 	Query func(text string) ([][]string, error)
+	// Warn, if set, receives warnings about statements that followers apply correctly, but readers of
+	// the binary log do not.
+	Warn func(text string)
 	// Dynamic is set if the text calls a routine with dynamic SQL, which may execute its arguments.
 	Dynamic bool
 }

@@ -37,3 +37,29 @@ func (t *Tables) Generated(ctx context.Context, schema, name string) (string, er
 	}
 	return "", nil
 }
+
+// Cascades returns the child tables to which the foreign keys of each parent table cascade a change.
+// The names have the form schema.table.
+func (t *Tables) Cascades(ctx context.Context) (children map[string][]string, err error) {
+	return t.cascades(ctx, "TRUE")
+}
+
+// UnloggedCascades is like Cascades, but returns nothing if the server logs the rows that cascades
+// change.
+func (t *Tables) UnloggedCascades(ctx context.Context) (children map[string][]string, err error) {
+	return t.cascades(ctx, "TRUE /*!90600 AND @@GLOBAL.innodb_native_foreign_keys */")
+}
+
+func (t *Tables) cascades(ctx context.Context, condition string) (map[string][]string, error) {
+	keys, err := collectRows(ctx, t.db, "SELECT DISTINCT CONCAT(unique_constraint_schema, '.', referenced_table_name), CONCAT(constraint_schema, '.', table_name)"+
+		" FROM information_schema.referential_constraints WHERE (update_rule IN ('CASCADE', 'SET NULL') OR delete_rule IN ('CASCADE', 'SET NULL')) AND "+
+		condition+" ORDER BY 1, 2", nil, func(k *[2]string) []any { return []any{&k[0], &k[1]} })
+	if err != nil {
+		return nil, fmt.Errorf("list foreign keys: %w", err)
+	}
+	children := map[string][]string{}
+	for _, k := range keys {
+		children[k[0]] = append(children[k[0]], k[1])
+	}
+	return children, nil
+}

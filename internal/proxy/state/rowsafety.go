@@ -23,7 +23,7 @@ func (c *Command) checkRowSafety(server server) error {
 		return nil
 	}
 	in := inspection{session: c.session, server: server}
-	s := rowsafety.Session{Schema: c.Schema, Mode: c.Mode, Query: in.query}
+	s := rowsafety.Session{Schema: c.Schema, Mode: c.Mode, Query: in.query, Warn: c.addNotice}
 	reason, err := s.CheckDefinitions(c.Text)
 	if changes && reason == "" && err == nil {
 		reason, err = s.CheckChanges(c.Text)
@@ -41,6 +41,13 @@ func (c *Command) checkRowSafety(server server) error {
 		return &wire.Error{Code: codeNotSupported, State: "42000", Message: "phxsql: " + reason}
 	}
 	return nil
+}
+
+// addNotice adds a warning to the command's response, unless it is already there.
+func (c *Command) addNotice(text string) {
+	if !slices.Contains(c.notices, text) {
+		c.notices = append(slices.Clip(c.notices), text)
+	}
 }
 
 // inspection runs the proxy's own queries in a session, before a client's command. These queries

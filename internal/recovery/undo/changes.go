@@ -22,6 +22,9 @@ type ChangesOptions struct {
 	Server        Server
 	ServerVersion string
 	Peers         *peers.Peers
+	// Cascades, if set, returns the child tables to which foreign keys cascade the changes of each
+	// parent table.
+	Cascades func(ctx context.Context) (map[string][]string, error)
 	// SpoolDir is the directory for the temporary file of an undo.
 	SpoolDir string
 	// Serves reports whether this node is the master. Chosen returns the latest log instance that

@@ -18,6 +18,9 @@ func (r *Changes) FindChanges(ctx context.Context, q api.LogQuery, f func(api.Lo
 		return err
 	}
 	query := rowsearch.Query{From: q.From, To: q.To, GTIDs: set, Tables: q.Tables}
+	if r.o.Cascades != nil {
+		query.Cascades = func() (map[string][]string, error) { return r.o.Cascades(ctx) }
+	}
 	for _, text := range q.Keys {
 		column, value, ok := strings.Cut(text, "=")
 		if !ok {

@@ -31,6 +31,9 @@ type Query struct {
 	Tables []string
 	// Key lists values that a row must all have, before or after the change.
 	Key []Match
+	// Cascades, if set, returns the child tables to which foreign keys cascade the changes of each
+	// parent table. It is called at most once, at the first change whose cascades were not logged.
+	Cascades func() (children map[string][]string, err error)
 }
 
 // Found is a row change, a statement or a note.
@@ -87,6 +90,7 @@ type search struct {
 	undecided map[string]bool // XA transactions whose rows were reported, but whose commit or rollback has not been reported yet
 	failed    error           // the error that the caller's callback returned
 	noted     map[string]bool
+	children  map[string][]string // the result of Query.Cascades, without the parents that have been noted
 }
 
 func newSearch(q Query, f func(Found) error, trimmed bool) *search {
@@ -223,9 +227,40 @@ func (s *search) selects(schema, text string) bool {
 	return false
 }
 
+// noteCascades reports the selected tables to which a change of the parent table may have cascaded.
+func (s *search) noteCascades(parent string) error {
+	if list := s.q.Cascades; list != nil {
+		var err error
+		s.q.Cascades = nil
+		if s.children, err = list(); err != nil {
+			return s.noteOnce("child tables", unloggedCascades+"; "+err.Error())
+		}
+	}
+	children := s.children[parent]
+	delete(s.children, parent)
+	for _, child := range children {
+		if len(s.q.Tables) == 0 || slices.Contains(s.q.Tables, child) {
+			if err := s.noteOnce(child, unloggedCascades); err != nil {
+				return err
+			}
+		}
+		if err := s.noteCascades(child); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+const unloggedCascades = "MySQL has not logged the changes that foreign keys make"
+
 // Row implements rowevent.Handler.
 func (s *search) Row(raw *rowevent.RawChange) error {
 	name := raw.Table.Schema + "." + raw.Table.Name
+	if raw.UnloggedCascades && raw.Before != nil {
+		if err := s.noteCascades(name); err != nil {
+			return err
+		}
+	}
 	if len(s.q.Tables) > 0 && !slices.Contains(s.q.Tables, name) {
 		if slices.ContainsFunc(s.q.Tables, func(t string) bool { return strings.EqualFold(t, name) }) {
 			return s.noteOnce(name, "--table is case-sensitive")

@@ -74,6 +74,28 @@ func TestTrimmedRangeIsReported(t *testing.T) {
 	}
 }
 
+func TestUnloggedCascadesAreReported(t *testing.T) {
+	var notes []string
+	s := newSearch(Query{Tables: []string{"d.leaf"}, Cascades: func() (map[string][]string, error) {
+		return map[string][]string{"d.parent": {"d.child"}, "d.child": {"d.child", "d.leaf"}}, nil
+	}}, func(f Found) error { notes = append(notes, f.Note); return nil }, false)
+	defer s.decoder.Close()
+	parent, row := &rowevent.Table{Schema: "d", Name: "parent"}, rowevent.Image{{}}
+	for _, c := range []struct {
+		change rowevent.RawChange
+		notes  int
+	}{
+		{rowevent.RawChange{Table: parent, Before: row}, 0},
+		{rowevent.RawChange{Table: parent, After: row, UnloggedCascades: true}, 0},
+		{rowevent.RawChange{Table: parent, Before: row, UnloggedCascades: true}, 1},
+		{rowevent.RawChange{Table: parent, Before: row, UnloggedCascades: true}, 1},
+	} {
+		if err := s.Row(&c.change); err != nil || len(notes) != c.notes || c.notes > 0 && !strings.HasPrefix(notes[0], "rows of d.leaf may be missing") {
+			t.Errorf("after %+v: %q, %v", c.change, notes, err)
+		}
+	}
+}
+
 func TestQueryAcceptsQuotedTableName(t *testing.T) {
 	s := newSearch(Query{Tables: []string{"`my-shop`.`order`"}}, nil, false)
 	defer s.decoder.Close()

@@ -244,7 +244,8 @@ func TestOperatorDecidesWhenMasterDiffersFromBothFollowers(t *testing.T) {
 	}
 
 	outvote(next, 3)
-	if out, _ := c.Run(ctx, "audit", "now", "--accept-master", "shop.items"); strings.Count(out, "its previous rows are in") != 2 {
+	if out, _ := c.Run(ctx, "audit", "now", "--accept-master", "shop.items"); strings.Count(out, "its previous rows are in") != 2 ||
+		!strings.Contains(out, api.RepairHint) {
 		t.Errorf("want two repairs:\n%s", out)
 	}
 	allRead(t, c, ctx, "8001")

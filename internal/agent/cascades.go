@@ -1,0 +1,24 @@
+package agent
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/display"
+)
+
+// listReaders lists the readers of the binary log, and notes the changes that they do not receive.
+func (a *Agent) listReaders(ctx context.Context) (api.ReaderList, error) {
+	list, err := a.readers.Readers(ctx)
+	if err != nil {
+		return list, err
+	}
+	children, _ := a.db.Tables.UnloggedCascades(ctx) // the list is also useful without a running mysqld
+	if tables := slices.Compact(slices.Sorted(slices.Values(slices.Concat(slices.Collect(maps.Values(children))...)))); len(tables) > 0 {
+		list.Notes = append(list.Notes, "foreign keys change rows of "+display.List(tables, 10)+" without logging them. Replicas repeat these changes, but other readers "+
+			"miss them. MySQL logs them from 9.6 on, unless innodb_native_foreign_keys is ON")
+	}
+	return list, nil
+}
