@@ -42,6 +42,7 @@ type dispatcher struct {
 	readLocked bool
 	guard      guardState
 	globals    preparedGlobals
+	bound      boundStatements
 }
 
 // maxIdleBuffer is the largest command buffer that an idle session keeps.
@@ -285,6 +286,9 @@ func (d *dispatcher) showWarnings(payload []byte, rows [][]byte) error {
 
 // Do implements state.Conn.
 func (d *dispatcher) Do(payload []byte) (*protocol.Response, error) {
+	if substitute, record := d.bindable(payload); substitute != nil {
+		return d.roundTrip(substitute, &prepareObserver{record: record})
+	}
 	return d.roundTrip(d.restorable(payload), nil)
 }
 

@@ -56,7 +56,7 @@ type preparedGlobals map[uint32]*statement.Global
 func (d *dispatcher) send(payload []byte, c *state.Command, o protocol.Observer) error {
 	g := d.globalOf(payload, c)
 	if g == nil {
-		return d.forward(payload, o)
+		return d.sendBound(payload, c, o)
 	}
 	allowed, err := d.isAdministrator()
 	switch code := payload[0]; {
@@ -65,7 +65,10 @@ func (d *dispatcher) send(payload []byte, c *state.Command, o protocol.Observer)
 	case !allowed && code != wire.ComStmtExecute && !g.Component: // the server refuses the statement
 		return d.forward(payload, o)
 	case code == wire.ComStmtPrepare && c == nil:
-		return d.forward(d.substitute(code, g), &globalObserver{Observer: o, d: d, global: g})
+		if d.globals == nil {
+			d.globals = preparedGlobals{}
+		}
+		return d.forward(d.substitute(code, g), &prepareObserver{Observer: o, record: func(id uint32) { d.globals[id] = g }})
 	case code == wire.ComStmtPrepare:
 		return d.forward(d.substitute(code, g), o)
 	case code == wire.ComQuery:
@@ -248,29 +251,25 @@ func changesGlobals(c *state.Command) bool {
 	return statement.MayBeGlobal(c.Text) && statement.ParseGlobal(c.Text, c.Mode) != nil
 }
 
-// globalObserver records the ID that the server assigns to the substitute of a prepared statement.
-type globalObserver struct {
+// prepareObserver records the ID that the server assigns to the substitute of a prepared statement.
+type prepareObserver struct {
 	protocol.Observer // can be nil
-	d                 *dispatcher
-	global            *statement.Global
+	record            func(id uint32)
 }
 
 // Result implements protocol.Observer. The response to COM_STMT_PREPARE has no result.
-func (o *globalObserver) Result(*protocol.Result) {}
+func (o *prepareObserver) Result(*protocol.Result) {}
 
 // Prepared implements protocol.Observer.
-func (o *globalObserver) Prepared(id uint32, parameters int, warnings uint16) uint32 {
-	if o.d.globals == nil {
-		o.d.globals = preparedGlobals{}
-	}
-	if o.d.globals[id] = o.global; o.Observer == nil {
+func (o *prepareObserver) Prepared(id uint32, parameters int, warnings uint16) uint32 {
+	if o.record(id); o.Observer == nil {
 		return id
 	}
 	return o.Observer.Prepared(id, parameters, warnings)
 }
 
 // Done implements protocol.Observer.
-func (o *globalObserver) Done(code uint16) {
+func (o *prepareObserver) Done(code uint16) {
 	if o.Observer != nil {
 		o.Observer.Done(code)
 	}

@@ -94,6 +94,8 @@ type Options struct {
 	Evicting func() bool
 	// Interceptor, if set, responds to some commands in place of the local server.
 	Interceptor Interceptor
+	// Binder, if set, supplies values to some prepared statements of the local server.
+	Binder Binder
 	// SetGlobals, if set, handles an administrator's SET GLOBAL in place of the local server.
 	SetGlobals SetGlobals
 	// ProofFor and ProofsOf supply the keys that authenticate forwarded connections. ProofFor

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -21,6 +22,7 @@ type chosen struct {
 	mu      sync.Mutex
 	entries []paxos.Entry
 	changed chan struct{}
+	trimmed atomic.Uint64 // the number of instances that count as trimmed
 	epoch   uint64
 	gno     int64
 	rotated int64 // the last transaction number when the master began its current binary log
@@ -59,7 +61,7 @@ func (l *chosen) Read(i paxos.Instance) (paxos.Entry, error) {
 	return l.entries[i-1], nil
 }
 
-func (l *chosen) First() paxos.Instance { return 1 }
+func (l *chosen) First() paxos.Instance { return 1 + paxos.Instance(l.trimmed.Load()) }
 
 func (l *chosen) add(data []byte) {
 	l.mu.Lock()

@@ -94,22 +94,21 @@ func (s *server) transactions(t *testing.T) (list []entry.Txn, events [][]byte) 
 
 var clusterUUID = gtid.UUID{0xcc}
 
-// front starts a master node, and a second node that forwards clients to the master. It returns the
-// second node's address. The master node uses s as its mysqld and l as its log. The log holds the
+// front starts a master node, and a second node that forwards clients to the master. It returns
+// their addresses. The master node uses s as its mysqld and l as its log. The log holds the
 // transactions of s.
-func front(t *testing.T, s *server, l *binlogserver.Chosen, beats *atomic.Int64) string {
+func front(t *testing.T, s *server, l *binlogserver.Chosen, beats *atomic.Int64) (master, other string) {
 	t.Helper()
 	j := journal.New(l, journal.Base{}, slog.New(slog.DiscardHandler))
 	go func() { _ = j.Follow(t.Context()) }()
-	master := startNode(t, proxy.Local(), proxy.Options{
-		Node: 1, Socket: s.Socket, Key: s.key, Interceptor: aside{binlogserver.New(binlogserver.Options{
-			Journal: j, ServerVersion: mysqltest.Engine(t).Version.Release(), ServerID: 4242, Agent: "phxsql_agent", Logger: slog.New(slog.DiscardHandler),
-			ServerUUID: func() gtid.UUID { return clusterUUID },
-			Executed:   func(context.Context) (*gtid.Set, error) { return j.Executed(), nil },
-			CaughtUp:   func() (paxos.Instance, bool) { return l.Chosen(), true },
-		}), beats},
+	readers := binlogserver.New(binlogserver.Options{
+		Journal: j, ServerVersion: mysqltest.Engine(t).Version.Release(), ServerID: 4242, Agent: "phxsql_agent", Logger: slog.New(slog.DiscardHandler),
+		ServerUUID: func() gtid.UUID { return clusterUUID },
+		Executed:   func(context.Context) (*gtid.Set, error) { return j.Executed(), nil },
+		CaughtUp:   func() (paxos.Instance, bool) { return l.Chosen(), true },
 	})
-	return startNode(t, proxy.Remote(master), proxy.Options{Socket: s.Socket, Node: 2})
+	master = startNode(t, proxy.Local(), proxy.Options{Node: 1, Socket: s.Socket, Key: s.key, Interceptor: aside{readers, beats}, Binder: readers})
+	return master, startNode(t, proxy.Remote(master), proxy.Options{Socket: s.Socket, Node: 2})
 }
 
 // startNode serves a client port with the given route.
@@ -170,6 +169,12 @@ func awaitHeartbeats(t *testing.T, beats *atomic.Int64, n int64) {
 // resultOf returns the column names and the rows of a query, a line for each.
 func resultOf(t *testing.T, db *sql.DB, query string, prepared bool) string {
 	t.Helper()
+	return resultAfter(t, db, "DO 0", query, prepared)
+}
+
+// resultAfter is like resultOf, but executes another statement just before the query.
+func resultAfter(t *testing.T, db *sql.DB, before, query string, prepared bool) string {
+	t.Helper()
 	run := func() (*sql.Rows, error) { return db.QueryContext(t.Context(), query) }
 	if prepared {
 		stmt, err := db.PrepareContext(t.Context(), query)
@@ -178,6 +183,9 @@ func resultOf(t *testing.T, db *sql.DB, query string, prepared bool) string {
 		}
 		defer stmt.Close()
 		run = func() (*sql.Rows, error) { return stmt.QueryContext(t.Context()) }
+	}
+	if _, err := db.ExecContext(t.Context(), before); err != nil {
+		t.Fatalf("%s: %v", before, err)
 	}
 	rows, err := run()
 	if err != nil {
@@ -205,20 +213,24 @@ func resultOf(t *testing.T, db *sql.DB, query string, prepared bool) string {
 	return text
 }
 
+// openSession returns a pool with one session.
+func openSession(t *testing.T, user, addr string) *sql.DB {
+	db, err := sql.Open("mysql", user+":secret-1@tcp("+addr+")/")
+	if err != nil {
+		t.Fatal(err)
+	}
+	db.SetMaxOpenConns(1)
+	t.Cleanup(func() { db.Close() })
+	return db
+}
+
+// purged is in the gtid_purged of mysqld, and not in that of the cluster.
+const purged = "dd000000-0000-0000-0000-000000000000:1"
+
 // logVariables checks that each spelling returns the cluster's values, under the column names and in
 // the order that the server itself uses.
 func logVariables(t *testing.T, source *server, addr string) {
-	const purged = "dd000000-0000-0000-0000-000000000000:1"
-	source.Exec(t, "SET sql_log_bin = 0; CREATE USER plain@localhost IDENTIFIED BY 'secret-1'; SET sql_log_bin = 1; SET GLOBAL gtid_purged = '+"+purged+"'")
-	open := func(user string) *sql.DB {
-		db, err := sql.Open("mysql", user+":secret-1@tcp("+addr+")/")
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { db.Close() })
-		return db
-	}
-	reader, plain := open("reader"), open("plain")
+	reader, plain := openSession(t, "reader", addr), openSession(t, "plain", addr)
 	var own string
 	if err := source.DB.QueryRow("SELECT @@server_uuid").Scan(&own); err != nil {
 		t.Fatal(err)
@@ -243,8 +255,68 @@ func logVariables(t *testing.T, source *server, addr string) {
 			}
 		}
 	}
-	if got := resultOf(t, plain, "SELECT @@server_id id, @@gtid_purged p", false); got != "id|p\n1||\n" {
-		t.Errorf("an account that may not read the log gets %q", got)
+	for _, prepared := range []bool{false, true} {
+		if got := resultOf(t, plain, "SELECT @@server_id id, @@gtid_purged p", prepared); got != "id|p\n1||\n" {
+			t.Errorf("prepared %v: an account that may not read the log gets %q", prepared, got)
+		}
+	}
+}
+
+// earlierResults checks that a query about the log's variables sees the results of the statement
+// before it.
+func earlierResults(t *testing.T, addr string) {
+	db := openSession(t, "reader", addr)
+	for _, variable := range []string{"@@server_id", "@@gtid_purged"} {
+		for _, before := range []string{"SELECT 1 UNION SELECT 1 / 0 UNION SELECT 3", "INSERT IGNORE INTO d.scratch VALUES (1), ('x'), (3)"} {
+			for _, prepared := range []bool{false, true} {
+				var got [2]string
+				for i, first := range []string{variable, "@@version"} {
+					got[i] = resultAfter(t, db, before, "SELECT "+first+" IS NULL v, ROW_COUNT(), found_rows( ), @@SESSION.warning_count, @@error_count", prepared)
+				}
+				if got[0] != got[1] {
+					t.Errorf("%s after %s, prepared %v:\n%swant\n%s", variable, before, prepared, got[0], got[1])
+				}
+			}
+		}
+	}
+}
+
+// preparedVariables checks that each execution of a prepared statement returns the current values.
+func preparedVariables(t *testing.T, l *binlogserver.Chosen, addresses ...string) {
+	var checks []func(want string)
+	for _, addr := range addresses {
+		db := openSession(t, "plain", addr)
+		for _, query := range []string{
+			"SELECT ?, CONCAT(@@gtid_purged, @@server_id)", "SHOW GLOBAL VARIABLES WHERE Variable_name = ?",
+		} {
+			stmt, err := db.PrepareContext(t.Context(), query)
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { stmt.Close() })
+			checks = append(checks, func(want string) {
+				var got string
+				if strings.HasPrefix(query, "SELECT") {
+					want += "1"
+				}
+				if err := stmt.QueryRowContext(t.Context(), "gtid_purged").Scan(new(string), &got); err != nil || got != want {
+					t.Errorf("%s at %s: got %q, %v, want %q", query, addr, got, err, want)
+				}
+			})
+		}
+	}
+	text := openSession(t, "plain", addresses[0])
+	for _, trims := range []bool{false, true} {
+		if trims {
+			l.TrimAll()
+		}
+		var want string
+		if err := text.QueryRowContext(t.Context(), "SELECT @@gtid_purged").Scan(&want); err != nil || trims == (want == "") {
+			t.Fatalf("trimmed: %v, purged: %q, %v", trims, want, err)
+		}
+		for _, check := range checks {
+			check(want)
+		}
 	}
 }
 
@@ -279,7 +351,7 @@ func TestMySQLReplicaAndMysqlbinlogReadClusterLog(t *testing.T) {
 	n := len(list) - 5
 	commit(0, n)
 	var beats atomic.Int64
-	addr := front(t, source, l, &beats)
+	master, addr := front(t, source, l, &beats)
 	host, port, _ := strings.Cut(addr, ":")
 
 	t.Run("a MySQL replica", func(t *testing.T) {
@@ -313,7 +385,14 @@ func TestMySQLReplicaAndMysqlbinlogReadClusterLog(t *testing.T) {
 			t.Errorf("the replica has\n%swant\n%s", here, there)
 		}
 	})
-	t.Run("variables", func(t *testing.T) { logVariables(t, source, addr) })
+	source.Exec(t, "SET sql_log_bin = 0; CREATE USER plain@localhost IDENTIFIED BY 'secret-1'; CREATE TABLE d.scratch (a INT);"+
+		" GRANT INSERT ON d.scratch TO reader@localhost; SET sql_log_bin = 1; SET GLOBAL gtid_purged = '+"+purged+"'")
+	t.Run("variables", func(t *testing.T) {
+		for _, at := range []string{master, addr} {
+			logVariables(t, source, at)
+			earlierResults(t, at)
+		}
+	})
 	t.Run("mysqlbinlog", func(t *testing.T) {
 		dir := t.TempDir()
 		cmd := mysqltest.Engine(t).Command(t.Context(), "mysqlbinlog", "--no-defaults", "--host="+host, "--port="+port, "--user=reader",
@@ -336,4 +415,5 @@ func TestMySQLReplicaAndMysqlbinlogReadClusterLog(t *testing.T) {
 			}
 		}
 	})
+	t.Run("prepared variables", func(t *testing.T) { preparedVariables(t, l, master, addr) }) // runs last, because it trims the log
 }

@@ -120,7 +120,7 @@ func (s *Server) Takes(command byte, argument []byte) bool {
 			return false
 		}
 		text := string(argument)
-		return s.takesStatement(parseStatement(text), command) || mayQueryVariables(text)
+		return s.takesStatement(parseStatement(text), command) || command == wire.ComQuery && mayQueryVariables(text)
 	}
 	return false
 }
@@ -184,8 +184,20 @@ func (s *Server) answer(ctx context.Context, x Session, command byte, argument [
 }
 
 // mayRead asks the server whether the session may read the binary log.
-func mayRead(x Session) error {
-	_, grants, err := x.Query("SHOW GRANTS")
+func mayRead(x Session) error { return queryOf(x).mayRead() }
+
+// query runs a statement in a client's session, and returns its rows.
+type query func(sql string) (rows [][][]byte, err error)
+
+func queryOf(x Session) query {
+	return func(sql string) ([][][]byte, error) {
+		_, rows, err := x.Query(sql)
+		return rows, err
+	}
+}
+
+func (run query) mayRead() error {
+	grants, err := run("SHOW GRANTS")
 	if err != nil {
 		return err
 	}

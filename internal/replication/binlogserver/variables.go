@@ -1,6 +1,7 @@
 package binlogserver
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path"
@@ -15,37 +16,137 @@ import (
 // its own log, so the queries of clients are edited to return those of the cluster's log.
 var logVariables = []string{"gtid_purged", "log_replica_updates", "log_slave_updates", "server_id", "server_uuid"}
 
-// value is the value of a system variable.
-type value struct {
-	expression string // replaces @@name
-	shown      string // as SHOW VARIABLES displays it
-}
+// earlierResults are the expressions that return something about the previous statement. If the
+// node runs its own statements before a query, it must first read them on behalf of that query.
+var earlierResults = []string{"row_count()", "found_rows()", "@@warning_count", "@@error_count"}
 
-func textValue(text string) value { return value{"(_utf8mb4" + sqltext.Text(text) + ")", text} }
+// values holds values as text, by their name in logVariables or earlierResults.
+type values map[string]string
 
-// variables lets mysqld execute a query about logVariables, with the cluster's values in place of
-// its own. Only an account that may read the log gets the cluster's server ID and UUID. Other
-// accounts have no position to keep, and can still tell the members apart.
-func (s *Server) variables(x Session, text string) error {
-	q := parseVariableQuery(text)
-	on := value{"(1)", "ON"}
-	values := map[string]value{"log_replica_updates": on, "log_slave_updates": on}
-	if q.asks("gtid_purged") {
-		values["gtid_purged"] = textValue(s.o.Journal.Binlog().Purged.String())
-	}
-	if q.asks("server_id") || q.asks("server_uuid") {
-		err := mayRead(x)
-		switch refused, ok := errors.AsType[*wire.Error](err); {
-		case err == nil:
-			values["server_id"] = value{fmt.Sprintf("CAST(%d AS UNSIGNED)", s.o.ServerID), fmt.Sprint(s.o.ServerID)}
-			values["server_uuid"] = textValue(s.o.ServerUUID().String())
-		case !ok || refused.Code != codeDenied:
-			return err
+// valuesFor returns the values that a query needs. Only an account that may read the log gets the
+// cluster's server ID and UUID. Other accounts have no position to keep, and can still tell the
+// members apart. The parameter binds is true if the caller runs another statement before the query.
+func (s *Server) valuesFor(run query, q variableQuery, binds bool) (values, error) {
+	v, identifies := values{}, q.asks("server_id") || q.asks("server_uuid")
+	if len(q.earlier) > 0 && (identifies || binds) {
+		rows, err := run("SELECT CAST(" + strings.Join(earlierResults, " AS BINARY), CAST(") + " AS BINARY) LIMIT 1")
+		if err != nil {
+			return nil, err
+		}
+		if len(rows) != 1 || len(rows[0]) != len(earlierResults) {
+			return nil, errors.New("query the results of the previous statement: unexpected result")
+		}
+		for i, name := range earlierResults {
+			v[name] = string(rows[0][i])
 		}
 	}
-	x.Forward(q.with(values))
-	return nil
+	if q.asks("gtid_purged") {
+		v["gtid_purged"] = s.o.Journal.Binlog().Purged.String()
+	}
+	if identifies {
+		err := run.mayRead()
+		switch refused, ok := errors.AsType[*wire.Error](err); {
+		case err == nil:
+			v["server_id"], v["server_uuid"] = fmt.Sprint(s.o.ServerID), s.o.ServerUUID().String()
+		case !ok || refused.Code != codeDenied:
+			return nil, err
+		}
+	}
+	return v, nil
 }
+
+// literal returns a value as a string literal, or "" if there is no value.
+func (v values) literal(name string) string {
+	if text, ok := v[name]; ok {
+		return "_utf8mb4" + sqltext.Text(text)
+	}
+	return ""
+}
+
+// variables lets mysqld execute a query about logVariables, with the cluster's values in place of
+// its own.
+func (s *Server) variables(x Session, text string) error {
+	q := parseVariableQuery(text)
+	v, err := s.valuesFor(queryOf(x), q, false)
+	if err == nil {
+		x.Forward(q.with(func(name, _ string) string { return v.literal(name) }))
+	}
+	return err
+}
+
+// Substitute returns the text to prepare in place of a query about logVariables, or "" for any other
+// text. The substitute reads the values from user variables, which Bind sets.
+func (s *Server) Substitute(text []byte) string {
+	if !mayBeStatement(text) {
+		return ""
+	}
+	q := parseVariableQuery(string(text))
+	if len(q.names) == 0 {
+		return ""
+	}
+	return q.with(func(name, own string) string {
+		if strings.HasPrefix(name, "@@") { // in a prepared statement, MySQL does not count the previous statement's conditions
+			return ""
+		}
+		return "IFNULL(CONVERT(" + userVariable(name) + " USING ascii), CONVERT(" + own + " USING ascii))" // ASCII is comparable in any collation
+	})
+}
+
+// Bind sets the user variables for one execution of the substitute of a text.
+func (s *Server) Bind(text string, run func(sql string) (rows [][][]byte, err error)) error {
+	q := parseVariableQuery(text)
+	v, err := s.valuesFor(run, q, true)
+	if err != nil {
+		return err
+	}
+	var assignments []string
+	for _, name := range slices.Concat(logVariables, earlierResults) {
+		if literal := v.literal(name); literal != "" || q.asks(name) && !isAlwaysOn(name) {
+			assignments = append(assignments, userVariable(name)+" = "+cmp.Or(literal, "NULL"))
+		}
+	}
+	if len(assignments) > 0 {
+		_, err = run("SET " + strings.Join(assignments, ", "))
+	}
+	return err
+}
+
+func userVariable(name string) string { return "@phxsql_" + strings.Trim(name, "@()") }
+
+// source returns a string expression for one of logVariables or earlierResults, or "" if mysqld's
+// own value applies. The parameter own is an expression for mysqld's value.
+type source func(name, own string) string
+
+// typed returns the expression that replaces a reference, or "" to keep the reference.
+func (from source) typed(name string) string {
+	if isAlwaysOn(name) {
+		return "(1)"
+	}
+	own := name
+	if slices.Contains(logVariables, name) {
+		own = "@@GLOBAL." + name
+	}
+	switch text := from(name, own); {
+	case text == "":
+		return ""
+	case name == "gtid_purged", name == "server_uuid":
+		return "(" + text + ")"
+	case strings.HasSuffix(name, "()"):
+		return "CAST(" + text + " AS SIGNED)"
+	default:
+		return "CAST(" + text + " AS UNSIGNED)"
+	}
+}
+
+// shown returns the expression for the value in SHOW VARIABLES, or "" to keep the value.
+func (from source) shown(name string) string {
+	if isAlwaysOn(name) {
+		return "_utf8mb4'ON'"
+	}
+	return from(name, "VARIABLE_VALUE")
+}
+
+func isAlwaysOn(name string) bool { return strings.HasSuffix(name, "_updates") }
 
 // mayQueryVariables reports whether a text that begins with the given prefix may query any of
 // logVariables.
@@ -64,7 +165,8 @@ func mayQueryVariables(prefix string) bool {
 type variableQuery struct {
 	text       string
 	statements []sqltext.Tokens
-	names      []string // those of logVariables that the statements may return
+	names      []string    // those of logVariables that the statements may return
+	earlier    []reference // the references of the first statement to earlierResults
 }
 
 // maxQueryTokens limits the memory for a query. Tokens beyond the limit are not edited.
@@ -80,7 +182,7 @@ func parseVariableQuery(text string) variableQuery {
 		tokens = append(tokens, incomplete)
 	}
 	for _, s := range tokens.Split(";") {
-		if !s.Is(0, "select", "show") {
+		if !s.Is(0, "select", "show") || s.Is(0, "show") && s.Is(1, "warnings", "errors", "count") { // the node's own statements would clear the warnings
 			break
 		}
 		// The session's sql_mode and character set are unknown here. They determine where a token
@@ -94,7 +196,9 @@ func parseVariableQuery(text string) variableQuery {
 			if unclear >= 0 {
 				s = append(s[:unclear:unclear], incomplete)
 			}
-			q.statements = append(q.statements, s)
+			if q.statements = append(q.statements, s); s[0].From == tokens[0].From {
+				q.earlier = earlierReferences(s)
+			}
 			for _, r := range references(s) {
 				q.names = append(q.names, r.name)
 			}
@@ -108,15 +212,17 @@ func parseVariableQuery(text string) variableQuery {
 
 func (q variableQuery) asks(name string) bool { return slices.Contains(q.names, name) }
 
-// with returns the text of a query that has the same columns, but the given values.
-func (q variableQuery) with(values map[string]value) string {
+// with returns the text of a query that has the same columns, but takes its values from a source.
+func (q variableQuery) with(from source) string {
 	e := sqltext.Editor{Text: q.text}
+	earlier := q.earlier
 	for _, s := range q.statements {
 		if head, filter, ok := cutShowVariables(s); ok {
-			editShow(&e, head, filter, values)
+			editShow(&e, head, filter, from)
 		} else {
-			editSelect(&e, s, values)
+			editSelect(&e, s, append(references(s), earlier...), from)
 		}
+		earlier = nil
 	}
 	return e.String()
 }
@@ -152,11 +258,11 @@ func listedBy(filter sqltext.Tokens) []string {
 
 // editShow replaces SHOW VARIABLES with a query of the Performance Schema table from which mysqld
 // answers that statement.
-func editShow(e *sqltext.Editor, head, filter sqltext.Tokens, values map[string]value) {
+func editShow(e *sqltext.Editor, head, filter sqltext.Tokens, from source) {
 	cases := ""
 	for _, name := range listedBy(filter) {
-		if v, ok := values[name]; ok {
-			cases += " WHEN '" + name + "' THEN " + textValue(v.shown).expression
+		if shown := from.shown(name); shown != "" {
+			cases += " WHEN '" + name + "' THEN " + shown
 		}
 	}
 	if cases == "" {
@@ -174,13 +280,13 @@ func editShow(e *sqltext.Editor, head, filter sqltext.Tokens, values map[string]
 	e.Replace(head, query)
 }
 
-// reference is @@name or @@GLOBAL.name for one of logVariables.
+// reference is an expression that reads one of logVariables or earlierResults.
 type reference struct {
 	tokens sqltext.Tokens
 	name   string
 }
 
-// references returns the references in a statement, or in a part of it. A connection ID is used
+// references returns each @@name and @@GLOBAL.name for one of logVariables. A connection ID is used
 // together with the identity of the mysqld that has assigned it, for example to guard a KILL. So
 // beside CONNECTION_ID(), server_id and server_uuid do not count.
 func references(s sqltext.Tokens) (list []reference) {
@@ -198,16 +304,34 @@ func references(s sqltext.Tokens) (list []reference) {
 	return list
 }
 
+// earlierReferences returns the references to earlierResults.
+func earlierReferences(s sqltext.Tokens) (list []reference) {
+	for i := range s {
+		name, end := s[i].Lower()+"()", i+3
+		switch {
+		case s.Is(i, "@@"):
+			at := max(i+1, s.Skip(i, "@@", "session", "."), s.Skip(i, "@@", "local", "."))
+			name, end = "@@"+s.At(at).Lower(), at+1
+		case s[i].Kind != sqltext.Word || !s.Match(i+1, "(", ")") || s.Is(i-1, "."):
+			continue
+		}
+		if slices.Contains(earlierResults, name) {
+			list = append(list, reference{s[i:end], name})
+		}
+	}
+	return list
+}
+
 // maxAlias is the length of the longest column name that mysqld accepts.
 const maxAlias = 255
 
 // editSelect replaces the references in a SELECT statement. A column without an alias is named
 // after its expression, so each edited column gets its original name as an alias.
-func editSelect(e *sqltext.Editor, s sqltext.Tokens, values map[string]value) {
+func editSelect(e *sqltext.Editor, s sqltext.Tokens, list []reference, from source) {
 	var edited []int
-	for _, r := range references(s) {
-		if v, ok := values[r.name]; ok {
-			e.Replace(r.tokens, v.expression)
+	for _, r := range list {
+		if expression := from.typed(r.name); expression != "" {
+			e.Replace(r.tokens, expression)
 			edited = append(edited, r.tokens[0].From)
 		}
 	}
@@ -216,9 +340,9 @@ func editSelect(e *sqltext.Editor, s sqltext.Tokens, values map[string]value) {
 			continue
 		}
 		last := item[len(item)-1]
-		from, to := item[0].From, last.To()
-		if to-from <= maxAlias && slices.ContainsFunc(edited, func(at int) bool { return at >= from && at < to }) {
-			e.InsertAfter(last, "AS "+sqltext.Name(e.Text[from:to]))
+		begin, end := item[0].From, last.To()
+		if end-begin <= maxAlias && slices.ContainsFunc(edited, func(at int) bool { return at >= begin && at < end }) {
+			e.InsertAfter(last, "AS "+sqltext.Name(e.Text[begin:end]))
 		}
 	}
 }
