@@ -38,6 +38,9 @@ ALTER_FLAGS   ?=
 
 BATCH_FAULTS ?= 1000
 
+READER_FAULTS ?= 21
+READER_SEEDS  ?= 1 2 3 4
+
 FAILOVERS        ?= 500
 FOLLOWER_SEED    ?= 1
 FOLLOWER_SERIES  ?=
@@ -203,6 +206,11 @@ alter-drill: ## inject ALTER_FAULTS faults into generated ALTER TABLE statements
 follower-drill: ## FAILOVERS failovers under generated workloads from seed FOLLOWER_SEED on; compares all members
 	PHXSQL_TEST_SEED=$(FOLLOWER_SEED) $(GO_ENV) $(GO) test ./test/e2e/replication -count=1 -v -timeout 6h -run TestFollowersMatchMaster \
 	  -follower-failovers $(FAILOVERS) -engine-series '$(FOLLOWER_SERIES)' -follower-program '$(abspath $(FOLLOWER_PROGRAM))' $(FOLLOWER_FLAGS)
+
+reader-drill: ## replicas and canal resume across READER_FAULTS faults for each of READER_SEEDS; compares their rows
+	for seed in $(READER_SEEDS); do \
+	  PHXSQL_TEST_SEED=$$seed $(GO_ENV) $(GO) test ./test/e2e/failover -count=1 -v -timeout 6h -run TestReadersResume -reader-faults $(READER_FAULTS); \
+	done
 
 batch-drill: ## BATCH_FAULTS faults of a follower that applies batches; checks its rows and GTIDs after each
 	$(LONG) $(GO_ENV) $(GO) test ./internal/replication/relay -count=1 -v -timeout 6h -run TestBatchedApply -batch-faults $(BATCH_FAULTS)
