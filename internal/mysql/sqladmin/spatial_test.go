@@ -42,6 +42,9 @@ func TestHiddenSpatialIndexesBecomeVisibleAgain(t *testing.T) {
 			!replica.Spatial.Hidden() {
 			t.Fatalf("hidden: %+v, %v", record, err)
 		}
+		if got, want := Unhidden(definition(replica)), definition(source); got != want || Unhidden(want) != want {
+			t.Errorf("the definition for a dump:\n%s\nwant\n%s", got, want)
+		}
 		if err := c.show(); err != nil {
 			t.Fatal(err)
 		}

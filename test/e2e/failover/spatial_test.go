@@ -11,6 +11,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
@@ -75,6 +76,33 @@ func spatialIndexWithoutKey(t *testing.T, c *drill.Cluster) {
 	if n := replicationStops(t, c); n > 0 {
 		t.Errorf("replication has stopped %d times", n)
 	}
+	followerShowsHiddenIndex(t, c)
+}
+
+// followerShowsHiddenIndex checks SHOW CREATE TABLE on a follower. Its table is created in the state
+// that a follower's table has for a moment while changes are applied.
+func followerShowsHiddenIndex(t *testing.T, c *drill.Cluster) {
+	ctx := fixture.Timeout(t, time.Minute)
+	if err := c.Exec(ctx, `CREATE TABLE gis.hidden (g POINT NOT NULL SRID 0, SPATIAL (g) INVISIBLE)
+		SECONDARY_ENGINE_ATTRIBUTE = '{"phxsql_hidden_indexes": ["g"], "original": ""}'`); err != nil {
+		t.Fatal(err)
+	}
+	follower := c.Nodes[0]
+	if follower == fixture.Master(t, c, ctx) {
+		follower = c.Nodes[1]
+	}
+	db := fixture.OpenAs(t, follower.RO, c.User, c.Password)
+	defer db.Close()
+	var name, create string
+	show := func() error { return db.QueryRowContext(ctx, "SHOW CREATE TABLE gis.hidden").Scan(&name, &create) }
+	testenv.EventuallyNil(t, "the table on a follower", show)
+	if !strings.Contains(create, "SPATIAL KEY `g` (`g`)\n") || strings.Contains(create, "phxsql") {
+		t.Errorf("a dump from a follower has %s", create)
+	}
+	if err := c.Exec(ctx, "DROP TABLE gis.hidden"); err != nil {
+		t.Fatal(err)
+	}
+	testenv.Eventually(t, "the error for a missing table", func() bool { return wire.HasCode(show(), 1146) })
 }
 
 // TestKeylessTableWithSpatialIndexSurvivesFaults covers tables that have a SPATIAL index but no primary
