@@ -163,6 +163,9 @@ func (t *restoreTable) databaseRestore(io stdio) (*partialRestore, error) {
 		for _, event := range r.Events {
 			summary += fmt.Sprintf("\nevent %q is disabled; start it with ALTER EVENT ... ENABLE", event)
 		}
+		for _, warning := range r.Warnings {
+			summary += "\nwarning: " + warning
+		}
 		return summary, err
 	}}, err
 }

@@ -31,9 +31,11 @@ type DatabaseLoader struct {
 type DatabaseResult struct {
 	Rows                              int64
 	Tables, Triggers, Routines, Views int
-	// Events lists the scheduled events, which are restored in a disabled state. The server
-	// discards an event whose schedule has ended.
+	// Events lists the scheduled events, which are restored in a disabled state.
 	Events []table.Name
+	// Warnings describes the events that the server has discarded, and the rows that violate a
+	// foreign key.
+	Warnings []string
 }
 
 // NewDatabaseLoader returns a loader that uses the given account. It does not connect yet.
@@ -121,7 +123,14 @@ func (l *DatabaseLoader) Copy(ctx context.Context, server *mysqld.Server, from s
 		err = hint.Add(fmt.Errorf("the tables of %s are restored, but these objects are missing:\n%w", l.into, err),
 			"create them manually, or drop the database and repeat the restore")
 	}
-	return d.result(), errors.Join(err, l.cleanUp(ctx, l.remove))
+	res := d.result()
+	if err == nil {
+		err = l.session.Retry(ctx, "examine the restored database", func(*sql.Conn) (err error) {
+			res, err = l.examine(ctx, d.result())
+			return err
+		})
+	}
+	return res, errors.Join(err, l.cleanUp(ctx, l.remove))
 }
 
 func (l *DatabaseLoader) copyTables(ctx context.Context, source *tableSource, d *database, onProgress func(Progress)) error {

@@ -135,6 +135,37 @@ func TestRestoreDatabaseReportsWhyItFails(t *testing.T) {
 			t.Errorf("%s: got %v with %q remaining", c.setup, err, remaining)
 		}
 	}
+	checkWarnings(t, s, conn)
+}
+
+// checkWarnings restores a database with an expired event, rows whose parent in another database is
+// gone, and a foreign key whose parent table is gone.
+func checkWarnings(t *testing.T, s *mysqld.Server, conn *sql.Conn) {
+	t.Helper()
+	run(t, conn, "DROP DATABASE a", "DROP DATABASE b", "CREATE DATABASE a", "CREATE DATABASE crm", "SET GLOBAL event_scheduler = OFF",
+		"CREATE TABLE crm.users (id INT PRIMARY KEY)", "INSERT INTO crm.users VALUES (1)", "SET foreign_key_checks = OFF",
+		`CREATE TABLE a.t (id INT PRIMARY KEY, u INT, g INT, f FLOAT DEFAULT 16777215,
+			FOREIGN KEY (u) REFERENCES crm.users (id), FOREIGN KEY (g) REFERENCES crm.gone (id))`,
+		"INSERT INTO a.t (id, u) VALUES (1, 1), (2, 2), (3, NULL)",
+		"SET timestamp = 1000000000", "CREATE EVENT a.once ON SCHEDULE AT '2002-01-01' DO DO 1", "SET timestamp = DEFAULT",
+		"CREATE EVENT a.daily ON SCHEDULE EVERY 1 DAY DO DO 1")
+	l, err := NewDatabaseLoader(dialer(t, s, 0, 0), "b")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	res, err := l.Copy(t.Context(), s, "a", ignoreProgress)
+	if err != nil || len(res.Events) != 1 || len(res.Warnings) != 3 {
+		t.Fatalf("%+v, %v", res, err)
+	}
+	for _, want := range []string{`"b.once" is not restored`, `1 rows of "b.t" refer to rows that "crm.users" lacks`, `"crm.gone" is not verified`} {
+		if !strings.Contains(strings.Join(res.Warnings, "\n"), want) {
+			t.Errorf("no warning %s in %q", want, res.Warnings)
+		}
+	}
+	if got := queryText(t, conn, "SELECT DEFAULT(f) + 0e0 FROM b.t LIMIT 1"); got != "16777215" && got != "1.6777215e+07" {
+		t.Errorf("the FLOAT default is %s", got)
+	}
 }
 
 // A server starts although the file of a table is missing, as it does without the key of a table.
