@@ -324,6 +324,8 @@ func trialText(t *api.BackupTrial, when func(time.Time) string) string {
 	switch {
 	case t == nil:
 		return "none has been restored on trial yet"
+	case t.Defect == "" && t.Partial:
+		return "restored on trial " + when(t.At) + "; only a part of the rows was compared, and those were right"
 	case t.Defect == "":
 		return "restored on trial " + when(t.At) + ", and all rows were right"
 	case t.LastSuccess.IsZero():

@@ -78,6 +78,10 @@ func renderUndo(w io.Writer, res api.UndoResult, partial bool) error {
 	if n := res.Rows + res.Changed - len(res.Steps); n > 0 {
 		fmt.Fprintf(w, "and %d more\n", n)
 	}
+	for _, name := range res.Recomputed {
+		fmt.Fprintf(w, "warning: the stored generated columns of %s are computed with the server's default settings, "+
+			"and can differ from their original values\n", singleLine(name))
+	}
 	if res.AlreadyReverted != "" {
 		fmt.Fprintln(w, "already reverted: "+singleLine(res.AlreadyReverted))
 	}

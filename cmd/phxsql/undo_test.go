@@ -18,7 +18,11 @@ func (n undoNode) Undo(_ context.Context, req api.UndoRequest) (api.UndoResult, 
 	*n.request = req
 	id := "7"
 	row := []api.LogValue{{Column: "id", Value: &id}}
-	return api.UndoResult{Committed: req.Commit, Rows: 3, Changed: 1, Steps: []api.UndoStep{
+	var recomputed []string
+	if req.Overwrite {
+		recomputed = []string{"shop.orders"}
+	}
+	return api.UndoResult{Committed: req.Commit, Recomputed: recomputed, Rows: 3, Changed: 1, Steps: []api.UndoStep{
 		{Change: api.LogChange{Kind: api.LogDelete, Table: "shop.orders", Before: row}, Changed: "the row has changed since"},
 		{Change: api.LogChange{Kind: api.LogInsert, Table: "shop.orders", After: row}, Done: true},
 	}}, nil
@@ -38,6 +42,7 @@ nothing would be reverted
 	}
 	code, out, errOut = phxsql(t, "", "undo", one, one[:36]+":9-10", "--yes", "--overwrite", "--partial", "--config", cfg)
 	if code != exitDone || !strings.Contains(out, "row changes reverted: 3; skipped because of conflicts: 1") ||
+		!strings.Contains(out, "warning: the stored generated columns of shop.orders") ||
 		!request.Partial || !request.Commit || !request.Overwrite || request.GTIDs != one+","+one[:36]+":9-10" {
 		t.Errorf("exit %d: %s%s, asked %+v", code, out, errOut, request)
 	}

@@ -60,9 +60,10 @@ const ProblemBackupStopped = "backup_stopped"
 type BackupVerification struct {
 	Requested time.Time       `json:"requested"`
 	Ended     time.Time       `json:"ended,omitzero"`
-	Rows      uint64          `json:"rows"`            // number of rows compared
-	Defect    rowdata.Message `json:"wrong,omitempty"` // why the backup cannot be restored
-	Error     rowdata.Message `json:"error,omitempty"` // why the trial was not completed
+	Rows      uint64          `json:"rows"`              // number of rows compared
+	Partial   bool            `json:"partial,omitempty"` // not all rows were compared
+	Defect    rowdata.Message `json:"wrong,omitempty"`   // why the backup cannot be restored
+	Error     rowdata.Message `json:"error,omitempty"`   // why the trial was not completed
 }
 
 // BackupRestorable reports whether the latest backup can be restored: backups are running, the end
@@ -89,6 +90,8 @@ type BackupTrial struct {
 	At time.Time `json:"at"`
 	// LastSuccess is when the last successful trial restore ended; zero if none has succeeded.
 	LastSuccess time.Time `json:"good,omitzero"`
+	// Partial is set if the comparison ended before it covered all rows.
+	Partial bool `json:"partial,omitempty"`
 	// Defect is why the backup cannot be restored; empty if it can.
 	Defect rowdata.Message `json:"wrong,omitempty"`
 }

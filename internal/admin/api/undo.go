@@ -29,6 +29,9 @@ type UndoResult struct {
 	Changed int `json:"changed"`
 	// AlreadyReverted is the set of selected transactions that an earlier undo has reverted.
 	AlreadyReverted string `json:"already_reverted,omitempty"`
+	// Recomputed lists the tables whose stored generated columns may not get their original values
+	// back. That happens only with UndoRequest.Overwrite.
+	Recomputed []string `json:"recomputed,omitempty"`
 	// Steps is a sample of the row changes: the first few that conflict, followed by the first few
 	// that are reverted.
 	Steps []UndoStep `json:"steps"`

@@ -186,6 +186,9 @@ type Event struct {
 	// was seen to accept writes. If LastEpoch is set, the field Took covers the whole outage since
 	// that epoch. Otherwise Took covers only this node's election and promotion.
 	LastEpoch uint64 `json:"last_epoch,omitempty"`
+	// Applied is used in Rebuilt events with CauseDiverged. It is a log position through which the
+	// node had applied everything when its replication stopped, or 0 if that is unknown.
+	Applied paxos.Instance `json:"applied,omitempty"`
 	// LastAlive is used in MasterRestarted events. It is the last time at which the node's previous
 	// process was known to be running.
 	LastAlive time.Time `json:"alive,omitzero"`

@@ -19,10 +19,11 @@ const maxRecorded = 100_000
 // Recording holds the checksums that this member computed during a consistency check. They are used
 // to verify another server that later replays the same log, as in a trial restore.
 type Recording struct {
-	mu     sync.Mutex
-	rounds map[string]recorded
-	chunks int
-	ended  bool
+	mu      sync.Mutex
+	rounds  map[string]recorded
+	chunks  int
+	ended   bool
+	partial bool // the size limit or the timeout was reached
 }
 
 type recorded struct {
@@ -34,7 +35,11 @@ type recorded struct {
 func (r *Recording) add(round *Round, sums []Sum) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.ended || round.Check || round.Repair || len(sums) != len(round.Chunks) || r.chunks+len(sums) > maxRecorded {
+	if r.ended || round.Check || round.Repair || len(sums) != len(round.Chunks) {
+		return
+	}
+	if r.chunks+len(sums) > maxRecorded {
+		r.partial = true
 		return
 	}
 	r.chunks += len(sums)
@@ -46,6 +51,13 @@ func (r *Recording) Left() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return len(r.rounds)
+}
+
+// Partial reports whether the recording ended before it covered all rows.
+func (r *Recording) Partial() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.partial
 }
 
 // ErrDiffered is returned by Record if the consistency check finds that this member's rows differ
@@ -67,6 +79,7 @@ func (a *Auditor) Record(ctx context.Context, timeout time.Duration) (*Recording
 	defer r.mu.Unlock()
 	r.ended = true
 	if limited.Err() != nil && ctx.Err() == nil && len(r.rounds) > 0 {
+		r.partial = true
 		return r, nil
 	}
 	if err != nil {

@@ -15,11 +15,14 @@ func TestRecordedChecksumsExcludeRechecksAndRepairs(t *testing.T) {
 	r.add(&Round{ID: "b", Chunks: chunks, Check: true}, sums)
 	r.add(&Round{ID: "c", Chunks: chunks, Repair: true}, sums)
 	r.add(&Round{ID: "d", Chunks: chunks}, nil)
+	if r.Partial() {
+		t.Error("the recording is partial below its limit")
+	}
 	r.chunks = maxRecorded
 	r.add(&Round{ID: "e", Chunks: chunks}, sums)
 	r.chunks, r.ended = 1, true
 	r.add(&Round{ID: "f", Chunks: chunks}, sums)
-	if _, ok := r.rounds["a"]; !ok || r.Left() != 1 {
+	if _, ok := r.rounds["a"]; !ok || r.Left() != 1 || !r.Partial() {
 		t.Errorf("recorded are %v", r.rounds)
 	}
 }

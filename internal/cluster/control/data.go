@@ -43,6 +43,7 @@ type data struct {
 	accepted     bool           // an operator has chosen this node as the next master; see decide.Rebuild
 	gap          string         // describes a transaction that the server has skipped, or is empty
 	cause        events.Cause   // cause of the rebuild in progress: CauseJoined on a new member, or CauseDiverged if the log could not be applied
+	applied      paxos.Instance // with CauseDiverged, the log position that was applied before the failure; 0 if unknown
 }
 
 // errant records whether the server has errant transactions.
@@ -57,7 +58,8 @@ func (d *data) errant(yes bool, now time.Time) {
 
 // replaced resets the state after the server's data has been replaced.
 func (d *data) replaced() {
-	*d = data{generation: d.generation + 1, unverified: true, fromLog: !d.copied, cloneEnd: d.cloneEnd, peersFirst: d.peersFirst, keep: d.keep, cause: d.cause}
+	*d = data{generation: d.generation + 1, unverified: true, fromLog: !d.copied, cloneEnd: d.cloneEnd, peersFirst: d.peersFirst, keep: d.keep, cause: d.cause,
+		applied: d.applied}
 }
 
 // distrust marks the data of a joining node as unverified.
@@ -82,7 +84,9 @@ func (d *data) follow(read paxos.Instance, a *appliedTracker, near bool) bool {
 }
 
 // verified records that the data has passed verification.
-func (d *data) verified() { d.unverified, d.followed, d.verifyBlocker, d.cause = false, false, "", "" }
+func (d *data) verified() {
+	d.unverified, d.followed, d.verifyBlocker, d.cause, d.applied = false, false, "", "", 0
+}
 
 // refuse records that the data has failed verification and must be replaced.
 func (d *data) refuse(reason string) { d.differs, d.cloneReason, d.followed = true, reason, false }
@@ -92,9 +96,9 @@ func (d *data) differ(reason string) { d.differs, d.cloneReason = true, reason }
 
 // applyFailed records that the log cannot be applied to the data, which must be replaced with a
 // clone.
-func (d *data) applyFailed(reason string) {
+func (d *data) applyFailed(reason string, applied paxos.Instance) {
 	d.differ(reason)
-	d.cause = events.CauseDiverged
+	d.cause, d.applied = events.CauseDiverged, cmp.Or(d.applied, applied)
 }
 
 // need records why the server cannot catch up from the log.

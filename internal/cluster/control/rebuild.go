@@ -90,7 +90,7 @@ func (l *loop) dataDiffer(reason string) {
 	if l.data.differs || l.lead.view.Self || !l.members.hasHealthyPeer() {
 		return
 	}
-	l.data.applyFailed("the data differs from that of the other members: " + reason)
+	l.data.applyFailed("the data differs from that of the other members: "+reason, l.server.applied.through)
 	l.log.Warn("data differs", telemetry.KeyReason, reason)
 }
 
@@ -99,10 +99,10 @@ func (l *loop) verified(data int, how string) {
 	if !l.data.unverified || data != l.data.generation {
 		return
 	}
-	cause := l.data.cause
+	cause, applied := l.data.cause, l.data.applied
 	l.data.verified()
 	l.log.Info("node is restored", telemetry.KeyReason, how)
-	l.report.record(events.Event{Kind: events.Rebuilt, Cause: cause, Reason: "the server has new data and is replicating; " + how})
+	l.report.record(events.Event{Kind: events.Rebuilt, Cause: cause, Applied: applied, Reason: "the server has new data and is replicating; " + how})
 	go l.o.Restorer.Restored()
 }
 

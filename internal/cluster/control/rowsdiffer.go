@@ -88,7 +88,7 @@ func (d *data) difference() string {
 
 // skip notes that the server has skipped a transaction.
 func (d *data) skip(reason string) {
-	d.applyFailed(reason)
+	d.applyFailed(reason, 0)
 	d.gap, d.preferred, d.keep = reason, false, true
 }
 

@@ -82,7 +82,8 @@ func (v *Inventory) LastRepair() paxos.Instance {
 type InexactError struct{ Repair }
 
 func (e *InexactError) Error() string {
-	return fmt.Sprintf("a consistency check repaired rows outside the log, so from %v until the next full backup a restore may differ from the master",
+	return fmt.Sprintf("a consistency check repaired rows outside the log, or a member could not apply the log, "+
+		"so from %v until the next full backup a restore may differ from the master or fail",
 		Moment{At: e.Exact})
 }
 

@@ -15,6 +15,8 @@ type Trial struct {
 	// Good is when the last successful trial restore ended, or zero if there was none.
 	Good time.Time `json:"good,omitzero"`
 	Copy string    `json:"copy"` // the ID of the full backup that was restored
+	// Partial is set if the comparison ended before it covered all rows.
+	Partial bool `json:"partial,omitempty"`
 	// Wrong describes why the trial restore failed, and is empty on success. Failures counts the
 	// failed trial restores since the last success.
 	Wrong    string `json:"wrong,omitempty"`

@@ -47,10 +47,14 @@ type divergence struct {
 func (w *logWriter) recordRepair(ctx context.Context, e paxos.Entry, now time.Time) error {
 	v := valueOf(e)
 	round, ok := auditRound(v)
-	if (!ok || !round.Repair) && !replayFailed(v) && !voids(v) {
+	applied, failed := replayFailed(v)
+	if (!ok || !round.Repair) && !failed && !voids(v) {
 		return nil
 	}
 	repair, pass := archive.Repair{Instance: e.Instance, Exact: now}, auditPass{round.Master, round.Pass}
+	if applied != 0 {
+		repair.Exact = lastApplied(w.log, applied, e.Instance, now)
+	}
 	for _, piece := range round.Chunks {
 		if w.diverged.pass != pass || w.diverged.table != piece.Table {
 			w.diverged = divergence{pass, piece.Table, lastExact(w.log, e.Instance, piece.Table, now)}
@@ -97,6 +101,23 @@ func lastExact(log journal.Log, notice paxos.Instance, table consistency.Table, 
 	return exact
 }
 
+// lastApplied returns the time just before the first transaction between two log positions, or the
+// given time if there is none. If the log has been trimmed, the search starts at its beginning.
+func lastApplied(log journal.Log, applied, notice paxos.Instance, now time.Time) time.Time {
+	for i := max(applied+1, log.First()); i < notice; i++ {
+		e, err := log.Read(i)
+		if err != nil {
+			continue // the entry has been trimmed meanwhile
+		}
+		if v := valueOf(e); v.Kind == entry.Transactions || v.Kind == entry.Chunk && v.Offset == 0 {
+			if at, err := archive.CommitTime(bytes.NewReader(v.Events)); err == nil {
+				return at.Add(-time.Microsecond)
+			}
+		}
+	}
+	return now
+}
+
 // valueOf decodes the value in a log entry. It returns the zero Value if the entry holds no value.
 func valueOf(e paxos.Entry) entry.Value {
 	if v, err := entry.Decode(e.Data); e.Kind == paxos.Normal && err == nil {
@@ -106,13 +127,14 @@ func valueOf(e paxos.Entry) entry.Value {
 }
 
 // replayFailed reports whether v is an event saying that a follower was rebuilt because it could
-// not apply the log. A restore from an earlier full backup may fail at the same transaction.
-func replayFailed(v entry.Value) bool {
+// not apply the log. A restore from an earlier full backup may fail at the same transaction. For
+// the first result, see events.Event.Applied.
+func replayFailed(v entry.Value) (applied paxos.Instance, failed bool) {
 	if v.Kind != entry.Event {
-		return false
+		return 0, false
 	}
 	e, err := events.Decode(v.Events, 0)
-	return err == nil && e.Kind == events.Rebuilt && e.Cause == events.CauseDiverged
+	return e.Applied, err == nil && e.Kind == events.Rebuilt && e.Cause == events.CauseDiverged
 }
 
 // voids reports whether v is a settings change that voids transactions of an import. A restore from

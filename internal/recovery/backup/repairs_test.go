@@ -64,9 +64,20 @@ func TestRowRepairIsAttributedToPrecedingAlterTable(t *testing.T) {
 
 func TestRebuildAfterDivergenceCountsAsFailedReplay(t *testing.T) {
 	for cause, want := range map[events.Cause]bool{"": false, events.CauseDiverged: true} {
-		e := events.Event{ID: events.ID(2, "boot", 1), At: time.Unix(1, 0), Node: 2, Kind: events.Rebuilt, Cause: cause}
-		if got := replayFailed(entry.Value{Kind: entry.Event, Events: e.Encode()}); got != want {
+		e := events.Event{ID: events.ID(2, "boot", 1), At: time.Unix(1, 0), Node: 2, Kind: events.Rebuilt, Cause: cause, Applied: 7}
+		if applied, got := replayFailed(entry.Value{Kind: entry.Event, Events: e.Encode()}); got != want || applied != 7 {
 			t.Errorf("cause %q: got %v", cause, got)
+		}
+	}
+}
+
+func TestRestorablePeriodEndsWhereReplayFailed(t *testing.T) {
+	const now = 99
+	words := strings.Fields("a b compare1 c compare2 compare3")
+	for _, c := range []struct{ first, applied, want int64 }{{1, 1, 2}, {1, 2, 4}, {3, 1, 4}, {1, 4, now}} {
+		log := scriptedLog{&fakeLog{first: paxos.Instance(c.first)}, words}
+		if got := lastApplied(log, paxos.Instance(c.applied), 6, time.Unix(now, -1000)); !got.Equal(time.Unix(c.want, -1000)) {
+			t.Errorf("%+v: restorable until %v", c, got)
 		}
 	}
 }

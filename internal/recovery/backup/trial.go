@@ -103,9 +103,10 @@ func (s *session) planTrial(newest archive.Copy, asked bool) (try, newBackup boo
 
 // trialResult is the outcome of a trial restore. At most one of its errors is set.
 type trialResult struct {
-	rows  uint64
-	wrong error // why the backup cannot be restored
-	err   error // why the trial was not completed
+	rows    uint64
+	partial bool  // not all rows were compared
+	wrong   error // why the backup cannot be restored
+	err     error // why the trial was not completed
 }
 
 // interrupted reports whether the trial restore was cut short, and can be retried after a new full
@@ -124,7 +125,7 @@ func (s *session) runTrial(ctx context.Context, newest archive.Copy) trialResult
 	defer s.b.updateStatus(func(st *api.Backup) { st.TrialRunning, st.TrialProgress = false, nil })
 	r := s.recordAndRestore(ctx, newest)
 	if r.err == nil {
-		if err := s.saveTrial(ctx, newest, r.wrong); err != nil {
+		if err := s.saveTrial(ctx, newest, r); err != nil {
 			r = trialResult{err: err}
 		}
 	}
@@ -139,6 +140,9 @@ func (s *session) runTrial(ctx context.Context, newest archive.Copy) trialResult
 		o.Logger.Error("the latest backup cannot be restored", telemetry.KeyError, r.wrong, telemetry.KeyHint, trialHint)
 	} else {
 		e.Reason = fmt.Sprintf("the latest backup was restored and served a write, and its rows match the cluster's: %d were compared", r.rows)
+		if r.partial {
+			e.Reason += ", which is not all of them"
+		}
 		o.Logger.Info("trial restore complete", telemetry.KeyCount, r.rows, telemetry.KeyDuration, e.Took)
 	}
 	o.Trials.Publish(e)
@@ -146,9 +150,10 @@ func (s *session) runTrial(ctx context.Context, newest archive.Copy) trialResult
 }
 
 // saveTrial records a completed trial in the status and in the archive.
-func (s *session) saveTrial(ctx context.Context, backup archive.Copy, wrong error) error {
+func (s *session) saveTrial(ctx context.Context, backup archive.Copy, r trialResult) error {
+	wrong := r.wrong
 	s.b.recordResult("restore", wrong)
-	t := archive.Trial{At: time.Now(), Good: s.trial.Good, Copy: backup.ID}
+	t := archive.Trial{At: time.Now(), Good: s.trial.Good, Copy: backup.ID, Partial: r.partial}
 	if wrong == nil {
 		t.Good = t.At
 	} else {
@@ -189,7 +194,7 @@ func trialStatus(t archive.Trial) *api.BackupTrial {
 	if t.At.IsZero() {
 		return nil
 	}
-	return &api.BackupTrial{At: t.At, LastSuccess: t.Good, Defect: rowdata.Message(t.Wrong)}
+	return &api.BackupTrial{At: t.At, LastSuccess: t.Good, Partial: t.Partial, Defect: rowdata.Message(t.Wrong)}
 }
 
 // redactedReason describes a failure without user data, because the archive stores the text
@@ -250,7 +255,7 @@ func (s *session) restoreAgainst(ctx context.Context, backup archive.Copy, want 
 	if r := (trialResult{err: cmp.Or(context.Cause(ctx), err)}); err != nil && (ctx.Err() != nil || store.failed.Load() || r.interrupted()) {
 		return r
 	}
-	return trialResult{rows: rows, wrong: err}
+	return trialResult{rows: rows, partial: want.Partial(), wrong: err}
 }
 
 // trialDir returns the scratch directory of trial restores.

@@ -26,6 +26,7 @@ type report struct {
 	rows, conflicts         int
 	done, skipped           []api.UndoStep
 	doneBytes, skippedBytes int
+	recomputed              []string // see api.UndoResult
 }
 
 func (r *report) add(t *target, a *action) {
@@ -51,7 +52,8 @@ func (r *report) add(t *target, a *action) {
 }
 
 func (r *report) result() api.UndoResult {
-	return api.UndoResult{Rows: r.rows, Changed: r.conflicts, Steps: append(append([]api.UndoStep{}, r.skipped...), r.done...)}
+	return api.UndoResult{Rows: r.rows, Changed: r.conflicts, Recomputed: r.recomputed,
+		Steps: append(append([]api.UndoStep{}, r.skipped...), r.done...)}
 }
 
 // summarize names the first conflicting rows on one line.

@@ -29,6 +29,7 @@ type scenario struct {
 	// "want" field. If the "failure" field is set, the undo must instead fail with an error that
 	// contains that field's text.
 	query, want, failure string
+	recomputed           string // the tables that the result must report as recomputed
 }
 
 func (s scenario) run(f *fixture) {
@@ -48,6 +49,9 @@ func (s scenario) run(f *fixture) {
 		}
 		if res.Committed != (commit && s.failure == "") || !strings.Contains(failure, s.failure) {
 			f.Fatalf("committed: %v, failure %q, want %q", res.Committed, failure, s.failure)
+		}
+		if got := strings.Join(res.Recomputed, " "); got != s.recomputed {
+			f.Fatalf("recomputed: %q, want %q", got, s.recomputed)
 		}
 	}
 	if s.failure == "" {
@@ -93,6 +97,8 @@ var conflictScenarios = []scenario{
 	},
 	{name: "division precision", setup: "SET div_precision_increment = 12; " + withKey + ", ADD s DOUBLE AS (a / 7) STORED",
 		mistake: deleteAll, failure: "div_precision_increment"},
+	{name: "division precision overwritten", setup: "SET div_precision_increment = 12; " + withKey + ", ADD s DOUBLE AS (a / 7) STORED",
+		mistake: deleteAll, overwrite: true, query: "SELECT COUNT(*) FROM t", want: "2", recomputed: "test.t"},
 	{name: "JSON type", setup: withJSON, mistake: "UPDATE t SET j = JSON_ARRAY(1.5)",
 		later: "UPDATE t SET j = JSON_ARRAY(1.5e0), b = 1", failure: "since in j"},
 	{name: "generated primary key", setup: "SET sql_generate_invisible_primary_key = ON; " + withoutKey, mistake: increment + "; " + deleteAll, want: original},

@@ -55,6 +55,9 @@ func (a *attempt) variables(ctx context.Context, t *target, edits []edit) ([]tab
 	case inexact && !a.overwrite:
 		return nil, refuse("--overwrite computes generated columns with the server's default settings", "a row of %v cannot be restored: %w", t.name, err)
 	case inexact:
+		if name := t.name.String(); !slices.Contains(a.report.recomputed, name) {
+			a.report.recomputed = append(a.report.recomputed, name)
+		}
 		return all, nil
 	case err != nil:
 		return nil, fmt.Errorf("compute the generated columns of %v: %w", t.name, err)
