@@ -30,14 +30,20 @@ type objectCreator struct {
 var creationOrder = []catalog.Kind{catalog.Schema, catalog.Table, catalog.Function, catalog.Procedure, catalog.View, catalog.Event}
 
 // prepare creates all objects that must exist before the rows are copied. Triggers and accounts are
-// created later. If the cluster rejects a definition, prepare detects the rejection before any row
+// created later, unless a view needs the accounts. If the cluster rejects a definition, prepare detects the rejection before any row
 // is copied.
 func (m *objectCreator) prepare(ctx context.Context, all []Object) error {
 	if err := m.removeStale(ctx, all); err != nil {
 		return err
 	}
 	for _, kind := range creationOrder {
-		if err := m.createObjects(ctx, byKind(all, kind)); err != nil {
+		var err error
+		if kind == catalog.View {
+			err = m.createViews(ctx, all)
+		} else {
+			err = m.createObjects(ctx, byKind(all, kind))
+		}
+		if err != nil {
 			return err
 		}
 		if len(m.failed) > 0 && (kind == catalog.Schema || kind == catalog.Table) {
@@ -45,6 +51,22 @@ func (m *objectCreator) prepare(ctx context.Context, all []Object) error {
 		}
 	}
 	return m.tryTriggers(ctx, byKind(all, catalog.Trigger))
+}
+
+// createViews creates the views. The server rejects a view that uses a function or another view whose
+// definer does not exist or lacks a privilege. After a rejection, createViews therefore creates the
+// accounts and tries again.
+func (m *objectCreator) createViews(ctx context.Context, all []Object) error {
+	views, earlier := byKind(all, catalog.View), m.failed
+	failed, err := createAll(ctx, views, m.create)
+	for before := len(views) + 1; err == nil && len(failed) > 0 && len(failed) < before; {
+		if _, err = m.accounts(ctx, byKind(all, kindAccount)); err == nil { // repeated for the privileges on new views
+			before = len(failed)
+			failed, err = createAll(ctx, views, m.create)
+		}
+	}
+	m.failed = slices.Concat(earlier, failed) // the end of the copy reports the accounts that fail
+	return err
 }
 
 // removeStale cleans up after an earlier round of the copy. It drops all triggers that the round
@@ -177,6 +199,9 @@ func (m *objectCreator) createSchema(ctx context.Context, conn *sql.Conn, o Obje
 func replace(ctx context.Context, conn *sql.Conn, o Object) error {
 	if o.Kind == catalog.Table {
 		o.Text = rewrite.WithoutLocations(o.Text, sqltext.Mode{})
+	}
+	if isScratch(o.Schema) && (o.Kind == catalog.Function || o.Kind == catalog.View) { // a trial run has no accounts; see createViews
+		o.Text = withoutDefiner(o)
 	}
 	o.SQLMode = withoutRemovedModes("sql_mode", o.SQLMode)
 	var extra []string

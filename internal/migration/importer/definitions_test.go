@@ -23,6 +23,8 @@ var lossy = []string{
 	"CREATE TABLE heap (id INT PRIMARY KEY, c CHAR(4), f FLOAT) ENGINE = MEMORY", "INSERT INTO heap VALUES (1, 'a ', 1.2345678)",
 	"CREATE TRIGGER app.before_insert BEFORE INSERT ON app.counted FOR EACH ROW SET NEW.manual = 5",
 	"CREATE DATABASE other", "CREATE VIEW other.v AS SELECT app.total() AS n, counted.id FROM app.counted", "CREATE VIEW app.a AS SELECT n FROM other.v",
+	"CREATE USER owner", "GRANT SELECT, EXECUTE ON other.* TO owner", "CREATE DEFINER = owner FUNCTION other.one() RETURNS INT DETERMINISTIC RETURN 1",
+	"CREATE DEFINER = owner VIEW other.owned AS SELECT other.one() AS n", "CREATE DEFINER = owner VIEW other.nested AS SELECT n FROM other.owned",
 	"CREATE TABLE other.child (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES app.counted (id))",
 	"SET sql_mode = 'NO_BACKSLASH_ESCAPES'", `CREATE EVENT slash ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' COMMENT 'C:\new' DO DO '\n'`,
 	"CREATE FUNCTION slash(a ENUM('\\')) RETURNS TEXT DETERMINISTIC COMMENT 'it''s\n\\' RETURN '\\n'",

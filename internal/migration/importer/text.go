@@ -24,6 +24,19 @@ func withoutAutoIncrement(o Object) string {
 	return e.String()
 }
 
+// withoutDefiner returns the definition of a view or stored program without its DEFINER clause.
+func withoutDefiner(o Object) string {
+	s, e := o.Tokens(), sqltext.Editor{Text: o.Text}
+	head := s[:max(s.Object(), 0)]
+	if i := head.Find(0, "definer"); head.Is(i+1, "=") {
+		if end := head.Find(i, "sql"); end > 0 {
+			head = head[:end]
+		}
+		e.Remove(head[i:])
+	}
+	return e.String()
+}
+
 // calledFunction returns the first of the given built-in functions that the definition calls, or "".
 func calledFunction(o Object, functions ...string) string {
 	s := o.Tokens()
