@@ -98,7 +98,7 @@ type Entry struct {
 // listings describes, for each kind of object, the information_schema table that lists such
 // objects.
 var listings = map[Kind]struct{ from, condition, schema, name, table, order string }{
-	Table:     {"tables", "table_type = 'BASE TABLE'", "table_schema", "table_name", "table_name", "1, 2"},
+	Table:     {"tables", "table_type IN ('BASE TABLE', 'SYSTEM VERSIONED')", "table_schema", "table_name", "table_name", "1, 2"},
 	View:      {"views", "TRUE", "table_schema", "table_name", "table_name", "1, 2"},
 	Function:  {"routines", "routine_type = 'FUNCTION'", "routine_schema", "routine_name", "''", "1, 2"},
 	Procedure: {"routines", "routine_type = 'PROCEDURE'", "routine_schema", "routine_name", "''", "1, 2"},

@@ -70,7 +70,7 @@ func (d Definition) CreateStatement(ctx context.Context, s Session) (string, err
 		if create, err = d.withExactMembers(ctx, s, create, c); err != nil {
 			return "", err
 		}
-		if create, err = d.withExactDefault(ctx, s, create, c); err != nil {
+		if create, err = d.withExactDefault(ctx, s, c.withQuotedDefault(create), c); err != nil {
 			return "", err
 		}
 	}
@@ -111,7 +111,7 @@ func (d Definition) members(ctx context.Context, s Session, c Column) (members [
 	}
 	scratch := d.scratch().Quoted()
 	defer func() { err = errors.Join(err, d.dropScratch(ctx, s)) }()
-	err = Exec(ctx, s, "CREATE TEMPORARY TABLE "+scratch+" ("+scratchKey+") SELECT "+sqltext.Name(c.Name)+" AS v FROM "+d.Name.Quoted()+" LIMIT 0",
+	err = Exec(ctx, s, "CREATE TEMPORARY TABLE "+scratch+" ("+scratchKey+")"+c.scratchEngine()+" SELECT "+sqltext.Name(c.Name)+" AS v FROM "+d.Name.Quoted()+" LIMIT 0",
 		"INSERT IGNORE INTO "+scratch+" (v) VALUES "+strings.Join(numbers, ","))
 	if err != nil {
 		return nil, err

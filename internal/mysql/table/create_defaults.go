@@ -61,7 +61,7 @@ func (d Definition) storedDefault(ctx context.Context, s Session, c Column) (str
 	name := sqltext.Name(c.Name)
 	value := "DEFAULT(" + name + ")"
 	if c.class() == classFloat {
-		value = "CAST(" + value + " AS JSON)"
+		value = c.exactFloat(value)
 	}
 	var stored sql.NullString
 	err := Each(ctx, s, "SELECT CAST("+value+" AS BINARY) FROM (SELECT t."+name+" FROM (SELECT 1) one LEFT JOIN "+d.Name.Quoted()+" t ON FALSE LIMIT 1) copied",

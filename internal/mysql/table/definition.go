@@ -30,6 +30,8 @@ type Column struct {
 	// Expression is the expression of a generated column, or of an expression default. The text is
 	// not valid SQL, and its form depends on the server version.
 	Expression string
+
+	mariaDB bool // the column was read from a MariaDB server
 }
 
 // Definition lists the columns of a table in order, including invisible ones.
@@ -56,6 +58,7 @@ func Describe(ctx context.Context, s Session, name Name) (Definition, error) {
 		if err := rows.Scan(&c.Name, &c.DataType, &c.Type, &c.Collation, &c.Key, &extra, &c.Expression, &d.Version); err != nil {
 			return err
 		}
+		c.mariaDB = strings.Contains(d.Version, "MariaDB")
 		c.AutoIncrement = strings.Contains(extra, "auto_increment")
 		c.Virtual = strings.Contains(extra, "VIRTUAL GENERATED")
 		c.Generated = c.Virtual || strings.Contains(extra, "STORED GENERATED")
@@ -137,6 +140,9 @@ func (c Column) class() class {
 		return classOpaque
 	case "json":
 		return classJSON
+	}
+	if c.copiedAsText() {
+		return classString
 	}
 	return classUnknown
 }

@@ -21,7 +21,8 @@ type KeyPart struct {
 	Prefix     int // the length of the indexed prefix; 0 if the index holds whole values
 }
 
-const keysQuery = `SELECT index_name, TRUE /*!80000 AND is_visible = 'YES' */,
+const keysQuery = `SELECT index_name, TRUE /*!80000 AND is_visible = 'YES' */
+	/*M! AND index_type <> 'HASH' */ /*M!100600 AND ignored = 'NO' */,
 	COALESCE(column_name, ''), collation <=> 'D', nullable <=> 'YES', COALESCE(sub_part, 0)
 	FROM information_schema.statistics WHERE table_schema = ? AND table_name = ? AND non_unique = 0
 	ORDER BY index_name <> 'PRIMARY', index_name, seq_in_index`

@@ -77,9 +77,11 @@ func (c Column) selected() string {
 	case classEnum, classBit:
 		name = "CAST(" + name + " AS UNSIGNED)"
 	case classFloat:
-		// A cast to JSON keeps all digits. Otherwise a FLOAT would print only six digits, and a
-		// DOUBLE cast to a string would be rounded to 22 characters.
-		name = "CAST(" + name + " AS JSON)"
+		name = c.exactFloat(name)
+	case classString:
+		if c.copiedAsText() {
+			name = "CAST(" + name + " AS CHAR)"
+		}
 	}
 	return "CAST(" + name + " AS BINARY)"
 }

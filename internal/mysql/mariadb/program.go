@@ -1,0 +1,86 @@
+package mariadb
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+)
+
+// Program is a view or a stored program, with the settings of the session that created it. A setting
+// that does not apply is empty.
+type Program struct {
+	Text                       string
+	Mode                       sqltext.Mode // the mode in which the server parses Text
+	SQLMode                    string
+	Collation, SchemaCollation string
+}
+
+// missingFunctions are built-in functions that MySQL lacks. It accepts a stored program that calls
+// one, which fails only when it runs.
+var missingFunctions = strings.Fields(`
+	add_months binlog_gtid_pos chr column_add column_check column_create column_delete column_exists column_get column_json
+	column_list crc32c decode_histogram decode_oracle json_array_intersect json_compact json_detailed json_equals json_exists
+	json_key_value json_loose json_normalize json_object_filter_keys json_object_to_array json_query kdf lastval lengthb
+	master_gtid_wait median months_between natural_sort_key nextval nvl nvl2 rownum setval sformat sys_guid to_char to_date
+	to_number trunc uuid_v4 uuid_v7 vec_distance vec_distance_cosine vec_distance_euclidean vec_fromtext vec_totext`)
+
+// Translate returns the program for MySQL. A program that needs an SQL mode which MySQL lacks keeps
+// that mode, so that MySQL rejects the program and does not run it with another meaning.
+func (p Program) Translate() (Program, []Change) {
+	c := changes{{Kind: Expression}}
+	p.Text = c.collations(p.Text, p.Mode)
+	p.Collation, p.SchemaCollation = c.collation(p.Collation), c.collation(p.SchemaCollation)
+	if mode, missing := SQLMode(p.SQLMode); len(missing) == 0 {
+		p.SQLMode = mode
+	} else {
+		p.SQLMode += "," + ownModes[0] // ORACLE or MSSQL alone would be removed, as for a program of MySQL 5.7
+		c.add(Feature, "sql_mode "+strings.Join(missing, ","))
+	}
+	s := sqltext.Tokenize(p.Text, p.Mode)
+	for i, t := range s {
+		switch call := s.Is(i+1, "(") && !s.Is(i-1, ".", "function", "procedure"); {
+		case call && t.Is(missingFunctions...):
+			c.add(Feature, "MySQL has no "+strings.ToUpper(t.Text)+"()")
+		case call && t.Kind == sqltext.Word && strings.HasPrefix(t.Lower(), "json_") && !t.Is("json_valid"):
+			c.add(Feature, "MySQL's JSON functions normalize documents and return the type JSON")
+		case s.Match(i, "regexp"), s.Match(i, "rlike"), call && t.Is("regexp_instr", "regexp_replace", "regexp_substr"):
+			c.add(Feature, "MySQL's regular expressions are those of ICU, not PCRE")
+		case s.Match(i, "for", "system_time"):
+			c.add(Feature, "MySQL has no FOR SYSTEM_TIME")
+		}
+	}
+	return p, c
+}
+
+var (
+	// ownModes are the SQL modes that MySQL has never had, and that change the meaning of statements.
+	ownModes = []string{"SIMULTANEOUS_ASSIGNMENT", "EMPTY_STRING_IS_NULL"}
+	// dialectModes change the syntax that MariaDB accepts.
+	dialectModes = []string{"ORACLE", "MSSQL"}
+	// idleModes have no effect on statements that are valid in MySQL.
+	idleModes = strings.Fields(`
+		DB2 IGNORE_BAD_TABLE_OPTIONS MAXDB MYSQL323 MYSQL40 NO_AUTO_CREATE_USER NO_FIELD_OPTIONS NO_KEY_OPTIONS
+		NO_TABLE_OPTIONS POSTGRESQL`)
+)
+
+// SQLMode returns the sql_mode with which MySQL behaves as MariaDB does with the given value, and the
+// modes for which it has no equivalent. By default, MariaDB truncates fractional seconds and MySQL
+// rounds them.
+func SQLMode(value string) (translated string, missing []string) {
+	var modes []string
+	fraction := []string{"TIME_TRUNCATE_FRACTIONAL"}
+	for mode := range strings.SplitSeq(value, ",") {
+		switch {
+		case mode == "", slices.Contains(idleModes, mode):
+		case mode == "TIME_ROUND_FRACTIONAL":
+			fraction = nil
+		case mode == "ANSI", mode == "TRADITIONAL": // their parts are listed too, and MySQL's ANSI has more
+		case slices.Contains(ownModes, mode), slices.Contains(dialectModes, mode):
+			missing = append(missing, mode)
+		default:
+			modes = append(modes, mode)
+		}
+	}
+	return strings.Join(append(modes, fraction...), ","), missing
+}

@@ -1,0 +1,56 @@
+package table
+
+import (
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/mariadb"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+)
+
+// A Definition that was read from MariaDB is used on that server and on the MySQL server that holds
+// its copy. Its queries must therefore be valid on both, and return the same values.
+
+// exactFloat returns an expression for a floating-point value whose text keeps all digits. Otherwise
+// a FLOAT would print only six digits, and MySQL would round a DOUBLE to 22 characters. MariaDB skips
+// executable comments for MySQL 5.7, and MySQL skips those for MariaDB.
+func (c Column) exactFloat(value string) string {
+	if c.mariaDB {
+		return "CAST(" + value + " AS /*!50700 JSON */ /*M! DOUBLE */)"
+	}
+	return "CAST(" + value + " AS JSON)"
+}
+
+// copiedAsText reports whether MySQL lacks the column's type, and stores the text of its values.
+func (c Column) copiedAsText() bool { return mariadb.TextType(c.DataType) != "" }
+
+// sortsAlike reports whether a copy of the column in MySQL has the same order. Only then does a
+// range select the same rows on both servers.
+func (c Column) sortsAlike() bool {
+	_, same := mariadb.ClosestCollation(c.Collation)
+	return same || !c.mariaDB
+}
+
+// scratchEngine returns the ENGINE clause of a temporary table, if it needs one. While read_only is
+// on, some releases of MariaDB refuse to commit a write to a temporary InnoDB table.
+func (c Column) scratchEngine() string {
+	if c.mariaDB {
+		return " /*M! ENGINE = MyISAM */"
+	}
+	return ""
+}
+
+// withQuotedDefault puts the default of a FLOAT column in quotes, as MySQL prints it.
+func (c Column) withQuotedDefault(create string) string {
+	if !c.mariaDB || c.DataType != "float" {
+		return create
+	}
+	clause := c.Clause(create)
+	s := sqltext.Tokenize(clause, sqltext.Mode{})
+	first := s.Find(1, "default") + 1
+	number := s.At(s.Skip(first, "-"))
+	if first == 0 || number.Kind != sqltext.Number {
+		return create
+	}
+	from, to := s[first].From, number.To()
+	return strings.Replace(create, clauseStart+clause, clauseStart+clause[:from]+"'"+clause[from:to]+"'"+clause[to:], 1)
+}
