@@ -221,6 +221,9 @@ migration-drill: ## MIGRATION_RUNS generated migrations from seed MIGRATION_SEED
 migration-apps: ## migrate WordPress and MediaWiki from MySQL 5.7 while in use; needs micromamba, Debian 12
 	$(GO_ENV) $(GO) test ./test/e2e/migration -count=1 -v -timeout 30m -run TestMigrateApplications -migration-apps
 
+migration-mariadb: ## import objects, accounts, WordPress and MediaWiki from MariaDB; needs micromamba, Debian 12
+	$(GO_ENV) $(GO) test ./test/e2e/migration -count=1 -v -timeout 30m -run FromMariaDB -migration-mariadb
+
 test-chart: ## lint and render the Helm chart; needs micromamba
 	PATH=$$(test/kubernetes/cluster/tools):$$PATH $(GO_ENV) $(GO) test ./test/kubernetes -count=1 -run TestChart -helm
 

@@ -33,6 +33,8 @@ copies rows, accounts, routines, views, triggers and events, and the cluster rep
 source server's binary log until 'phxsql import finish'. After an interruption, run the same command
 again: rows that the cluster already has are compared, not copied.
 
+MariaDB 10.5 and later is imported with --copy-only, while it is read-only.
+
 A pattern for --include or --exclude is DB or DB.TABLE. * matches any characters, and backticks quote
 a name. --exclude takes precedence.
 
@@ -101,6 +103,9 @@ func (o *importOptions) run(ctx context.Context, io stdio) (err error) {
 		if err = imp.Check(ctx, c); errors.As(err, new(migrate.BlockedError)) {
 			return &exitError{exitUnhealthy}
 		}
+		return err
+	}
+	if err := imp.Supported(); err != nil {
 		return err
 	}
 	res, err := imp.Run(ctx, c)

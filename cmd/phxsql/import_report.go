@@ -14,7 +14,11 @@ import (
 
 // renderReport prints the findings of the pre-migration check in full.
 func renderReport(w io.Writer, r importer.Report) {
-	fmt.Fprintf(w, "%s: MySQL %s, %d schemas, %d tables, about %d rows, %s\n", r.Address, singleLine(r.Version), r.Schemas, r.Tables, r.Rows, display.Size(r.Bytes))
+	server := "MySQL " + r.Version
+	if strings.Contains(r.Version, "MariaDB") {
+		server = r.Version
+	}
+	fmt.Fprintf(w, "%s: %s, %d schemas, %d tables, about %d rows, %s\n", r.Address, singleLine(server), r.Schemas, r.Tables, r.Rows, display.Size(r.Bytes))
 	for _, f := range r.Findings {
 		fmt.Fprintf(w, "%s: %s: %s\n", f.Severity, f.Name, singleLine(f.What))
 		for _, o := range f.Objects {

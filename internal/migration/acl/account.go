@@ -60,6 +60,8 @@ type Account struct {
 	Grants []Grant
 	// Patterns is true if the account's server matches wildcards in the schema names of grants.
 	Patterns bool
+	// Lost lists the properties of a MariaDB account that MySQL cannot express.
+	Lost []string `json:",omitempty"`
 }
 
 // Level is the level at which a Grant applies, such as global, schema or table. The constants are

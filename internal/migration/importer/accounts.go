@@ -40,8 +40,12 @@ func (o *Source) accounts(ctx context.Context, conn *sql.Conn) ([]Object, error)
 
 // readAccounts returns all accounts of a server, and the name of the account that the session uses.
 func readAccounts(ctx context.Context, conn *sql.Conn) (all []acl.Account, self acl.Name, err error) {
-	var current string
-	if err = conn.QueryRowContext(ctx, "SELECT CURRENT_USER()").Scan(&current); err == nil {
+	var current, version string
+	switch err = conn.QueryRowContext(ctx, "SELECT CURRENT_USER(), VERSION()").Scan(&current, &version); {
+	case err != nil:
+	case strings.Contains(version, "MariaDB"):
+		all, err = acl.ReadMariaDB(ctx, conn)
+	default:
 		all, err = acl.Read(ctx, conn)
 	}
 	if err != nil {

@@ -3,6 +3,7 @@ package importer
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/phxsql/phxsql/internal/migration/acl"
 )
@@ -36,6 +37,8 @@ func (c *checker) accounts(ctx context.Context) error {
 	for _, f := range findings {
 		if c.facts.CopyOnly && f.Name == acl.PasswordNeeded {
 			f.Do = "after the copy, run phxsql accounts reset NAME --password-stdin; or, for mysql_native_password, use a cluster with MySQL 8.4"
+		} else if c.facts.CopyOnly && strings.Contains(f.Do, "while the import replicates") {
+			f.Do = "after the copy, " + f.After
 		}
 		c.report.add(Finding{Name: f.Name, Severity: Warning, What: f.What, Do: f.Do}.withObjects(f.Accounts))
 	}

@@ -46,11 +46,14 @@ type checker struct {
 	member bool
 }
 
-// checks lists all checks in the order in which they run.
-var checks = []struct {
+// check examines one aspect of the source server.
+type check struct {
 	what string
 	run  func(*checker, context.Context) error
-}{
+}
+
+// checks lists the checks of a MySQL server in the order in which they run; see also mariaDBChecks.
+var checks = []check{
 	{"table sizes", (*checker).sizes},
 	{"the account's privileges", (*checker).privileges},
 	{"the binary log", (*checker).binlog},
@@ -81,7 +84,16 @@ var checks = []struct {
 // the source. If the cluster argument is nil, the checks that need a cluster are omitted.
 func Check(ctx context.Context, source *Source, to *Cluster, facts Facts) (Report, error) {
 	r := Report{Address: source.address, Version: source.variables["version"], Findings: []Finding{}}
-	if source.Version.MariaDB || source.Version.Before(5, 7, 0) {
+	list := checks
+	if source.Version.MariaDB {
+		if f := source.unsupportedMariaDB(facts.CopyOnly); f != nil {
+			r.add(*f)
+		}
+		if source.Supports(true) != nil {
+			return r, nil
+		}
+		list, facts.CopyOnly, facts.Findings = mariaDBChecks, true, nil
+	} else if source.Version.Before(5, 7, 0) {
 		r.add(unsupportedVersion(source))
 		return r, nil
 	}
@@ -102,7 +114,7 @@ func Check(ctx context.Context, source *Source, to *Cluster, facts Facts) (Repor
 		return r, fmt.Errorf("read the accounts of the source server: %w", err)
 	}
 	c.member = len(agents) > 0
-	for _, l := range checks {
+	for _, l := range list {
 		err := l.run(c, ctx)
 		if wire.HasCode(err, denied...) {
 			r.add(Finding{Name: "not_seen", Severity: Blocker, What: "the account lacks a privilege to check " + l.what + ": " + err.Error(), Do: grantPrivilegesHint})
@@ -118,13 +130,8 @@ func Check(ctx context.Context, source *Source, to *Cluster, facts Facts) (Repor
 }
 
 func unsupportedVersion(source *Source) Finding {
-	f := Finding{Name: "too_old", Severity: Blocker, What: "the source server is MySQL " + source.Version.String() + "; replication needs 5.7 or later",
+	return Finding{Name: "too_old", Severity: Blocker, What: "the source server is MySQL " + source.Version.String() + "; replication needs 5.7 or later",
 		Do: "load a dump: mysqldump SOURCE | mysql CLUSTER; or upgrade it to 5.7 first"}
-	if source.Version.MariaDB {
-		f.Name, f.What = "mariadb", "the source server is "+source.variables["version"]+", whose binary log MySQL cannot apply"
-		f.Do = "stop writes and load a dump: mariadb-dump SOURCE | mysql CLUSTER"
-	}
-	return f
 }
 
 // list queries the source server.

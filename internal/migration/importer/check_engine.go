@@ -29,7 +29,7 @@ func (c *checker) engine(ctx context.Context) error {
 			reasons = append(reasons, fmt.Sprintf("%v: %s()", o, strings.ToUpper(name)))
 		}
 	}
-	if c.report.Series = latestSeries; len(reasons) > 0 && c.source.Version.Before(9, 0, 0) {
+	if c.report.Series = latestSeries; len(reasons) > 0 && (c.source.Version.MariaDB || c.source.Version.Before(9, 0, 0)) {
 		c.report.Series = compatibleSeries
 	}
 	if c.report.Series == compatibleSeries && !strings.HasPrefix(c.variables["version"], "8.") {

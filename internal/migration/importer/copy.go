@@ -81,6 +81,7 @@ type copier struct {
 // Copy copies a consistent snapshot of the source server. After an interruption, another call
 // resumes the copy, even with a different filter.
 func Copy(ctx context.Context, source *Source, to *Cluster, o Options) (Result, error) {
+	o.Verify = o.Verify || source.Version.MariaDB // no replication follows, during which the rows would be compared
 	c := &copier{o: o, source: source, to: to, main: to.session("0")}
 	defer c.main.Close()
 	if err := c.main.Retry(ctx, "connect to the cluster", func(*sql.Conn) error { return nil }); err != nil {
@@ -118,7 +119,7 @@ func (c *copier) begin(ctx context.Context) (*Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	source := c.source.variables["server_uuid"]
+	source := c.source.id()
 	if r != nil && r.Source != source && !c.source.hasExecuted(r.InitialGTIDs) {
 		return nil, hint.Add(fmt.Errorf("the cluster has an unfinished import from another server, %s", r.Address),
 			"'phxsql import abort --remove' removes what it has copied")
@@ -170,7 +171,10 @@ func (c *copier) runRound(ctx context.Context) error {
 		return err
 	}
 	c.res.Rows, c.res.Same = c.done.rows.Load(), c.done.same.Load()
-	return c.finish(ctx, all, s.at)
+	if err := c.finish(ctx, all, s.at); err != nil || !c.source.Version.MariaDB {
+		return err
+	}
+	return c.confirm(ctx, all)
 }
 
 // lostIfTransient turns a transient error of the source server, such as a restart, into a

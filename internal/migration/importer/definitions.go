@@ -67,6 +67,9 @@ func (o *Source) objects(ctx context.Context, conn *sql.Conn) (all []Object, unr
 	if all, err = o.schemas(ctx, conn); err != nil {
 		return nil, nil, err
 	}
+	for i := 0; o.Version.MariaDB && i < len(all); i++ {
+		all[i], _ = o.fromMariaDB(all[i])
+	}
 	places, err := listObjects(ctx, conn, o.selects)
 	if err != nil {
 		return nil, nil, fmt.Errorf("examine the source server: %w", err)
@@ -135,6 +138,10 @@ func (o *Source) readDefinition(ctx context.Context, conn *sql.Conn, id catalog.
 	d, err := catalog.Read(ctx, conn, id)
 	if err != nil {
 		return d, err
+	}
+	if o.Version.MariaDB {
+		d, _ = o.fromMariaDB(d)
+		return d, nil
 	}
 	d.Text = sqltext.QuoteReserved(d.Text, d.Mode(), sqltext.ParseVersion(o.Version.String()))
 	if o.Version.Before(8, 0, 1) {

@@ -30,7 +30,7 @@ func (o *Source) session(ctx context.Context) (*sql.Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("connect to the source server: %w", err)
 	}
-	for _, q := range sourceSettings {
+	for _, q := range o.dialect().settings {
 		if _, err := conn.ExecContext(ctx, q); err != nil && !wire.HasCode(err, unknownVariable) {
 			return nil, errors.Join(fmt.Errorf("prepare a session of the source server: %w", err), conn.Close())
 		}
@@ -41,8 +41,9 @@ func (o *Source) session(ctx context.Context) (*sql.Conn, error) {
 // session is a connection to the source server that another session can interrupt.
 type session struct {
 	*sql.Conn
-	id     uint64
-	server string // server_uuid
+	id       uint64
+	server   string // the value of the expression identity
+	identity string // see dialect
 }
 
 // sessions opens n sessions. If one fails, it closes all of them.
@@ -55,7 +56,7 @@ func (o *Source) sessions(ctx context.Context, n int) ([]*session, error) {
 			if err != nil {
 				return err
 			}
-			all[i] = &session{Conn: conn}
+			all[i] = &session{Conn: conn, identity: o.dialect().identity}
 			return all[i].identify(ctx)
 		})
 	}
@@ -72,19 +73,19 @@ func (o *Source) sessions(ctx context.Context, n int) ([]*session, error) {
 }
 
 func (s *session) identify(ctx context.Context) error {
-	if err := s.QueryRowContext(ctx, "SELECT CONNECTION_ID(), @@GLOBAL.server_uuid").Scan(&s.id, &s.server); err != nil {
+	if err := s.QueryRowContext(ctx, "SELECT CONNECTION_ID(), "+s.identity).Scan(&s.id, &s.server); err != nil {
 		return fmt.Errorf("identify a session of the source server: %w", err)
 	}
 	return nil
 }
 
 // kill runs KILL QUERY or KILL CONNECTION on another session. This needs no privilege, because both
-// sessions use the same account. kill first checks that both sessions have the same server_uuid.
+// sessions use the same account. kill first checks that both sessions are on the same server.
 // After a failover, the source's address may lead to another server, where the connection ID
 // belongs to an unrelated session.
 func (s *session) kill(ctx context.Context, what string, other *session) error {
 	const errUnknownThread = 1094
-	_, err := s.ExecContext(ctx, "KILL "+what+" IF(@@GLOBAL.server_uuid = ?, "+strconv.FormatUint(other.id, 10)+", 0)", other.server)
+	_, err := s.ExecContext(ctx, "KILL "+what+" IF("+s.identity+" = ?, "+strconv.FormatUint(other.id, 10)+", 0)", other.server)
 	if wire.HasCode(err, errUnknownThread) {
 		return nil
 	}

@@ -72,9 +72,10 @@ func (o *Source) awaitSnapshot(ctx context.Context, n int, notify func(string)) 
 }
 
 // snapshot starts a snapshot with n readers. If the server has no binary log, the snapshot has only
-// one reader, because nothing can prove that two sessions see the same data.
+// one reader, because nothing can prove that two sessions see the same data. The same holds for
+// MariaDB, unless it is read-only: copier.confirm then proves that the data has not changed.
 func (o *Source) snapshot(ctx context.Context, n int) (*snapshot, error) {
-	if !o.on("log_bin") {
+	if !o.hasPositions() && !o.readOnlyMariaDB() {
 		n = 1
 	}
 	sessions, err := o.sessions(ctx, n+1)
@@ -98,6 +99,9 @@ func (o *Source) snapshot(ctx context.Context, n int) (*snapshot, error) {
 	s.stop = s.watch(context.WithoutCancel(ctx))
 	return s, nil
 }
+
+// hasPositions reports whether the server has a binary log in which a snapshot can have a position.
+func (o *Source) hasPositions() bool { return o.on("log_bin") && !o.Version.MariaDB }
 
 func (o *Source) begin(ctx context.Context, s *snapshot) error {
 	for range unpausedAttempts {
@@ -138,7 +142,7 @@ func (o *Source) attempt(ctx context.Context, s *snapshot) error {
 		}
 		return nil
 	}
-	if !o.on("log_bin") {
+	if !o.hasPositions() {
 		return s.each(start)
 	}
 	before, err := o.position(ctx, s.control.Conn)

@@ -28,10 +28,15 @@ var toolTrees = map[string]tree{
 		packages: []string{"mydumper"},
 		drop:     []string{"usr/share/man", "usr/share/locale", "usr/share/lintian", "usr/share/gdb", "usr/share/gcc"},
 	},
+	"mariadb": { // the client; the tree also has the server
+		name:     "mariadb",
+		packages: []string{"mariadb-server-core", "mariadb-client-core"},
+		drop:     []string{"usr/share/man", "usr/share/locale", "usr/share/lintian", "usr/share/gdb", "usr/share/gcc"},
+	},
 }
 
-// FetchTool returns a tool ("sysbench" or "mydumper") from PATH or from the user's cache directory,
-// and downloads it if necessary.
+// FetchTool returns a tool ("sysbench", "mydumper" or "mariadb") from PATH or from the user's cache
+// directory, and downloads it if necessary.
 func FetchTool(ctx context.Context, name string) (Tool, error) {
 	return EnsureTool(ctx, name, Options{})
 }

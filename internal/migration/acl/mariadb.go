@@ -1,0 +1,275 @@
+package acl
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// BypassReadOnly is the MariaDB privilege that allows writes while read_only is on. Before MariaDB
+// 10.11, SUPER includes it.
+const BypassReadOnly = "READ_ONLY ADMIN"
+
+// accessBits names the bits of the field "access" of mysql.global_priv, from the lowest on. A
+// privilege that MySQL also has is listed under its name in MySQL.
+var accessBits = []string{
+	"SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "DROP", "RELOAD", "SHUTDOWN", "PROCESS", "FILE", grantOption, "REFERENCES", "INDEX", "ALTER",
+	"SHOW DATABASES", "SUPER", "CREATE TEMPORARY TABLES", "LOCK TABLES", "EXECUTE", "REPLICATION SLAVE", "REPLICATION CLIENT", "CREATE VIEW",
+	"SHOW VIEW", "CREATE ROUTINE", "ALTER ROUTINE", "CREATE USER", "EVENT", "TRIGGER", "CREATE TABLESPACE", "DELETE HISTORY", "SET_USER_ID",
+	"FEDERATED ADMIN", "CONNECTION_ADMIN", BypassReadOnly, "REPLICATION SLAVE ADMIN", "REPLICATION MASTER ADMIN", "BINLOG ADMIN", "BINLOG REPLAY",
+	"SLAVE MONITOR", "SHOW_ROUTINE",
+}
+
+// allAccess holds the bits that ALL PRIVILEGES sets in every version of MariaDB.
+const allAccess = (1<<30 - 1) &^ (1 << 10)
+
+// ownPrivileges are the global privileges of MariaDB that have no equivalent in a cluster.
+var ownPrivileges = []string{
+	"FEDERATED ADMIN", BypassReadOnly, "REPLICATION SLAVE ADMIN", "REPLICATION MASTER ADMIN", "BINLOG ADMIN", "BINLOG REPLAY", "SLAVE MONITOR",
+}
+
+const (
+	socketPlugin = "auth_socket"
+	// publicRole is the role whose privileges every account of MariaDB has.
+	publicRole = "PUBLIC"
+	// maxUserLength is the limit on user names in MySQL, in characters.
+	maxUserLength = 32
+)
+
+// authMethod is one way in which a MariaDB account can authenticate.
+type authMethod struct {
+	Plugin string `json:"plugin"`
+	Hash   string `json:"authentication_string"`
+}
+
+// globalPriv is the column Priv of mysql.global_priv.
+type globalPriv struct {
+	authMethod
+	// Alternatives lists all methods if there are several. An empty element stands for authMethod.
+	Alternatives []authMethod `json:"auth_or"`
+
+	Access      uint64 `json:"access"`
+	IsRole      bool   `json:"is_role"`
+	DefaultRole string `json:"default_role"`
+	Locked      bool   `json:"account_locked"`
+	LastChanged *int64 `json:"password_last_changed"` // 0 if the password has been expired
+	Lifetime    *int64 `json:"password_lifetime"`     // in days; -1 for the server's default
+
+	TLS     int    `json:"ssl_type"`
+	Cipher  string `json:"ssl_cipher"`
+	Issuer  string `json:"x509_issuer"`
+	Subject string `json:"x509_subject"`
+
+	Questions       int64   `json:"max_questions"`
+	Updates         int64   `json:"max_updates"`
+	Connections     int64   `json:"max_connections"`
+	UserConnections int64   `json:"max_user_connections"` // -1 refuses all logins
+	StatementTime   float64 `json:"max_statement_time"`
+}
+
+var nativeHash = regexp.MustCompile(`^(\*[0-9A-Fa-f]{40})?$`)
+
+// credentials returns the method that a cluster is most likely to support, and the plugins of the
+// other methods. The plugin is empty if no login can succeed.
+func (p *globalPriv) credentials() (c Credentials, others []string) {
+	methods := p.Alternatives
+	if len(methods) == 0 {
+		methods = []authMethod{{}}
+	}
+	var usable []Credentials
+	for _, m := range methods {
+		m = cmp.Or(m, p.authMethod)
+		switch c := (Credentials{Plugin: cmp.Or(m.Plugin, nativePassword), Hash: m.Hash}); {
+		case c.Plugin == "unix_socket":
+			usable = append(usable, Credentials{Plugin: socketPlugin})
+		case c.Plugin != nativePassword, nativeHash.MatchString(c.Hash):
+			usable = append(usable, c)
+		case len(c.Hash) == 16:
+			usable = append(usable, Credentials{Plugin: "mysql_old_password", Hash: c.Hash})
+		}
+	}
+	if len(usable) == 0 {
+		return c, nil
+	}
+	best := max(slices.IndexFunc(usable, func(c Credentials) bool { return c.Plugin != socketPlugin }), 0)
+	if i := slices.IndexFunc(usable, Credentials.verifiable); i >= 0 {
+		best = i
+	}
+	for i, c := range usable {
+		if i != best {
+			others = append(others, strings.Replace(c.Plugin, socketPlugin, "unix_socket", 1))
+		}
+	}
+	return usable[best], others
+}
+
+// account returns the account with its global privileges.
+func (p *globalPriv) account(name Name) Account {
+	a := Account{Name: name, Patterns: true, Locked: p.Locked || p.IsRole || p.UserConnections < 0, Expired: p.LastChanged != nil && *p.LastChanged == 0}
+	r := row{
+		"ssl_type": map[int]string{1: "ANY", 2: "X509", 3: "SPECIFIED"}[p.TLS], "ssl_cipher": p.Cipher, "x509_issuer": p.Issuer, "x509_subject": p.Subject,
+		"max_questions": fmt.Sprint(p.Questions), "max_updates": fmt.Sprint(p.Updates), "max_connections": fmt.Sprint(p.Connections),
+		"max_user_connections": fmt.Sprint(max(p.UserConnections, 0)),
+	}
+	if p.Lifetime != nil && *p.Lifetime >= 0 {
+		r["password_lifetime"] = fmt.Sprint(*p.Lifetime)
+	}
+	a.Options = r.options(attributes{})
+	var others []string
+	if !p.IsRole {
+		a.Credentials, others = p.credentials()
+	}
+	for _, plugin := range others {
+		a.Lost = append(a.Lost, "the alternative login with "+plugin)
+	}
+	if p.StatementTime > 0 {
+		a.Lost = append(a.Lost, "MAX_STATEMENT_TIME")
+	}
+	if len([]rune(name.User)) > maxUserLength {
+		a.Lost = append(a.Lost, fmt.Sprintf("the whole account, because its name has more than %d characters", maxUserLength))
+	}
+	for bit, privilege := range accessBits {
+		if p.Access>>bit&1 == 0 {
+			continue
+		}
+		if a.Grants = append(a.Grants, Grant{Privilege: privilege}); slices.Contains(ownPrivileges, privilege) {
+			a.Lost = append(a.Lost, privilege)
+		}
+	}
+	if p.Access&allAccess == allAccess {
+		a.Grants = append(a.Grants, Grant{Privilege: "ALL"})
+	}
+	return a
+}
+
+// mariaDBAccounts holds the accounts and roles of a MariaDB server by their names there. The host of
+// a role is empty.
+type mariaDBAccounts map[Name]*Account
+
+// ReadMariaDB is like Read, but for MariaDB 10.5 and later. It describes each account in the terms of
+// MySQL, and lists in Account.Lost what these cannot express. A role becomes a locked account.
+func ReadMariaDB(ctx context.Context, q Queryer) ([]Account, error) {
+	tables := map[string][]row{}
+	for _, name := range []string{"global_priv", "roles_mapping", "db", "tables_priv", "columns_priv", "procs_priv"} {
+		var err error
+		if tables[name], err = query(ctx, q, "SELECT * FROM mysql."+name); err != nil {
+			return nil, fmt.Errorf("read mysql.%s: %w", name, err)
+		}
+	}
+	return fromMariaDB(tables)
+}
+
+// fromMariaDB returns the accounts, given the rows of each grant table.
+func fromMariaDB(tables map[string][]row) ([]Account, error) {
+	m, defaultRoles := mariaDBAccounts{}, map[Name]string{}
+	for _, r := range tables["global_priv"] {
+		var p globalPriv
+		name := r.name("")
+		if err := json.Unmarshal([]byte(r["priv"]), &p); err != nil {
+			return nil, fmt.Errorf("read the attributes of %v: %w", name, err)
+		}
+		a := p.account(name)
+		packaged := a.User == "mariadb.sys" || name == Name{"mysql", "localhost"} && a.Plugin == socketPlugin
+		if !packaged && !a.reserved() {
+			m[name], defaultRoles[name] = &a, p.DefaultRole
+		}
+	}
+	m.addGrants(tables)
+	m.nameRoles()
+	for _, r := range tables["roles_mapping"] {
+		grantee, role := m[r.name("")], m[Name{User: r["role"]}]
+		if grantee == nil || role == nil {
+			continue
+		}
+		grantee.Grants = append(grantee.Grants, Grant{Level: Role, Role: role.Name, Grantable: r["admin_option"] == "Y"})
+		if defaultRoles[r.name("")] == r["role"] {
+			grantee.Grants = append(grantee.Grants, Grant{Level: DefaultRole, Role: role.Name})
+		}
+	}
+	m.grantPublic()
+	var all []Account
+	for _, a := range m {
+		slices.Sort(a.Lost)
+		a.Grants, a.Lost = sorted(a.Grants), slices.Compact(a.Lost)
+		all = append(all, *a)
+	}
+	slices.SortFunc(all, func(a, b Account) int { return a.compare(b.Name) })
+	return all, nil
+}
+
+// addGrants adds the privileges on schemas, tables, columns and routines.
+func (m mariaDBAccounts) addGrants(tables map[string][]row) {
+	for _, t := range grantTables {
+		for _, r := range tables[t.name] {
+			a := m[r.name("")]
+			if a == nil {
+				continue
+			}
+			for _, g := range t.grants(r) {
+				switch {
+				case g.Privilege == "DELETE HISTORY", g.Privilege == "DELETE VERSIONING ROWS": // no table of a cluster has a history
+				case g.Privilege == "SHOW CREATE ROUTINE":
+					a.Lost = append(a.Lost, g.Privilege+" in "+g.Schema)
+				case strings.HasPrefix(r["routine_type"], "PACKAGE"):
+					a.Lost = append(a.Lost, "privileges on package "+g.Schema+"."+g.Object)
+				default:
+					a.Grants = append(a.Grants, g)
+				}
+			}
+		}
+	}
+}
+
+// nameRoles gives each role the host %, which MySQL assumes for a name without a host. If a user has
+// that name, the role gets a host that matches no client.
+func (m mariaDBAccounts) nameRoles() {
+	for name, a := range m {
+		if name.Host != "" {
+			continue
+		}
+		if a.Host = "%"; m[a.Name] != nil {
+			a.Host = "role.invalid"
+			a.Lost = append(a.Lost, "the role's name without a host, which belongs to a user")
+		}
+	}
+}
+
+// grantPublic makes PUBLIC a default role of every user, or removes it if it has no privileges.
+func (m mariaDBAccounts) grantPublic() {
+	public := m[Name{User: publicRole}]
+	if public == nil || len(public.Grants) == 0 {
+		delete(m, Name{User: publicRole})
+		return
+	}
+	public.Lost = append(public.Lost, "its effect on new accounts and after SET ROLE; it becomes a default role of each copied account")
+	for name, a := range m {
+		if name.Host != "" {
+			a.Grants = append(a.Grants, Grant{Level: Role, Role: public.Name}, Grant{Level: DefaultRole, Role: public.Name})
+		}
+	}
+}
+
+// ExemptFromReadOnly returns the accounts of a MariaDB server that can log in over the network and
+// write while read_only is on, directly or through a role. The accounts must come from ReadMariaDB.
+func ExemptFromReadOnly(all []Account, superBypasses bool) (names []string) {
+	exempt := map[Name]bool{}
+	for changed := true; changed; {
+		changed = false
+		for _, a := range all {
+			inherits := slices.ContainsFunc(a.grantsAt(Role), func(g Grant) bool { return exempt[g.Role] })
+			if !exempt[a.Name] && (inherits || a.HasGlobal(BypassReadOnly) || superBypasses && a.HasGlobal("SUPER")) {
+				exempt[a.Name], changed = true, true
+			}
+		}
+	}
+	for _, a := range all {
+		if exempt[a.Name] && !a.Locked && a.Plugin != "" && a.Plugin != socketPlugin {
+			names = append(names, a.String())
+		}
+	}
+	return names
+}

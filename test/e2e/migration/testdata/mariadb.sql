@@ -1,0 +1,91 @@
+-- Objects that a cluster can hold, exactly or with a change that the check reports.
+CREATE DATABASE shop CHARACTER SET utf8mb4 COMMENT 'the shop';
+USE shop;
+CREATE TABLE plain (
+  id BIGINT UNSIGNED AUTO_INCREMENT PRIMARY KEY, ti TINYINT(1) DEFAULT -1, z INT(5) ZEROFILL DEFAULT 7, de DECIMAL(65,30) DEFAULT 1.5,
+  f FLOAT DEFAULT 1.2345678, fn FLOAT NOT NULL DEFAULT -7.6543211e-20, f2 FLOAT(7,3), db DOUBLE DEFAULT 0.1, b BIT(64) DEFAULT 5, y YEAR DEFAULT 2001,
+  d DATE DEFAULT '2001-02-03', tm TIME(6), dt DATETIME(6) DEFAULT '2001-02-03 04:05:06.789', ts TIMESTAMP(3) NULL DEFAULT '2001-02-03 04:05:06',
+  vc VARCHAR(20) COLLATE utf8mb4_general_ci DEFAULT 'é😀', l1 VARCHAR(20) CHARACTER SET latin1 DEFAULT 'é''\\', gbk CHAR(5) CHARACTER SET gbk DEFAULT '中',
+  vb VARBINARY(5) DEFAULT x'ff0027', e ENUM('a😀', 'b''') COLLATE utf8mb4_bin DEFAULT 'a😀', s SET('x', 'é') CHARACTER SET latin1 DEFAULT 'x,é',
+  tx TEXT DEFAULT 'a''b\\c\n😀', tp TEXT NOT NULL DEFAULT 'plain', te TEXT NOT NULL DEFAULT '', tl TEXT CHARACTER SET latin1 DEFAULT 'é', bl BLOB DEFAULT x'ff00',
+  KEY descending (ti DESC), KEY prefix (tx(10)), FULLTEXT words (tp)
+) AUTO_INCREMENT = 100;
+INSERT INTO plain () VALUES ();
+INSERT INTO plain (f, f2, db, b, d, tm, vc, tx, bl) VALUES
+  (3.4e38, 1.234, -1.7976931348623157e308, ~0, '0000-00-00', '-838:59:59', 'trailing  ', '\t\n\\N', x'00ff5c'),
+  (1e-40, NULL, -1.2345678901234567e-14, 0, '2020-00-00', '00:00:00.000001', '', '', ''),
+  (16777217, 0, 1234567890123456789012, NULL, NULL, NULL, NULL, NULL, NULL);
+INSERT INTO plain (f, db) SELECT RAND(seq), RAND(seq) * POW(10, CAST(seq % 80 AS SIGNED) - 40) FROM seq_1_to_500;
+
+CREATE TABLE special (
+  u UUID PRIMARY KEY DEFAULT '123e4567-e89b-12d3-a456-426655440000', i6 INET6 DEFAULT '::ffff:1.2.3.4', i4 INET4, j JSON, p POINT,
+  n INT DEFAULT (1 + 2) CHECK (n > 0), c VARCHAR(20) DEFAULT CONCAT('é', n), hidden INT INVISIBLE DEFAULT 3, packed TEXT COMPRESSED, short VARCHAR(200) COMPRESSED,
+  twice INT AS (n * 2) PERSISTENT, next INT AS (n + 1) VIRTUAL, KEY unused (n) IGNORED, CHECK (n < 100)
+) PAGE_COMPRESSED = 1;
+INSERT INTO special () VALUES ();
+INSERT INTO special (u, i6, i4, j, p, n, hidden, packed, short) VALUES
+  (UUID(), '2001:db8::1', '10.0.0.1', '{"b": 1.50,  "a": 1, "a": 2}', POINT(1, 2), 5, 9, REPEAT('x', 5000), REPEAT('y', 200));
+
+-- Several chunks, with a key that the two servers sort differently.
+CREATE TABLE words (w VARCHAR(40) COLLATE utf8mb4_uca1400_ai_ci PRIMARY KEY, np VARCHAR(5) CHARACTER SET latin1 COLLATE latin1_nopad_bin, n INT CHECK (n > 0), CHECK (n <> 0));
+INSERT INTO words SELECT CONCAT(ELT(1 + seq % 4, 'a', 'a\t', '🥲', 'ß'), seq), 'a ', seq FROM seq_1_to_4500;
+CREATE TABLE numbers (id INT PRIMARY KEY, plain_id BIGINT UNSIGNED, at TIMESTAMP NOT NULL DEFAULT NOW() ON UPDATE NOW(), day DATE DEFAULT CURDATE(),
+  FOREIGN KEY (plain_id) REFERENCES plain (id) ON DELETE SET NULL);
+INSERT INTO numbers (id, plain_id) SELECT seq, 100 FROM seq_1_to_4500;
+CREATE TABLE aria (a INT PRIMARY KEY, c CHAR(3)) ENGINE = Aria TRANSACTIONAL = 1;
+INSERT INTO aria VALUES (1, 'a'), (2, 'b');
+CREATE TABLE parts (a INT, b INT) PARTITION BY RANGE (a) (PARTITION p0 VALUES LESS THAN (3), PARTITION p1 VALUES LESS THAN MAXVALUE);
+INSERT INTO parts VALUES (1, 1), (5, 5), (5, 5);
+CREATE TABLE versioned (a INT PRIMARY KEY, b INT, c INT WITHOUT SYSTEM VERSIONING) WITH SYSTEM VERSIONING;
+INSERT INTO versioned VALUES (1, 1, 1), (2, 2, 2);
+UPDATE versioned SET b = 3 WHERE a = 1;
+
+CREATE TABLE `Odd 表` (
+  `k?` VARCHAR(20) CHARACTER SET utf8mb3 COLLATE utf8mb3_general_ci PRIMARY KEY COMMENT 'it''s\n中', `default` CHAR(2) CHARACTER SET utf16 COLLATE utf16_bin DEFAULT 'a',
+  g GEOMETRY NOT NULL, gc GEOMETRYCOLLECTION, d DOUBLE(10,4) UNSIGNED DEFAULT 1.5, tiny DOUBLE DEFAULT -1.2345678901234567e-14, day DATE DEFAULT NOW(),
+  zero DATETIME NOT NULL DEFAULT '0000-00-00', bin BINARY(3) DEFAULT 'a', third DECIMAL(20,4) AS (d / 3) STORED, SPATIAL KEY (g), UNIQUE (d) USING HASH
+) COMMENT 'COLLATE utf8mb4_nopad_bin';
+INSERT INTO `Odd 表` (`k?`, g, day) VALUES ('中', ST_GeomFromText('POINT(10 50)', 4326), '2001-01-01');
+CREATE TABLE heap (a INT PRIMARY KEY, c VARCHAR(3), e ENUM('x') CHARACTER SET binary, KEY (c)) ENGINE = MEMORY;
+INSERT INTO heap VALUES (1, 'a ', 'x');
+
+CREATE FUNCTION greet(name VARCHAR(10)) RETURNS TEXT DETERMINISTIC RETURN CONCAT('é😀 ', name);
+CREATE FUNCTION fraction() RETURNS DATETIME DETERMINISTIC RETURN '2001-01-01 00:00:00.9';
+CREATE FUNCTION fallback(a INT) RETURNS INT DETERMINISTIC RETURN NVL(a, 0);
+CREATE VIEW summary AS SELECT a, 'é😀' AS literal, greet('x') AS greeting, b / 3 AS third FROM parts;
+CREATE OR REPLACE TRIGGER second_step BEFORE INSERT ON parts FOR EACH ROW SET NEW.b = NEW.b * 2;
+CREATE TRIGGER IF NOT EXISTS first_step BEFORE INSERT ON parts FOR EACH ROW PRECEDES second_step SET NEW.b = NEW.b + 1;
+CREATE EVENT cleanup ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01 00:00:00' DO DELETE FROM parts;
+SET NAMES latin1;
+CREATE VIEW western AS SELECT HEX(CONVERT('é' USING utf8mb4)) AS literal;
+CREATE FUNCTION western() RETURNS VARCHAR(20) DETERMINISTIC COMMENT 'é' RETURN 'é';
+SET NAMES utf8mb4;
+
+-- Objects that a cluster cannot hold.
+CREATE SEQUENCE tickets;
+CREATE TABLE periods (a INT DEFAULT NEXTVAL(tickets), s DATE, e DATE, PERIOD FOR p (s, e));
+SET @mode = @@sql_mode;
+SET sql_mode = 'EMPTY_STRING_IS_NULL';
+CREATE FUNCTION nothing() RETURNS TEXT DETERMINISTIC RETURN '';
+SET sql_mode = 'ORACLE';
+CREATE PACKAGE tools AS PROCEDURE run; END;
+CREATE FUNCTION oracle_style RETURN INT DETERMINISTIC AS BEGIN RETURN 1; END;
+SET sql_mode = @mode;
+
+CREATE ROLE reader, clerk, spare;
+GRANT SELECT ON shop.* TO reader;
+GRANT reader TO clerk;
+GRANT UPDATE (b), INSERT ON shop.parts TO clerk;
+GRANT DELETE ON shop.* TO spare;
+GRANT EXECUTE ON FUNCTION shop.greet TO PUBLIC;
+CREATE USER shopper IDENTIFIED BY 'App-12345' WITH MAX_STATEMENT_TIME 30 PASSWORD EXPIRE NEVER;
+GRANT clerk TO shopper;
+GRANT spare TO shopper;
+SET DEFAULT ROLE clerk FOR shopper;
+CREATE USER either IDENTIFIED VIA unix_socket OR mysql_native_password USING PASSWORD('App-12345');
+GRANT ALL ON shop.* TO either;
+CREATE USER closed IDENTIFIED BY 'App-12345' ACCOUNT LOCK;
+CREATE USER barred IDENTIFIED BY 'App-12345' WITH MAX_USER_CONNECTIONS -1;
+CREATE USER backup@localhost IDENTIFIED VIA unix_socket;
+-- The package of the server has no authentication plugins, so CREATE USER would refuse this account.
+INSERT INTO mysql.global_priv VALUES ('%', 'curve', '{"access": 0, "plugin": "ed25519", "authentication_string": "Gv2JI8Env2fd5YGonZ082tX3UAW+yJYldOlj4R1bfK4"}');
