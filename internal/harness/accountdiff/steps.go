@@ -29,15 +29,15 @@ func (st statement) run(r *runner) error {
 	s.usedRoutine = s.usedRoutine || st.form >= inDynamicRoutine
 	got := s.cluster.send(r.ctx, st.form, st.text, r.seed)
 	switch refused := got.err != nil && !got.disconnected(); {
+	case got.says(errShutdown, "[lost_value]") && st.form == inDynamicRoutine && s.migrated && !r.fault.Planned:
+		r.allow(lostValue)
+		r.end(st.user)
+		return st.run(r)
 	case st.forbidden && !refused:
 		return fmt.Errorf("%s\n\tcluster: %v\n\twant a refusal", st.describe(s), got)
 	case st.forbidden:
 		r.allow(forbiddenGrant)
 		return nil
-	case got.says(errShutdown, "[lost_value]") && st.form == inDynamicRoutine && s.migrated && !r.fault.Planned:
-		r.allow(lostValue)
-		r.end(st.user)
-		return st.run(r)
 	case st.equivalent != "" && st.form >= inDynamicRoutine && refused:
 		r.allow(untranslatedGrant)
 		return nil
