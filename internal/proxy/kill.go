@@ -38,9 +38,16 @@ type Kill struct {
 // its current statement is no longer repeated after a change of master.
 //
 // ExpectKill returns the sessions that clients know by k.ID although they have another ID on their
-// server. If k.ReadOnly is set, it also returns the session that has this ID on the local server,
-// because the read-only ports do not share a server.
-func (p *Proxy) ExpectKill(k Kill) (known []Client) {
+// server. It also returns the session that has this ID on the local server, if the sender of the
+// KILL can be on another server and may mean it.
+func (p *Proxy) ExpectKill(k Kill) []Client {
+	return append(p.expectKill(k), slices.DeleteFunc(p.Clients(), func(c Client) bool {
+		return c.Connection != k.ID || !k.ReadOnly && (c.Port != p.ro.name || !c.KnowsID)
+	})...)
+}
+
+// expectKill is like ExpectKill, but returns only sessions that have another ID on their server.
+func (p *Proxy) expectKill(k Kill) (known []Client) {
 	for _, pt := range []*port{p.rw, p.ro} {
 		s := pt.ids.find(k.ID)
 		if s == nil {
@@ -50,13 +57,12 @@ func (p *Proxy) ExpectKill(k Kill) (known []Client) {
 		if !s.hopped() && s.ending == nil {
 			s.kill.expect(k)
 			if current := s.handshake.Greeting.Connection; current != k.ID {
-				known = append(known, Client{Connection: current, Port: pt.name, Addr: s.address(s.socket), Via: p.opt.Node, User: s.handshake.Login.User})
+				known = append(known, Client{
+					Connection: current, Port: pt.name, Addr: s.address(s.socket), Via: p.opt.Node, User: s.handshake.Login.User, KnowsID: s.kill.knowsID,
+				})
 			}
 		}
 		s.mu.Unlock()
-	}
-	if k.ReadOnly {
-		known = append(known, slices.DeleteFunc(p.Clients(), func(c Client) bool { return c.Connection != k.ID })...)
 	}
 	return known
 }
@@ -66,7 +72,7 @@ const membersTimeout = time.Second
 
 // AnnounceKill calls ExpectKill on all members, and returns the results.
 func (p *Proxy) AnnounceKill(ctx context.Context, k Kill) []Client {
-	known := p.ExpectKill(Kill{ID: k.ID, Query: k.Query, Failed: k.Failed})
+	known := p.expectKill(k)
 	if p.opt.Members == nil {
 		return known
 	}
@@ -208,10 +214,13 @@ type killCaller struct {
 // the local server. The last result is false if the target is ambiguous. The parameter known is the
 // result of AnnounceKill, and the parameter sessions lists the clients of the local server.
 func resolveKillTarget(caller killCaller, k Kill, known, sessions []Client) (target Client, local, ok bool) {
-	if len(known) == 0 {
+	candidates := slices.Clone(known)
+	if caller.listed { // the process list shows the IDs of this server, not those of the others
+		candidates = slices.DeleteFunc(candidates, func(c Client) bool { return c.Connection == k.ID })
+	}
+	if len(candidates) == 0 {
 		return Client{Connection: k.ID}, true, true
 	}
-	candidates := slices.Clone(known)
 	// KILL QUERY is not meant for the caller, whose only running statement is the KILL itself.
 	if i := slices.IndexFunc(sessions, func(c Client) bool { return c.Connection == k.ID }); i >= 0 && (!k.Query || k.ID != caller.Connection) {
 		candidates = append(candidates, sessions[i])
@@ -219,9 +228,11 @@ func resolveKillTarget(caller killCaller, k Kill, known, sessions []Client) (tar
 	switch {
 	case caller.listed && k.ReadOnly && k.ID < firstHandshakeID: // the ID comes from this server's process list
 		return Client{Connection: k.ID}, true, true
-	case len(candidates) > 1 && !caller.listed: // without the process list, a client knows only the IDs of its own sessions
+	case len(candidates) > 1 && !caller.listed:
+		// Without the process list, a client knows only the IDs of its own sessions. A driver sends the
+		// ID of a handshake to the same port.
 		candidates = slices.DeleteFunc(candidates, func(c Client) bool {
-			return c.User != caller.User || c.Addr.Addr() != caller.Addr.Addr() || c.Port != caller.Port
+			return c.User != caller.User || c.Addr.Addr() != caller.Addr.Addr() || c.Port != caller.Port && !c.KnowsID
 		})
 	}
 	if len(candidates) != 1 {

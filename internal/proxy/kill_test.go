@@ -219,6 +219,7 @@ func TestResolveKillTarget(t *testing.T) {
 	app, app2, root := client(1, "10.0.0.1:100", "app", 63), client(2, "10.0.0.1:101", "app", 57), client(3, "10.0.0.9:100", "root", 57)
 	moved, dba := client(2, "10.0.0.2:100", "app", 64), client(1, "10.0.0.7:1", "dba", 99)
 	reader, elsewhere := readOnly(app2), readOnly(client(3, "10.0.0.1:102", "app", 57))
+	asked := func(c Client) Client { c.KnowsID = true; return c }
 	for _, c := range []struct {
 		name        string
 		caller      Client
@@ -240,6 +241,9 @@ func TestResolveKillTarget(t *testing.T) {
 		{"two former IDs, one of the caller's host", app, false, []Client{app, moved}, []Client{app, moved}, 63},
 		{"the session is migrating", app, false, []Client{app}, []Client{root}, 0},
 		{"the same address at another node", app, false, []Client{app}, []Client{client(2, "10.0.0.1:100", "app", 70)}, 0},
+		{"a follower's session has reported the ID", app, false, []Client{asked(elsewhere)}, []Client{app2}, 0},
+		{"the same after a process list", app, true, []Client{asked(elsewhere)}, []Client{app2}, 57},
+		{"the master's session has reported the ID", readOnly(app), false, []Client{asked(app2)}, []Client{elsewhere}, 0},
 		{"two read-only ports have the ID", readOnly(app), false, []Client{elsewhere}, []Client{reader}, 0},
 		{"the same after a process list", readOnly(app), true, []Client{elsewhere}, []Client{reader}, 57},
 	} {
@@ -277,7 +281,12 @@ func TestAllFormsOfKillFindMigratedSession(t *testing.T) {
 	}
 	n.all[1].SetLocal(true, "")
 	reader := open(n.all[1].ro)
-	victim, killer, id := open(n.all[2].rw), open(n.all[2].rw), connectionID(t, reader)
+	victim, killer, id := open(n.all[2].rw), open(n.all[2].rw), uint32(0)
+	for _, c := range n.all[1].Clients() {
+		if c.Port == "ro" {
+			id = c.Connection
+		}
+	}
 	// The nodes share one server, so the reader's ID is added to those that the victim has had.
 	ids, current := &n.all[2].Proxy.rw.ids, connectionID(t, victim)
 	session := ids.find(current)
@@ -331,7 +340,8 @@ func TestAllFormsOfKillFindMigratedSession(t *testing.T) {
 	if err := exec("KILL ID"); !wire.HasCode(err, codeNoSession) {
 		t.Errorf("the ID of a closed session: %v", err)
 	}
-	if err := reader.PingContext(t.Context()); err != nil {
-		t.Errorf("the read-only session: %v", err)
+	connectionID(t, reader) // the reader is still connected, and an administrator may now know its ID
+	if known := n.all[1].ExpectKill(Kill{ID: id, Query: true, Failed: true}); len(known) != 1 || !known[0].KnowsID {
+		t.Errorf("a KILL on the read-write port is told of these read-only sessions: %v", known)
 	}
 }

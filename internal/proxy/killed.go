@@ -26,9 +26,12 @@ type killState struct {
 	announced            time.Time
 	// listed is set if the session has read the process list of its server.
 	listed bool
+	// knowsID is set if the session has called CONNECTION_ID().
+	knowsID bool
 }
 
-// maxListingLength is the longest command that is searched for a reference to the process list.
+// maxListingLength is the longest command that is searched for a reference to the process list or
+// to CONNECTION_ID().
 const maxListingLength = 2048
 
 // expect records the announcement of a KILL, or withdraws it.
@@ -52,8 +55,9 @@ func (k *killState) observe(packet []byte) {
 	if k.expected() && time.Since(k.announced) > killNoticeAge {
 		k.queries, k.connections = 0, 0
 	}
-	if !k.listed && len(packet) <= maxListingLength {
-		k.listed = bytes.Contains(packet, []byte("rocesslist")) || bytes.Contains(packet, []byte("ROCESSLIST"))
+	if len(packet) <= maxListingLength {
+		k.listed = k.listed || bytes.Contains(packet, []byte("rocesslist")) || bytes.Contains(packet, []byte("ROCESSLIST"))
+		k.knowsID = k.knowsID || bytes.Contains(packet, []byte("onnection_id(")) || bytes.Contains(packet, []byte("ONNECTION_ID("))
 	}
 }
 

@@ -14,6 +14,9 @@ type Client struct {
 	User       string
 	TLS        bool
 	Since      time.Time
+	// KnowsID is true if the session has called CONNECTION_ID(), whose result an administrator may
+	// use on any port.
+	KnowsID bool
 }
 
 // Clients lists the client sessions on the local server. A session that is forwarded to another
@@ -26,7 +29,7 @@ func (p *Proxy) Clients() []Client {
 			s.mu.Lock()
 			if s.server != nil && s.ending == nil && s.target.Kind == RouteLocal && s.handshake.Greeting.Connection != 0 {
 				c := Client{Connection: s.handshake.Greeting.Connection, Port: pt.name, Addr: from, Via: p.opt.Node, User: s.handshake.Login.User,
-					TLS: s.handshake.Secure, Since: s.connected}
+					TLS: s.handshake.Secure, Since: s.connected, KnowsID: s.kill.knowsID}
 				if s.hopped() {
 					c.Via = s.hop.Node
 				}
