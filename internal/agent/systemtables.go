@@ -16,14 +16,13 @@ const (
 	gtidCheckTimeout = 10 * time.Second
 )
 
-// reloadGrants makes the server read the grant tables again. After some statements, such as REVOKE
-// GRANT OPTION ON *.*, MySQL's cache differs from these tables until the next reload. The old master
-// may have reloaded on its own, so a revoked privilege could otherwise return at a promotion.
+// reloadGrants keeps a revoked GRANT OPTION from returning at a promotion. Any failed account
+// statement reloads the master's cache of the grant tables, but not those of its followers.
 func (d *localServer) reloadGrants(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, roleChangeTimeout)
 	defer cancel()
-	if err := d.Exec(ctx, "reload the grant tables", "FLUSH NO_WRITE_TO_BINLOG PRIVILEGES"); err != nil {
-		d.log.Warn("grant tables not reloaded before the promotion", telemetry.KeyError, err)
+	if err := d.DropRevokedGrantOptions(ctx); err != nil {
+		d.log.Warn("grant tables not checked before the promotion", telemetry.KeyError, err)
 	}
 }
 
