@@ -39,7 +39,7 @@ func newBinlogReaders(a *Agent) *binlogReaders {
 		ServerID: sourceServerID, Agent: sqladmin.AgentUser, CaughtUp: b.caughtUp, Logger: b.log,
 		FormerSource: a.failback.FormerSource, SettleGTIDs: a.db.Batches.Settle, Executed: a.db.allExecuted,
 		Supersede:  func(ctx context.Context) error { return a.readOnly.supersede(ctx, "standby") },
-		ServerUUID: func() gtid.UUID { return clusterUUID(a.roster.Cluster()) },
+		ServerUUID: func() gtid.UUID { return clusterUUID(a.roster.Cluster()) }, MaxConnections: a.db.Options.ClientLimit,
 	})
 	b.kept = readers.New(readers.Options{
 		Self: b.self, Dir: a.cfg.Node.DataDir, Journal: b.journal, First: a.group.First,

@@ -48,17 +48,32 @@ var variableKeys = map[string]string{
 	"time_zone":       config.FullKey("mysqld.default_time_zone"),
 }
 
+const strictFlush = "the replicated log makes commits durable; see engine.strict_flush in each node's configuration file"
+
 // alternatives holds the variables that a command other than 'phxsql config set' replaces.
 var alternatives = map[string]string{
-	"read_only":       "use 'phxsql read-only'",
-	"super_read_only": "use 'phxsql read-only'",
-	"offline_mode":    "use 'phxsql read-only'",
-	"gtid_purged":     "create the dump with --set-gtid-purged=OFF, or use 'phxsql import'",
+	"read_only":                      "use 'phxsql read-only'",
+	"super_read_only":                "use 'phxsql read-only'",
+	"offline_mode":                   "use 'phxsql read-only' to stop writes, or lock accounts to stop logins",
+	"innodb_buffer_pool_size":        "set engine.buffer_pool_size in each node's configuration file, and restart the nodes",
+	"innodb_flush_log_at_trx_commit": strictFlush,
+	"sync_binlog":                    strictFlush,
+	"gtid_purged":                    "create the dump with --set-gtid-purged=OFF, or use 'phxsql import'",
 }
 
 // SetGlobals changes the settings that correspond to global variables, and returns when the change
 // is in effect on this node's server. ClientError converts its error.
 func (sh *Shared) SetGlobals(ctx context.Context, c proxy.GlobalChange) error {
+	c, actions := cutActions(c)
+	if len(c.Set)+len(c.Reset) > 0 {
+		if err := sh.storeGlobals(ctx, c); err != nil {
+			return err
+		}
+	}
+	return sh.perform(ctx, actions)
+}
+
+func (sh *Shared) storeGlobals(ctx context.Context, c proxy.GlobalChange) error {
 	now, _ := sh.o.Journal.Settings()
 	req, err := sh.globalsRequest(now, c)
 	if err != nil {
@@ -204,7 +219,12 @@ func (sh *Shared) tryOption(ctx context.Context, key string, values map[string]s
 	case refused.Number == codeReadOnly:
 		return refuse(codeReadOnly, refused.Message, "'phxsql config set mysqld."+name+" VALUE' sets it and restarts the servers")
 	}
-	return api.BadRequest("bad_setting", refused.Message, "").Because(&wire.Error{Code: refused.Number, State: string(refused.SQLState[:]), Message: refused.Message})
+	return serverRefusal(refused)
+}
+
+// serverRefusal returns the error with which a client receives the server's own refusal.
+func serverRefusal(e *mysql.MySQLError) error {
+	return api.BadRequest("bad_setting", e.Message, "").Because(&wire.Error{Code: e.Number, State: string(e.SQLState[:]), Message: e.Message})
 }
 
 // awaitEffect waits until this node and its server use the settings of a request, which the log has

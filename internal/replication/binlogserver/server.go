@@ -46,6 +46,8 @@ type Options struct {
 	// ServerID and ServerUUID identify the cluster to readers. They are the same on all members.
 	ServerID   uint32
 	ServerUUID func() gtid.UUID
+	// MaxConnections, if set, returns the value of max_connections that clients see.
+	MaxConnections func() int
 	// Executed returns the transactions that the local server has committed.
 	Executed func(ctx context.Context) (*gtid.Set, error)
 	// Agent is the user name of the agent's MySQL account. The log contains no statement that

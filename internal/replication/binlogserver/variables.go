@@ -12,15 +12,16 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// logVariables are the system variables that describe the binary log. The values in mysqld describe
-// its own log, so the queries of clients are edited to return those of the cluster's log.
-var logVariables = []string{"gtid_purged", "log_replica_updates", "log_slave_updates", "server_id", "server_uuid"}
+// clusterVariables are the system variables for which the queries of clients are edited to return the
+// cluster's value. In mysqld, they describe its own binary log, and max_connections includes the
+// node's reserved connections.
+var clusterVariables = []string{"gtid_purged", "log_replica_updates", "log_slave_updates", "max_connections", "server_id", "server_uuid"}
 
 // earlierResults are the expressions that return something about the previous statement. If the
 // node runs its own statements before a query, it must first read them on behalf of that query.
 var earlierResults = []string{"row_count()", "found_rows()", "@@warning_count", "@@error_count"}
 
-// values holds values as text, by their name in logVariables or earlierResults.
+// values holds values as text, by their name in clusterVariables or earlierResults.
 type values map[string]string
 
 // valuesFor returns the values that a query needs. Only an account that may read the log gets the
@@ -43,6 +44,9 @@ func (s *Server) valuesFor(run query, q variableQuery, binds bool) (values, erro
 	if q.asks("gtid_purged") {
 		v["gtid_purged"] = s.o.Journal.Binlog().Purged.String()
 	}
+	if q.asks("max_connections") && s.o.MaxConnections != nil {
+		v["max_connections"] = fmt.Sprint(s.o.MaxConnections())
+	}
 	if identifies {
 		err := run.mayRead()
 		switch refused, ok := errors.AsType[*wire.Error](err); {
@@ -63,7 +67,7 @@ func (v values) literal(name string) string {
 	return ""
 }
 
-// variables lets mysqld execute a query about logVariables, with the cluster's values in place of
+// variables lets mysqld execute a query about clusterVariables, with the cluster's values in place of
 // its own.
 func (s *Server) variables(x Session, text string) error {
 	q := parseVariableQuery(text)
@@ -74,7 +78,7 @@ func (s *Server) variables(x Session, text string) error {
 	return err
 }
 
-// Substitute returns the text to prepare in place of a query about logVariables, or "" for any other
+// Substitute returns the text to prepare in place of a query about clusterVariables, or "" for any other
 // text. The substitute reads the values from user variables, which Bind sets.
 func (s *Server) Substitute(text []byte) string {
 	if !mayBeStatement(text) {
@@ -100,7 +104,7 @@ func (s *Server) Bind(text string, run func(sql string) (rows [][][]byte, err er
 		return err
 	}
 	var assignments []string
-	for _, name := range slices.Concat(logVariables, earlierResults) {
+	for _, name := range slices.Concat(clusterVariables, earlierResults) {
 		if literal := v.literal(name); literal != "" || q.asks(name) && !isAlwaysOn(name) {
 			assignments = append(assignments, userVariable(name)+" = "+cmp.Or(literal, "NULL"))
 		}
@@ -113,7 +117,7 @@ func (s *Server) Bind(text string, run func(sql string) (rows [][][]byte, err er
 
 func userVariable(name string) string { return "@phxsql_" + strings.Trim(name, "@()") }
 
-// source returns a string expression for one of logVariables or earlierResults, or "" if mysqld's
+// source returns a string expression for one of clusterVariables or earlierResults, or "" if mysqld's
 // own value applies. The parameter own is an expression for mysqld's value.
 type source func(name, own string) string
 
@@ -123,7 +127,7 @@ func (from source) typed(name string) string {
 		return "(1)"
 	}
 	own := name
-	if slices.Contains(logVariables, name) {
+	if slices.Contains(clusterVariables, name) {
 		own = "@@GLOBAL." + name
 	}
 	switch text := from(name, own); {
@@ -149,7 +153,7 @@ func (from source) shown(name string) string {
 func isAlwaysOn(name string) bool { return strings.HasSuffix(name, "_updates") }
 
 // mayQueryVariables reports whether a text that begins with the given prefix may query any of
-// logVariables.
+// clusterVariables.
 func mayQueryVariables(prefix string) bool {
 	const shortest = 256 // a shorter prefix is the whole text; see proxy.InterceptPrefix
 	if len(prefix) >= shortest {
@@ -165,7 +169,7 @@ func mayQueryVariables(prefix string) bool {
 type variableQuery struct {
 	text       string
 	statements []sqltext.Tokens
-	names      []string    // those of logVariables that the statements may return
+	names      []string    // those of clusterVariables that the statements may return
 	earlier    []reference // the references of the first statement to earlierResults
 }
 
@@ -243,9 +247,9 @@ func cutShowVariables(s sqltext.Tokens) (head, filter sqltext.Tokens, ok bool) {
 // likeToGlob converts a LIKE pattern to a pattern for path.Match that matches at least as much.
 var likeToGlob = strings.NewReplacer(`\`, "", "%", "*", "_", "?")
 
-// listedBy returns those of logVariables that may pass the filter of SHOW VARIABLES.
+// listedBy returns those of clusterVariables that may pass the filter of SHOW VARIABLES.
 func listedBy(filter sqltext.Tokens) []string {
-	return slices.DeleteFunc(slices.Clone(logVariables), func(name string) bool {
+	return slices.DeleteFunc(slices.Clone(clusterVariables), func(name string) bool {
 		return len(filter) > 0 && !slices.ContainsFunc(filter, func(t sqltext.Token) bool {
 			if t.Kind != sqltext.String {
 				return !t.Is("like", "where", "variable_name", "=", "in", "or", "(", ",", ")")
@@ -280,13 +284,13 @@ func editShow(e *sqltext.Editor, head, filter sqltext.Tokens, from source) {
 	e.Replace(head, query)
 }
 
-// reference is an expression that reads one of logVariables or earlierResults.
+// reference is an expression that reads one of clusterVariables or earlierResults.
 type reference struct {
 	tokens sqltext.Tokens
 	name   string
 }
 
-// references returns each @@name and @@GLOBAL.name for one of logVariables. A connection ID is used
+// references returns each @@name and @@GLOBAL.name for one of clusterVariables. A connection ID is used
 // together with the identity of the mysqld that has assigned it, for example to guard a KILL. So
 // beside CONNECTION_ID(), server_id and server_uuid do not count.
 func references(s sqltext.Tokens) (list []reference) {
@@ -297,7 +301,7 @@ func references(s sqltext.Tokens) (list []reference) {
 		}
 		at := max(i+1, s.Skip(i, "@@", "global", "."))
 		name := s.At(at).Lower()
-		if s.At(at).IsName() && slices.Contains(logVariables, name) && !s.Is(at+1, ".") && !(local && strings.HasPrefix(name, "server_")) {
+		if s.At(at).IsName() && slices.Contains(clusterVariables, name) && !s.Is(at+1, ".") && !(local && strings.HasPrefix(name, "server_")) {
 			list = append(list, reference{s[i : at+1], name})
 		}
 	}

@@ -85,6 +85,14 @@ func globalVariables(t *testing.T, c *drill.Cluster) {
 	direct.exec("SET GLOBAL local_infile = DEFAULT, time_zone = DEFAULT, event_scheduler = OFF")
 	direct.expect("@@GLOBAL.local_infile, @@GLOBAL.time_zone, @@GLOBAL.event_scheduler", "1 SYSTEM OFF")
 	direct.exec("RESET PERSIST event_scheduler")
+	const cpuCounters = "(SELECT MAX(status = 'enabled') FROM information_schema.innodb_metrics WHERE subsystem = 'cpu')"
+	for range 2 { // an assignment that is an action takes effect each time
+		forwarded.exec("SET GLOBAL innodb_monitor_enable = 'module_cpu'")
+		forwarded.expect(cpuCounters, "1")
+		forwarded.exec("SET GLOBAL innodb_monitor_disable = 'module_cpu'")
+		forwarded.expect(cpuCounters, "0")
+	}
+	direct.refused("SET GLOBAL innodb_monitor_enable = 'no_such_counter'", 1231, "no_such_counter")
 	refusedGlobals(direct)
 	web := openSession(t, ctx, other.RW, "web", webPassword)
 	web.refused("SET GLOBAL long_query_time = 1", 1227, "SYSTEM_VARIABLES_ADMIN")
@@ -174,6 +182,7 @@ func interruptedChange(t *testing.T, ctx context.Context, c *drill.Cluster, mast
 // limit below the number of open sessions.
 func fullConnections(t *testing.T, ctx context.Context, c *drill.Cluster, follower *drill.Node, admin session) {
 	admin.exec("SET GLOBAL max_connections = 60")
+	admin.expect("@@max_connections", "60")
 	web := fixture.OpenAs(t, follower.RW, "web", webPassword)
 	defer web.Close()
 	for open := 0; ; open++ {
@@ -193,5 +202,6 @@ func fullConnections(t *testing.T, ctx context.Context, c *drill.Cluster, follow
 		}
 	}
 	admin.exec("SET GLOBAL max_connections = DEFAULT")
-	admin.expect("@@GLOBAL.max_connections >= 60 + 16", "1") // the node's reserved connections are still free
+	const serverLimit = "(SELECT variable_value FROM performance_schema.global_variables WHERE variable_name = 'max_connections')"
+	admin.expect(serverLimit+" >= 60 + 16", "1") // the node's reserved connections are still free
 }
