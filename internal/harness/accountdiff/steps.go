@@ -38,7 +38,7 @@ func (st statement) run(r *runner) error {
 	case st.forbidden:
 		r.allow(forbiddenGrant)
 		return nil
-	case st.equivalent != "" && st.form >= inDynamicRoutine && refused:
+	case st.equivalent != "" && st.form == inDynamicRoutine && refused:
 		r.allow(untranslatedGrant)
 		return nil
 	}

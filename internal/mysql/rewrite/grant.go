@@ -38,13 +38,25 @@ func (r *rewriter) grant(s stmt) {
 	case dumped && s.Is(1, "proxy"):
 		r.skip(s, ruleUnavailablePrivilege)
 	case !s.Match(level+1, ".", "*"):
-	case s.Is(level, "*") && s.Is(0, "revoke") && list.Is(0, "all") && list.Skip(1, "privileges") == len(list):
-		// Both forms revoke every privilege at every level, but the first requires all of them.
-		r.replace(s.Tokens[first:level+3], "ALL, GRANT OPTION", rulePrivileges)
 	case s.Is(level, "*"):
-		r.globalPrivileges(list, dumped)
+		r.globalGrant(s.Tokens, dumped)
 	case r.session.inDump() && s.Is(0, "revoke") && s.At(level).Value() == systemSchema:
 		r.systemRevoke(s, list)
+	}
+}
+
+// globalGrant rewrites a GRANT or REVOKE if its level is *.*.
+func (r *rewriter) globalGrant(s sqltext.Tokens, dumped bool) {
+	first, on := s.SkipIfExists(1), s.Find(1, "on")
+	level := s.Skip(on+1, "table")
+	if on <= first || !s.Match(level, "*", ".", "*") {
+		return
+	}
+	if list := s[first:on]; s.Is(0, "revoke") && list.Is(0, "all") && list.Skip(1, "privileges") == len(list) {
+		// Both forms revoke every privilege at every level, but the first requires all of them.
+		r.replace(s[first:level+3], "ALL, GRANT OPTION", rulePrivileges)
+	} else {
+		r.globalPrivileges(list, dumped)
 	}
 }
 

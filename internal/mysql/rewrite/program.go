@@ -7,7 +7,8 @@ import (
 
 // program rewrites the definition of a stored program, given its text up to the first semicolon. It
 // returns the offset at which the definition ends. Within the body, it applies only the rules for
-// DDL such as CREATE TABLE, because the body is stored rather than executed.
+// DDL such as CREATE TABLE and for global privileges, because the body is stored rather than
+// executed.
 func (r *rewriter) program(head stmt) (end int) {
 	skipped := r.session.inDump() && definesSystemObject(head.Tokens, r.Schema)
 	text := r.editor.Text
@@ -15,6 +16,9 @@ func (r *rewriter) program(head stmt) (end int) {
 	for {
 		if !skipped {
 			r.definition(s.Tokens)
+			if at := s.Find(0, "grant", "revoke"); at >= 0 { // both are reserved words
+				r.globalGrant(s.From(at), false)
+			}
 		}
 		if r.depth += depthChange(s.Tokens, body); r.depth <= 0 || s.to == len(text) {
 			break

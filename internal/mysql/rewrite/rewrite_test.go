@@ -215,6 +215,8 @@ func TestOtherEnginesAreReplacedWithInnoDB(t *testing.T) {
 	play(t, []step{
 		{"CREATE TEMPORARY TABLE t (a INT) ENGINE = MEMORY", "CREATE TEMPORARY TABLE t (a INT) ENGINE = InnoDB"},
 		{"ALTER TABLE t ENGINE=MyISAM ROW_FORMAT=FIXED", "ALTER TABLE t ENGINE=InnoDB ROW_FORMAT=DYNAMIC"},
+		{"create procedure p() begin do t.grant; if a then grant replication slave on *.* to u; end if; revoke all on *.* from u; end",
+			"create procedure p() begin do t.grant; if a then grant GROUP_REPLICATION_STREAM on *.* to u; end if; revoke ALL, GRANT OPTION from u; end"},
 		{"create procedure p() begin create temporary table t (a int) engine=heap; select engine from t where engine = 'memory'; end",
 			"create procedure p() begin create temporary table t (a int) engine=InnoDB; select engine from t where engine = 'memory'; end"},
 		{"CREATE TABLE t (engine TEXT, transactional INT) ENGINE=BLACKHOLE", "="},
