@@ -1,6 +1,7 @@
 package state
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -28,21 +29,26 @@ func (r *review) schemaPattern(t sqltext.Tokens) error {
 		"name each schema without escape characters, or see 'phxsql status'")
 }
 
-const localhostWarning = "phxsql: an account at localhost matches no client; use an IP address, such as 127.0.0.1, or %"
+const hostNameWarning = "phxsql: an account at localhost or another host name matches no client; use an IP address, such as 127.0.0.1, or %"
 
-// warnOfLocalhost adds a warning to CREATE USER for an account at localhost, if the server sees the
-// real addresses of clients.
-func (r *review) warnOfLocalhost(t sqltext.Tokens) error {
-	local := false
+// hostName matches the host part of an account if it cannot be a pattern of IP addresses.
+var hostName = regexp.MustCompile(`^[^:]*[a-z][^:]*$`)
+
+// warnOfHostName adds a warning to a CREATE USER or RENAME USER whose new account has a host name. It
+// omits the warning for localhost if the server does not see the real addresses of clients.
+func (r *review) warnOfHostName(t sqltext.Tokens) error {
+	var hosts []string
 	for i := range t {
-		local = local || t.Is(i, "@") && t.At(i+1).Lower() == "localhost"
+		if host := t.At(i + 1).Lower(); t.Is(i, "@") && hostName.MatchString(host) && (t.Match(0, "create", "user") || t.Match(0, "rename", "user") && t.Is(i-2, "to")) {
+			hosts = append(hosts, host)
+		}
 	}
-	if !local || !t.Match(0, "create", "user") || slices.Contains(r.c.notices, localhostWarning) {
+	if len(hosts) == 0 || slices.Contains(r.c.notices, hostNameWarning) {
 		return nil
 	}
 	values, err := r.values("USER()")
-	if values != nil && !strings.HasSuffix(values[0], "@localhost") {
-		r.c.notices = append(r.c.notices, localhostWarning)
+	if values != nil && slices.ContainsFunc(hosts, func(host string) bool { return !strings.HasSuffix(values[0], "@"+host) }) {
+		r.c.notices = append(r.c.notices, hostNameWarning)
 	}
 	return err
 }

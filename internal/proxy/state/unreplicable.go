@@ -119,6 +119,8 @@ func (r *review) statement(t sqltext.Tokens) error {
 		return checkFormatID(t[2:])
 	case t.Is(0, "grant", "revoke"):
 		return r.schemaPattern(t)
+	case t.Match(0, "rename", "user"):
+		return r.warnOfHostName(t)
 	case d.Verb != ddl.Create && d.Verb != ddl.Alter:
 	case d.Has(ddl.TransferTablespace):
 		return unreplicable("tablespace files cannot be replicated", "load the table from a dump, or with LOAD DATA LOCAL INFILE")
@@ -130,7 +132,7 @@ func (r *review) statement(t sqltext.Tokens) error {
 	case d.Kind == ddl.Event:
 		return checkSchedule(t)
 	case d.Kind == ddl.Account:
-		return cmp.Or(checkCertificate(t, r.c.session.Mode()), r.warnOfLocalhost(t))
+		return cmp.Or(checkCertificate(t, r.c.session.Mode()), r.warnOfHostName(t))
 	case d.Is(ddl.Create, ddl.Procedure, ddl.Function):
 		return r.creatorGrants(cmp.Or(d.Object().Schema, r.c.Schema))
 	}

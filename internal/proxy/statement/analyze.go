@@ -185,7 +185,7 @@ func (s *scanner) statement(multi bool) {
 		s.current.Tokens = tokens
 		return
 	}
-	if first.Is("create", "alter", "xa", "grant", "revoke") {
+	if first.Is("create", "alter", "rename", "xa", "grant", "revoke") {
 		s.current.Tokens = tokens
 	}
 	if s.locks > 0 {

@@ -118,8 +118,8 @@ type Statement struct {
 	Source Assignment
 	// Joins is set for an UPDATE or DELETE that may name several tables.
 	Joins bool
-	// Tokens holds the tokens of a CREATE, ALTER, GRANT, REVOKE or XA statement. For a stored
-	// program, they end at the first semicolon.
+	// Tokens holds the tokens of a CREATE, ALTER, RENAME, GRANT, REVOKE or XA statement. For a
+	// stored program, they end at the first semicolon.
 	Tokens sqltext.Tokens
 }
 

@@ -98,9 +98,19 @@ func TestGrantsMatchStockServer(t *testing.T) {
 	t.Run("revoking a pattern", func(t *testing.T) { revokePatterns(t, ctx, cluster, stock) })
 	t.Run("SHOW GRANTS", func(t *testing.T) { showGrants(t, ctx, cluster, stock) })
 	t.Run("localhost", func(t *testing.T) {
-		got := fixture.MySQLClient(t, ctx, c, c.Nodes[0].RW, "CREATE USER 'app'@'localhost'; SHOW WARNINGS", "--ssl-mode=DISABLED")
-		if !strings.Contains(got, "matches no client") {
-			t.Errorf("the warnings are %q", got)
+		for _, step := range []struct {
+			statement string
+			warns     bool
+		}{
+			{"CREATE USER 'app'@'localhost'", true},
+			{"RENAME USER app@localhost TO app@'10.1.%'", false},
+			{"RENAME USER app@'10.1.%' TO app@'db.example.com'", true},
+			{"CREATE USER app@'fe80::%'", false},
+		} {
+			got := fixture.MySQLClient(t, ctx, c, c.Nodes[0].RW, step.statement+"; SHOW WARNINGS", "--ssl-mode=DISABLED")
+			if strings.Contains(got, "matches no client") != step.warns {
+				t.Errorf("%s: the warnings are %q", step.statement, got)
+			}
 		}
 	})
 }
