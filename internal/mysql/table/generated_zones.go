@@ -1,0 +1,29 @@
+package table
+
+import (
+	"context"
+	"errors"
+	"strings"
+)
+
+// PlanZones is like PlanEvents, for row events in the replicated log, which carries no other
+// variable than the time zone. It returns the time zone for each row. The zone is empty if the row
+// needs the server's default, or if no zone reproduces the row.
+func (p *Planner) PlanZones(ctx context.Context, s Session, rows []Row) ([]string, error) {
+	zones := make([]string, len(rows))
+	if !p.table.HasStoredGenerated() {
+		return zones, nil
+	}
+	planned, err := p.PlanEvents(ctx, s, rows)
+	if errors.Is(err, ErrInexact) {
+		return zones, nil
+	}
+	for row, v := range planned {
+		for i, candidates := range variables {
+			if v.custom && candidates.name == "time_zone" {
+				zones[row] = strings.Trim(candidates.values[v.environment[i]], "'")
+			}
+		}
+	}
+	return zones, err
+}
