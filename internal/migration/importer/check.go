@@ -67,6 +67,7 @@ var checks = []check{
 	{"cascades", (*checker).cascades},
 	{"the filter", (*checker).selection},
 	{"stored programs", (*checker).storedPrograms},
+	{"what is not copied", (*checker).omissions},
 	{"accounts", (*checker).accounts},
 	{"the MySQL series", (*checker).engine},
 	{"options", (*checker).options},

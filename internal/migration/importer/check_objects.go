@@ -59,8 +59,9 @@ func (c *checker) tables(ctx context.Context) error {
 		Do: "ALTER TABLE ... ENGINE = InnoDB, or --exclude them"})
 	c.report.addFor(others, Finding{
 		Name: "not_innodb", Severity: Blocker,
-		What: "nontransactional tables: they are converted to InnoDB, and the import fails if they keep changing while they are copied",
-		Do:   "ALTER TABLE ... ENGINE = InnoDB on the source server; or stop writes to them during the copy, and --accept not_innodb",
+		What: "nontransactional tables: they are converted to InnoDB, and the import fails if they keep changing while they are copied; " +
+			"a change that is undone during the copy is not noticed, so only 'phxsql import finish' proves them equal",
+		Do: "ALTER TABLE ... ENGINE = InnoDB on the source server; or stop writes to them during the copy, and --accept not_innodb",
 	})
 	c.report.addFor(keyless, Finding{
 		Name: "no_primary_key", Severity: Warning, What: "tables without a primary key: members scan the table to apply a change, and only one session copies it",

@@ -40,7 +40,7 @@ func (c *checker) options(context.Context) error {
 			continue
 		}
 		differ = append(differ, fmt.Sprintf("%s: %q on the source server, %q in the cluster", name, theirs, ours))
-		set = append(set, "mysqld."+name+" "+shellQuote(withoutRemovedModes(name, theirs)))
+		set = append(set, "mysqld."+name+" "+shellQuote(currentValue(name, theirs)))
 	}
 	differ, set = slices.Compact(slices.Sorted(slices.Values(differ))), slices.Compact(slices.Sorted(slices.Values(set)))
 	if len(set) > 0 {
@@ -68,8 +68,16 @@ func withoutRemovedModes(name, value string) string {
 	return strings.Join(slices.DeleteFunc(strings.Split(value, ","), func(m string) bool { return slices.Contains(removedModes, m) }), ",")
 }
 
+// currentValue returns the value of an option as current releases spell it.
+func currentValue(name, value string) string {
+	if value == "utf8" || strings.HasPrefix(value, "utf8_") {
+		return "utf8mb3" + strings.TrimPrefix(value, "utf8")
+	}
+	return withoutRemovedModes(name, value)
+}
+
 func sameValue(name, a, b string) bool {
-	return strings.EqualFold(withoutRemovedModes(name, a), withoutRemovedModes(name, b))
+	return strings.EqualFold(currentValue(name, a), currentValue(name, b))
 }
 
 // shellQuote quotes a word for a shell.

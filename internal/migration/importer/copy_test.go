@@ -58,6 +58,7 @@ var edgeCaseSchema = []string{
 var expectedFindings = map[string]Severity{
 	"binlog_row_image": Blocker, "not_innodb": Blocker, "no_primary_key": Warning, "removed_functions": Warning, "localhost": Warning, "fewer_privileges": Warning,
 	"options": Warning, "max_allowed_packet": Warning, "no_gtids": Note, "time_zone": Blocker, "changes_mysql_schema": Blocker,
+	"histograms": Warning, "tablespaces": Note, "password_history": Warning, "password_age": Warning,
 }
 
 // runCheck checks the source server as an import does, and returns the findings by name.
@@ -87,6 +88,8 @@ func startEdgeCaseSource(t *testing.T) *sourceServer {
 		}
 	}
 	run(t, old.db, queries...)
+	run(t, old.db, "ANALYZE TABLE shop.zero UPDATE HISTOGRAM ON v", "CREATE TABLESPACE unused",
+		"CREATE USER eve IDENTIFIED BY 'secret-1' PASSWORD EXPIRE INTERVAL 90 DAY PASSWORD HISTORY 2")
 	return old
 }
 

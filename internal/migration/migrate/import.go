@@ -176,7 +176,9 @@ func (i *Import) copy(ctx context.Context, to *importer.Cluster, res *Result) (e
 		return err
 	}
 	res.Seconds = api.Seconds(time.Since(began))
-	i.OnCopied(res)
+	if i.OnCopied(res); i.CopyOnly && !i.Verify {
+		i.OnMessage("the copied rows were not compared with the source server; --verify does that")
+	}
 	switch {
 	case !i.CopyOnly:
 		return nil
