@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -31,6 +32,9 @@ blocks the cut-over until --accept names it, as DB.TABLE. The cut-over is also r
 is paused, the replication lag is high, or accounts would be locked out; see 'phxsql import status'.`,
 		Args: noArgs,
 	}, io.out, func(ctx context.Context, c *api.Client, _ []string) (api.FollowResult, error) {
+		if req.Force || slices.Contains(req.Accept, api.NotCompared) {
+			fmt.Fprintln(io.err, "warning: this cut-over does not compare the rows with the source")
+		}
 		return migrate.Finish(ctx, c, req, func(compared *api.FollowCompared) {
 			fmt.Fprint(io.err, "waiting for the comparison, while the source still accepts writes; ")
 			renderCompared(io.err, compared)
@@ -56,6 +60,7 @@ func renderFinished(w io.Writer, res api.FollowResult) error {
 	if res.Lost == "" {
 		fmt.Fprintf(w, "to be able to fail back: phxsql failback start --to USER@%s (on a former primary cluster: phxsql import back)\n", res.Source)
 	}
+	fmt.Fprintln(w, "a cut-over does not verify views' queries, expressions, table options, or defaults of binary, floating-point and TIMESTAMP columns")
 	renderNotices(w, res.Notices)
 	return nil
 }

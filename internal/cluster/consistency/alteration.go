@@ -75,6 +75,10 @@ func alterationsOf(q queryevent.Query) (list []alteration) {
 	return list
 }
 
+// ComputesValues reports whether an ALTER TABLE statement makes each server compute or convert the
+// values of columns itself.
+func ComputesValues(d ddl.Statement) bool { return statementRisk(d) >= riskValues }
+
 // statementRisk returns the risk that an ALTER TABLE statement leaves the members with different
 // rows.
 func statementRisk(d ddl.Statement) (highest risk) {

@@ -270,7 +270,7 @@ func (t task) compare(ctx context.Context, v View) (rows int64, d Difference, er
 	return rows, d, err
 }
 
-// missingOnReplica describes a table or column that the replica does not have, or returns "".
+// missingOnReplica describes a table, column or expression that the replica does not have, or returns "".
 func (t task) missingOnReplica(ctx context.Context, replica *sql.Conn) (string, error) {
 	copied, err := describe(ctx, replica, t.Table)
 	if err != nil {
@@ -284,6 +284,9 @@ func (t task) missingOnReplica(ctx context.Context, replica *sql.Conn) (string, 
 		if !slices.ContainsFunc(columns, func(h table.Column) bool { return strings.EqualFold(h.Name, c.Name) }) {
 			return "the cluster's table has no column " + c.Name, nil
 		}
+	}
+	if other := otherWeekModes(t.definition, copied.definition); len(other) > 0 {
+		return "column " + other[0].Name + " has another mode of WEEK() in the cluster", nil
 	}
 	return "", nil
 }

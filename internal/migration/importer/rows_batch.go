@@ -4,12 +4,17 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
+
+// errNotSupported is the cluster's refusal of a session variable that followers could not reproduce;
+// see table.PinnedVariable.
+const errNotSupported = 1235
 
 // batch collects rows to write to the cluster. Most rows go into the chunk copier's buffer for LOAD
 // DATA. Rows that the LOAD DATA text format cannot represent are written with INSERT.
@@ -43,7 +48,9 @@ func (b *batch) flush(ctx context.Context) error {
 	if err := b.load(ctx); err != nil {
 		return err
 	}
-	if err := b.insert(ctx); err != nil {
+	if err := b.insert(ctx); b.table.HasStoredGenerated() && (errors.Is(err, table.ErrInexact) || wire.HasCode(err, errNotSupported)) {
+		return hint.Add(err, ComputedColumnHint+"; then run the same command again")
+	} else if err != nil {
 		return err
 	}
 	m, rows := b.copier, b.buffered+int64(len(b.inserts))

@@ -161,7 +161,7 @@ func (c *checker) tryDefinitions(ctx context.Context) error {
 	c.report.addFor(recomputed, Finding{
 		Name: "generated_values", Severity: Blocker,
 		What: "tables whose stored generated columns the cluster computes differently, because they depend on the release or on session settings; rows that are written during replication would differ",
-		Do:   "make them ordinary columns on the source server (ALTER TABLE ... MODIFY), or stop writes to these tables until the cut-over and --accept generated_values",
+		Do:   ComputedColumnHint + "; if they depend only on the time zone, --accept generated_values, and the import corrects the rows that differ",
 	})
 	return nil
 }

@@ -24,9 +24,10 @@ const (
 	finalCompareTimeout = 15 * time.Second
 )
 
-// alterations records when table DDL was read from the source. It is safe for concurrent use.
+// alterations records when table DDL and row changes were read from the source. It is safe for concurrent use.
 type alterations struct {
 	tracker ddl.Tracker
+	rows    ddl.Tracker
 	epoch   atomic.Uint64
 }
 
@@ -41,6 +42,14 @@ func (a *alterations) beginEpoch(epoch uint64) {
 // record notes that DDL has altered the given tables. An empty list means that any table might have
 // been altered.
 func (a *alterations) record(tables []ddl.Name) { a.tracker.Record(tables, time.Now()) }
+
+// recordRows notes that row events have changed the given tables.
+func (a *alterations) recordRows(tables []ddl.Name) { a.rows.Record(tables, time.Now()) }
+
+// loggedSince reports whether row events or DDL for a table were read at or after time t.
+func (a *alterations) loggedSince(n table.Name, t time.Time) bool {
+	return !a.rows.LastOf(n.Schema, n.Name).Before(t) || !a.tracker.LastOf(n.Schema, n.Name).Before(t)
+}
 
 // last returns the time at which the newest DDL was read from the source.
 func (a *alterations) last() time.Time { return a.tracker.Last() }
@@ -58,10 +67,14 @@ func (a *alterations) since(t time.Time) func(table.Name) bool {
 func comparesRows(accept []string) bool { return !slices.Contains(accept, api.NotCompared) }
 
 // remainingTables returns a predicate that selects the tables for which the last complete
-// comparison proves nothing, because it skipped them or because they were altered after it started.
-// Tables that the operator has accepted are excluded. If no table remains, the predicate is nil.
-func (c *cutover) remainingTables(st State) func(table.Name) bool {
+// comparison proves nothing, because it skipped them, because they were altered after it started,
+// or because they may have unlogged changes. Tables that the operator has accepted are excluded. If
+// no table remains, the predicate is nil.
+func (c *cutover) remainingTables(st State, unlogged suspicion) func(table.Name) bool {
 	altered, skipped := c.altered.since(c.comparison.coveredFrom(st)), map[table.Name]bool{}
+	for _, name := range slices.Concat(unlogged.required, unlogged.spare) {
+		skipped[name] = !slices.Contains(st.Accept, name.String())
+	}
 	for _, s := range c.comparison.skippedTables() {
 		if !slices.Contains(st.Accept, s.Table.String()) {
 			skipped[s.Table] = true
@@ -78,13 +91,23 @@ func (c *cutover) remainingTables(st State) func(table.Name) bool {
 // compareRemaining compares the rows of the tables that remainingTables selects. Writes on the
 // source must have stopped, and this node's server must have applied every write.
 func (c *cutover) compareRemaining(ctx context.Context, st State) error {
-	rows := importer.Comparison{Only: c.remainingTables(st)}
-	if rows.Only == nil || st.Force || !comparesRows(st.Accept) {
+	if st.Force {
 		return nil
+	}
+	if len(c.dueForRecopy(st)) > 0 {
+		return errRecopying
+	}
+	if _, err := c.judgeRows(staleRows(st), st.Accept); err != nil || !comparesRows(st.Accept) {
+		return err
 	}
 	limited, cancel := context.WithTimeout(ctx, finalCompareTimeout)
 	defer cancel()
-	err := c.withStoppedSource(limited, st, func(v importer.View) (err error) {
+	unlogged, err := c.suspectUnlogged(limited, st, st.Accept)
+	rows := importer.Comparison{Only: c.remainingTables(st, unlogged)}
+	if rows.Only == nil || err != nil {
+		return err
+	}
+	err = c.withStoppedSource(limited, st, func(v importer.View) (err error) {
 		err = rows.List(limited, v)
 		for more := rows.About <= maxFinalCompareRows; more && err == nil && len(rows.Differ) == 0; {
 			_, more, err = rows.Next(limited, v)
@@ -93,7 +116,11 @@ func (c *cutover) compareRemaining(ctx context.Context, st State) error {
 	})
 	switch {
 	case len(rows.Differ) > 0:
-		_, err = rowsDiffer.judge(differingRows([]api.RowDifference{rows.Differ[0].Report()}), nil)
+		if marked, _ := c.markDiffering(ctx, rows.Differ); marked { // after an error, the difference is reported
+			return errRecopying
+		}
+		c.altered.record([]ddl.Name{{Schema: rows.Differ[0].Table.Schema, Name: rows.Differ[0].Table.Name}}) // the last comparison must not count again
+		_, err = c.judgeRows(differingRows([]api.RowDifference{rows.Differ[0].Report()}), nil)
 	case rows.About > maxFinalCompareRows, err != nil && limited.Err() != nil:
 		err = api.Refused(api.NotCompared,
 			"tables were altered or skipped, or the leader changed, and comparing their rows would stop writes for too long",
@@ -108,6 +135,23 @@ func (c *cutover) compareRemaining(ctx context.Context, st State) error {
 
 // withStoppedSource calls f with snapshots of both servers. Writes must have stopped on both.
 func (c *cutover) withStoppedSource(ctx context.Context, st State, f func(importer.View) error) error {
+	return c.withImporterSource(ctx, st, func(src *importer.Source) error {
+		reader, _, closeSource, err := src.StartSnapshot(ctx)
+		if err != nil {
+			return err
+		}
+		defer closeSource()
+		local, end, err := c.localSnapshot(ctx)
+		if err != nil {
+			return err
+		}
+		defer end()
+		return f(importer.View{There: reader, Here: local, Source: src, Stopped: true})
+	})
+}
+
+// withImporterSource calls f with new connections to the source.
+func (c *cutover) withImporterSource(ctx context.Context, st State, f func(*importer.Source) error) error {
 	creds, err := c.account.login(st)
 	if err != nil {
 		return err
@@ -118,15 +162,5 @@ func (c *cutover) withStoppedSource(ctx context.Context, st State, f func(import
 	}
 	defer src.Close() //nolint:errcheck // the connection was only used for reading
 	src.Select(st.Filter)
-	reader, _, closeSource, err := src.StartSnapshot(ctx)
-	if err != nil {
-		return err
-	}
-	defer closeSource()
-	local, end, err := c.localSnapshot(ctx)
-	if err != nil {
-		return err
-	}
-	defer end()
-	return f(importer.View{There: reader, Here: local, Source: src, Stopped: true})
+	return f(src)
 }

@@ -54,6 +54,11 @@ type comparison struct {
 	began    time.Time // the start of the running pass; zero between passes
 	covered  time.Time // start time of the last complete pass over all rows
 	demanded time.Time // a complete comparison that starts after this time is required; set by the demand method
+
+	// running and complete are the baselines of the running pass and of the last complete pass. They
+	// are nil if the source is a cluster, whose clients cannot turn off the binary log.
+	running, complete *baseline
+	recopies          recopies
 }
 
 // demand requests an immediate, complete comparison of all rows, at the rate
@@ -76,6 +81,16 @@ func (c *comparison) coveredFrom(st State) time.Time {
 		return time.Time{}
 	}
 	return c.covered
+}
+
+// coveredBaseline returns the baseline of the last complete pass over all rows, or nil.
+func (c *comparison) coveredBaseline(st State) *baseline {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.source.sameSource(st) {
+		return nil
+	}
+	return c.complete
 }
 
 // skippedTables returns the tables that the last complete pass did not compare in full.
@@ -106,7 +121,7 @@ func (c *comparison) startPass() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.began.IsZero() || c.demanded.After(c.began) {
-		c.rows, c.began = importer.Comparison{Differ: c.rows.Differ}, time.Now()
+		c.rows, c.began, c.running = importer.Comparison{Differ: c.rows.Differ}, time.Now(), nil
 	}
 }
 
@@ -129,7 +144,7 @@ func (c *comparison) begin(st State, inherited []api.RowDifference) {
 	if !c.source.sameSource(st) {
 		c.source, c.rows, c.inherited, c.status = st, importer.Comparison{}, inherited, api.FollowCompared{}
 		c.status.SetDifferences(inherited)
-		c.began, c.covered, c.skipped = time.Time{}, time.Time{}, nil
+		c.began, c.covered, c.skipped, c.complete = time.Time{}, time.Time{}, nil, nil
 	}
 }
 
@@ -148,7 +163,7 @@ func (c *comparison) publish(done bool, problem error) {
 		for _, skip := range c.skipped[:min(len(c.skipped), maxSkipped)] {
 			s.Skipped = append(s.Skipped, rowdata.Message(skip.String()))
 		}
-		c.covered, c.began = c.began, time.Time{}
+		c.covered, c.complete, c.began = c.began, c.running, time.Time{}
 	}
 	list := slices.Clone(c.inherited)
 	for _, d := range c.rows.Confirmed() {
@@ -260,7 +275,7 @@ func openImporterSource(ctx context.Context, creds login) (*importer.Source, err
 // ones run at the audit interval.
 func (c *comparer) due() bool {
 	status, o := c.compared(c.st), c.f.o.Audit()
-	return c.recheckRequested() || c.urgent() ||
+	return c.recheckRequested() || c.urgent() || len(c.f.cutover.dueForRecopy(c.st)) > 0 ||
 		o.Enabled && status != nil && (status.Done.IsZero() || time.Since(status.Done) > o.Interval.D() || c.rows.Rows > 0)
 }
 
@@ -289,8 +304,19 @@ func (c *comparer) checkLag(ctx context.Context) error {
 // compareOnce compares rows in one pair of snapshots.
 func (c *comparer) compareOnce(ctx context.Context) error {
 	c.src.Select(c.st.Filter)
-	c.startPass()
+	if stale := c.f.cutover.dueForRecopy(c.st); len(stale) > 0 {
+		return c.recopy(ctx, stale)
+	}
+	if c.startPass(); c.running == nil && !c.r.readsCluster() {
+		at := time.Now()
+		activity, err := c.src.Activity(ctx, nil)
+		if err != nil {
+			return err
+		}
+		c.running = &baseline{activity, at}
+	}
 	v, end, err := c.alignSnapshots(ctx)
+	c.r.barrier.set(false, binlogPos{})
 	if err != nil {
 		return err
 	}
@@ -317,8 +343,13 @@ func (c *comparer) compareOnce(ctx context.Context) error {
 	if more || c.rows.HasUnconfirmed() || ctx.Err() != nil {
 		return nil // the comparison continues with the next pair of snapshots
 	}
-	c.finishPass()
-	return nil
+	marked, err := c.f.cutover.markDiffering(ctx, c.rows.Confirmed())
+	if marked {
+		<-ctx.Done() // the stream restarts
+	} else if err == nil {
+		c.finishPass()
+	}
+	return err
 }
 
 // finishPass publishes the result of a complete comparison. It keeps the differences that were
@@ -334,11 +365,11 @@ func (c *comparer) finishPass() {
 }
 
 // alignSnapshots returns snapshots of the source server and of this node's server at the same position.
+// It leaves the stream's barrier closed, also after an error.
 func (c *comparer) alignSnapshots(ctx context.Context) (importer.View, func(), error) {
 	limited, cancel := context.WithTimeout(ctx, alignTimeout)
 	defer cancel()
 	c.r.barrier.set(true, binlogPos{})
-	defer c.r.barrier.set(false, binlogPos{})
 	reader, at, closeSource, err := c.src.StartSnapshot(limited)
 	if err != nil {
 		return importer.View{}, nil, err

@@ -15,8 +15,8 @@ import (
 
 // The definitions on the source and in the cluster can differ even though replication reported no
 // error. This happens after DDL with sql_log_bin = 0, or after a statement was skipped or replaced.
-// Only the names of objects are compared, because the text of a definition differs between MySQL
-// releases.
+// The text of a definition differs between MySQL releases, so the names of objects are compared, and
+// the attributes that the type content holds.
 
 // definition names an object, or a part of a table.
 type definition struct {
@@ -72,6 +72,20 @@ func readDefinitions(ctx context.Context, s table.Session, selected filter.Filte
 		}
 	}
 	return all, nil
+}
+
+// omitExpired removes the events that can never run again and that a server drops. The source keeps
+// such an event while it is disabled, but no server can create it.
+func omitExpired(ctx context.Context, s table.Session, all map[definition]bool) error {
+	expired, err := table.Strings(ctx, s, `SELECT event_schema, event_name FROM information_schema.events
+		WHERE on_completion = 'NOT PRESERVE' AND CONVERT_TZ(COALESCE(execute_at, ends), time_zone, '+00:00') <= UTC_TIMESTAMP()`)
+	if err != nil {
+		return fmt.Errorf("list expired events: %w", err)
+	}
+	for _, e := range expired {
+		delete(all, definition{string(catalog.Event), e[0], "", e[1]})
+	}
+	return nil
 }
 
 // differingDefinitions describes the definitions that exist on only one side: on the source or in
@@ -138,11 +152,23 @@ func (c *cutover) diffDefinitions(ctx context.Context, st State) (differ []misma
 		if err != nil {
 			return err
 		}
+		if err := omitExpired(ctx, s.source, source); err != nil {
+			return err
+		}
+		theirs, err := readContents(ctx, s.source, source)
+		if err != nil {
+			return err
+		}
 		if err := c.catchUp(ctx, st); err != nil {
 			return err
 		}
 		cluster, err := readDefinitions(ctx, s.local, st.Filter)
-		differ = differingDefinitions(source, cluster)
+		if err != nil {
+			return err
+		}
+		ours, err := readContents(ctx, s.local, cluster)
+		differ = append(differingDefinitions(source, cluster), differingContents(theirs, ours)...)
+		slices.SortFunc(differ, compareMismatches)
 		return err
 	})
 	return differ, err

@@ -80,7 +80,7 @@ func deferrable(s importer.Skip) bool { return !s.Permanent && s.Rows <= maxFina
 // checkRows refuses the cut-over while rows are known to differ, or if the comparison has skipped a
 // table that compareRemaining will not compare either.
 func (c *cutover) checkRows(ctx context.Context, st State, accept []string) ([]api.Problem, error) {
-	differ, err := rowsDiffer.judge(differingRows(c.comparison.recheck(ctx, st)), accept)
+	differ, err := c.judgeRows(append(differingRows(c.comparison.recheck(ctx, st)), staleRows(st)...), accept)
 	if err != nil || !comparesRows(accept) {
 		return differ, err
 	}

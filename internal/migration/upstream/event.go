@@ -9,6 +9,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/migration/filter"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 // maxStatement is the maximum size of an event that is read into memory, in bytes.
@@ -23,6 +24,7 @@ type eventReader struct {
 	version   int       // version of the server that wrote the events; see sqltext.ParseVersion
 	filter    filter.Filter
 	protected protected
+	stale     []table.Name // see State.Stale
 	dir       string
 	txn       *transaction
 

@@ -230,7 +230,7 @@ func (a *applier) void(ctx context.Context, st State, epoch uint64, cur applyFai
 	if first.GTID.UUID.String() == st.Own {
 		err = store(ctx, a.o.Change, refusalKey, refusal{GTID: first.GTID.String(), Errno: uint16(cur.errno), Error: causeOf(cur.message)})
 	} else {
-		err = a.pause(ctx, pauseAfter(first, historyOf(a.o.Journal).original(first.GTID), cur))
+		err = a.pauseUnlessComputed(ctx, pauseAfter(first, historyOf(a.o.Journal).original(first.GTID), cur))
 	}
 	if err != nil {
 		return err
@@ -250,6 +250,17 @@ func (a *applier) void(ctx context.Context, st State, epoch uint64, cur applyFai
 		a.failure.update(cur.executed, func(is *applyFailure) { *is = applyFailure{} })
 	}
 	return err
+}
+
+// pauseUnlessComputed pauses the import, unless the transaction has failed at a row that the cluster
+// has computed differently. That table becomes stale instead, and the transaction is read again.
+func (a *applier) pauseUnlessComputed(ctx context.Context, p api.FollowPause) error {
+	if p.RowsDiffer {
+		if marked, err := a.markStale(ctx, tablesInError(string(p.Reason))); marked || err != nil {
+			return err
+		}
+	}
+	return a.pause(ctx, p)
 }
 
 var errNotApplied = errors.New("the leader's server has not applied all transactions of the source")

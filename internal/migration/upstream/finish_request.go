@@ -48,6 +48,9 @@ func (f *Replicator) FinishFollow(ctx context.Context, req api.FollowFinish) (ap
 	}
 	if active {
 		_ = await(ctx, readyTimeout, func() bool { st, _ := f.state(); return !st.Release }) // wait until the source is writable again; if it stays read-only, the status reports the problem
+		if st.Refused == errRecopying.Error() {
+			return api.FollowResult{}, errRecopying
+		}
 		return api.FollowResult{}, api.Refused("not_taken_over", st.Refused, st.Hint)
 	}
 	if err := f.awaitMaster(ctx); err != nil {
@@ -77,6 +80,8 @@ func (c *cutover) onFinish(ctx context.Context, _ paxos.NodeID, req api.FollowFi
 		if notices, err = c.check(ctx, st, req.Accept); err != nil {
 			return 0, err
 		}
+	} else {
+		notices, _ = rowsDiffer.judge(staleRows(st), namesOf(st.Stale)) // cannot refuse what is accepted
 	}
 	readOnly, hadReadOnly, err := c.fencing(ctx, st, req.Force)
 	if err != nil && !req.Force {
@@ -138,6 +143,9 @@ func (c *cutover) check(ctx context.Context, st State, accept []string) ([]api.P
 			return nil, err
 		}
 	}
+	if await(ctx, readyTimeout, func() bool { st, _ = c.state(); return len(c.dueForRecopy(st)) == 0 }) != nil {
+		return nil, errRecopying
+	}
 	if p := c.paused(); p != nil {
 		return nil, errPaused(p)
 	}
@@ -149,7 +157,11 @@ func (c *cutover) check(ctx context.Context, st State, accept []string) ([]api.P
 		return nil, err
 	}
 	definitions, err := c.checkDefinitions(ctx, st, accept)
-	return append(rows, definitions...), err
+	if err != nil {
+		return nil, err
+	}
+	unlogged, err := c.checkUnlogged(ctx, st, accept)
+	return slices.Concat(rows, definitions, unlogged), err
 }
 
 // checkReady refuses a cut-over that would fail or would keep clients waiting.
@@ -206,7 +218,10 @@ func (c *cutover) requireComparison(ctx context.Context, st State, accept []stri
 	mayBeUnlogged := !c.stream.Load().readsCluster() && !slices.Contains(accept, acceptEarlierComparison)
 	since := c.comparisonStart(time.Now(), c.comparison.compared(st), mayBeUnlogged)
 	c.comparison.demand(since)
-	err := await(ctx, readyTimeout, func() bool { return c.comparison.coveredFrom(st).After(since) || c.paused() != nil })
+	err := await(ctx, readyTimeout, func() bool {
+		now, _ := c.state() // the comparison begins again whenever a table becomes stale or has been copied
+		return c.comparison.coveredFrom(now).After(since) && len(c.dueForRecopy(now)) == 0 || c.paused() != nil
+	})
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.requested = (time.Time{}); err == nil {

@@ -23,8 +23,10 @@ import (
 // Statement is a statement that the import itself issues, and that all members apply.
 type Statement struct {
 	Schema, Text string
-	SQLMode      uint64
-	TimeZone     string
+	// Rows, if not nil, holds row events that take the place of Text.
+	Rows     []byte
+	SQLMode  uint64
+	TimeZone string
 	// Client and Collation are collation IDs; 0 stands for utf8mb4.
 	Client, Collation uint16
 }
@@ -79,10 +81,14 @@ func (a *applier) inject(ctx context.Context, s Statement) (gtid.GTID, error) {
 	session := queryevent.Session{Schema: s.Schema, SQLMode: s.SQLMode, TimeZone: s.TimeZone, Client: s.Client, Collation: s.Collation}
 	session.Effective = ddl.ParseText(s.Text, sqltext.Mode{}).Is(ddl.Alter, ddl.Event) // lets journal.Disabled track the effect of an ALTER EVENT
 	event := queryevent.AppendIn(nil, session, s.Text, replicaID, now)
+	if s.Rows != nil {
+		event = append(queryevent.AppendIn(nil, session, "BEGIN", replicaID, now), s.Rows...)
+		event = binlog.AppendEvent(event, binlog.Header{Timestamp: uint32(now.Unix()), Type: binlog.XID, ServerID: replicaID}, make([]byte, 8), 0)
+	}
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	to := a.writer.newFeed(epoch, a.o.Self, fail)
-	head := gtidEvent(binlog.Transaction{GTID: g, Statements: true}, replicaID, now, uint64(len(event)))
+	head := gtidEvent(binlog.Transaction{GTID: g, Statements: s.Rows == nil}, replicaID, now, uint64(len(event)))
 	if err := to.add(g, append(head, event...), strings.NewReader(""), 0, binlogPos{}); err != nil {
 		return g, err
 	}

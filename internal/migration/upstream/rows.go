@@ -4,9 +4,12 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"slices"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 // Table map and row events both begin with a table ID (u48) and flags (u16).
@@ -34,8 +37,11 @@ func (r *eventReader) tableMap(h binlog.Header, head []byte) error {
 	}
 	schema, name := string(mapped.Schema), string(mapped.Name)
 	m := &r.txn.maps
-	if !isSystem(r.filter, schema) && r.filter.Table(schema, name) {
+	if !isSystem(r.filter, schema) && r.filter.Table(schema, name) && !slices.Contains(r.stale, table.Name{Schema: schema, Name: name}) {
 		r.protect(query{}, schema, name)
+		if n := (ddl.Name{Schema: schema, Name: name}); !slices.Contains(r.txn.written, n) {
+			r.txn.written = append(r.txn.written, n)
+		}
 		m.events = append(m.events, event...)
 		return nil
 	}

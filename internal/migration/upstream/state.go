@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/migration/filter"
 	"github.com/phxsql/phxsql/internal/mysql/endpoint"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -52,6 +53,12 @@ type State struct {
 	Own  string         `json:"own,omitempty"`
 	// Overridden counts the transactions that the operator has skipped or replaced.
 	Overridden int `json:"overridden,omitempty"`
+	// Computed lists the tables in which a replicated ALTER TABLE has computed values, oldest first.
+	// Stale lists the tables whose row events are omitted until they have been copied again. Recopies
+	// counts the changes of that list.
+	Computed []table.Name `json:"computed,omitempty"`
+	Stale    []table.Name `json:"stale,omitempty"`
+	Recopies int          `json:"recopies,omitempty"`
 
 	// Finishing is true while a cut-over is in progress. Force is true if that cut-over is allowed
 	// to proceed without the source.
@@ -122,11 +129,11 @@ func (st State) Addrs() []string { return append([]string{st.Addr()}, st.Others.
 // the GTIDs.
 func (st State) byPosition() bool { return st.GTIDs == "" }
 
-// sameSource reports whether two states belong to the same import, and have the same number of
-// transactions that the operator skipped or replaced.
+// sameSource reports whether two states belong to the same import, and have the same stale tables
+// and the same number of transactions that the operator skipped or replaced.
 func (st State) sameSource(o State) bool {
 	return st.Addr() == o.Addr() && st.Numbers == o.Numbers && st.GTIDs == o.GTIDs && st.File == o.File && st.Position == o.Position &&
-		st.Overridden == o.Overridden
+		st.Overridden == o.Overridden && st.Recopies == o.Recopies
 }
 
 // mark returns the latest checkpoint of this import, or the import's start position if no

@@ -63,7 +63,10 @@ func (r *eventReader) statement(h binlog.Header, head []byte) error {
 		if event = r.translate(q); event == nil {
 			return nil
 		}
-		t.changes, t.tx.Statements, t.tableDDL = true, true, q.storesRows()
+		if t.changes, t.tx.Statements = true, true; q.storesRows() {
+			d := q.ddl
+			t.tableDDL = &d
+		}
 	}
 	_, err = t.body.Write(event)
 	return err

@@ -35,7 +35,8 @@ type stream struct {
 	history      history        // state of the cluster's log when the stream began
 	voidedAt     paxos.Instance // log position of the last change to the set history.voided
 	decision     decision
-	altered      func([]ddl.Name) // called for table DDL
+	altered      func(ddl.Statement, []ddl.Name) error // called for table DDL
+	wrote        func([]ddl.Name)                      // called for row changes
 	skipped      func(statement, why string)
 	fresh        bool // true until the first transaction of this connection is read
 	barrier      barrier
@@ -213,8 +214,13 @@ func (r *stream) committed() error {
 		return err
 	}
 	r.fresh = false
-	if t.tableDDL {
-		r.altered(t.named)
+	if t.tableDDL != nil {
+		if err := r.altered(*t.tableDDL, t.named); err != nil {
+			return err
+		}
+	}
+	if len(t.written) > 0 {
+		r.wrote(t.written)
 	}
 	if t.omitted[0] != "" {
 		r.skipped(t.omitted[0], t.omitted[1])

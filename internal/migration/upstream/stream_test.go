@@ -16,6 +16,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -118,7 +119,7 @@ func read(t testing.TB, in []byte, to *fakeLog, r *stream) error {
 	if r.skipped == nil {
 		r.skipped = func(string, string) {}
 	}
-	r.altered = (&alterations{}).record
+	r.altered, r.wrote = func(ddl.Statement, []ddl.Name) error { return nil }, func([]ddl.Name) {}
 	if r.history.executed == nil {
 		r.history = history{&gtid.Set{}, &gtid.Set{}}
 	}

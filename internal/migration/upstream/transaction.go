@@ -46,11 +46,12 @@ type transaction struct {
 
 	open      bool // true if the transaction started with BEGIN or an XA statement
 	ended     bool
-	complete  bool // true once all events have been read
-	changes   bool // true if the transaction changes a replicated object
-	tableDDL  bool
-	named     []ddl.Name // the objects that the transaction's statements refer to
-	context   bool       // true if an event that sets session state for the next statement was omitted
+	complete  bool           // true once all events have been read
+	changes   bool           // true if the transaction changes a replicated object
+	tableDDL  *ddl.Statement // the statement, if rows must be compared again after it
+	written   []ddl.Name     // the tables that the transaction's row events refer to
+	named     []ddl.Name     // the objects that the transaction's statements refer to
+	context   bool           // true if an event that sets session state for the next statement was omitted
 	maps      tableMaps
 	soleEvent []byte           // a query event that replaces the whole body
 	omitted   [2]string        // a statement that was omitted, and why

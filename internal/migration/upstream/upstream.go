@@ -277,7 +277,8 @@ func (f *Replicator) open(ctx context.Context, st State, creds login, epoch uint
 		return nil, nil, err
 	}
 	f.cutover.altered.beginEpoch(epoch)
-	r.feed, r.skipped, r.altered, r.events.dir = to, f.skipped, f.cutover.altered.record, f.o.Dir
+	f.cutover.track(ctx, st, r)
+	r.feed, r.skipped, r.events.dir = to, f.skipped, f.o.Dir
 	r.events.filter, r.events.protected = st.Filter, st.Protected
 	r.events.foreignKeys = func() (foreignKeys, error) { return f.foreignKeysAfter(r.ended, r) }
 	return r, src, nil

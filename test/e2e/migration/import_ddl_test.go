@@ -15,10 +15,11 @@ import (
 )
 
 // The test alters a table after the cut-over has run its checks, but before writes on the source
-// server stop. The cut-over must also compare the rows of that altered table.
+// server stop. The cut-over must also compare the rows of that altered table, and those of a
+// table with unlogged changes.
 func TestCutOverComparesTablesAlteredAfterInitialChecks(t *testing.T) {
 	fixture.Parallel(t)
-	source := newSource(t, mysqltest.Template{Engine: mysqltest.Series(t, "5.7")}, "--skip-ssl")
+	source := newSource(t, mysqltest.Template{Engine: mysqltest.Series(t, "5.7")}, "--skip-ssl", "--performance-schema=ON")
 	source.exec("CREATE DATABASE shop", importedTable, "INSERT INTO shop.t VALUES (1, 'a')")
 	ports, err := netlab.FreePorts(netlab.Loopback(), 1)
 	if err != nil {
@@ -53,17 +54,35 @@ func TestCutOverComparesTablesAlteredAfterInitialChecks(t *testing.T) {
 		release()
 		return <-done
 	}
-	// The unlogged update simulates a value that the source server computes differently from the
-	// cluster.
+	// The cluster cannot explain this difference, because the new column has a constant default.
 	err = finish("ALTER TABLE shop.t ADD c INT DEFAULT 1", "SET sql_log_bin = 0",
 		"UPDATE shop.t SET c = 2", "SET sql_log_bin = 1", "RENAME TABLE shop.t TO shop.u")
 	if err == nil || !strings.Contains(err.Error(), "shop.u: 1 row: id = 1") {
 		t.Fatalf("the difference is not reported: %v", err)
 	}
 	m.sourceIsWritable()
+
+	// An unlogged change is noticed after the comparison, also next to logged ones.
 	source.exec("UPDATE shop.u SET c = 3")
-	if err := finish("ALTER TABLE shop.u ADD d INT DEFAULT 4"); err != nil {
+	err = finish("INSERT INTO shop.u VALUES (2, 'b', 3)", "SET sql_log_bin = 0", "UPDATE shop.u SET c = 5 WHERE id = 1", "SET sql_log_bin = 1")
+	if err == nil || !strings.Contains(err.Error(), "shop.u: 1 row: id = 1") {
+		t.Fatalf("the unlogged change is not reported: %v", err)
+	}
+	m.sourceIsWritable()
+
+	// Unlogged DDL is noticed although it changes no name.
+	source.exec("UPDATE shop.u SET c = 4", "UPDATE shop.u SET c = 3", "CREATE PROCEDURE shop.p() DO 1",
+		"SET sql_log_bin = 0", "ALTER TABLE shop.u ALTER c SET DEFAULT 9", "DROP PROCEDURE shop.p", "CREATE PROCEDURE shop.p() DO 2", "SET sql_log_bin = 1")
+	m.refused("column shop.u.c has another default, procedure shop.p has another body", "import", "finish")
+
+	// The cluster computes the new columns with another week format, and so cannot find the rows of
+	// the table without a key. It copies both tables again.
+	source.exec("ALTER TABLE shop.u ALTER c SET DEFAULT 9", "DROP PROCEDURE shop.p",
+		"CREATE TABLE shop.days (day DATE, n INT)", "INSERT INTO shop.days VALUES ('2027-01-01', 1)", "SET default_week_format = 3",
+		"ALTER TABLE shop.days ADD w INT AS (WEEK(day)) STORED", "UPDATE shop.days SET n = 2",
+		"ALTER TABLE shop.u ADD d INT AS (WEEK('2027-01-01' + INTERVAL id DAY)) STORED", "SET default_week_format = DEFAULT")
+	if err := finish("ALTER TABLE shop.u ADD e INT DEFAULT 4"); err != nil {
 		t.Fatal(err)
 	}
-	m.has("SELECT CONCAT(c, d) FROM shop.u", "34")
+	m.has("SELECT CONCAT_WS(' ', c, d, e, n, w) FROM shop.u, shop.days WHERE id = 1", "3 53 4 2 53")
 }

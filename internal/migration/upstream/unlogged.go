@@ -1,0 +1,135 @@
+package upstream
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/migration/importer"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/platform/display"
+)
+
+// A session with sql_log_bin = 0 can change rows after they have been compared. The leader therefore
+// reads the source's activity before each comparison, and again when writes have stopped. It then
+// compares the tables that may have unlogged changes, or refuses the cut-over if they are too large.
+
+const (
+	// unloggedWrites is the name of that refusal, and accepts it.
+	unloggedWrites = "unlogged_writes"
+	// Tables with logged changes are compared again even without a sign of unlogged ones, smallest
+	// first, within these limits.
+	spareTables, spareRows, spareBytes = 20, 10_000, 8 << 20
+	// clockSlack covers the resolution of the source's timestamps, and the time to read them.
+	clockSlack = 2 * time.Second
+)
+
+// baseline is the source's activity just before a comparison.
+type baseline struct {
+	importer.Activity
+	at time.Time
+}
+
+// suspicion lists the tables that may have unlogged changes.
+type suspicion struct {
+	cause     string       // why the tables in required are suspected
+	required  []table.Name // must be compared again
+	rows      int64        // the estimated size of required
+	spare     []table.Name // are cheap to compare again
+	unchecked []table.Name // have logged changes that would hide unlogged ones
+}
+
+// suspect compares two readings of the source's activity. The callback reports whether the binary log
+// has had changes of a table in between.
+func suspect(before, now importer.Activity, logged func(table.Name) bool) (s suspicion) {
+	tables := now.Tables
+	if tables == nil {
+		tables = before.Tables
+	}
+	all := true
+	switch {
+	case now.Server != before.Server || now.Started > before.Started+int64(clockSlack.Seconds()) || now.Started > before.Now:
+		s.cause = "the source has restarted"
+	case before.Unlogged > 0:
+		s.cause = "a session on the source had sql_log_bin turned off"
+	case now.Observed && now.Switches != before.Switches:
+		s.cause = "a session on the source has set sql_log_bin"
+	default:
+		s.cause, all = "tables have changed without an entry in the source's binary log", false
+	}
+	var spent importer.TableActivity
+	for _, name := range slices.SortedFunc(maps.Keys(tables), func(a, b table.Name) int {
+		return cmp.Or(cmp.Compare(tables[a].Bytes, tables[b].Bytes), cmp.Compare(a.String(), b.String()))
+	}) {
+		t := tables[name]
+		emptied := t.Rows == 0 && before.Tables[name].Rows > 0 // TRUNCATE TABLE resets the time of the last change
+		switch changed := now.Tables != nil && (t.Changed >= before.Now || emptied); {
+		case all, changed && !logged(name):
+			s.required, s.rows = append(s.required, name), s.rows+t.Rows
+		case !changed:
+		case len(s.spare) < spareTables && spent.Rows+t.Rows <= spareRows && spent.Bytes+t.Bytes <= spareBytes:
+			s.spare, spent.Rows, spent.Bytes = append(s.spare, name), spent.Rows+t.Rows, spent.Bytes+t.Bytes
+		case !now.Observes(before):
+			s.unchecked = append(s.unchecked, name)
+		}
+	}
+	return s
+}
+
+// suspectUnlogged looks for signs of unlogged changes since the last complete comparison began. The
+// cluster's log must have the source's recent transactions. If the tables in question cannot be
+// compared while writes are stopped, it refuses the cut-over and requires a new comparison.
+func (c *cutover) suspectUnlogged(ctx context.Context, st State, accept []string) (s suspicion, err error) {
+	base := c.comparison.coveredBaseline(st)
+	if base == nil || slices.Contains(accept, unloggedWrites) {
+		return s, nil
+	}
+	var now importer.Activity
+	err = c.withImporterSource(ctx, st, func(src *importer.Source) (err error) {
+		if now, err = src.Activity(ctx, &base.Activity); err == nil {
+			err = c.catchUp(ctx, st)
+		}
+		return err
+	})
+	if err != nil {
+		return s, err
+	}
+	maps.DeleteFunc(now.Tables, func(n table.Name, _ importer.TableActivity) bool { return slices.Contains(accept, n.String()) })
+	s = suspect(base.Activity, now, func(n table.Name) bool { return c.altered.loggedSince(n, base.at.Add(-clockSlack)) })
+	if s.rows <= fewRows {
+		return s, nil
+	}
+	c.altered.record(nil)
+	slices.Reverse(s.required)
+	return s, api.Refused(unloggedWrites, "rows may have changed since they were compared, because "+s.cause+": "+display.List(namesOf(s.required), maxNamed),
+		"end the sessions that turn off sql_log_bin and repeat the command, which compares all rows again; "+
+			"or cut over anyway: 'phxsql import finish --accept "+unloggedWrites+"'")
+}
+
+// checkUnlogged runs suspectUnlogged before writes stop, and returns notices about what the cut-over
+// will not verify.
+func (c *cutover) checkUnlogged(ctx context.Context, st State, accept []string) ([]api.Problem, error) {
+	const verify = "if a session may have written to them with sql_log_bin = 0, compare them with the source yourself"
+	switch {
+	case !comparesRows(accept):
+		return nil, nil
+	case slices.Contains(accept, unloggedWrites):
+		return []api.Problem{notice(unloggedWrites, "unlogged changes since the comparison were not looked for", []string{"all tables"}, verify)}, nil
+	}
+	s, err := c.suspectUnlogged(ctx, st, accept)
+	if err != nil || len(s.unchecked) == 0 {
+		return nil, err
+	}
+	return []api.Problem{notice("unlogged_unchecked", "the source's Performance Schema does not show whether sessions have turned off the binary log, "+
+		"and these tables were in use since their comparison", namesOf(s.unchecked), verify)}, nil
+}
+
+func namesOf(tables []table.Name) (names []string) {
+	for _, t := range tables {
+		names = append(names, t.String())
+	}
+	return names
+}
