@@ -21,7 +21,7 @@ func TestImportHandlesChangesToAccountsAndScheduledEvents(t *testing.T) {
 		testenv.RunBy(t, "test")
 	}
 	fixture.Parallel(t)
-	source, c := startMigrationSource(t, "5.7", false), startMigrationTarget(t, "", 1)
+	source, c := startMigrationSource(t, migrationPlan{source: "5.7"}), startMigrationTarget(t, "", 1)
 	ctx, node := fixture.Timeout(t, 4*time.Minute), c.Nodes[0]
 	own := fixture.OpenAs(t, node.RO, c.User, c.Password)
 	run := func(ok bool, want string, args ...string) {

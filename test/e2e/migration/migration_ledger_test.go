@@ -20,6 +20,9 @@ const (
 	ticksTable  = "ledger.ticks"  // written by a scheduled event
 )
 
+// settingsTable has one row, which only the operator changes.
+const settingsTable = "ledger.settings"
+
 // writeLedger is an application that writes continuously, and records the acknowledged writes.
 type writeLedger struct {
 	t *testing.T
@@ -38,14 +41,16 @@ type writeLedger struct {
 }
 
 func newWriteLedger(t *testing.T, source *migrationSource) *writeLedger {
-	var uuid string
-	if err := source.db.QueryRow("SELECT @@server_uuid").Scan(&uuid); err != nil {
+	const identity = "SHA2(@@datadir, 256)" // a cluster's port presents its own server_uuid
+	var id string
+	if err := source.db.QueryRow("SELECT " + identity).Scan(&id); err != nil {
 		t.Fatal(err)
 	}
-	l := &writeLedger{t: t, onSource: "@@server_uuid = '" + uuid + "'", gates: map[string]*sync.Mutex{}, newest: map[string]int64{}}
+	l := &writeLedger{t: t, onSource: identity + " = '" + id + "'", gates: map[string]*sync.Mutex{}, newest: map[string]int64{}}
 	const columns = " on_source BOOL NOT NULL, at DATETIME(6) NOT NULL)"
 	if _, err := source.db.Exec("CREATE DATABASE ledger; CREATE TABLE " + ledgerTable + " (id BIGINT PRIMARY KEY," + columns +
 		"; CREATE TABLE " + ticksTable + " (id CHAR(36) PRIMARY KEY," + columns +
+		"; CREATE TABLE " + settingsTable + " (id INT PRIMARY KEY, value INT); INSERT INTO " + settingsTable + " VALUES (1, 1)" +
 		"; CREATE EVENT ledger.tick ON SCHEDULE EVERY 1 SECOND DO INSERT INTO " + ticksTable + " VALUES (UUID(), " + l.onSource + ", UTC_TIMESTAMP(6))" +
 		"; CREATE USER ledger IDENTIFIED BY '" + sourcePassword + "'; GRANT SELECT, INSERT ON ledger.* TO ledger"); err != nil {
 		t.Fatal(err)

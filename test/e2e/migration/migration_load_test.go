@@ -54,10 +54,9 @@ type sourceLoad struct {
 	drawn    uint64       // the number of tables generated so far
 	changes  []string     // statements that change the generated tables
 	// portable is the subset of sourceLoad.changes that is safe for a failback. It omits statements
-	// on the tables in sourceLoad.divided, and on the tables that the import's check reports as
-	// failback_json.
+	// on the tables that store the result of a division, whose precision differs between MySQL
+	// releases, and on the tables that the import's check reports as failback_json.
 	portable []string
-	divided  []string // tables that store the result of a division; its precision differs between MySQL releases
 
 	mu  sync.Mutex
 	log bytes.Buffer
@@ -119,7 +118,6 @@ func (l *sourceLoad) tables(n int) {
 			l.changes = append(l.changes, g.Changes(generatedSchema)...)
 			switch text := definitions[len(definitions)-1]; {
 			case strings.Contains(text, "/ 7) STORED"):
-				l.divided = append(l.divided, g.Name)
 			case l.source.series == "5.7" && strings.Contains(text, " JSON") && !strings.Contains(text, "PRIMARY KEY"):
 			default:
 				l.portable = append(l.portable, g.Changes(generatedSchema)...)
@@ -202,9 +200,6 @@ func (l *sourceLoad) omits(text string) bool {
 		return true
 	}
 	if omit, _ := regexp.MatchString(*migrationOmit, text); omit && *migrationOmit != "" {
-		return true
-	}
-	if l.source.cluster != nil && strings.Contains(text, "DISABLE ON") { // omit this statement, because the next promotion of a master would enable the disabled event
 		return true
 	}
 	if strings.Contains(text, "SPATIAL KEY") && !strings.Contains(text, "PRIMARY KEY") { // MySQL's applier cannot find the rows of this kind of table

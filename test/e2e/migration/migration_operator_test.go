@@ -18,6 +18,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/lab/drill/statements"
+	"github.com/phxsql/phxsql/internal/migration/importer"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
@@ -31,17 +32,6 @@ var acceptedFindings = []string{"not_innodb"}
 
 func (m *migration) importArgs(more ...string) []string {
 	return append([]string{"import", "--from", moverUser + "@" + m.from.addr, "--accept", strings.Join(acceptedFindings, ",")}, more...)
-}
-
-// check runs 'phxsql import --check', which must find no obstacle to the import. The only tolerated
-// finding is generated_values: values that each server computes itself.
-func (m *migration) check() {
-	m.dropInvalidViews()
-	out, err := m.to.Run(m.ctx, m.importArgs("--check")...)
-	if err != nil && (len(m.load.divided) > 0 || strings.Contains(out, "."+statements.Evaluated)) {
-		out, err = m.to.Run(m.ctx, m.importArgs("--check", "--accept", "generated_values")...) // if the generated values turn out to differ, importAgain repeats the import
-	}
-	m.mustRun(out, err)
 }
 
 // dropInvalidViews drops the source server's views that refer to missing tables or columns. The
@@ -140,10 +130,10 @@ func (m *migration) copy() {
 		if strings.Contains(c.err.Error(), "is already replicating") { // the killed attempt had succeeded
 			return
 		}
-		// Tolerate some failures: after the import's check, the load may have invalidated a view or
-		// prepared an XA transaction.
-		if m.load.idle(); !m.dropInvalidViews() && !killed && !strings.Contains(c.err.Error(), "nothing was copied: xa_prepared") {
-			m.t.Fatalf("the import fails: %s", lastError(c.err))
+		// Since the check, the load may have prepared an XA transaction, or created something that the
+		// check refuses.
+		if m.load.idle(); !killed && !strings.Contains(c.err.Error(), "nothing was copied: xa_prepared") && !m.check() {
+			m.t.Fatalf("the import fails: %v\n%s", c.err, c.out)
 		}
 		killed = false
 		m.t.Logf("the import is repeated after: %s", lastError(c.err))
@@ -199,33 +189,18 @@ func (m *migration) leader() (leader *drill.Node) {
 }
 
 // catchUp waits until the cluster has applied all transactions that the source server has committed
-// so far. The whole load must replicate without operator intervention. The only exception is a row
-// that the source server and the cluster compute differently; see pausedAtComputedRows.
+// so far. The whole load must replicate without operator intervention.
 func (m *migration) catchUp() {
 	arrived := m.ledger.has(fixture.OpenAs(m.t, m.to.Nodes[0].RO, m.to.User, m.to.Password), m.ledger.awaitWrite(m.from.addr))
 	for range retry.Every(fixture.Timeout(m.t, 3*time.Minute), 250*time.Millisecond) {
 		if st, _ := m.status(); st.Paused != nil { // ignore status errors, because a member may be restarting
-			if !m.pausedAtComputedRows() {
-				break
-			}
-			m.importAgain()
-			m.catchUp()
-			return
+			break
 		}
 		if arrived() == nil {
 			return
 		}
 	}
 	m.t.Fatalf("the cluster does not catch up:\n%s", m.describe())
-}
-
-// pausedAtComputedRows reports whether the import has paused at a row that differs between the
-// source server and the cluster. It considers only rows that each server computes separately, from
-// settings that are not in the binary log.
-func (m *migration) pausedAtComputedRows() bool {
-	p := m.settledStatus().Paused
-	computed := func(table string) bool { return strings.Contains(string(p.Reason), "Can't find record in '"+table) }
-	return m.reimports < 2 && p != nil && p.RowsDiffer && (computed(statements.Evaluated) || slices.ContainsFunc(m.load.divided, computed))
 }
 
 func (m *migration) awaitConnected() {
@@ -277,27 +252,10 @@ func (m *migration) resetPasswords() {
 	}
 }
 
-// importAgain aborts and repeats the import. This is the remedy if the cluster has computed
-// different rows than the source server, which can happen with generated columns and ALTER TABLE.
-// Clients stop using the cluster's port meanwhile, because after an abort the port no longer
-// forwards to the source server.
-func (m *migration) importAgain() {
-	m.reimports++
-	m.load.idle()
-	resume := m.ledger.suspend(m.to.Nodes[0].RW)
-	m.mustRun(m.to.Run(m.ctx, "import", "abort", "--force")) // the suspended client keeps its session
-	m.dropInvalidViews()
-	m.mustRun(m.to.Run(m.ctx, m.importArgs()...))
-	resume()
-	if m.from.cluster == nil {
-		m.ledger.awaitWrite(m.to.Nodes[0].RW)
-	}
-	m.resetPasswords()
-}
-
 // cutOver finishes the import without --force. After a failed attempt, either the source server or
-// the cluster must accept writes without intervention.
-func (m *migration) cutOver() {
+// the cluster must accept writes without intervention. It reports false if the cut-over is refused
+// as a destructive action requires.
+func (m *migration) cutOver() (done bool) {
 	if m.from.cluster != nil {
 		m.mustRun(m.from.cluster.Run(m.ctx, "read-only", "on"))
 	}
@@ -307,8 +265,15 @@ func (m *migration) cutOver() {
 		if killed {
 			pending = noVictim
 		}
-		if err == nil {
-			break
+		switch {
+		case err == nil && m.refusal != nil:
+			m.t.Fatalf("the cut-over succeeds after the action %s", m.action)
+		case err == nil:
+			m.from.fenced = m.source == "5.7"
+			return true
+		case m.refusal != nil && m.refusal.MatchString(err.Error()):
+			m.ledger.awaitWrite(m.from.addr)
+			return false
 		}
 		// Tolerate a few refusals: the load may hold a lock, or keep changing tables, for longer
 		// than the cut-over waits.
@@ -316,18 +281,24 @@ func (m *migration) cutOver() {
 			m.t.Fatalf("the cut-over fails:\n%s\n%s", strings.Join(slices.Compact(refusals), "\n"), m.describe())
 		}
 		m.t.Logf("the cut-over is repeated after: %s", lastError(err))
-		if strings.Contains(err.Error(), "rows differ between") || m.pausedAtComputedRows() {
-			m.importAgain()
+		switch text := err.Error(); {
+		case strings.Contains(text, importer.ComputedColumnHint):
+			m.remedies = append(m.remedies, "finish:generated_values")
+			m.makeOrdinary(text)
+		case strings.Contains(text, "phxsql import abort"):
+			m.t.Fatalf("the cut-over asks for a second import: %s\n%s", lastError(err), m.describe())
 		}
 		if m.from.cluster != nil { // with a cluster as the source, the operator has stopped the writes, so do not wait for a write
 			m.awaitConnected()
+			continue
+		}
+		if m.action == purgeUnread || m.action == resetLog { // the cluster cannot catch up
 			continue
 		}
 		if m.ledger.awaitWrite(m.to.Nodes[0].RW); m.settledStatus().State == api.FollowRunning {
 			m.catchUp()
 		}
 	}
-	m.from.fenced = m.source == "5.7"
 }
 
 // finish runs 'phxsql import finish' once, and kills the given process during the cut-over. Nothing
@@ -337,7 +308,11 @@ func (m *migration) finish(v victim) (killed bool, err error) {
 	if v == victimSource {
 		defer m.load.pause()()
 	}
+	began := time.Now()
 	c := m.background("import", "finish")
+	if m.action == unloggedLate {
+		m.writeAfterComparison(c, began)
+	}
 	if v != noVictim {
 		m.await(c, func() bool {
 			st, _ := m.status() // ignore the error, because a member may be restarting

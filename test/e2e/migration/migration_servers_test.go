@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
 
@@ -40,10 +41,13 @@ type migrationSource struct {
 	fenced bool
 	// scheduler is the state of the event scheduler, which the test preserves across restarts.
 	scheduler string
+	// options are the options of the next start, without dashes.
+	options []string
 }
 
-func startMigrationSource(t *testing.T, series string, gtids bool) *migrationSource {
-	s := &migrationSource{t: t, series: series, scheduler: "ON"}
+func startMigrationSource(t *testing.T, plan migrationPlan) *migrationSource {
+	series := plan.source
+	s := &migrationSource{t: t, series: series, scheduler: "ON", options: plan.options}
 	accounts := []string{
 		fmt.Sprintf("CREATE USER %s IDENTIFIED BY '%s', %s IDENTIFIED BY '%[2]s'", moverUser, sourcePassword, authorUser),
 		"GRANT ALL ON *.* TO " + authorUser + " WITH GRANT OPTION",
@@ -56,7 +60,7 @@ func startMigrationSource(t *testing.T, series string, gtids bool) *migrationSou
 		}
 		s.addr, s.own = s.cluster.Nodes[0].RW, fixture.OpenAs(t, s.cluster.Nodes[0].RO, s.cluster.User, s.cluster.Password)
 	} else {
-		s.startServer(gtids)
+		s.startServer(plan.gtids)
 		fence := "SYSTEM_VARIABLES_ADMIN, CONNECTION_ADMIN"
 		if series == "5.7" {
 			fence = "SUPER"
@@ -75,9 +79,12 @@ func (s *migrationSource) startServer(gtids bool) {
 	}
 	var err error
 	s.server, err = mysqltest.Launch(s.t.Context(), mysqltest.Options{
-		Template: mysqltest.Template{Engine: mysqltest.Series(s.t, s.series)}, TCP: true, Args: args,
+		Template: mysqltest.Template{Engine: mysqltest.Series(s.t, s.series)}, TCP: true, Args: args, Params: "charset=utf8mb4",
 		Wrap: func(cmd *exec.Cmd) func() {
 			cmd.Args = append(cmd.Args, "--event-scheduler="+s.scheduler)
+			for _, option := range s.options {
+				cmd.Args = append(cmd.Args, "--"+option)
+			}
 			if s.fenced {
 				cmd.Args = append(cmd.Args, "--super-read-only=ON")
 			}
@@ -104,14 +111,27 @@ func (s *migrationSource) kill() {
 		}
 		return
 	}
-	if err := s.own.QueryRow("SELECT @@event_scheduler").Scan(&s.scheduler); err != nil {
-		s.t.Fatal(err)
-	}
+	s.rememberScheduler()
 	// Flush before the kill, to minimize the source server's crash recovery, which is not under
 	// test. Without the flush, open non-InnoDB tables would not survive, and MySQL 8.0.33 could
 	// crash while it recovers from the binary log.
 	s.server.Exec(s.t, "FLUSH LOCAL TABLES", "FLUSH LOCAL ENGINE LOGS, BINARY LOGS")
 	s.server.Kill()
+}
+
+// shutDown stops a standalone server cleanly.
+func (s *migrationSource) shutDown() {
+	s.rememberScheduler()
+	if err := s.server.Signal(syscall.SIGTERM); err != nil {
+		s.t.Fatal(err)
+	}
+	testenv.Eventually(s.t, "the source server to exit", func() bool { return s.server.Signal(syscall.Signal(0)) != nil })
+}
+
+func (s *migrationSource) rememberScheduler() {
+	if err := s.own.QueryRow("SELECT @@event_scheduler").Scan(&s.scheduler); err != nil {
+		s.t.Fatal(err)
+	}
 }
 
 func (s *migrationSource) start(ctx context.Context) {

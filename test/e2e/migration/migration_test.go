@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -52,7 +53,8 @@ func TestGeneratedMigrations(t *testing.T) {
 			t.Cleanup(func() {
 				verdict := map[bool]string{false: "passed", true: "FAILED"}[t.Failed()]
 				if *migrationRuns > 0 && !t.Skipped() { // a long series of runs prints each result immediately
-					fmt.Printf("migration %d %s in %v: %v reimports=%d\n", seed, verdict, time.Since(began).Round(time.Second), plan, m.reimports)
+					fmt.Printf("migration %d %s in %v: %v refused=%t remedies=%v\n", seed, verdict, time.Since(began).Round(time.Second), plan,
+						m.refusal != nil, m.remedies)
 				}
 				if t.Failed() {
 					t.Logf("%v; repeat with: make migration-drill MIGRATION_SEED=%d MIGRATION_RUNS=1", plan, seed)
@@ -87,6 +89,10 @@ type migrationPlan struct {
 	members int
 
 	inCopy, inReplication, inCutOver victim
+
+	options      []string // the source server's options
+	adoptOptions bool     // the operator runs the command that gives the cluster the source's options
+	action       action
 }
 
 func planMigration(seed uint64) migrationPlan {
@@ -106,6 +112,9 @@ func planMigration(seed uint64) migrationPlan {
 	} else if r.IntN(3) == 0 {
 		p.target = "8.4"
 	}
+	if p.action = noAction; p.source != clusterSource {
+		p.options, p.adoptOptions, p.action = drawOptions(r), r.IntN(2) == 0, drawAction(r)
+	}
 	return p
 }
 
@@ -114,7 +123,8 @@ func (p migrationPlan) String() string {
 	if target == "" {
 		target = "default"
 	}
-	return fmt.Sprintf("source=%s gtids=%t engine=%s members=%d kills=%s,%s,%s", p.source, p.gtids, target, p.members, p.inCopy, p.inReplication, p.inCutOver)
+	return fmt.Sprintf("source=%s gtids=%t engine=%s members=%d kills=%s,%s,%s action=%s adopt=%t options=%v",
+		p.source, p.gtids, target, p.members, p.inCopy, p.inReplication, p.inCutOver, p.action, p.adoptOptions, p.options)
 }
 
 // migration holds the state of one run of TestGeneratedMigrations.
@@ -130,12 +140,14 @@ type migration struct {
 	load   *sourceLoad
 	ledger *writeLedger
 
-	reimports int // number of imports repeated because differing rows made the cut-over fail
+	checked  bool           // the check has run before
+	remedies []string       // the refusals whose remedy the operator has applied
+	refusal  *regexp.Regexp // how the cut-over must be refused; nil if it must succeed
 }
 
 func newMigration(t *testing.T, plan migrationPlan) *migration {
 	m := &migration{migrationPlan: plan, t: t, ctx: fixture.Timeout(t, 10*time.Minute), random: rand.New(rand.NewPCG(plan.seed, 1))}
-	m.from = startMigrationSource(t, plan.source, plan.gtids)
+	m.from = startMigrationSource(t, plan)
 	m.to = startMigrationTarget(t, plan.target, plan.members)
 	m.admin = fixture.OpenAs(t, m.to.Nodes[0].RW, m.to.User, m.to.Password)
 	m.load = newSourceLoad(t, m.from, plan.seed)
@@ -172,12 +184,20 @@ func (m *migration) run() {
 	m.load.idle()
 
 	m.load.exclude(changesAccountsOrEvents)
+	if refusalOf[m.action] == nil {
+		m.act()
+	}
 	events := m.take(m.from.db, inventory.Events)
 	logins := m.take(m.from.db, inventory.Logins(m.from.addr, statements.Passwords))
 	m.catchUp()
 	m.resetPasswords()
+	if refusalOf[m.action] != nil {
+		m.act()
+	}
 	m.load.sessions(2)
-	m.cutOver()
+	if !m.cutOver() {
+		return
+	}
 	m.load.idle()
 
 	written := m.ledger.awaitWrite(m.to.Nodes[0].RW)
@@ -189,13 +209,13 @@ func (m *migration) run() {
 	m.failBack(events)
 }
 
-func (m *migration) options(skipRows ...string) inventory.Options {
+func (m *migration) inventoryOptions(skipRows ...string) inventory.Options {
 	return inventory.Options{Legacy: m.source == "5.7", AccountPrefix: statements.Accounts, SkipRows: skipRows}
 }
 
 func (m *migration) take(db *sql.DB, parts ...inventory.Part) inventory.Inventory {
 	m.t.Helper()
-	facts, err := inventory.Take(m.ctx, db, m.options(), parts...)
+	facts, err := inventory.Take(m.ctx, db, m.inventoryOptions(), parts...)
 	if err != nil {
 		m.t.Fatal(err)
 	}
@@ -220,7 +240,7 @@ func (m *migration) requireSameData(when string, written int64) {
 		skipRows = append(skipRows, statements.MemoryTable) // the source server may have lost this table's rows after the cut-over
 	}
 	take := func(db *sql.DB) inventory.Inventory {
-		facts, err := inventory.Take(m.ctx, db, m.options(skipRows...), inventory.Definitions, inventory.Rows, inventory.Accounts)
+		facts, err := inventory.Take(m.ctx, db, m.inventoryOptions(skipRows...), inventory.Definitions, inventory.Rows, inventory.Accounts)
 		if err != nil {
 			m.t.Fatalf("%s: %v", when, err)
 		}
