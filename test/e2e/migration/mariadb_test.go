@@ -194,7 +194,7 @@ func (m *mariaDBImport) importObjects(nativePasswords bool) {
 		"SELECT * FROM shop.words", "SELECT * FROM shop.numbers", "SELECT * FROM shop.aria", "SELECT * FROM shop.parts", "SELECT * FROM shop.versioned",
 		"SELECT `k?`, `default`, HEX(g), d, tiny, day, zero, bin, third FROM shop.`Odd 表`", "SELECT * FROM shop.heap",
 		"SELECT table_comment FROM information_schema.tables WHERE table_name = 'Odd 表'",
-		"SELECT * FROM shop.summary", "SELECT * FROM shop.western", "SELECT shop.fraction(), shop.western()",
+		"SELECT * FROM shop.summary", "SELECT * FROM shop.western", "SELECT shop.fraction(), shop.commented(), shop.western()",
 		"SELECT routine_comment FROM information_schema.routines WHERE routine_name = 'western'",
 		"SELECT event_name, status FROM information_schema.events WHERE event_schema = 'shop'")
 	m.checkAccounts(nativePasswords)
