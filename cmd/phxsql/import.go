@@ -105,9 +105,6 @@ func (o *importOptions) run(ctx context.Context, io stdio) (err error) {
 		}
 		return err
 	}
-	if err := imp.Supported(); err != nil {
-		return err
-	}
 	res, err := imp.Run(ctx, c)
 	if err != nil {
 		return err

@@ -200,9 +200,6 @@ func replace(ctx context.Context, conn *sql.Conn, o Object) error {
 	if o.Kind == catalog.Table {
 		o.Text = rewrite.WithoutLocations(o.Text, sqltext.Mode{})
 	}
-	if isScratch(o.Schema) && (o.Kind == catalog.Function || o.Kind == catalog.View) { // a trial run has no accounts; see createViews
-		o.Text = withoutDefiner(o)
-	}
 	o.SQLMode = withoutRemovedModes("sql_mode", o.SQLMode)
 	var extra []string
 	if o.SchemaCollation != "" {

@@ -71,6 +71,9 @@ func (c *Cluster) try(ctx context.Context, objects []Object, examine func(*trial
 }
 
 func (t *trial) create(ctx context.Context, o Object) error {
+	if o.Kind == catalog.Function || o.Kind == catalog.View { // a trial run has no accounts; see objectCreator.createViews
+		o.Text = withoutDefiner(o)
+	}
 	moved := t.inScratchSchema(o)
 	err := t.to.Retry(ctx, "create "+o.String(), func(conn *sql.Conn) error {
 		if o.Kind == catalog.Schema {

@@ -91,6 +91,9 @@ func (i *Import) Check(ctx context.Context, c *api.Client) error {
 
 // Run checks the source server, copies its data and starts replication.
 func (i *Import) Run(ctx context.Context, c *api.Client) (res Result, err error) {
+	if err := i.src.Supports(i.CopyOnly); err != nil {
+		return res, err
+	}
 	if err := refuseReplicating(ctx, c); err != nil {
 		return res, err
 	}
