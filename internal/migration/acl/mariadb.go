@@ -126,6 +126,9 @@ func (p *globalPriv) account(name Name) Account {
 	for _, plugin := range others {
 		a.Lost = append(a.Lost, "the alternative login with "+plugin)
 	}
+	if p.Lifetime != nil && *p.Lifetime > 0 {
+		a.Lost = append(a.Lost, "the age of its password, whose lifetime starts again")
+	}
 	if p.StatementTime > 0 {
 		a.Lost = append(a.Lost, "MAX_STATEMENT_TIME")
 	}

@@ -27,6 +27,7 @@ var mariaDBChecks = []check{
 	{"stored programs", (*checker).storedPrograms},
 	{"accounts", (*checker).accounts},
 	{"accounts", (*checker).mariaDBAccounts},
+	{"what is not copied", (*checker).omissions},
 	{"the MySQL series", (*checker).engine},
 	{"options", (*checker).mariaDBOptions},
 	{"new sessions", (*checker).sessions},

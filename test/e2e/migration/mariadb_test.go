@@ -120,7 +120,7 @@ var mariaDBFindings = map[string][]string{
 	"left_out":          {"shop.nothing", "shop.oracle_style"},
 	"password_needed":   {"curve@% (ed25519)"},
 	"localhost":         {"backup@localhost"},
-	"account_features":  {"shopper@%: MAX_STATEMENT_TIME", "the alternative login with unix_socket", "PUBLIC@%"},
+	"account_features":  {"shopper@%: MAX_STATEMENT_TIME", "the alternative login with unix_socket", "PUBLIC@%", "closed@%: the age"},
 	"mariadb_settings":  {"max_statement_time = 600", "SIMULTANEOUS_ASSIGNMENT"},
 	"options":           {"TIME_TRUNCATE_FRACTIONAL"},
 }

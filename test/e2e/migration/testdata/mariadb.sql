@@ -85,7 +85,7 @@ GRANT spare TO shopper;
 SET DEFAULT ROLE clerk FOR shopper;
 CREATE USER either IDENTIFIED VIA unix_socket OR mysql_native_password USING PASSWORD('App-12345');
 GRANT ALL ON shop.* TO either;
-CREATE USER closed IDENTIFIED BY 'App-12345' ACCOUNT LOCK;
+CREATE USER closed IDENTIFIED BY 'App-12345' ACCOUNT LOCK PASSWORD EXPIRE INTERVAL 30 DAY;
 CREATE USER barred IDENTIFIED BY 'App-12345' WITH MAX_USER_CONNECTIONS -1;
 CREATE USER backup@localhost IDENTIFIED VIA unix_socket;
 -- The package of the server has no authentication plugins, so CREATE USER would refuse this account.
