@@ -35,27 +35,21 @@ const (
 	fileStep = 1_000_000
 )
 
-// ensureFilesKnown asks the leader to start a new binary log file whenever this node has never had
-// the beginning of the current one. That is the case after a clone, or if an older release, which
-// did not track files, has trimmed the node's log. Some readers search each listed file from its
-// beginning.
+// ensureFilesKnown asks the leader to start a new binary log file whenever this node's journal has
+// started without the beginning of the current one. That is the case after a clone, or if an older
+// release, which did not track files, has trimmed the node's log. Some readers search each listed
+// file from its beginning.
 //
-// A file whose beginning the node has purged itself stays current. It would otherwise no longer be
+// A file whose beginning the running node purges stays current. It would otherwise no longer be
 // listed, and readers that check the list would refuse to resume in it.
 func (b *binlogReaders) ensureFilesKnown(ctx context.Context) {
-	var whole uint64 // the latest file whose beginning this node has had
 	for range retry.Every(ctx, fileCheckInterval) {
 		req, served := beginFileRequest{Through: b.journal.Through()}, b.journal.Binlog()
-		if len(served.Files) > 0 {
-			current := served.Files[len(served.Files)-1].Number
-			if !served.Partial || current == whole {
-				whole = current
-				continue
-			}
-			req.Number = current + 1
-		}
-		if need, sure := b.caughtUp(); !sure || req.Through < need {
+		if need, sure := b.caughtUp(); !sure || req.Through < need || len(served.Files) > 0 && !served.Partial {
 			continue
+		}
+		if len(served.Files) > 0 {
+			req.Number = served.Files[0].Number + 1
 		}
 		if err := b.peers.CallLeader(ctx, callBeginFile, req, nil); err != nil {
 			b.log.Debug("binary log files not initialized", telemetry.KeyError, err)

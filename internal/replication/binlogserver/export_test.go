@@ -1,6 +1,9 @@
 package binlogserver
 
-import "github.com/phxsql/phxsql/internal/replication/entry"
+import (
+	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/internal/replication/journal"
+)
 
 // Chosen exports the in-memory log for the tests that use real readers.
 type Chosen = chosen
@@ -17,3 +20,16 @@ func (l *chosen) Commit(t entry.Txn, events []byte, chunk int) { l.put(t, events
 
 // TrimAll lets the whole log count as trimmed.
 func (l *chosen) TrimAll() { l.trimmed.Store(uint64(l.Chosen())) }
+
+// BeginFile starts an empty binary log file, as a cloned member requests.
+func (l *chosen) BeginFile(number uint64) error {
+	c, err := journal.FilesKey.Change("test", number)
+	if err != nil {
+		return err
+	}
+	v := entry.Value{Kind: entry.Settings, Epoch: l.epoch, Node: 1}
+	if v.Events, err = c.Encode(); err == nil {
+		l.add(v.Encode())
+	}
+	return err
+}

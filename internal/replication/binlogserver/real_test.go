@@ -366,6 +366,10 @@ func TestMySQLReplicaAndMysqlbinlogReadClusterLog(t *testing.T) {
 				l.Master()
 			case n + 2:
 				replica.Exec(t, "STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_AUTO_POSITION=0; START REPLICA") // resume by file and position
+				if err := l.BeginFile(3); err != nil {
+					t.Fatal(err)
+				}
+				awaitHeartbeats(t, &beats, 2)
 			case n + 3:
 				replica.Exec(t, "STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_AUTO_POSITION=1; START REPLICA")
 			}
@@ -402,7 +406,7 @@ func TestMySQLReplicaAndMysqlbinlogReadClusterLog(t *testing.T) {
 			t.Fatalf("%v: %s", err, out)
 		}
 		var text bytes.Buffer
-		for _, name := range []string{"binlog.000001", "binlog.000002"} {
+		for _, name := range []string{"binlog.000001", "binlog.000002", "binlog.000003"} {
 			out, err := mysqltest.Engine(t).Command(t.Context(), "mysqlbinlog", "--verify-binlog-checksum", "-v", filepath.Join(dir, name)).CombinedOutput()
 			if err != nil {
 				t.Fatalf("%v: %.2000s", err, out)

@@ -141,6 +141,7 @@ type File struct{ Number, Size uint64 }
 type binlogFiles struct {
 	files Files
 	ended []File // rotated files that can still be read in full
+	based uint64 // the number of the file in which the journal's base lies
 }
 
 // setFiles updates the current coordinates.
@@ -168,8 +169,8 @@ func (f Files) before(number uint64) bool {
 
 // Binlog describes the part of the cluster's binlog that this member can serve.
 type Binlog struct {
-	Files    []File // the files, oldest first
-	Partial  bool   // Files has only the current file, and its beginning has been trimmed
+	Files    []File // the files, oldest first; only the current file is listed without its beginning
+	Partial  bool   // the journal has started within the current file, and lacks its beginning
 	Executed *gtid.Set
 	Purged   *gtid.Set // transactions that this member can no longer serve
 }
@@ -189,7 +190,7 @@ func (j *Journal) Binlog() Binlog {
 		for len(b.Files) > 1 && !c.files.before(b.Files[0].Number) {
 			b.Files = b.Files[1:]
 		}
-		b.Partial = len(b.Files) == 1 && !c.files.before(b.Files[0].Number)
+		b.Partial = j.files.Number == j.based && !c.files.before(j.based)
 	}
 	return b
 }

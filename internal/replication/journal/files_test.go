@@ -149,7 +149,7 @@ func TestBinlogIsTheSameOnAllMembers(t *testing.T) {
 		}
 		listed := j2.Binlog()
 		_, err = j2.ReadAt(Position{listed.Files[0].Number, 4})
-		if listed.Partial != (err != nil) {
+		if listed.Partial != (err != nil) || j.Binlog().Partial {
 			t.Fatalf("from instance %d it lists %+v, and the first file begins with %v", base.Next, listed, err)
 		}
 		if got, want := j2.Binlog(), j.Binlog(); !got.Executed.Equal(want.Executed) || got.Files[len(got.Files)-1] != want.Files[len(want.Files)-1] {

@@ -130,6 +130,7 @@ func (j *Journal) begin(b Base) {
 	if j.next == 1 {
 		j.files = newFile(1, 0, b.Executed.Clone())
 	}
+	j.based = j.files.Number
 	j.index = index{}
 	j.open = map[string]paxos.Instance{}
 	j.addCheckpoint()

@@ -58,7 +58,6 @@ func TestReadersResume(t *testing.T) {
 		fixture.NoError(t, d.c.WaitServing(ctx))
 		d.move(t)
 	}
-	d.listsWholeFiles(t, ctx)
 	stop()
 	fixture.NoError(t, d.c.WaitHealthy(ctx))
 	fixture.NoError(t, d.c.Exec(ctx, "INSERT INTO shop.parent VALUES (-1, 0, 'last')"))
@@ -143,21 +142,6 @@ func (d *readerDrill) killFollower() drill.Fault {
 		}
 		return n.Start()
 	}}
-}
-
-// listsWholeFiles adds a member, whose log begins within a file. The cluster must then start a
-// file that this member can serve from its beginning, and the readers must continue in that file.
-func (d *readerDrill) listsWholeFiles(t *testing.T, ctx context.Context) {
-	n := fixture.JoinNode(t, d.c, 4, "1 voter, 2 voter, 3 voter, 4 voter")
-	db := fixture.OpenAs(t, n.RO, "outside", "secret-1")
-	fixture.NoError(t, d.c.WaitServing(ctx))
-	testenv.EventuallyNil(t, "the first listed file has its beginning", func() error {
-		var file string
-		if err := db.QueryRowContext(ctx, "SHOW BINARY LOGS").Scan(&file, new(int), new(string)); err != nil {
-			return err
-		}
-		return table.Exec(ctx, db, "SHOW BINLOG EVENTS IN '"+file+"' LIMIT 1")
-	})
 }
 
 // watchIdentity returns a function that runs a switchover. Statements that were prepared before it

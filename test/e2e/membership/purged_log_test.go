@@ -4,7 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
@@ -42,4 +44,29 @@ func TestMemberBehindPurgedLogIsRebuilt(t *testing.T) {
 	fixture.AwaitRebuilt(t, "the log was trimmed meanwhile", late, 1)
 	checkCloned(t, late)
 	fixture.VerifyWorkload(t, c, w)
+}
+
+// TestClonedMemberListsOnlyWholeBinlogFiles adds a member whose log begins within the first binary
+// log file. The cluster must start the next file, and the member must list only that one.
+func TestClonedMemberListsOnlyWholeBinlogFiles(t *testing.T) {
+	testenv.OnlyLong(t)
+	fixture.Parallel(t)
+	c := fixture.Start(t, drill.Options{Nodes: 1, Extra: fixture.SmallLog})
+	ctx := fixture.Timeout(t, 4*time.Minute)
+	fixture.FillAndPurgeLog(t, c, 20)
+	n := fixture.JoinNode(t, c, 2, voters(1, 2))
+	checkCloned(t, n)
+	db, err := c.Open(n.RO, "")
+	fixture.NoError(t, err)
+	defer db.Close()
+	var file string
+	testenv.EventuallyNil(t, "the first listed file has its beginning", func() error {
+		if err := db.QueryRowContext(ctx, "SHOW BINARY LOGS").Scan(&file, new(int), new(string)); err != nil {
+			return err
+		}
+		return table.Exec(ctx, db, "SHOW BINLOG EVENTS IN '"+file+"' LIMIT 1")
+	})
+	if file != "binlog.000002" {
+		t.Errorf("the first listed file is %s", file)
+	}
 }
