@@ -111,7 +111,7 @@ func (s *session) clean(ctx context.Context) error {
 		return err
 	}
 	accounts, err := s.queryStrings(ctx, `SELECT CONCAT('DROP USER ', QUOTE(user), '@', QUOTE(host)) FROM mysql.user
-		WHERE user NOT LIKE 'mysql.%' AND user NOT LIKE 'phxsql\_%' AND user <> 'root' AND user <> ?`, s.User)
+		WHERE user NOT LIKE 'mysql.%' AND user NOT LIKE 'phxsql\_%' AND user <> 'root' AND CONCAT(user, '@', host) <> CURRENT_USER()`)
 	if err != nil {
 		return err
 	}
