@@ -44,7 +44,7 @@ func finishWhenCompared(ctx context.Context, f *api.Client, req api.FollowFinish
 			return res, err
 		}
 		if st, err := api.GetFollowStatus.Call(ctx, f); err == nil && st.Compared != nil {
-			if st.Compared.Rows > rows {
+			if st.Compared.Rows != rows { // the count drops when the comparison begins again
 				rows, lastProgress = st.Compared.Rows, time.Now()
 			}
 			onWait(st.Compared)
