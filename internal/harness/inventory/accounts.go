@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"unicode"
 
 	"github.com/go-sql-driver/mysql"
 )
@@ -91,6 +92,9 @@ func like(pattern string) *regexp.Regexp {
 func Logins(addr string, passwords []string) Part {
 	return func(r *reader) {
 		for _, row := range r.query("SELECT DISTINCT user FROM mysql.user WHERE user LIKE '" + r.AccountPrefix + "%'") {
+			if r.ASCIILogins && strings.ContainsFunc(row["user"], func(c rune) bool { return c > unicode.MaxASCII }) {
+				continue
+			}
 			for _, password := range passwords {
 				answer, err := login(r.ctx, addr, row["user"], password)
 				r.facts[fmt.Sprintf("login of %s with %q", row["user"], password)] = answer

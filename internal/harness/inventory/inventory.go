@@ -28,6 +28,9 @@ type Options struct {
 	SkipRows []string
 	// AccountPrefix selects accounts by the beginning of the user name.
 	AccountPrefix string
+	// ASCIILogins omits logins with non-ASCII user names, which a server that forces its character
+	// set on clients misreads.
+	ASCIILogins bool
 }
 
 // A Part adds one category of facts to an inventory.

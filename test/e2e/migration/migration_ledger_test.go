@@ -32,7 +32,6 @@ type writeLedger struct {
 	stop     func()
 	writers  sync.WaitGroup
 	hurried  atomic.Bool
-	gates    map[string]*sync.Mutex // one mutex for each server address, held during a write
 
 	mu           sync.Mutex
 	next         int64
@@ -46,7 +45,7 @@ func newWriteLedger(t *testing.T, source *migrationSource) *writeLedger {
 	if err := source.db.QueryRow("SELECT " + identity).Scan(&id); err != nil {
 		t.Fatal(err)
 	}
-	l := &writeLedger{t: t, onSource: identity + " = '" + id + "'", gates: map[string]*sync.Mutex{}, newest: map[string]int64{}}
+	l := &writeLedger{t: t, onSource: identity + " = '" + id + "'", newest: map[string]int64{}}
 	const columns = " on_source BOOL NOT NULL, at DATETIME(6) NOT NULL)"
 	if _, err := source.db.Exec("CREATE DATABASE ledger; CREATE TABLE " + ledgerTable + " (id BIGINT PRIMARY KEY," + columns +
 		"; CREATE TABLE " + ticksTable + " (id CHAR(36) PRIMARY KEY," + columns +
@@ -64,15 +63,12 @@ func newWriteLedger(t *testing.T, source *migrationSource) *writeLedger {
 // write starts a client that writes to an address and ignores errors.
 func (l *writeLedger) write(addr string) {
 	db := fixture.OpenAs(l.t, addr, "ledger", sourcePassword)
-	gate := new(sync.Mutex)
-	l.gates[addr] = gate
 	l.writers.Go(func() {
 		tick := 0
 		for range retry.Every(l.ctx, 50*time.Millisecond) {
 			if tick++; tick%6 != 1 && !l.hurried.Load() {
 				continue
 			}
-			gate.Lock()
 			l.mu.Lock()
 			l.next++
 			id := l.next
@@ -82,7 +78,6 @@ func (l *writeLedger) write(addr string) {
 				l.acknowledged, l.newest[addr] = append(l.acknowledged, id), id
 				l.mu.Unlock()
 			}
-			gate.Unlock()
 		}
 	})
 }
@@ -92,14 +87,6 @@ func (l *writeLedger) write(addr string) {
 func (l *writeLedger) hurry() (relax func()) {
 	l.hurried.Store(true)
 	return func() { l.hurried.Store(false) }
-}
-
-// suspend pauses the client that writes to an address, once its current write has finished.
-func (l *writeLedger) suspend(addr string) (resume func()) {
-	l.gates[addr].Lock()
-	resume = sync.OnceFunc(l.gates[addr].Unlock)
-	l.t.Cleanup(resume)
-	return resume
 }
 
 // awaitWrite waits until the server at an address acknowledges a write that began after this call.

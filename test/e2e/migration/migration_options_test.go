@@ -14,13 +14,15 @@ import (
 
 // This file varies the source server's option file, and applies the remedies that the product names.
 
+const forcedCharset = "loose-character-set-client-handshake=OFF"
+
 // optionGroups holds settings that the option files of real installations have. A run takes at most
 // one entry of each group. The prefix "loose-" marks an option that some releases lack.
 var optionGroups = [][]string{
 	{"default-time-zone=+08:00", "default-time-zone=-03:30"},
 	{
 		"character-set-server=latin1", "character-set-server=gbk", "character-set-server=utf8 collation-server=utf8_unicode_ci",
-		"character-set-server=utf8mb4 collation-server=utf8mb4_bin", "character-set-server=latin1 loose-character-set-client-handshake=OFF",
+		"character-set-server=utf8mb4 collation-server=utf8mb4_bin", "character-set-server=latin1 " + forcedCharset,
 	},
 	{"sql-mode=", "sql-mode=NO_ENGINE_SUBSTITUTION", "sql-mode=TRADITIONAL"},
 	{"transaction-isolation=READ-COMMITTED"},

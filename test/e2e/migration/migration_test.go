@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -210,7 +211,8 @@ func (m *migration) run() {
 }
 
 func (m *migration) inventoryOptions(skipRows ...string) inventory.Options {
-	return inventory.Options{Legacy: m.source == "5.7", AccountPrefix: statements.Accounts, SkipRows: skipRows}
+	return inventory.Options{Legacy: m.source == "5.7", AccountPrefix: statements.Accounts, SkipRows: skipRows,
+		ASCIILogins: slices.Contains(m.options, forcedCharset)}
 }
 
 func (m *migration) take(db *sql.DB, parts ...inventory.Part) inventory.Inventory {
