@@ -138,6 +138,7 @@ func (b *body) keyword() {
 // first two tokens.
 func (b *body) sessionStatement(t, next sqltext.Token) Effects {
 	switch {
+	case t.Is("execute") && next.Is("on"): // the name of a privilege
 	case t.Is("execute", "prepare") && next.IsName() && !b.prepares, t.Is("language") && next.Is("javascript"):
 		return All
 	case t.Is("execute", "prepare") && next.IsName():

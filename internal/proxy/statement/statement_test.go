@@ -61,6 +61,7 @@ func TestSideEffectsOfStoredProgramsAreDetected(t *testing.T) {
 		"SET time_zone = 'UTC'":            SetsSystemVariables,
 		"CREATE TEMPORARY TABLE t (a INT)": CreatesTemporaryTables,
 		"SAVEPOINT s; DO GET_LOCK('a', 0)": SetsSavepoint | TakesLocks,
+		"GRANT EXECUTE ON d.* TO u":        0,
 		"EXECUTE s":                        All &^ (ReadsDiagnostics | SetsInsertID),
 	} {
 		p, _ := Programs("CREATE DEFINER = `a`@`%` PROCEDURE s.p(x INT) BEGIN "+body+"; END", sqltext.Mode{})
