@@ -193,13 +193,7 @@ func (f *Replicator) FollowStatus(context.Context) (api.FollowStatus, error) {
 			status = announced
 		}
 	}
-	res := *status
-	if res.Paused = f.paused(); res.Paused != nil { // read from the log, because the details of a pause are too large for announcements
-		res.Problem = pausedProblem(res.Paused)
-	} else if res.Problem != nil && res.Problem.Name == problemPaused { // the import has resumed since the leader's last announcement
-		res.Problem = nil
-	}
-	return res, nil
+	return withPause(*status, f.paused()), nil
 }
 
 var errNotReplicating = api.Refused("follows_nobody", "no import is replicating into the cluster", "'phxsql status' shows the master")

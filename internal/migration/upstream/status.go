@@ -42,7 +42,7 @@ func (f *Replicator) Status() *api.FollowStatus {
 		s.Lag += api.Seconds(time.Since(f.unreachableSince))
 	}
 	if p != nil {
-		s.Connected, s.Lag = false, api.Seconds(max(time.Since(p.Committed), time.Since(p.Since)))
+		s.Connected, s.Lag = false, pausedLag(p)
 	}
 	if p != nil && leads {
 		s.Problem = pausedProblem(p)
@@ -62,6 +62,24 @@ func (f *Replicator) Status() *api.FollowStatus {
 		s.SourceGTIDs = f.known.String()
 	}
 	return &s
+}
+
+// withPause returns a status that agrees with the pause that the log records, which is nil if the
+// import is not paused. A status that another member has announced can be older than the log, and
+// never holds the pause itself, because its details are too large for announcements.
+func withPause(s api.FollowStatus, p *api.FollowPause) api.FollowStatus {
+	if s.Paused = p; p != nil {
+		s.Connected, s.Lag, s.Problem = false, pausedLag(p), pausedProblem(p)
+	} else if s.Problem != nil && s.Problem.Name == problemPaused {
+		s.Problem = nil
+	}
+	return s
+}
+
+// pausedLag returns the age of the transaction at which the import is paused. It is positive even if
+// the clock of the source or of the leader is ahead of this node's.
+func pausedLag(p *api.FollowPause) api.Seconds {
+	return api.Seconds(max(time.Since(p.Committed), time.Since(p.Since), time.Millisecond))
 }
 
 // setIdle records that this node is not reading from the source. Unless importActive is true, it

@@ -1,0 +1,23 @@
+package upstream
+
+import (
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+)
+
+// A pause reaches a member through the log, possibly before the leader's next announcement.
+func TestPauseOverridesAnnouncedStatus(t *testing.T) {
+	announced := api.FollowStatus{Leading: true, Connected: true}
+	for age, minLag := range map[time.Duration]time.Duration{time.Minute: time.Minute, -time.Hour: time.Millisecond} {
+		at := time.Now().Add(-age)
+		s := withPause(announced, &api.FollowPause{Committed: at, Since: at})
+		if s.Paused == nil || s.Connected || time.Duration(s.Lag) < minLag || s.Problem == nil || s.Problem.Name != problemPaused {
+			t.Errorf("paused for %v: %+v", age, s)
+		}
+		if s = withPause(s, nil); s.Paused != nil || s.Problem != nil {
+			t.Errorf("resumed after %v: %+v", age, s)
+		}
+	}
+}
