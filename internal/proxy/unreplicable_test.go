@@ -96,6 +96,9 @@ func TestUnreplicableStatementsAreRefused(t *testing.T) {
 			if c.refused && (refusal == nil || !strings.Contains(refusal.Message, "(hint: ")) || !c.refused && err != nil {
 				t.Errorf("%s, as %s: %v", c.statement, form, err)
 			}
+			if c.refused && strings.HasPrefix(c.before, "XA") { // after a disconnect, the server frees the XID asynchronously
+				_, _ = conn.ExecContext(t.Context(), strings.Replace(c.statement, "PREPARE", "ROLLBACK", 1))
+			}
 			conn.Close()
 		}
 	}

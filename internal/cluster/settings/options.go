@@ -53,11 +53,7 @@ func (k optionKeeper) run(ctx context.Context) {
 				k.o.Logger.Debug("common options not recorded", telemetry.KeyError, err)
 			}
 		}
-		left, restart, err := k.apply(ctx)
-		if err != nil && ctx.Err() == nil {
-			k.o.Logger.Debug("options not changed yet", telemetry.KeyError, err)
-		}
-		k.unapplied.Store(&left)
+		left, restart := k.applyOptions(ctx)
 		switch {
 		case !restart:
 			since = time.Time{}
@@ -71,10 +67,17 @@ func (k optionKeeper) run(ctx context.Context) {
 	}
 }
 
-func (k optionKeeper) apply(ctx context.Context) (left []string, restart bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
+// applyOptions changes the variables of the running server. It returns the options that are not in
+// effect, which Problems reports, and whether they require a restart.
+func (sh *Shared) applyOptions(ctx context.Context) (left []string, restart bool) {
+	limited, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
-	return k.o.Server.Options.Apply(ctx)
+	left, restart, err := sh.o.Server.Options.Apply(limited)
+	if err != nil && ctx.Err() == nil {
+		sh.o.Logger.Debug("options not changed yet", telemetry.KeyError, err)
+	}
+	sh.unapplied.Store(&left)
+	return left, restart
 }
 
 // follows reports whether this node is a follower with no action in progress. The server is

@@ -259,7 +259,8 @@ func (sh *Shared) ChangeSettings(ctx context.Context, req api.SettingsRequest) (
 	return res, sh.o.Peers.CallLeader(ctx, callSettings, req, &res)
 }
 
-// onSettings validates a change, proposes it, and returns when it has taken effect.
+// onSettings validates a change, proposes it, and returns when it has taken effect on the leader,
+// including the options that its server can change while it runs.
 func (sh *Shared) onSettings(ctx context.Context, _ paxos.NodeID, req api.SettingsRequest) (api.SettingsResult, error) {
 	_, err := sh.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		if err := sh.checkLeases(req); err != nil {
@@ -288,6 +289,9 @@ func (sh *Shared) onSettings(ctx context.Context, _ paxos.NodeID, req api.Settin
 	})
 	if err != nil {
 		return api.SettingsResult{}, err
+	}
+	if !sh.o.Witness && changesServer(entry.Change{Set: req.Set, Unset: req.Unset}) {
+		sh.applyOptions(ctx)
 	}
 	return sh.Settings(ctx)
 }
