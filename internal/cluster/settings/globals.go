@@ -144,16 +144,42 @@ func variableKey(name string) string {
 	return config.OptionKey(name)
 }
 
-// followCollation makes a change of collation_server also change character_set_server, as it does in
-// a running server.
+// persistedVariables returns the global variables that correspond to stored settings. It is the
+// inverse of variableKey and settingValue.
+func persistedVariables(values map[string]string) map[string]string {
+	variables := config.SharedOptions(values)
+	for key, value := range values {
+		if strings.HasPrefix(key, config.ValidatePasswordPrefix) && key != statement.ValidatePassword {
+			variables[key] = value
+		}
+	}
+	for name, key := range variableKeys {
+		if value, set := values[key]; set {
+			delete(variables, strings.TrimPrefix(key, config.OptionKey("")))
+			variables[name] = value
+		}
+	}
+	for name, value := range variables {
+		if value == "true" || value == "false" {
+			variables[name] = map[string]string{"true": "ON", "false": "OFF"}[value]
+		}
+	}
+	return variables
+}
+
+// followCollation makes a change of collation_server also change character_set_server, and the
+// reverse, as in a running server.
 func followCollation(req *api.SettingsRequest) {
 	collation, charset := config.OptionKey("collation_server"), config.OptionKey("character_set_server")
-	if _, set := req.Set[charset]; set || slices.Contains(req.Unset, charset) {
-		return
-	}
-	if name, set := req.Set[collation]; set {
+	changes := func(key string) bool { _, set := req.Set[key]; return set || slices.Contains(req.Unset, key) }
+	name, set := req.Set[collation]
+	switch {
+	case changes(charset) == changes(collation):
+	case changes(charset): // the character set's default collation applies
+		req.Unset = append(req.Unset, collation)
+	case set:
 		req.Set[charset], _, _ = strings.Cut(name, "_")
-	} else if slices.Contains(req.Unset, collation) {
+	default:
 		req.Unset = append(req.Unset, charset)
 	}
 }

@@ -144,6 +144,7 @@ func (sh *Shared) reload() <-chan struct{} {
 	sh.o.Server.Options.Configure(c.Engine.Options, zone)
 	sh.o.Server.Options.ForAll(config.SharedOptions(sharedValues(s)))
 	sh.o.Server.Options.SetMaxConnections(c.Engine.MaxConnections)
+	sh.o.Server.Options.SetPersisted(persistedVariables(sharedValues(s)))
 	sh.o.Server.SetPasswordPolicy(c.ValidatePassword.Variables())
 	return changed
 }

@@ -45,6 +45,7 @@ type runtimeOptions struct {
 	zone    string
 	// connections is the server's max_connections, less the reserved connections.
 	connections int
+	persisted   map[string]string
 }
 
 func newRuntimeOptions(options map[string]string, zone string) runtimeOptions {
@@ -73,6 +74,7 @@ type Options struct {
 	applied runtimeOptions // the values of the most recently started server
 	// maxConnections is set by SetMaxConnections; if it is zero, Config.MaxConnections applies.
 	maxConnections int
+	persisted      map[string]string // set by SetPersisted
 }
 
 // Configure replaces the common options (see CommonOption) and the server's system time zone. An
@@ -198,7 +200,7 @@ func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err e
 	defer o.applying.Unlock()
 	o.mu.Lock()
 	told, want, proc := o.applied, newRuntimeOptions(o.wanted(), o.zone), o.life.current()
-	want.connections = o.wantedConnections()
+	want.connections, want.persisted = o.wantedConnections(), o.persisted
 	o.mu.Unlock()
 	if proc == nil {
 		return nil, false, nil
@@ -207,7 +209,7 @@ func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err e
 		left, restart = append(left, "time_zone"), true
 	}
 	now := maps.Clone(told.options)
-	for _, name := range sqladmin.ChangedOptions(told.options, want.options) {
+	for _, name := range assignmentOrder(told.options, want.options) {
 		value, set := want.options[name]
 		assignment, args := o.assignment(name, value, set)
 		err := o.Exec(ctx, "change option "+name, "SET "+assignment, args...)
@@ -230,13 +232,33 @@ func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err e
 	} else if err != nil {
 		return left, restart, err
 	}
+	if err := o.applyPersisted(ctx, told.persisted, want.persisted); err != nil {
+		return left, restart, err
+	}
 	connections, err := o.applyConnections(ctx, told.connections, want.connections)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.life.current() == proc {
-		o.applied.options, o.applied.connections = now, connections
+		o.applied.options, o.applied.connections, o.applied.persisted = now, connections, want.persisted
 	}
 	return left, restart, err
+}
+
+// assignmentOrder returns the options that must be assigned to get from one set of options to another.
+// An assignment to the character set or to the collation changes both, so the more specific of the two
+// that is wanted comes last.
+func assignmentOrder(from, to map[string]string) []string {
+	const charset, collation = "character_set_server", "collation_server"
+	names := sqladmin.ChangedOptions(from, to)
+	if !slices.Contains(names, charset) && !slices.Contains(names, collation) {
+		return names
+	}
+	for _, name := range []string{charset, collation} {
+		if _, set := to[name]; set {
+			names = append(slices.DeleteFunc(names, func(other string) bool { return other == name }), name)
+		}
+	}
+	return names
 }
 
 // Error codes for setting an option that the server reads only at startup.

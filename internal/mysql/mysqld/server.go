@@ -302,9 +302,12 @@ func (s *Server) syncData(ctx context.Context) error {
 	}
 }
 
-// prepareFiles clears the socket, and writes the account file and the option file.
+// prepareFiles clears the socket and the persisted variables, and writes the account file and the option file.
 func (s *Server) prepareFiles() error {
 	if err := s.cfg.clearSocket(); err != nil {
+		return err
+	}
+	if err := s.cfg.removePersisted(); err != nil {
 		return err
 	}
 	if err := s.Agents.WriteInitFile(); err != nil {

@@ -1,0 +1,58 @@
+package mysqld
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
+
+// Tools read performance_schema.persisted_variables to learn what SET PERSIST has stored, so the node
+// copies the cluster's settings to that table. The server never loads them from there, because it
+// runs with persisted_globals_load = OFF.
+
+// SetPersisted replaces the variables that Apply lists in performance_schema.persisted_variables.
+func (o *Options) SetPersisted(variables map[string]string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.persisted = maps.Clone(variables)
+}
+
+// applyPersisted changes the listed variables from one set to another. It omits those that the
+// server refuses, such as options without a variable.
+func (o *Options) applyPersisted(ctx context.Context, from, to map[string]string) error {
+	names := slices.AppendSeq(slices.Collect(maps.Keys(from)), maps.Keys(to))
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		var err error
+		old, listed := from[name]
+		switch value, wanted := to[name]; {
+		case !wanted:
+			err = o.Exec(ctx, "unlist "+name, "RESET PERSIST IF EXISTS "+name)
+		case !listed || old != value:
+			err = o.Exec(ctx, "list "+name, "SET PERSIST_ONLY "+name+" = ?", sqladmin.GlobalValue(value))
+		}
+		if err != nil && !wire.IsServerError(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+// removePersisted removes the files of SET PERSIST. The server refuses to start if a crash has left
+// one of them incomplete, even though it does not load it.
+func (c Config) removePersisted() error {
+	for _, name := range []string{"mysqld-auto.cnf", "mysqld-auto.cnf.backup"} {
+		if err := os.Remove(filepath.Join(c.path(dataName), name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("remove persisted variables: %w", err)
+		}
+	}
+	return nil
+}
