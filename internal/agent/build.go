@@ -229,7 +229,8 @@ func (a *Agent) buildProxy() (*gates, error) {
 	a.failback = upstream.NewFailback(a.journal.Journal, a.peers, a.settings.Change)
 	po.NativeHash = a.failback.NativeHash
 	a.readers = newBinlogReaders(a)
-	po.Interceptor, po.Binder = proxy.Interceptors{a.readers, proxy.Killer{}, showCreate{master: a.gateOpen}}, a.readers
+	reloader := proxy.Reloader{Execute: func(ctx context.Context, text string) error { return a.db.Exec(ctx, "reload the grant tables", text) }}
+	po.Interceptor, po.Binder = proxy.Interceptors{a.readers, proxy.Killer{}, reloader, showCreate{master: a.gateOpen}}, a.readers
 	po.Members, po.Evicting = sessions.Members{Peers: a.peers}, a.db.evicting.Load
 	a.frontend.configureProxy(&po)
 	po.Fresh, po.SettleGTIDs = freshness.New(a.group, a.journal, a.db).Wait, a.db.Batches.Settle

@@ -195,3 +195,10 @@ func (l *connectionIDs) find(id uint32) *session {
 	defer l.mu.Unlock()
 	return l.byID[id]
 }
+
+// of returns the IDs by which clients may know a session.
+func (l *connectionIDs) of(s *session) []uint32 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(s.ids.known)
+}

@@ -112,7 +112,7 @@ func (d *dispatcher) dispatch(draining bool) error {
 	if err := d.describe(payload); err != nil {
 		return err
 	}
-	if text := d.preparedKillAsText(c); text != nil {
+	if text := d.preparedAsText(c); text != nil {
 		d.packet = wire.AppendPacket(nil, d.packet[3], text)
 		return d.dispatch(draining)
 	}

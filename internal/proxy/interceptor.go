@@ -11,6 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/internal/proxy/header"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
+	"github.com/phxsql/phxsql/internal/proxy/state"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
 // Interceptor responds to selected client commands in place of the server.
@@ -73,6 +75,17 @@ func (d *dispatcher) exchange(payload []byte) *Exchange {
 		return &Exchange{Command: payload[0], Argument: payload[at:], s: s, head: payload[:at:at]}
 	}
 	return nil
+}
+
+// preparedAsText returns the COM_QUERY payload that replaces the execution of a prepared KILL or FLUSH
+// PRIVILEGES, so that the master's Interceptor sees it. Both commands have the same response. For
+// any other command, it returns nil.
+func (d *dispatcher) preparedAsText(c *state.Command) []byte {
+	text := []byte(c.PreparedText(statement.Kill, statement.Other))
+	if !(Killer{}).Takes(wire.ComQuery, text) && !(Reloader{}).Takes(wire.ComQuery, text) {
+		return nil
+	}
+	return protocol.Query(string(text), d.s.handshake.Caps)
 }
 
 // run calls the Interceptor to respond to the command. If the Interceptor has called Forward, run

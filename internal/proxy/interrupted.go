@@ -79,10 +79,19 @@ func (i *interruption) retry(d *dispatcher) error {
 	if i.killed(d.s) && !d.state.InTransaction() {
 		return d.refuse(&errKilled, i.seq)
 	}
-	if !i.returned && (len(d.packet) >= wire.HeaderSize+wire.MaxPayload || d.command.Analysis.Has(statement.Call, statement.Kill) || renamesTables(d)) {
+	if !i.returned && !repeatable(d) {
 		return d.refuse(&state.RolledBack, i.seq)
 	}
 	return d.dispatch(false)
+}
+
+// repeatable reports whether the current command, which was not committed, may be sent to another
+// master.
+func repeatable(d *dispatcher) bool {
+	d.s.mu.Lock()
+	suspected := d.s.kill.suspected
+	d.s.mu.Unlock()
+	return !suspected && len(d.packet) < wire.HeaderSize+wire.MaxPayload && !d.command.Analysis.Has(statement.Call, statement.Kill) && !renamesTables(d)
 }
 
 // killed reports whether a KILL may have been meant for the interrupted command.

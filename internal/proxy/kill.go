@@ -32,6 +32,7 @@ type Kill struct {
 	Query    bool // KILL QUERY
 	ReadOnly bool // the statement was received on the read-only port
 	Failed   bool // the statement was announced earlier, but has been denied
+	Indirect bool // the target is unknown, and the other fields are zero; see announceIndirectKill
 }
 
 // ExpectKill announces a KILL that is about to be executed. If the target is a client of this node,
@@ -41,6 +42,9 @@ type Kill struct {
 // server. It also returns the session that has this ID on the local server, if the sender of the
 // KILL can be on another server and may mean it.
 func (p *Proxy) ExpectKill(k Kill) []Client {
+	if k.Indirect {
+		return p.expectKill(k)
+	}
 	return append(p.expectKill(k), slices.DeleteFunc(p.Clients(), func(c Client) bool {
 		return c.Connection != k.ID || !k.ReadOnly && (c.Port != p.ro.name || !c.KnowsID)
 	})...)
@@ -48,6 +52,9 @@ func (p *Proxy) ExpectKill(k Kill) []Client {
 
 // expectKill is like ExpectKill, but returns only sessions that have another ID on their server.
 func (p *Proxy) expectKill(k Kill) (known []Client) {
+	if k.Indirect {
+		return p.expectIndirectKill()
+	}
 	for _, pt := range []*port{p.rw, p.ro} {
 		s := pt.ids.find(k.ID)
 		if s == nil {

@@ -1,38 +1,20 @@
 package proxy
 
 import (
-	"regexp"
+	"fmt"
 	"slices"
-	"strconv"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
-	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-// Killer sees only a KILL that is sent as text. The node that tracks the client's session handles
-// the other forms.
+// Killer translates only a KILL that is a statement of its own, with a simple operand. The operand of
+// any other KILL, such as one in a stored program, is unknown. The node that tracks the client's
+// session handles those.
 
-// preparedKillAsText returns the COM_QUERY payload that replaces the execution of a prepared KILL,
-// or nil for any other command. Both commands have the same response.
-func (d *dispatcher) preparedKillAsText(c *state.Command) []byte {
-	text := c.PreparedKill()
-	if text == "" || !(Killer{}).Takes(wire.ComQuery, []byte(text)) {
-		return nil
-	}
-	return protocol.Query(text, d.s.handshake.Caps)
-}
-
-var integers = regexp.MustCompile(`\b[0-9]+\b`)
-
-// maxIndirectIDs limits the numbers that announceIndirectKill examines in one command.
-const maxIndirectIDs = 16
-
-// announceIndirectKill handles a command that may execute a KILL whose operand cannot be translated,
-// such as one in a stored program. Each number in the command may be that operand, and is announced.
-// The command is refused if such a number is a session's former ID, and also a read-only session's
-// current one.
+// announceIndirectKill handles a command that may execute a KILL with an unknown operand. The command
+// is refused while any ID that a client may know could end another session instead.
 func (d *dispatcher) announceIndirectKill(c *state.Command) error {
 	s, p := d.s, d.s.port.proxy
 	if !s.port.rw || !c.MayKill(p.opt.Programs) || (Killer{}).Takes(wire.ComQuery, []byte(c.Text)) {
@@ -41,17 +23,38 @@ func (d *dispatcher) announceIndirectKill(c *state.Command) error {
 	socket.Leave(s.socket)
 	ctx, cancel := s.context(membersTimeout)
 	defer cancel()
-	for _, number := range integers.FindAllString(c.Text, maxIndirectIDs) {
-		parsed, err := strconv.ParseUint(number, 10, 32)
-		if err != nil {
-			continue
-		}
-		id := uint32(parsed)
-		known := p.AnnounceKill(ctx, Kill{ID: id, Query: true, ReadOnly: true})
-		if slices.ContainsFunc(known, func(c Client) bool { return c.Port == p.rw.name && c.Connection != id }) &&
-			slices.ContainsFunc(append(known, p.Clients()...), func(c Client) bool { return c.Port == p.ro.name && c.Connection == id }) {
-			return ambiguousID(id)
-		}
+	known := p.AnnounceKill(ctx, Kill{Indirect: true})
+	former := map[uint32]bool{}
+	for _, c := range known {
+		former[c.Connection] = former[c.Connection] || c.Port == p.rw.name
 	}
-	return nil
+	i := slices.IndexFunc(known, func(c Client) bool { return c.Port == p.ro.name && former[c.Connection] })
+	if i < 0 {
+		return nil
+	}
+	return new(failure(codeNoSession, stateGeneral, fmt.Sprintf("this statement can execute KILL, and connection ID %d can mean several sessions of the cluster;"+
+		" send KILL as a statement of its own, or end the read-only session with 'phxsql sessions end %d:%[1]d'", known[i].Connection, known[i].Via)))
+}
+
+// expectIndirectKill keeps the commands that this node's read-write clients are waiting for from
+// being repeated. It returns one entry for each former ID of these clients. On the master, it also
+// returns the read-only sessions, which are the only ones that can have such an ID by now.
+func (p *Proxy) expectIndirectKill() (known []Client) {
+	for _, s := range p.rw.all() {
+		ids := p.rw.ids.of(s)
+		s.mu.Lock()
+		if !s.hopped() && s.ending == nil {
+			s.kill.suspected = true
+			for _, id := range ids {
+				if id != s.handshake.Greeting.Connection {
+					known = append(known, Client{Connection: id, Port: p.rw.name})
+				}
+			}
+		}
+		s.mu.Unlock()
+	}
+	if p.rw.routeFor(false).route.isRemote() {
+		return known
+	}
+	return append(known, slices.DeleteFunc(p.Clients(), func(c Client) bool { return c.Port != p.ro.name })...)
 }

@@ -189,7 +189,8 @@ func TestCancelThroughAnotherReadOnlyPort(t *testing.T) {
 func TestKilledStatementIsNotRepeated(t *testing.T) {
 	const statement = "SELECT COUNT(*) FROM k WHERE id = 1 AND SLEEP(4) = 0"
 	for name, kill := range map[string]func(l *failoverFixture, id uint32){
-		"KILL QUERY": func(l *failoverFixture, id uint32) { l.other.ExpectKill(Kill{ID: id, Query: true}) },
+		"KILL QUERY":                     func(l *failoverFixture, id uint32) { l.other.ExpectKill(Kill{ID: id, Query: true}) },
+		"KILL QUERY in a stored program": func(l *failoverFixture, _ uint32) { l.other.ExpectKill(Kill{Indirect: true}) },
 		"KILL in a stored program": func(l *failoverFixture, id uint32) {
 			l.master.Proxy.rw.startDrain(&drain{stop: func() {}})
 			l.exec(t, fmt.Sprint("KILL ", id))
@@ -271,6 +272,7 @@ func TestOnlyKillStatementsWithSimpleOperandAreIntercepted(t *testing.T) {
 // No form reaches a read-only session that has this ID on the new master.
 func TestAllFormsOfKillFindMigratedSession(t *testing.T) {
 	realMysqld(t).exec(t, "CREATE PROCEDURE IF NOT EXISTS t.cancel(id INT) KILL QUERY id")
+	realMysqld(t).exec(t, "CREATE FUNCTION IF NOT EXISTS t.canceled(id INT) RETURNS INT NO SQL BEGIN KILL QUERY id; RETURN 1; END")
 	n := startNodes(t)
 	open := func(address string) *sql.Conn {
 		conn, err := openDB(t, address, "sha2", nil).Conn(t.Context())
@@ -330,8 +332,10 @@ func TestAllFormsOfKillFindMigratedSession(t *testing.T) {
 	if _, err := n.all[2].opt.Programs.EffectsSince(t.Context(), new(statement.NameSet), past); err != nil {
 		t.Fatal(err)
 	}
-	if err := exec("CALL t.cancel(ID)"); !wire.HasCode(err, codeNoSession) {
-		t.Errorf("a routine with an ambiguous ID: %v", err)
+	for _, text := range []string{"CALL t.cancel(ID)", "CALL t.cancel(@v)", "KILL QUERY @v + 0", "DO t.canceled(@v)"} {
+		if err := exec("SET @v = ID", text); !wire.HasCode(err, codeNoSession) {
+			t.Errorf("%s, with an ambiguous ID: %v", text, err)
+		}
 	}
 	if _, err := openDB(t, n.all[0].rw, "sha2", nil).ExecContext(t.Context(), fmt.Sprint("KILL ", connectionID(t, victim))); err != nil {
 		t.Fatal(err)

@@ -24,6 +24,8 @@ type killState struct {
 	// affected the current command. The last of them was announced at the given time.
 	queries, connections int
 	announced            time.Time
+	// suspected is set if a KILL with an unknown target was announced since the current command began.
+	suspected bool
 	// listed is set if the session has read the process list of its server.
 	listed bool
 	// knowsID is set if the session has called CONNECTION_ID().
@@ -52,6 +54,7 @@ func (k *killState) expected() bool { return k.queries+k.connections > 0 }
 
 // observe is called for each command packet from the client.
 func (k *killState) observe(packet []byte) {
+	k.suspected = false
 	if k.expected() && time.Since(k.announced) > killNoticeAge {
 		k.queries, k.connections = 0, 0
 	}

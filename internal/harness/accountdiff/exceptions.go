@@ -20,8 +20,8 @@ const (
 	// outdatedID is a KILL inside a routine, with an ID from before a change of master. It may fail
 	// with error 1094, or 1095 if a thread of the node has that ID. It must then end no session.
 	outdatedID exception = "KILL of an ID from an earlier master in a routine"
-	// ambiguousID is a KILL of an ID that two sessions have had, because a slow member has not told the
-	// new master in time which IDs to skip. It may be refused as such, and must then end no session.
+	// ambiguousID is a KILL of an ID that two sessions have had, or a KILL in a routine while there is
+	// such an ID. It may be refused as such, and must then end no session.
 	ambiguousID exception = "KILL of an ID that can mean several sessions"
 	// changedAccount is a session whose account or roles have changed so that it could not log in
 	// again. A change of master may close it.

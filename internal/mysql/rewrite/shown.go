@@ -12,11 +12,24 @@ const ShownGrantWarning = "phxsql: the equivalents of RELOAD and REPLICATION SLA
 // ShownGrant replaces the equivalents of RELOAD and REPLICATION SLAVE with those names in a row of
 // SHOW GRANTS, because the user granted the privileges under those names and tools check for them.
 func ShownGrant(grant string) string {
-	privileges, on, ok := strings.Cut(grant, " ON *.* TO ")
-	list, granted := strings.CutPrefix(privileges, "GRANT ")
-	if !ok || !granted || strings.ContainsAny(list, "`'\"") {
+	privileges := GlobalPrivileges(grant)
+	if privileges == nil {
 		return grant
 	}
-	// The server separates dynamic privileges with a comma alone, and lists them in their own row.
-	return "GRANT " + strings.Join(OriginalPrivileges(strings.Split(list, ",")), ",") + " ON *.* TO " + on
+	_, account, _ := strings.Cut(grant, onAll)
+	return "GRANT " + strings.Join(OriginalPrivileges(privileges), ",") + onAll + account
+}
+
+const onAll = " ON *.* TO "
+
+// GlobalPrivileges splits the list in a row of SHOW GRANTS at its commas, or returns nil if the row
+// is not about global privileges. The server lists dynamic privileges in their own row, separated by
+// a comma alone. A static privilege keeps the space before it.
+func GlobalPrivileges(grant string) []string {
+	privileges, _, ok := strings.Cut(grant, onAll)
+	list, granted := strings.CutPrefix(privileges, "GRANT ")
+	if !ok || !granted || strings.ContainsAny(list, "`'\"") {
+		return nil
+	}
+	return strings.Split(list, ",")
 }

@@ -2,15 +2,17 @@ package state
 
 import (
 	"regexp"
+	"slices"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// PreparedKill returns the text of the KILL that the command executes as a prepared statement, or "".
-func (c *Command) PreparedKill() string {
+// PreparedText returns the text of the prepared statement that the command executes, if that statement
+// has one of the given kinds. Otherwise it returns "".
+func (c *Command) PreparedText(kinds ...statement.Kind) string {
 	p := c.prepared
-	if p == nil || p.doubtful || p.analysis.Kind() != statement.Kill || c.Code() != wire.ComStmtExecute && c.Analysis.Kind() != statement.Execute {
+	if p == nil || p.doubtful || !slices.Contains(kinds, p.analysis.Kind()) || c.Code() != wire.ComStmtExecute && c.Analysis.Kind() != statement.Execute {
 		return ""
 	}
 	return p.text
@@ -18,12 +20,12 @@ func (c *Command) PreparedKill() string {
 
 var killKeyword = regexp.MustCompile(`(?i)\bkill\b`)
 
-// MayKill reports whether the command contains a KILL, calls a routine that does, or passes one to a
-// routine with dynamic SQL.
+// MayKill reports whether the command contains a KILL, runs a stored program that does, or calls a
+// routine that can assemble one.
 func (c *Command) MayKill(programs Programs) bool {
-	if !c.Analysis.Has(statement.Call) {
-		return c.Analysis.Has(statement.Kill)
-	}
 	effects := c.Indirect(programs)
-	return c.Analysis.Has(statement.Kill) || effects&statement.Kills != 0 || effects&statement.RunsDynamicSQL != 0 && killKeyword.MatchString(c.Text)
+	if c.Analysis.Has(statement.Kill) || effects&statement.Kills != 0 {
+		return true
+	}
+	return c.Analysis.Has(statement.Call) && effects&statement.RunsDynamicSQL != 0 && (effects&statement.QuotesKill != 0 || killKeyword.MatchString(c.Text))
 }

@@ -104,8 +104,10 @@ func bodyEffects(l sqltext.Lexer, head sqltext.Tokens) (Effects, []Name) {
 
 func (b *body) keyword() {
 	t, ahead := b.token, b.lexer
-	if t.Is("kill") || t.Kind == sqltext.String && sqltext.Head(t.Value(), ahead.Mode, 1).Is(0, "kill") {
+	if t.Is("kill") && !b.previous.Is(".", "@") {
 		b.effects |= Kills
+	} else if t.Kind == sqltext.String && sqltext.Head(t.Value(), ahead.Mode, 1).Is(0, "kill") {
+		b.effects |= QuotesKill
 	}
 	if t.Kind != sqltext.Word && !t.Is(";") || b.previous.Is(".", "@") {
 		return

@@ -48,8 +48,10 @@ const (
 	// the programs that its Names reach.
 	MayWrite
 	EnablesWrites
-	// Kills marks a stored program that contains KILL, as a statement or at the start of a string.
+	// Kills marks a stored program that contains a KILL statement. QuotesKill marks one that has a
+	// string that begins with that word.
 	Kills
+	QuotesKill
 
 	// All is the set of effects that an unknown text is assumed to have.
 	All = SetsReadPolicy - 1

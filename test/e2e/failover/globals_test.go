@@ -82,8 +82,16 @@ func globalVariables(t *testing.T, c *drill.Cluster) {
 	direct.exec("CREATE USER web IDENTIFIED BY '" + webPassword + "'")
 	forwarded.exec("SET @t = 0.25", "SET GLOBAL long_query_time = @t * 2, @@PERSIST.local_infile = OFF, time_zone = '+02:00'")
 	forwarded.expect("@@GLOBAL.long_query_time, @@GLOBAL.local_infile, @@GLOBAL.time_zone", "0.500000 0 +02:00")
+	const persisted = "(SELECT GROUP_CONCAT(variable_name, '=', variable_value ORDER BY variable_name) FROM performance_schema.persisted_variables " +
+		"WHERE variable_name IN ('long_query_time', 'local_infile', 'time_zone', 'event_scheduler'))"
+	forwarded.expect(persisted, "local_infile=OFF,long_query_time=0.5,time_zone=+02:00")
+	direct.exec("SET GLOBAL collation_server = utf8mb4_bin", "SET GLOBAL character_set_server = latin1")
+	direct.expect("@@GLOBAL.character_set_server, @@GLOBAL.collation_server", "latin1 latin1_swedish_ci")
+	direct.exec("SET GLOBAL character_set_server = DEFAULT")
+	direct.expect("@@GLOBAL.character_set_server, @@GLOBAL.collation_server", "utf8mb4 utf8mb4_0900_ai_ci")
 	direct.exec("SET GLOBAL local_infile = DEFAULT, time_zone = DEFAULT, event_scheduler = OFF")
 	direct.expect("@@GLOBAL.local_infile, @@GLOBAL.time_zone, @@GLOBAL.event_scheduler", "1 SYSTEM OFF")
+	direct.expect(persisted, "event_scheduler=OFF,long_query_time=0.5")
 	direct.exec("RESET PERSIST event_scheduler")
 	const cpuCounters = "(SELECT MAX(status = 'enabled') FROM information_schema.innodb_metrics WHERE subsystem = 'cpu')"
 	for range 2 { // an assignment that is an action takes effect each time
@@ -96,6 +104,11 @@ func globalVariables(t *testing.T, c *drill.Cluster) {
 	refusedGlobals(direct)
 	web := openSession(t, ctx, other.RW, "web", webPassword)
 	web.refused("SET GLOBAL long_query_time = 1", 1227, "SYSTEM_VARIABLES_ADMIN")
+	web.refused("FLUSH PRIVILEGES", 1227, "RELOAD")
+	direct.exec("GRANT RELOAD ON *.* TO web")
+	web.exec("FLUSH PRIVILEGES", "PREPARE s FROM 'flush local privileges'", "EXECUTE s")
+	direct.exec("REVOKE RELOAD ON *.* FROM web")
+	web.refused("EXECUTE s", 1227, "RELOAD")
 	web.refused("INSTALL "+validatePassword, 1227, "SYSTEM_VARIABLES_ADMIN")
 	openSession(t, ctx, other.RO, c.User, c.Password).refused("SET GLOBAL long_query_time = 1", 1227, "read-write port")
 	if log, err := os.ReadFile(filepath.Join(filepath.Dir(fixture.MysqldDir(m)), "actions.log")); !strings.Contains(string(log), `"account `+c.User) {

@@ -1,0 +1,75 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
+
+// Reloader intercepts FLUSH PRIVILEGES. MySQL allows that statement to an account with RELOAD, but
+// the privileges that replace RELOAD do not include it, so the node executes it for such an account.
+type Reloader struct {
+	// Execute runs a statement on the master's server, with the node's own account.
+	Execute func(ctx context.Context, statement string) error
+}
+
+// parseFlushPrivileges returns the words between FLUSH and PRIVILEGES, if a text is that statement.
+func parseFlushPrivileges(text []byte) (modifier string, ok bool) {
+	const shortest = len("FLUSH PRIVILEGES")
+	if len(text) < shortest || len(text) >= InterceptPrefix || !strings.ContainsRune("fF/-# \t\r\n", rune(text[0])) {
+		return "", false
+	}
+	t := sqltext.Head(string(text), sqltext.Mode{}, 5)
+	if t.Is(len(t)-1, ";") {
+		t = t[:len(t)-1]
+	}
+	if len(t) == 3 && t.Is(1, "local", "no_write_to_binlog") {
+		modifier = "LOCAL "
+	} else if len(t) != 2 {
+		return "", false
+	}
+	return modifier, t.Is(0, "flush") && t.Is(len(t)-1, "privileges")
+}
+
+// Takes implements Interceptor.
+func (Reloader) Takes(command byte, argument []byte) bool {
+	if command != wire.ComQuery {
+		return false
+	}
+	_, ok := parseFlushPrivileges(argument)
+	return ok
+}
+
+// Answer implements Interceptor.
+func (r Reloader) Answer(ctx context.Context, x *Exchange) error {
+	text := string(x.Argument)
+	if !x.s.port.rw {
+		x.Forward(text)
+		return nil
+	}
+	_, grants, err := x.Query("SHOW GRANTS")
+	if _, refused := errors.AsType[*wire.Error](err); err != nil && !refused {
+		return err
+	}
+	var privileges []string
+	for _, row := range grants {
+		privileges = append(privileges, rewrite.GlobalPrivileges(string(row[0]))...)
+	}
+	if slices.Contains(privileges, "FLUSH_PRIVILEGES") || !slices.Contains(rewrite.OriginalPrivileges(privileges), "RELOAD") {
+		x.Forward(text)
+		return nil
+	}
+	modifier, _ := parseFlushPrivileges(x.Argument)
+	if err := r.Execute(ctx, "FLUSH "+modifier+"PRIVILEGES"); err != nil {
+		_, err = x.Write(wire.AppendError(nil, 1, failure(codeUnknown, stateGeneral, "the grant tables were not reloaded: "+err.Error())))
+		return err
+	}
+	// FLUSH PRIVILEGES includes this statement, which also causes the session's implicit commit.
+	x.Forward("FLUSH LOCAL USER_RESOURCES")
+	return nil
+}
