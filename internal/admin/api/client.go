@@ -119,7 +119,7 @@ func (c *Client) send(ctx context.Context, method, path string, q url.Values, in
 	var failed []error
 	for _, addr := range c.addrs {
 		u := url.URL{Scheme: "https", Host: withPort(addr), Path: path, RawQuery: q.Encode()}
-		resp, err := c.try(ctx, method, u.String(), body, c.headerTimeout(method, q))
+		resp, err := c.try(ctx, method, u.String(), body, c.headerTimeout(method, path, q))
 		if err == nil {
 			return resp, nil
 		}
@@ -144,11 +144,16 @@ var errNoResponse = errors.New("it does not respond")
 
 // headerTimeout returns how long a node may take to begin its response. It returns 0, meaning no
 // limit, for requests that change state.
-func (c *Client) headerTimeout(method string, q url.Values) time.Duration {
+func (c *Client) headerTimeout(method, path string, q url.Values) time.Duration {
 	if method != http.MethodGet {
 		return 0
 	}
 	wait, _ := time.ParseDuration(q.Get("wait")) // 0 if absent
+	for _, r := range routes {
+		if r.Method == method && r.Path == path {
+			wait += max(0, r.Timeout-statusTimeout)
+		}
+	}
 	return c.timeout + wait
 }
 

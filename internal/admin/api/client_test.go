@@ -76,3 +76,12 @@ func TestAddressWithoutPortUsesTheAdminPort(t *testing.T) {
 		}
 	}
 }
+
+func TestClientWaitsLongerThanEachHandlerMayRun(t *testing.T) {
+	c := NewClient(nil, nil)
+	for _, r := range Routes() {
+		if limit := c.headerTimeout(r.Method, r.Path, nil); limit != 0 && limit <= r.Timeout {
+			t.Errorf("%s: the client waits %v, but the handler may run for %v", r.Path, limit, r.Timeout)
+		}
+	}
+}
