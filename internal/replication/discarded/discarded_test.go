@@ -227,3 +227,16 @@ func TestUnreadableBinaryLogIsNotTreatedAsEmpty(t *testing.T) {
 		t.Errorf("taken: %v, and no error", taken)
 	}
 }
+
+func TestBinaryLogIsKeptIfItsOriginFileIsDamaged(t *testing.T) {
+	f := Folder{Dir: t.TempDir()}
+	write(t, filepath.Join(f.Dir, "1-binlog.000007"), file(2, 30))
+	write(t, filepath.Join(f.Dir, "1-binlog.000007"+lifeExt), nil)
+	pending, err := f.Pending()
+	if err != nil || len(pending) != 1 {
+		t.Fatal(pending, err)
+	}
+	if kept, _, err := f.Judge(pending[0], Known{Log: set(1, 0)}, 1, noon); err != nil || kept.Count != 2 {
+		t.Error(kept, err)
+	}
+}

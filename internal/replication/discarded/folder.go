@@ -112,10 +112,16 @@ func (f Folder) Pending() ([]Pending, error) {
 	var list []Pending
 	for _, name := range names {
 		p := Pending{path: filepath.Join(f.Dir, strings.TrimSuffix(name, lifeExt))}
-		origin, found, _ := datadir.Load[Origin](p.path + lifeExt)
-		if _, err := os.Stat(p.path); !found || err != nil {
+		info, err := os.Stat(p.path)
+		if errors.Is(err, os.ErrNotExist) {
 			_ = p.drop() // remove the incomplete files that an interrupted Take has left behind
 			continue
+		} else if err != nil {
+			return nil, fmt.Errorf("list evidence: %w", err)
+		}
+		origin, _, err := datadir.Load[Origin](p.path + lifeExt)
+		if err != nil { // a power failure can truncate the origin file, but the transactions still matter
+			origin = Origin{File: info.Name(), Taken: info.ModTime()}
 		}
 		p.Origin = origin
 		list = append(list, p)
