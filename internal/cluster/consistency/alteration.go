@@ -54,11 +54,14 @@ func (t Table) folded() Table {
 	return Table{foldName(t.Schema, sqltext.UTF8), foldName(t.Name, sqltext.UTF8)}
 }
 
-// alterationsOf returns the effects of ALTER TABLE and RENAME TABLE, in order.
+// alterationsOf returns the effects of DDL on existing tables, in order.
 func alterationsOf(q queryevent.Query) (list []alteration) {
 	d := ddl.ParseText(q.Text, q.Mode)
 	d.Resolve(foldName(q.Schema, sqltext.UTF8), func(name string) string { return foldName(name, q.Mode.Encoding) })
 	tableOf := func(n ddl.Name) Table { return Table{n.Schema, n.Name} }
+	if d.Kind == ddl.Index && d.On.Name != "" { // like ALTER TABLE, CREATE INDEX and DROP INDEX can copy the table
+		return []alteration{{table: tableOf(d.On), risk: riskGenerated}}
+	}
 	if d.Kind != ddl.Table || len(d.Objects) == 0 {
 		return nil
 	}

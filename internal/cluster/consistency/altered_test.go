@@ -137,3 +137,12 @@ func TestAlteredTableIsVerifiedPerMember(t *testing.T) {
 		t.Error("a follower never forgets a statement")
 	}
 }
+
+func TestIndexStatementsCanRecomputeGeneratedColumns(t *testing.T) {
+	for _, text := range []string{"CREATE INDEX i ON t (a) ALGORITHM = COPY", "DROP INDEX `PRIMARY` ON s.t"} {
+		want := []alteration{{table: Table{"s", "t"}, risk: riskGenerated}}
+		if got := alterationsOf(logged(text, time.Now()).Query); !slices.Equal(got, want) {
+			t.Errorf("%s: %v", text, got)
+		}
+	}
+}
