@@ -173,6 +173,35 @@ func taggedField(b []byte, field uint64) (number []byte, ok bool) {
 	return nil, false
 }
 
+// appendTaggedWithLength is AppendWithLength for a tagged GTID event. The message's size and the
+// transaction length both count their own variable-length encodings.
+func appendTaggedWithLength(b []byte, event Event, rest int) ([]byte, bool) {
+	body := event.Body()
+	r := serialReader{b: body}
+	r.unsigned()
+	version := body[:len(body)-len(r.b)]
+	size := r.unsigned()
+	old, ok := taggedField(body, fieldLength)
+	if !ok || size != uint64(len(body)) {
+		return b, false
+	}
+	at := cap(body) - cap(old) // old is a subslice of body
+	before, after := body[len(body)-len(r.b):at], body[at+len(old):]
+	var message []byte
+	for n := -1; n != len(message); {
+		n = len(message)
+		message = append(appendUnsigned(append(message[:0], version...), uint64(n)), before...)
+		message = append(appendUnsigned(message, uint64(HeaderSize+n+ChecksumSize+rest)), after...)
+	}
+	return AppendEvent(b, event.Header(), message, 0), true
+}
+
+// appendUnsigned appends a variable-length integer below 1<<56; see serialReader.unsigned.
+func appendUnsigned(b []byte, v uint64) []byte {
+	n := max(1, (bits.Len64(v)+6)/7)
+	return binary.LittleEndian.AppendUint64(b, v<<n|(1<<(n-1)-1))[:len(b)+n]
+}
+
 // serialReader reads values in the mysql::serialization format. At the first truncated or invalid
 // value, it sets the field serialReader.bad, and all later reads return zero.
 type serialReader struct {

@@ -50,7 +50,7 @@ func parsePayload(body []byte) (compression uint64, events []byte, err error) {
 //	+------------------+------------+---+--------------------------+
 func Pack(b, gtidEvent, others []byte) ([]byte, bool) {
 	size, ok := packedSize(others)
-	if !ok {
+	if !ok || len(gtidEvent) < HeaderSize || Event(gtidEvent).Type() != GTID {
 		return b, false
 	}
 	var fields [16]byte
@@ -104,10 +104,13 @@ func appendField(b []byte, id byte, value uint64) []byte {
 	return b
 }
 
-// AppendWithLength appends a copy of a classic GTID event with an updated transaction length. The
+// AppendWithLength appends a copy of a GTID event with an updated transaction length. The
 // parameter rest is the size in bytes of the transaction's other events. If the event is not a
-// classic GTID event, it appends nothing and returns false.
+// valid GTID event, it appends nothing and returns false.
 func AppendWithLength(b, event []byte, rest int) ([]byte, bool) {
+	if len(event) >= HeaderSize+ChecksumSize && Type(event[4]) == GTIDTagged {
+		return appendTaggedWithLength(b, event, rest)
+	}
 	if len(event) < HeaderSize+classicMinSize+ChecksumSize || Type(event[4]) != GTID {
 		return b, false
 	}

@@ -109,3 +109,25 @@ func TestPackRejectsUnsupportedOrIncompleteTransactions(t *testing.T) {
 		}
 	}
 }
+
+func TestLengthOfTaggedGTIDEventIsUpdated(t *testing.T) {
+	events := mixed(t)
+	event := events[slices.IndexFunc(events, func(e []byte) bool { return Event(e).Type() == GTIDTagged })]
+	want, err := ParseGTID(event)
+	if err != nil {
+		t.Fatal(err)
+	}
+	original := int(want.Length) - len(event)
+	for _, limit := range []int{1 << 7, 1 << 14, 1 << 21, 1 << 35} { // the encoding grows at each limit
+		for rest := limit - len(event) - 8; rest < limit-len(event)+8; rest++ {
+			resized, ok := AppendWithLength(nil, event, rest)
+			want.Length = uint64(len(resized) + rest)
+			if got, err := ParseGTID(resized); !ok || err != nil || got != want || !Verify(resized) {
+				t.Fatalf("%d bytes: %+v, %v, want %+v", rest, got, err, want)
+			}
+			if back, _ := AppendWithLength(nil, resized, original); !bytes.Equal(back, event) {
+				t.Fatalf("%d bytes: the original length gives %x, want %x", rest, back, event)
+			}
+		}
+	}
+}

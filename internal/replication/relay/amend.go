@@ -56,7 +56,7 @@ func (s *stream) amend(whole bool) error {
 	size := int(s.txn.Size) - len(head) + a.Growth
 	amended, ok := binlog.AppendWithLength(nil, head, size)
 	if !ok {
-		return fmt.Errorf("%w: transaction %v with a tagged GTID cannot be amended", ErrRefused, s.txn.GTID)
+		return fmt.Errorf("%w: GTID event of transaction %v: %w", ErrRefused, s.txn.GTID, binlog.ErrMalformed)
 	}
 	s.txn.Size = uint64(len(amended) + size)
 	s.bl.Replace(amended, a.Events)

@@ -58,6 +58,7 @@ func referenceCycles(t *testing.T, r *rig, follower *server) {
 
 // compressedDeletions checks that the log holds a compressed transaction without compression if it
 // needs marks. The transactions are small, large only when they are expanded, and large throughout.
+// The last one has a tagged GTID.
 func compressedDeletions(t *testing.T, r *rig, follower *server) {
 	reattach := func(expands bool) {
 		r.drain()
@@ -76,10 +77,11 @@ func compressedDeletions(t *testing.T, r *rig, follower *server) {
 	const noise = "WITH RECURSIVE n (i) AS (SELECT 100 UNION ALL SELECT i + 1 FROM n WHERE i < 999) SELECT i, CONCAT(RANDOM_BYTES(1000), RANDOM_BYTES(1000)) FROM n"
 	replicate(r, follower, "USE t", "SET binlog_transaction_compression = 1", "INSERT INTO owner VALUES (7, 'g')", "INSERT INTO owner "+noise,
 		"REPLACE INTO owner VALUES (1, 'h')", "REPLACE INTO owner VALUES (2, REPEAT('i', 3000000))", "REPLACE INTO owner "+noise,
+		"SET gtid_next = 'AUTOMATIC:green'", "REPLACE INTO owner VALUES (3, REPEAT('j', 20000))", "SET gtid_next = 'AUTOMATIC'",
 		"SET binlog_transaction_compression = 0")
 	sameTables(t, r.master, follower, "t.owner", "t.owned", "t.lent")
 	old := !mysqltest.Engine(t).Version.AtLeast(9, 6)
-	if err := from.Read(t.Context(), kinds); err != nil || !slices.Equal(kinds.compressed, []bool{true, true, old, old, old}) {
+	if err := from.Read(t.Context(), kinds); err != nil || !slices.Equal(kinds.compressed, []bool{true, true, old, old, old, old}) {
 		t.Errorf("compressed are %v, %v", kinds.compressed, err)
 	}
 }

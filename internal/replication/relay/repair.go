@@ -20,10 +20,7 @@ func (d *dump) rewriteCascades(events []byte) []byte {
 	}
 	b, ok := binlog.AppendWithLength(nil, gtidEvent, len(others))
 	if !ok {
-		// Keep a tagged GTID event unchanged, although the transaction length that it states is now
-		// wrong. This is harmless, because replicas detect the end of a transaction from its
-		// events.
-		b = append(b, gtidEvent...)
+		return events
 	}
 	return append(b, others...)
 }
