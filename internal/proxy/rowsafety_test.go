@@ -91,7 +91,8 @@ func TestStatementsThatFollowersCannotApplyAreRefused(t *testing.T) {
 		}
 		var message string
 		_ = db.QueryRow("SHOW WARNINGS").Scan(new(string), new(int), &message) // there may be no row
-		if want := !c.refused && strings.HasPrefix(c.statements[0], keyed); want != strings.Contains(message, "external replicas stop") {
+		updates := strings.Contains(strings.TrimPrefix(strings.Join(c.statements, ";"), keyed), "UPDATE")
+		if want := !c.refused && strings.HasPrefix(c.statements[0], keyed) && updates; want != strings.Contains(message, "external replicas stop") {
 			t.Errorf("%q: got the warning %q, want one for readers: %v", c.statements, message, want)
 		}
 		_ = db.Close()

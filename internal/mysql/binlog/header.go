@@ -18,6 +18,7 @@ const (
 	XID                Type = 16
 	TableMap           Type = 19
 	Heartbeat          Type = 27
+	Ignorable          Type = 28
 	RowsQuery          Type = 29
 	WriteRows          Type = 30
 	UpdateRows         Type = 31

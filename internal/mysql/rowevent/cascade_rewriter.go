@@ -37,8 +37,9 @@ const (
 // The last two corrections need a primary key. Without a key, the second image could belong to a
 // duplicate row.
 type cascadeRewriter struct {
-	out     func([]byte) error
-	changed bool // an event has been changed
+	out      func([]byte) error
+	sameSize bool // each event keeps its size; see Corrector
+	changed  bool // an event has been changed; with sameSize, insertions do not count
 
 	split      binlog.Splitter
 	header     binlog.Header // header of the current event
@@ -51,6 +52,8 @@ type cascadeRewriter struct {
 	tables  []mappedTable
 	history rowHistory
 	held    binlog.Event // the latest row event; held back because it may need the end-of-statement flag
+	// fillers describes the ignorable events that follow the held event, in place of omitted rows.
+	fillers []binlog.Header
 }
 
 // mappedTable is a table map that is parsed on demand.
@@ -136,12 +139,26 @@ func (m *cascadeRewriter) rows(r rowsHead, body []byte) error {
 		m.held = bytes.Clone(m.event)
 		return nil
 	}
-	m.changed = true
+	m.changed = m.changed || !m.sameSize || m.header.Type != binlog.WriteRows
+	return m.replace(bodies, flags)
+}
+
+// replace writes row events with the given bodies and flags in place of the current event.
+func (m *cascadeRewriter) replace(bodies [][]byte, flags uint16) error {
+	missing := int(m.header.Size)
 	for _, body := range bodies {
 		if err := m.release(); err != nil {
 			return err
 		}
+		if m.sameSize {
+			body, missing = pad(body, len(m.event.Body())-len(body))
+		}
 		m.held = rowsEvent(m.header, flags&^rowsEnd, body)
+	}
+	if m.sameSize && missing > 0 {
+		filler := m.header
+		filler.Size = uint32(missing)
+		m.fillers = append(m.fillers, filler)
 	}
 	if flags&rowsEnd == 0 || m.held == nil {
 		return nil
@@ -151,13 +168,16 @@ func (m *cascadeRewriter) rows(r rowsHead, body []byte) error {
 	return m.release()
 }
 
-// release writes the row event that was held back, if any.
-func (m *cascadeRewriter) release() error {
-	held := m.held
-	if m.held = nil; held == nil {
-		return nil
+// release writes the events that were held back, if any.
+func (m *cascadeRewriter) release() (err error) {
+	if m.held != nil {
+		err = m.out(m.held)
 	}
-	return m.out(held)
+	for i := 0; i < len(m.fillers) && err == nil; i++ {
+		err = m.out(ignorable(m.fillers[i]))
+	}
+	m.held, m.fillers = nil, nil
+	return err
 }
 
 // keyedTable returns the table with the given ID in the current statement, or nil if that table has
@@ -179,7 +199,8 @@ func (m *cascadeRewriter) keyedTable(id uint64) *Table {
 
 // correct adds the rows of the current event to the statement's history. If any row needs a
 // correction, correct returns the bodies of the events that replace the current event. It returns
-// no bodies if the correction removes all rows.
+// no bodies if the correction removes all rows. With sameSize, it returns at most one body, which is
+// not larger than the original.
 func (m *cascadeRewriter) correct(r rowsHead, body []byte) (bodies [][]byte, corrected bool) {
 	kind := m.header.Type
 	if m.history.size == 0 && (kind == binlog.WriteRows || isUpdate(kind) && r.flags&rowsEnd != 0) {
@@ -191,10 +212,18 @@ func (m *cascadeRewriter) correct(r rowsHead, body []byte) (bodies [][]byte, cor
 	}
 	open := false // whether more rows can be appended to the last body
 	err := parseRows(kind, body, map[uint64]*Table{r.table: t}, func(c *RawChange) error {
-		switch was := m.history.record(c, m.events); {
+		refreshable := m.sameSize && kind == binlog.UpdateRows && c.Whole
+		if refreshable {
+			key, _ := t.rowKey(c.Before, nil)
+			corrected = refresh(c, m.history.find(key).cells) || corrected
+		}
+		was := m.history.record(c, m.events, refreshable)
+		stale := was.event != 0 && !was.deleted && c.After != nil && was.hash != t.hashKeyable(c.Before)
+		m.mayBeStale = m.mayBeStale || stale && m.sameSize
+		switch {
 		case was.deleted && c.After == nil:
 			corrected = true
-		case was.event != 0 && !was.deleted && c.After != nil && was.hash != t.hashKeyable(c.Before):
+		case stale && !m.sameSize:
 			m.mayBeStale = m.mayBeStale || was.event != m.events && !t.hasKeyable(c.Before)
 			bodies, corrected, open = append(bodies, changedColumns(kind, t.rowsPrefix(kind, body), c)), true, false
 		case open:
@@ -206,6 +235,9 @@ func (m *cascadeRewriter) correct(r rowsHead, body []byte) (bodies [][]byte, cor
 	})
 	if err != nil {
 		m.history = rowHistory{}
+	}
+	if m.sameSize && len(bodies) > 0 && len(bodies[0]) > len(body) {
+		m.mayBeStale, corrected = true, false
 	}
 	return bodies, corrected && err == nil
 }
@@ -245,13 +277,14 @@ type rowState struct {
 	deleted bool
 	event   int    // the number of the event that has updated the row
 	hash    uint64 // hash of the row's after image
+	cells   Image  // the keyable columns of that image, if they are kept
 }
 
 var rowSeed = maphash.MakeSeed()
 
 // record adds a row change to the history. It returns the row's previous state, or the zero value
 // if the row is not in the history.
-func (h *rowHistory) record(c *RawChange, event int) rowState {
+func (h *rowHistory) record(c *RawChange, event int, keepCells bool) rowState {
 	t := c.Table
 	if c.Before == nil {
 		key, ok := t.rowKey(c.After, nil)
@@ -265,18 +298,26 @@ func (h *rowHistory) record(c *RawChange, event int) rowState {
 		*h = rowHistory{}
 		return rowState{}
 	}
-	was, known := h.recent[key]
-	if !known {
-		was = h.older[key]
-	}
+	was := h.find(key)
 	if c.After == nil {
-		h.put(key, rowState{deleted: true})
+		h.put(key, rowState{deleted: true}, 0)
 		return was
 	}
 	h.forget(key)
 	key, _ = t.rowKey(c.After, c.Before)
-	h.put(key, rowState{event: event, hash: t.hashKeyable(c.After)})
+	state, size := rowState{event: event, hash: t.hashKeyable(c.After)}, 0
+	if keepCells {
+		state.cells, size = t.keyableCells(c.After)
+	}
+	h.put(key, state, size)
 	return was
+}
+
+func (h *rowHistory) find(key string) rowState {
+	if s, known := h.recent[key]; known {
+		return s
+	}
+	return h.older[key]
 }
 
 func (h *rowHistory) forget(key string) {
@@ -284,12 +325,13 @@ func (h *rowHistory) forget(key string) {
 	delete(h.older, key)
 }
 
-func (h *rowHistory) put(key string, s rowState) {
+// put stores a row's state, whose cells need the given memory.
+func (h *rowHistory) put(key string, s rowState, cellsSize int) {
 	if h.recent == nil || h.size > maxTracked {
 		*h = rowHistory{recent: map[string]rowState{}, older: h.recent}
 	}
 	h.recent[key] = s
-	h.size += len(key) + trackedOverhead
+	h.size += len(key) + trackedOverhead + cellsSize
 }
 
 // rowKey returns a string that identifies a row by table ID and primary key. If the first image

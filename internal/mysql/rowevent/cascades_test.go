@@ -120,6 +120,50 @@ func TestCascadesAreRewrittenInStream(t *testing.T) {
 	}
 }
 
+// correct passes events through a Corrector in parts of the given size.
+func correct(t *testing.T, events []byte, size int) (corrected []byte) {
+	c := NewCorrector(func(b []byte) error { corrected = append(corrected, b...); return nil })
+	for part := range slices.Chunk(events, size) {
+		if err := c.Write(part); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return corrected
+}
+
+func eventSizes(events []byte) (sizes []int) {
+	for event := range binlog.LeadingEvents(events) {
+		sizes = append(sizes, len(event))
+	}
+	return sizes
+}
+
+// Readers get the corrections of followers, but in events of the original sizes and with complete images.
+func TestCorrectorKeepsEventSizes(t *testing.T) {
+	for i, logged := range cascades(t) {
+		logged = binlog.Uncompressed(logged)
+		rewritten, _ := RewriteCascades(logged)
+		var follower changes
+		follower.events(t, rewritten)
+		want := strings.Replace(follower.String(), "(1, 50, old) (1, new)", "(1, 51, old) (1, 51, new)", 1)
+		for size := 1; size < len(logged); size += 7 {
+			var got changes
+			corrected := correct(t, logged, size)
+			if got.events(t, corrected); got.String() != want || !slices.Equal(eventSizes(corrected), eventSizes(logged)) {
+				t.Fatalf("transaction %d in parts of %d bytes: sizes %v, were %v\n%s", i, size, eventSizes(corrected), eventSizes(logged), got.String())
+			}
+		}
+	}
+}
+
+func TestCompressedCascadesNeedCorrection(t *testing.T) {
+	var p Payloads
+	defer p.Close()
+	if _, corrected, err := p.Measure(cascades(t)[5]); !corrected || err != nil {
+		t.Errorf("corrected: %v, %v", corrected, err)
+	}
+}
+
 // Servers before MySQL 9.6 do not log cascades, so replicas must execute the cascades themselves.
 // The rewriter must therefore leave foreign key checks enabled.
 func TestUnloggedCascadesAreNotRewritten(t *testing.T) {
@@ -139,12 +183,19 @@ func TestUnloggedCascadesAreNotRewritten(t *testing.T) {
 	}
 }
 
-// FuzzRewriteCascades checks that no input causes a panic or an endless loop.
+// FuzzRewriteCascades checks that no input causes a panic or an endless loop, or moves positions.
 func FuzzRewriteCascades(f *testing.F) {
 	for _, b := range cascades(f) {
 		f.Add(b)
 	}
-	f.Fuzz(func(_ *testing.T, b []byte) { RewriteCascades(resealed(b)) })
+	f.Fuzz(func(t *testing.T, b []byte) {
+		b = resealed(b)
+		RewriteCascades(b)
+		commit := binlog.AppendEvent(nil, binlog.Header{Type: binlog.XID}, make([]byte, 8), 0)
+		if b = append(b, commit...); len(correct(t, b, len(b))) != len(b) {
+			t.Error("the Corrector has changed the size")
+		}
+	})
 }
 
 // resealed returns the complete events at the start of b, with their checksums recomputed.

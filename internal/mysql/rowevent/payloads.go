@@ -6,17 +6,18 @@ package rowevent
 type Payloads struct{ expander expander }
 
 // Measure returns the size of the events that Expand would write. It also reports whether
-// DeleteMarker would mark any of them.
-func (p *Payloads) Measure(payload []byte) (size int, marked bool, err error) {
-	var marker DeleteMarker
+// readers need them corrected; see Corrector.
+func (p *Payloads) Measure(payload []byte) (size int, corrected bool, err error) {
+	c := NewCorrector(func([]byte) error { return nil })
 	err = p.Expand(payload, func(b []byte) error {
-		size += len(b)
-		if !marked {
-			_, marked = marker.Mark(b)
+		if size += len(b); corrected {
+			return nil
 		}
-		return nil
+		err := c.Write(b)
+		corrected = c.marked || c.cascades.changed
+		return err
 	})
-	return size, marked, err
+	return size, corrected, err
 }
 
 // Expand passes the events of a payload to out, in parts of any size. It adds their checksums, and

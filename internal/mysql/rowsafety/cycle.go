@@ -66,7 +66,7 @@ type cycle struct {
 	trigger trigger
 	parent  name
 	// corrected is set if followers can apply the changes, because package rowevent corrects the
-	// events for them. Readers of the binary log get the events as they were logged.
+	// events for them.
 	corrected bool
 }
 
@@ -75,15 +75,12 @@ func (c cycle) within(known cycle) bool {
 	return known.trigger.name == c.trigger.name && (c.corrected || !known.corrected)
 }
 
-// warnOfReaders warns of a corrected cycle. The subject is the trigger or the statement.
+// warnOfReaders warns of a corrected cycle that updates its row. Readers of the binary log get the
+// correction only if it does not enlarge the row. The subject is the trigger or the statement.
 func (s Session) warnOfReaders(subject string, c cycle) {
-	result := "receive its deletion twice"
-	if c.trigger.event == updates {
-		result = "receive it with the old value of the foreign key"
-	}
-	if s.Warn != nil {
-		s.Warn(fmt.Sprintf("phxsql: if %s changes a row of %s also through the foreign key to %s, external replicas stop, and other readers of the binary log %s",
-			subject, c.trigger.table, c.parent, result))
+	if s.Warn != nil && c.trigger.event == updates {
+		s.Warn(fmt.Sprintf("phxsql: if %s updates a row of %s also through the foreign key to %s, and the new key is a longer string, "+
+			"external replicas stop, and other readers of the binary log receive the old key", subject, c.trigger.table, c.parent))
 	}
 }
 

@@ -39,8 +39,6 @@ const (
 // that the operator has skipped by its GTID.
 const stopStatement = "CALL phxsql.excluded_from_import # "
 
-const typeIgnorable binlog.Type = 28
-
 // downgrader converts a stream of transactions for the server that the cluster was migrated from;
 // see FormerSource. Every transaction keeps its size, so positions stay valid. A damaged event
 // keeps an invalid checksum. The conversions are:
@@ -190,7 +188,7 @@ func (d *downgrader) edit(event []byte) {
 		return
 	}
 	if slices.Contains(d.ignored, rowevent.TableID(body)) {
-		event[typeAt] = byte(typeIgnorable)
+		event[typeAt] = byte(binlog.Ignorable)
 		event[flagsAt] |= flagIgnorable
 	}
 }

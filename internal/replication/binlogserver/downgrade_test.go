@@ -146,7 +146,7 @@ func TestRowEventsAreConvertedForFailback(t *testing.T) {
 		}
 		for i, e := range downgrade(t, source57, stream, func() int { return rapid.IntRange(1, 50).Draw(t, "part") }) {
 			kind := binlog.Type(e[4])
-			if binlog.Verify(e) == damaged[i] || kind == typeIgnorable != ignored[i] || kind == binlog.GTID ||
+			if binlog.Verify(e) == damaged[i] || kind == binlog.Ignorable != ignored[i] || kind == binlog.GTID ||
 				kind == binlog.DeleteRows && e[binlog.HeaderSize+6] != rowsNoForeignKeys {
 				t.Fatalf("event %d: %x", i, e)
 			}

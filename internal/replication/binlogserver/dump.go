@@ -103,8 +103,8 @@ type dump struct {
 	atTxnStart bool          // the next events are the first of a transaction
 	applied    *gtid.Set     // transactions that the local server is known to have executed
 	clock      binlog.Clock
-	marker     rowevent.DeleteMarker
-	send       func([]byte) error // sends transaction events
+	send       *rowevent.Corrector // sends transaction events
+	downgrades bool                // the reader is the former source
 }
 
 // dump sends events until the client disconnects or ctx ends. A non-blocking dump stops at the end
@@ -139,9 +139,11 @@ func (s *Server) dump(ctx context.Context, x Session, r request) error {
 	if client.replica {
 		d.out.replicaID, d.out.sourceID = r.serverID, s.o.ServerID
 	}
-	if d.send = d.out.transaction; former != nil {
-		d.send = (&downgrader{to: former, serverID: s.o.ServerID, emit: d.out.transaction}).write
+	send := d.out.transaction
+	if d.downgrades = former != nil; d.downgrades {
+		send = (&downgrader{to: former, serverID: s.o.ServerID, emit: send}).write
 	}
+	d.send = rowevent.NewCorrector(send)
 	d.last.set(journal.Position{File: f.Number, Pos: f.End})
 	d.last.setThrough(from.Next() - 1)
 	if client.semisync {
@@ -457,29 +459,30 @@ func (d *dump) Transaction(t *entry.Txn, at journal.Position) (bool, error) {
 		}
 	}
 	d.last.set(end)
-	d.out.pos, d.atTxnStart, d.marker = at.Pos, true, rowevent.DeleteMarker{}
+	d.out.pos, d.atTxnStart = at.Pos, true
 	return d.begun && (d.r.executed == nil || !d.r.executed.Contains(t.GTID)), nil
 }
 
-// Events implements journal.Visitor. It sends a part of a transaction. Deletions are marked as they
-// are for followers, so that a replica does not cascade where the master did not.
+// Events implements journal.Visitor. It sends a part of a transaction.
 func (d *dump) Events(b []byte) error {
 	d.lastSent = time.Now()
-	b, _ = d.marker.Mark(b)
 	if !d.atTxnStart {
-		return d.send(b)
+		return d.send.Write(b)
 	}
 	d.atTxnStart = false
-	gtid, rest := d.clock.Next(withoutGrantor(b, d.s.o.Agent))
-	if err := d.send(gtid); err != nil {
+	if b = withoutGrantor(b, d.s.o.Agent); !d.downgrades {
+		b = withNewPrivilegesInComment(b)
+	}
+	gtid, rest := d.clock.Next(b)
+	if err := d.send.Write(gtid); err != nil {
 		return err
 	}
-	return d.send(rest)
+	return d.send.Write(rest)
 }
 
 // Committed implements journal.Visitor. It sends heartbeats while the dump skips transactions.
 func (d *dump) Committed(t *entry.Txn) error {
-	if d.out.split.Inside() {
+	if d.send.Inside() {
 		return fmt.Errorf("transaction %v ends within an event: %w", t.GTID, entry.ErrMalformed)
 	}
 	d.out.from = 0

@@ -32,6 +32,7 @@ type listing struct {
 	number   uint64 // the file to list; 0 means the file of the first transaction
 	next     uint64 // the following file, once it is known
 	pos      uint64
+	correct  *rowevent.Corrector // makes the listed events those of a dump
 	split    binlog.Splitter
 	head     binlog.Header
 	at       uint64 // position of the current event
@@ -64,6 +65,7 @@ func (s *Server) showEvents(ctx context.Context, x Session, words sqltext.Tokens
 	l := &listing{serverID: s.o.ServerID, applied: applied, sel: sel, number: number, t: newResultSet(x, []column{
 		{"Log_name", false}, {"Pos", true}, {"Event_type", false}, {"Server_id", true}, {"End_log_pos", true}, {"Info", false},
 	})}
+	l.correct = rowevent.NewCorrector(func(b []byte) error { return l.split.Split(b, l.begin, l.more) })
 	if f := from.Files(); f.Number == l.number || l.number == 0 && f.End == f.Start() {
 		err = l.File(f)
 	}
@@ -119,7 +121,7 @@ func (l *listing) Transaction(t *entry.Txn, at journal.Position) (bool, error) {
 func (l *listing) Committed(*entry.Txn) error { return nil }
 
 // Events lists the events of a stream.
-func (l *listing) Events(b []byte) error { return l.split.Split(b, l.begin, l.more) }
+func (l *listing) Events(b []byte) error { return l.correct.Write(b) }
 
 func (l *listing) begin(h binlog.Header, _ []byte) error {
 	l.head, l.at, l.body = h, l.pos, l.body[:0]
@@ -158,7 +160,7 @@ var eventNames = map[binlog.Type]string{
 	5: "Intvar", 13: "RAND", 14: "User var", binlog.TableMap: "Table_map", binlog.RowsQuery: "Rows_query",
 	binlog.WriteRows: "Write_rows", binlog.UpdateRows: "Update_rows", binlog.DeleteRows: "Delete_rows",
 	binlog.GTID: "Gtid", binlog.PreviousGTIDs: "Previous_gtids", binlog.XAPrepare: "XA_prepare", binlog.PartialUpdateRows: "Update_rows_partial",
-	binlog.TransactionPayload: "Transaction_payload", binlog.GTIDTagged: "Gtid_tagged",
+	binlog.TransactionPayload: "Transaction_payload", binlog.GTIDTagged: "Gtid_tagged", binlog.Ignorable: "Ignorable",
 }
 
 func eventName(t binlog.Type) string {

@@ -2,6 +2,8 @@ package binlogserver
 
 import (
 	"bytes"
+	"slices"
+	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
@@ -15,22 +17,62 @@ import (
 //
 // The slice b must start at the beginning of the transaction. It is not modified.
 func withoutGrantor(b []byte, agent string) []byte {
+	return editGrant(b, func(text string) string {
+		if from := strings.LastIndex(text, " AS '"+agent+"'@"); from >= 0 {
+			return text[:from]
+		}
+		return text
+	})
+}
+
+// newPrivileges are those privileges of an administrator that MySQL 8.0 does not have.
+var newPrivileges = []string{"ALLOW_NONEXISTENT_DEFINER", "FLUSH_PRIVILEGES", "SET_ANY_DEFINER"}
+
+// withNewPrivilegesInComment moves the newPrivileges of a global GRANT into an executable comment.
+// MySQL logs GRANT ALL with that keyword, but the cluster logs a list, and Debezium before 3.3 stops
+// at a name that it does not know. It skips the comment, whereas a replica executes it. The spaces
+// of the list make room for the comment. For b, see withoutGrantor.
+func withNewPrivilegesInComment(b []byte) []byte {
+	return editGrant(b, func(text string) string {
+		list, rest, global := strings.Cut(strings.TrimPrefix(text, "GRANT "), " ON *.* TO ")
+		if !global || strings.ContainsAny(list, "`'\"/(") {
+			return text
+		}
+		var known, hidden []string
+		for name := range strings.SplitSeq(list, ",") {
+			if name = strings.TrimSpace(name); slices.Contains(newPrivileges, name) {
+				hidden = append(hidden, name)
+			} else {
+				known = append(known, name)
+			}
+		}
+		if len(known) == 0 || len(hidden) == 0 {
+			return text
+		}
+		return "GRANT " + strings.Join(known, ",") + "/*!," + strings.Join(hidden, ",") + "*/ ON *.* TO " + rest
+	})
+}
+
+// editGrant returns the events of a transaction with an edited GRANT statement. A shorter text is
+// padded with spaces, and a longer one is not used.
+func editGrant(b []byte, edit func(text string) string) []byte {
 	rest := binlog.AfterGTID(b)
 	event, ok := queryevent.First(rest)
 	if !ok {
 		return b
 	}
 	_, text := queryevent.SplitBody(event.Body())
-	from := bytes.LastIndex(text, []byte(" AS '"+agent+"'@"))
-	if !bytes.HasPrefix(text, []byte("GRANT ")) || from < 0 || !binlog.Verify(event) {
+	if !bytes.HasPrefix(text, []byte("GRANT ")) || !binlog.Verify(event) {
+		return b
+	}
+	edited := edit(string(text))
+	if len(edited) > len(text) {
 		return b
 	}
 	b = bytes.Clone(b)
 	event = b[len(b)-len(rest):][:len(event)]
 	_, text = queryevent.SplitBody(event.Body())
-	for i := from; i < len(text); i++ {
-		text[i] = ' '
-	}
+	copy(text, edited+strings.Repeat(" ", len(text)-len(edited)))
 	event.UpdateChecksum()
 	return b
 }

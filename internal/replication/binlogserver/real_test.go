@@ -14,6 +14,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -26,6 +27,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/pki"
 	"github.com/phxsql/phxsql/internal/proxy"
@@ -320,6 +322,22 @@ func preparedVariables(t *testing.T, l *binlogserver.Chosen, addresses ...string
 	}
 }
 
+// logCascades makes changes that MySQL 9.7 logs in a form at which a replica stops.
+func logCascades(t *testing.T, source *server) {
+	const columns = " (id INT PRIMARY KEY, p INT, n INT, FOREIGN KEY (p) REFERENCES "
+	source.Exec(t, "CREATE TABLE d.ring"+columns+"d.ring (id) ON DELETE CASCADE)", "CREATE TABLE d.owner (id INT PRIMARY KEY)",
+		"CREATE TABLE d.early"+columns+"d.owner (id) ON UPDATE CASCADE ON DELETE CASCADE)",
+		"CREATE TABLE d.late"+columns+"d.owner (id) ON UPDATE CASCADE ON DELETE SET NULL)",
+		"INSERT INTO d.ring (id) VALUES (1), (2), (3), (4); UPDATE d.ring SET p = id % 3 + 1 WHERE id < 4; DELETE FROM d.ring WHERE id = 1",
+		"INSERT INTO d.owner VALUES (10), (20), (30), (40); INSERT INTO d.early VALUES (1, 10, 0), (2, 20, 0); INSERT INTO d.late VALUES (3, 30, 0), (4, 40, 0)",
+		"CREATE TRIGGER d.a BEFORE UPDATE ON d.owner FOR EACH ROW UPDATE d.early SET n = n + 1 WHERE p = OLD.id", "UPDATE d.owner SET id = 11 WHERE id = 10")
+	if mysqltest.Engine(t).Version.AtLeast(9, 6) { // with earlier versions, the cluster refuses these triggers
+		source.Exec(t, "CREATE TRIGGER d.b BEFORE DELETE ON d.early FOR EACH ROW DELETE FROM d.owner WHERE id = OLD.p", "DELETE FROM d.early WHERE id = 2",
+			"CREATE TRIGGER d.c BEFORE UPDATE ON d.late FOR EACH ROW IF OLD.id = 3 THEN UPDATE d.owner SET id = 31 WHERE id = 30;"+
+				" ELSE DELETE FROM d.owner WHERE id = 40; END IF", "UPDATE d.late SET n = 1")
+	}
+}
+
 // A MySQL replica and mysqlbinlog can read the cluster's log as they would read a MySQL server's
 // binary log.
 func TestMySQLReplicaAndMysqlbinlogReadClusterLog(t *testing.T) {
@@ -335,10 +353,12 @@ func TestMySQLReplicaAndMysqlbinlogReadClusterLog(t *testing.T) {
 	}
 	defer agent.DB.Close()
 	agent.Exec(t, "CREATE USER first IDENTIFIED BY 'secret-2'; GRANT SELECT, INSERT ON *.* TO first WITH GRANT OPTION; REVOKE INSERT ON mysql.* FROM first")
+	source.Exec(t, "CREATE USER admin; GRANT "+strings.Join(slices.Concat(rewrite.AdminPrivileges, rewrite.AdminDynamic), ", ")+" ON *.* TO admin")
 	source.Exec(t,
 		"CREATE DATABASE d; CREATE TABLE d.t (a INT PRIMARY KEY, b LONGTEXT); INSERT INTO d.t VALUES (1, 'one'), (2, 'two'), (3, REPEAT('x', 20000000))")
 	source.Exec(t, "CREATE TABLE d.parent (a INT PRIMARY KEY, b INT); CREATE TABLE d.child (a INT PRIMARY KEY, FOREIGN KEY (a) REFERENCES d.parent (a) ON DELETE CASCADE);"+
 		" INSERT INTO d.parent VALUES (1, 1), (2, 2); INSERT INTO d.child VALUES (1), (2); REPLACE INTO d.parent VALUES (1, 3); DELETE FROM d.parent WHERE a = 2")
+	logCascades(t, source)
 	source.Exec(t, "BEGIN; UPDATE d.t SET b = 'zwei' WHERE a = 2; DELETE FROM d.t WHERE a = 1; COMMIT; ALTER TABLE d.t ADD c INT DEFAULT 7")
 	l := binlogserver.NewLog()
 	l.Master()
@@ -384,9 +404,10 @@ func TestMySQLReplicaAndMysqlbinlogReadClusterLog(t *testing.T) {
 			late.Int64 != 0 || !late.Valid {
 			t.Fatalf("it waits for %v: %v, %v\n%s", all, late, err, replica.Log())
 		}
-		const checksums = "CHECKSUM TABLE d.t, d.parent, d.child"
-		if here, there := resultOf(t, replica.DB, checksums, false), resultOf(t, source.DB, checksums, false); here != there {
-			t.Errorf("the replica has\n%swant\n%s", here, there)
+		for _, query := range []string{"CHECKSUM TABLE d.t, d.parent, d.child, d.ring, d.owner, d.early, d.late", "SHOW GRANTS FOR admin"} {
+			if here, there := resultOf(t, replica.DB, query, false), resultOf(t, source.DB, query, false); here != there {
+				t.Errorf("the replica has\n%swant\n%s", here, there)
+			}
 		}
 	})
 	source.Exec(t, "SET sql_log_bin = 0; CREATE USER plain@localhost IDENTIFIED BY 'secret-1'; CREATE TABLE d.scratch (a INT);"+
@@ -412,6 +433,9 @@ func TestMySQLReplicaAndMysqlbinlogReadClusterLog(t *testing.T) {
 				t.Fatalf("%v: %.2000s", err, out)
 			}
 			text.Write(out)
+		}
+		if !strings.Contains(text.String(), "/*!,ALLOW_NONEXISTENT_DEFINER,FLUSH_PRIVILEGES,SET_ANY_DEFINER*/ ON *.* TO") {
+			t.Error("the privileges that Debezium does not know are not in a comment")
 		}
 		for _, x := range list {
 			if n := strings.Count(text.String(), "GTID_NEXT= '"+x.GTID.String()+"'"); n != 1 {

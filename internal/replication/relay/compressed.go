@@ -7,9 +7,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 )
 
-// readPayload reads the event that holds a compressed transaction. If rowevent.DeleteMarker would
-// mark the transaction, its events are logged without compression. Readers of the cluster's binary
-// log can only get corrections that keep the size of a transaction, and marking compressed events
+// readPayload reads the event that holds a compressed transaction. If rowevent.Corrector would
+// change the transaction, its events are logged without compression. Readers of the cluster's binary
+// log can only get corrections that keep the size of a transaction, and correcting compressed events
 // would change it.
 //
 // The payload is held in memory, because the first chunk already states the transaction's size.
@@ -22,12 +22,12 @@ func (s *stream) readPayload(h binlog.Header) error {
 	if err := s.endEvent(h); err != nil {
 		return err
 	}
-	size, marked, err := s.t.payloads.Measure(payload)
+	size, corrected, err := s.t.payloads.Measure(payload)
 	if err != nil {
 		return fmt.Errorf("read dump: %w: transaction %v: %w", ErrUnfit, s.txn.GTID, err)
 	}
 	gtidEvent, resized := binlog.AppendWithLength(nil, s.bl.Open(), size)
-	if !marked || !resized {
+	if !corrected || !resized {
 		return s.collect(payload)
 	}
 	s.bl.Replace()

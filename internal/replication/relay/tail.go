@@ -77,7 +77,7 @@ type TailOptions struct {
 	// Amender, if set, sees each transaction before it is proposed.
 	Amender Amender
 	// ExpandDeletions logs a compressed transaction without compression if readers of the log need
-	// its deletions marked; see rowevent.DeleteMarker.
+	// its deletions or cascades corrected; see rowevent.Corrector.
 	ExpandDeletions bool
 	// Saturated, if set, reports whether threads are queued for the CPUs. While it returns true,
 	// commits wait briefly for each other; see groupCommit.

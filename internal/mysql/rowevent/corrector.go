@@ -1,0 +1,98 @@
+package rowevent
+
+import (
+	"bytes"
+	"encoding/binary"
+	"math"
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+)
+
+// Corrector corrects the foreign key cascades in a stream of events, for external replicas and
+// other readers. It makes the corrections of cascadeRewriter and DeleteMarker, but keeps the size of
+// each event, so that positions stay valid:
+//
+//   - The space of an omitted row becomes extra data of an unknown type, which readers skip. An event
+//     without remaining rows becomes an ignorable event.
+//   - An update with stale images gets complete images with the current values. If these are longer,
+//     or the images are not complete, the event is not changed, and a replica stops at it.
+//
+// Compressed transactions pass unchanged; see Payloads.Measure.
+type Corrector struct {
+	cascades cascadeRewriter
+	marker   DeleteMarker
+	marked   bool // the marker has changed an event
+}
+
+// NewCorrector returns a Corrector that passes the corrected stream to out.
+func NewCorrector(out func([]byte) error) *Corrector {
+	c := &Corrector{}
+	c.cascades = cascadeRewriter{sameSize: true, out: func(b []byte) error {
+		b, marked := c.marker.Mark(b)
+		c.marked = c.marked || marked
+		return out(b)
+	}}
+	return c
+}
+
+// Write corrects the next part of the stream, which may end in the middle of an event. Row events
+// can be held back until the end of their statement.
+func (c *Corrector) Write(b []byte) error { return c.cascades.write(b) }
+
+// Inside reports whether the stream is in the middle of an event.
+func (c *Corrector) Inside() bool { return c.cascades.split.Inside() }
+
+// refresh corrects an update whose images were read before a cascade changed the row. It receives
+// the keyable columns as the cascade has left them, and reports whether it has changed the images.
+func refresh(c *RawChange, current Image) (changed bool) {
+	for i, cell := range current[:min(len(current), len(c.Before))] {
+		if cell.State == Absent || cell.Equal(c.Before[i]) {
+			continue
+		}
+		if c.After[i].Equal(c.Before[i]) { // InnoDB writes only the columns in which the images differ
+			c.After[i] = cell
+		}
+		c.Before[i], changed = cell, true
+	}
+	if changed {
+		c.logged = c.Table.appendImage(c.Table.appendImage(nil, c.Before), c.After)
+	}
+	return changed
+}
+
+// keyableCells returns a copy of those cells of an image whose types are allowed in a foreign key,
+// and the memory that it needs.
+func (t *Table) keyableCells(m Image) (cells Image, size int) {
+	const cellSize = 32
+	cells = make(Image, len(m))
+	for i, cell := range m {
+		if t.Columns[i].keyable() {
+			cells[i] = Cell{cell.State, bytes.Clone(cell.Bytes)}
+		}
+		size += cellSize + len(cells[i].Bytes)
+	}
+	return cells, size
+}
+
+// pad enlarges the body of a row event by adding n bytes to its extra data. If they do not fit
+// there, it returns the body unchanged, and n as the number of missing bytes.
+func pad(body []byte, n int) (padded []byte, missing int) {
+	const sizeAt, unknownType = rowsHeadEnd - binlog.HeaderSize, 0xff
+	if n == 0 { // only then can the body be one that parseRows has not accepted
+		return body, 0
+	}
+	size := int(binary.LittleEndian.Uint16(body[sizeAt:]))
+	if size+n > math.MaxUint16 {
+		return body, n
+	}
+	padded = slices.Concat(body[:sizeAt+size], bytes.Repeat([]byte{unknownType}, n), body[sizeAt+size:])
+	binary.LittleEndian.PutUint16(padded[sizeAt:], uint16(size+n))
+	return padded, 0
+}
+
+// ignorable returns an event that readers skip, with the size, time and server ID of h.
+func ignorable(h binlog.Header) []byte {
+	h.Type, h.Flags = binlog.Ignorable, binlog.FlagIgnorable
+	return binlog.AppendEvent(nil, h, make([]byte, h.Size-binlog.HeaderSize-binlog.ChecksumSize), 0)
+}
