@@ -168,12 +168,15 @@ func defaultRoles(account Name, roles []Grant) string {
 	return "ALTER USER " + account.quoted() + " DEFAULT ROLE " + strings.Join(list, ", ")
 }
 
+// identified returns the clause that sets credentials. For an empty password it omits AS, as MySQL
+// does in the binary log. The clause then expires the password on the master too, and not only on
+// the followers; see alter.
 func identified(c Credentials) string {
-	hash := "''"
+	clause := " IDENTIFIED WITH " + sqltext.Text(c.Plugin)
 	if c.Hash != "" {
-		hash = fmt.Sprintf("0x%X", c.Hash)
+		clause += fmt.Sprintf(" AS 0x%X", c.Hash)
 	}
-	return " IDENTIFIED WITH " + sqltext.Text(c.Plugin) + " AS " + hash
+	return clause
 }
 
 // alter returns the statements that change all properties of an account except its privileges. One
@@ -196,6 +199,7 @@ func alter(have, want *Account) []string {
 		clauses = identified(want.Credentials)
 	}
 	expire := want.Expired && (clauses != "" || !have.Expired)
+	renew := !want.Expired && clauses != "" && want.Hash == "" && want.verifiable()
 	for i, option := range want.Options {
 		if option != have.Options[i] {
 			clauses += " " + option
@@ -213,6 +217,9 @@ func alter(have, want *Account) []string {
 	}
 	if expire {
 		texts = append(texts, head+" PASSWORD EXPIRE")
+	}
+	if renew { // the only statement with an empty password that is logged correctly
+		texts = append(texts, "SET PASSWORD FOR "+want.quoted()+" = ''")
 	}
 	return texts
 }

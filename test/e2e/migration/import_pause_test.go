@@ -112,7 +112,7 @@ func TestImportPausesAndResumes(t *testing.T) {
 	fixture.Parallel(t)
 	source := newSource(t, mysqltest.Template{Engine: mysqltest.Series(t, "8.0")},
 		"--gtid-mode=ON", "--enforce-gtid-consistency=ON", "--binlog-transaction-compression=ON")
-	source.exec("CREATE DATABASE shop", importedTable, "CREATE TABLE shop.excluded (id INT PRIMARY KEY)",
+	source.exec("CREATE DATABASE shop", importedTable, "CREATE TABLE shop.excluded (id INT PRIMARY KEY)", "CREATE USER blank",
 		"CREATE TRIGGER shop.copy AFTER INSERT ON shop.t FOR EACH ROW INSERT INTO shop.excluded VALUES (NEW.id)")
 	c, srs := fixture.Start(t, drill.Options{Extra: fixture.LongLease}),
 		`CREATE OR REPLACE SPATIAL REFERENCE SYSTEM 90001 NAME 'own' DEFINITION 'GEOGCS["x",DATUM["d",SPHEROID["s",6378137,298]],`+
@@ -121,8 +121,9 @@ func TestImportPausesAndResumes(t *testing.T) {
 	fixture.ImportPassword(c, "secret-1")
 	importFixture{t, c, source}.refused("90001 (own)", "import", "--from", "mover@"+source.Addr)
 	m := startImport(t, c, source, "--exclude", "shop.excluded", "--accept", "spatial_reference_systems")
-	source.exec(srs)
+	source.exec(srs, "CREATE USER blank2")
 	m.agrees("SELECT srs_name FROM information_schema.st_spatial_reference_systems WHERE srs_id = 90001")
+	m.agrees("SELECT GROUP_CONCAT(user, password_expired ORDER BY user) FROM mysql.user WHERE user LIKE 'blank%'")
 	m.refused("not paused", "import", "skip")
 
 	// The source server logs a row event that fails on the cluster, then a large transaction, and
