@@ -83,8 +83,8 @@ func (q query) storesRows() bool {
 // nothing.
 func (r *eventReader) translate(q query) []byte {
 	t := r.txn
-	needsContext := t.context
-	t.context = false
+	needsContext := t.context || t.lastInsertID && q.mayReadLastInsertID()
+	t.context, t.lastInsertID = false, false
 	if q.s.Is(0, "insert", "update", "delete", "replace", "load", "call", "with", "select", "do") {
 		r.dataStatement(q)
 		return nil
@@ -101,6 +101,23 @@ func (r *eventReader) translate(q query) []byte {
 		t.refuse(q, "the statement cannot be applied inside a transaction")
 	}
 	return event
+}
+
+// mayReadLastInsertID reports whether a DDL statement may evaluate LAST_INSERT_ID(), directly or in a
+// query. The bodies of views and stored programs are not evaluated when they are defined.
+func (q query) mayReadLastInsertID() bool {
+	s := q.s
+	switch {
+	case q.ddl.Kind == ddl.Event:
+		if body := s.Find(0, "do"); body >= 0 {
+			s = s[:body]
+		}
+	case q.ddl.Kind != ddl.Table && !q.ddl.Unknown:
+		return false
+	}
+	return s.Find(2, "table") >= 0 || slices.ContainsFunc(s, func(t sqltext.Token) bool {
+		return t.Is("select") || strings.HasSuffix(t.Lower(), "last_insert_id") || strings.HasSuffix(t.Lower(), "identity")
+	})
 }
 
 // emptiesMemoryTable matches what MySQL 5.7 logs for each MEMORY table after a restart.

@@ -273,6 +273,29 @@ func TestImportPausesOnDMLInStatementFormat(t *testing.T) {
 	}
 }
 
+// The source can log LAST_INSERT_ID() before any statement; see transaction.lastInsertID.
+func TestImportPausesOnlyIfStatementMayReadLastInsertID(t *testing.T) {
+	for statement, pauses := range map[string]bool{
+		"CREATE TABLE shop.t (id INT)":                                       false,
+		"DROP VIEW shop.v":                                                   false,
+		"CREATE PROCEDURE shop.p() SELECT LAST_INSERT_ID()":                  false,
+		"CREATE EVENT shop.e ON SCHEDULE EVERY 1 DAY DO SELECT 1":            false,
+		"CREATE EVENT shop.e ON SCHEDULE EVERY @@last_insert_id DAY DO DO 1": true,
+		"CREATE TABLE shop.t AS (SELECT shop.f())":                           true,
+		"CREATE TABLE shop.t AS TABLE shop.v":                                true,
+		"ALTER TABLE shop.t ADD a INT DEFAULT (LAST_INSERT_ID())":            true,
+	} {
+		o := newFakeBinlog(true)
+		o.gtid(binlog.GTID, 1)
+		o.event(intVar, []byte{1, 7, 0, 0, 0, 0, 0, 0, 0})
+		o.query(statement)
+		l := &fakeLog{}
+		if err := read(t, o.out.Bytes(), l, &stream{}); errors.As(err, new(*pauseError)) != pauses || (len(l.values) == 0) != pauses {
+			t.Errorf("%s: %d values, %v", statement, len(l.values), err)
+		}
+	}
+}
+
 // A node that has lost leadership stops reading, and callers that wait for its proposals are
 // released.
 func TestRejectedProposalEndsStream(t *testing.T) {

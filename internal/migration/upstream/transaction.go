@@ -57,6 +57,11 @@ type transaction struct {
 	omitted   [2]string        // a statement that was omitted, and why
 	refused   *api.FollowPause // why members cannot apply the transaction; nil if they can
 
+	// lastInsertID is like context, for the value of LAST_INSERT_ID(). The source also logs this value
+	// for a statement that does not use it, if another session reads
+	// performance_schema.variables_by_thread while the statement runs.
+	lastInsertID bool
+
 	body spool
 }
 
@@ -108,7 +113,19 @@ func (r *eventReader) examine(h binlog.Header, head []byte) error {
 		if r.filter.Empty() { // keep the event only if there is no filter, because the statement text can contain values of excluded tables
 			return r.copyEvent(&t.body, h, head, 0)
 		}
-	case intVar, random, userVar:
+	case intVar:
+		event, err := r.readWhole(h, head)
+		if err != nil {
+			return err
+		}
+		const lastInsertID = 1 // the first byte of the body names the variable
+		if event[binlog.HeaderSize] == lastInsertID {
+			t.lastInsertID = true
+		} else {
+			t.context = true
+		}
+		return nil
+	case random, userVar:
 		t.context = true
 	case beginLoad, appendBlock, deleteFile, executeLoad:
 		t.refuse(query{}, statementFormat)
