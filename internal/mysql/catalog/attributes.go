@@ -72,7 +72,9 @@ func Statuses(ctx context.Context, q table.Queryer, scope Scope) ([]TableStatus,
 		s := TableStatus{Table: table.Name{Schema: r[0], Name: r[1]}, Type: r[2], Engine: r[3], Options: r[4], Comment: r[5]}
 		s.AutoIncrement, _ = strconv.ParseUint(r[6], 10, 64) // 0 for NULL
 		for n, estimate := range []*int64{&s.Rows, &s.RowLength, &s.DataBytes, &s.IndexBytes} {
-			*estimate, _ = strconv.ParseInt(r[7+n], 10, 64)
+			if v, err := strconv.ParseInt(r[7+n], 10, 64); err == nil { // otherwise the estimate is NULL, or has wrapped around below zero
+				*estimate = v
+			}
 		}
 		if s.Rows > math.MaxInt32 && s.RowLength == 0 {
 			s.Rows = 0 // InnoDB's estimate has wrapped around below zero
