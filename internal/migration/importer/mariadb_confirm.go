@@ -25,6 +25,8 @@ func (c *copier) confirm(ctx context.Context, copied []Object) error {
 	if err := c.compareStructures(ctx); err != nil {
 		return err
 	}
+	c.o.OnMessage("not compared: column defaults, the expressions of generated columns and checks, and the bodies of views and stored programs; " +
+		"they were translated from MariaDB, so test them with the applications")
 	if !c.source.readOnlyMariaDB() {
 		c.o.OnMessage("the source server accepts writes: this copy is a snapshot, and lacks everything that was written after it began")
 		return nil
@@ -46,7 +48,7 @@ func (c *copier) confirm(ctx context.Context, copied []Object) error {
 		return hint.Add(errors.New("the source server is no longer read-only, so the copy may lack writes"),
 			"SET GLOBAL read_only = ON there, and add read_only = ON to its option file; then run the same command again")
 	}
-	c.o.OnMessage("the copy equals the source server. Nothing that is written there from now on reaches the cluster: shut it down, " +
+	c.o.OnMessage("the copy has all rows, objects and accounts of the source server. Nothing that is written there from now on reaches the cluster: shut it down, " +
 		"because read_only does not stop administrators, and a restart turns it off unless it is in the option file")
 	return nil
 }

@@ -218,10 +218,12 @@ func (m *mariaDBImport) copy(onMessage func(string)) error {
 	return err
 }
 
-// copiesWritableSource makes a trial copy, which must say that it lacks later writes.
+// copiesWritableSource makes a trial copy, which must say that it lacks later writes, and what it has
+// not compared.
 func (m *mariaDBImport) copiesWritableSource() {
 	var messages string
-	if err := m.copy(func(text string) { messages += text }); err != nil || !strings.Contains(messages, "accepts writes") {
+	if err := m.copy(func(text string) { messages += text }); err != nil || !strings.Contains(messages, "accepts writes") ||
+		!strings.Contains(messages, "not compared: column defaults") {
 		m.t.Fatalf("the trial copy printed %q, %v", messages, err)
 	}
 }
