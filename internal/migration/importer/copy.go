@@ -206,31 +206,6 @@ func collision(names []string) error {
 	return hint.Add(errors.New("the cluster already has objects with these names: "+strings.Join(names, ", ")), "they were not changed; rename or drop them")
 }
 
-// snapshotWithDefinitions starts a snapshot, and returns the object definitions as of the
-// snapshot's position. A snapshot does not cover definitions, so they are read twice: before and
-// after the snapshot starts.
-func (c *copier) snapshotWithDefinitions(ctx context.Context) ([]Object, *snapshot, error) {
-	all, err := c.source.definitions(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	for range maxRounds {
-		s, err := c.source.awaitSnapshot(ctx, c.o.Workers+1, c.o.OnMessage)
-		if err != nil {
-			return nil, nil, err
-		}
-		now, err := c.source.definitions(ctx)
-		if err == nil && checksumAll(now) == checksumAll(all) {
-			return now, s, nil
-		}
-		if s.close(); err != nil {
-			return nil, nil, err
-		}
-		all = now
-	}
-	return nil, nil, hint.Add(errors.New("definitions on the source server keep changing"), "wait until the DDL has ended, then run the same command again")
-}
-
 // finish creates the objects that can be created only after the rows are copied, and records the
 // binary log position.
 func (c *copier) finish(ctx context.Context, all []Object, at Position) error {

@@ -50,6 +50,11 @@ func (o *Source) definitions(ctx context.Context) ([]Object, error) {
 		return nil, err
 	}
 	defer reconnect.Discard(conn)
+	return o.definitionsIn(ctx, conn)
+}
+
+// definitionsIn is like definitions, but uses the given session.
+func (o *Source) definitionsIn(ctx context.Context, conn *sql.Conn) ([]Object, error) {
 	all, unreadable, err := o.objects(ctx, conn)
 	if err != nil {
 		return nil, err

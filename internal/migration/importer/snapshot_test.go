@@ -99,7 +99,7 @@ func TestSnapshotsAreConsistentWithoutStallingWriters(t *testing.T) {
 			t.Parallel()
 			old := startSeries(t, series, append(options, "--sync-binlog=1", "--binlog-group-commit-sync-delay=20000")...)
 			run(t, old.db, "CREATE DATABASE app", "CREATE TABLE app.t (id INT AUTO_INCREMENT PRIMARY KEY)", "INSERT INTO app.t VALUES ()")
-			full, hosted := openAs(t, old, "full", "RELOAD, LOCK TABLES"), openAs(t, old, "hosted", "LOCK TABLES")
+			full, hosted := openAs(t, old, "full", "RELOAD, LOCK TABLES, CREATE TEMPORARY TABLES"), openAs(t, old, "hosted", "LOCK TABLES")
 			var report sync.WaitGroup
 			report.Go(func() { _, _ = old.db.ExecContext(testContext(t), "SELECT SLEEP(300) FROM app.t LIMIT 1") })
 			id := awaitState(t, old.db, "User sleep")
@@ -108,6 +108,7 @@ func TestSnapshotsAreConsistentWithoutStallingWriters(t *testing.T) {
 			run(t, old.db, "KILL "+id)
 			report.Wait()
 			t.Run("a reader yields to DDL", func(t *testing.T) { checkYield(t, old, hosted) })
+			t.Run("DDL that leaves no trace", func(t *testing.T) { checkTransientDDL(t, old, full) })
 			t.Run("from a read-only replica", func(t *testing.T) { checkReplica(t, old, series, options) })
 			t.Run("an abandoned pause ends", func(t *testing.T) { checkAbandonedPause(t, old, full) })
 		})
@@ -181,6 +182,26 @@ func checkYield(t *testing.T, old *sourceServer, from *Source) {
 	run(t, old.db, "SET SESSION lock_wait_timeout = 3", "ALTER TABLE app.t ADD extra INT")
 	if err := <-ended; !isSnapshotLost(err) || !strings.Contains(err.Error(), "app.t") {
 		t.Errorf("the read ended with %v", err)
+	}
+}
+
+// checkTransientDDL verifies that a table is noticed although it exists only between two readings of
+// the definitions, and that the temporary tables of a reading are not taken for DDL of other sessions.
+func checkTransientDDL(t *testing.T, old *sourceServer, from *Source) {
+	run(t, old.db, "CREATE TABLE app.members (e ENUM('a', 'b?') CHARACTER SET utf8mb4)")
+	read := func() definitionsReading {
+		r, err := from.readDefinitions(testContext(t))
+		if err != nil || r.own == 0 {
+			t.Fatalf("the reading has run %d DDL statements: %v", r.own, err)
+		}
+		return r
+	}
+	// The global counters can be inexact while a session ends.
+	testenv.Eventually(t, "two readings without DDL", func() bool { return !read().overlapsDDL(read()) })
+	before := read()
+	run(t, old.db, "CREATE TABLE app.transient (id INT)", "DROP TABLE app.transient")
+	if after := read(); checksumAll(before.objects) != checksumAll(after.objects) || !before.overlapsDDL(after) {
+		t.Errorf("the DDL counts are %d, %d, %d and %d", before.first, before.own, after.own, after.last)
 	}
 }
 
