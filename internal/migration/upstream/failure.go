@@ -223,44 +223,46 @@ type refusal struct {
 	Error string `json:"error"`
 }
 
-// void records why a transaction has failed, and then voids that transaction and all later
-// transactions.
+// void voids a failed transaction and all later transactions. The same change of the settings records
+// why. Otherwise, the operator could resume the import before the transaction is voided, and the next
+// leader would pause it again.
 func (a *applier) void(ctx context.Context, st State, epoch uint64, cur applyFailure, first journal.Missing) error {
-	var err error
-	if first.GTID.UUID.String() == st.Own {
-		err = store(ctx, a.o.Change, refusalKey, refusal{GTID: first.GTID.String(), Errno: uint16(cur.errno), Error: causeOf(cur.message)})
-	} else {
-		err = a.pauseUnlessComputed(ctx, pauseAfter(first, historyOf(a.o.Journal).original(first.GTID), cur))
-	}
-	if err != nil {
-		return err
-	}
-	_, err = a.o.Change(ctx, func(*journal.Settings) (entry.Change, error) {
+	voiding := func(c *entry.Change) error {
 		if now, leads := a.o.Leads(); !leads || now != epoch {
-			return entry.Change{}, errStateChanged
+			return errStateChanged
 		}
 		set, err := journal.FromMissing(a.o.Journal, cur.executed, first.GTID)
 		if err != nil {
-			return entry.Change{}, err
+			return err
 		}
 		set.Union(journal.Voided(a.o.Journal))
-		return journal.VoidKey.Change(systemAuthor, set.String())
-	})
+		return journal.VoidKey.Set(c, set.String())
+	}
+	var err error
+	if first.GTID.UUID.String() == st.Own {
+		why := refusal{GTID: first.GTID.String(), Errno: uint16(cur.errno), Error: causeOf(cur.message)}
+		err = store(ctx, a.o.Change, func(c *entry.Change) error { return errors.Join(voiding(c), refusalKey.Set(c, why)) })
+	} else {
+		err = a.pauseUnlessComputed(ctx, pauseAfter(first, historyOf(a.o.Journal).original(first.GTID), cur), voiding)
+	}
 	if err == nil {
 		a.failure.update(cur.executed, func(is *applyFailure) { *is = applyFailure{} })
 	}
 	return err
 }
 
-// pauseUnlessComputed pauses the import, unless the transaction has failed at a row that the cluster
-// has computed differently. That table becomes stale instead, and the transaction is read again.
-func (a *applier) pauseUnlessComputed(ctx context.Context, p api.FollowPause) error {
+// pauseUnlessComputed voids a transaction and pauses the import, unless the transaction has failed at a
+// row that the cluster has computed differently. That table becomes stale instead of the import
+// pausing, and the transaction is read again.
+func (a *applier) pauseUnlessComputed(ctx context.Context, p api.FollowPause, voiding func(*entry.Change) error) error {
 	if p.RowsDiffer {
-		if marked, err := a.markStale(ctx, tablesInError(string(p.Reason))); marked || err != nil {
+		if marked, err := a.markStale(ctx, tablesInError(string(p.Reason))); err != nil {
 			return err
+		} else if marked {
+			return store(ctx, a.o.Change, voiding)
 		}
 	}
-	return a.pause(ctx, p)
+	return a.pause(ctx, p, voiding)
 }
 
 var errNotApplied = errors.New("the leader's server has not applied all transactions of the source")

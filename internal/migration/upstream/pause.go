@@ -97,16 +97,23 @@ func firstStatement(events []byte) query {
 	return query{}
 }
 
-// pause stops replication until the operator decides what to do with the failed transaction.
-func (n *node) pause(ctx context.Context, p api.FollowPause) error {
+// pause stops replication until the operator decides what to do with the failed transaction. The
+// function with adds to the same change of the settings, and may be nil.
+func (n *node) pause(ctx context.Context, p api.FollowPause, with func(*entry.Change) error) error {
 	if p.Since = time.Now().UTC(); p.Committed.IsZero() {
 		p.Committed = p.Since
 	}
 	st, _ := n.state()
-	for p.AssignedGTID = st.byPosition(); !fitsSetting(p); {
-		p.Statement, p.Truncated = rowdata.Value(strings.ToValidUTF8(string(p.Statement[:len(p.Statement)*3/4]), "")), true
-	}
-	if err := store(ctx, n.o.Change, pausedKey, p); err != nil {
+	p.AssignedGTID = st.byPosition()
+	err := store(ctx, n.o.Change, func(c *entry.Change) error {
+		if with != nil {
+			if err := with(c); err != nil {
+				return err
+			}
+		}
+		return addPause(c, p)
+	})
+	if err != nil {
 		return fmt.Errorf("pause the import: %w", err)
 	}
 	n.o.Logger.Error("import paused: a transaction of the source cannot be applied", telemetry.KeyGTIDs, p.GTID, telemetry.KeyReason, p.Reason,
@@ -141,6 +148,7 @@ func (f *Replicator) onResume(ctx context.Context, _ paxos.NodeID, req api.Follo
 		if err := f.checkResume(p, req); err != nil {
 			return 0, err
 		}
+		_ = await(ctx, readyTimeout, func() bool { return !f.applier.failure.persists() }) // the failure is cleared just after the pause is recorded
 		if err := f.applier.execute(ctx, Statement{Schema: p.Schema, Text: req.Statement}); err != nil {
 			return 0, api.Refused("statement_failed", "the statement has failed: "+err.Error(), "the import is still paused")
 		}

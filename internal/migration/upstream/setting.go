@@ -3,8 +3,10 @@ package upstream
 import (
 	"context"
 	"encoding/json"
+	"strings"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
@@ -32,20 +34,30 @@ func Descriptions() map[string]func(value string) string {
 // systemAuthor is the author of settings changes that no operator requested.
 const systemAuthor = "phxsql"
 
-// fitsSetting reports whether the description of a pause is small enough for one settings change.
-func fitsSetting(p api.FollowPause) bool {
-	c, _ := pausedKey.Change("", p) // an error here is reported later, by the store function
-	quoted, _ := json.Marshal(c.Set[string(pausedKey)])
-	return len(quoted) < entry.MaxChange-1024
+// addPause adds a pause to a change of the settings. It truncates the pause's statement if the change
+// would be too large.
+func addPause(c *entry.Change, p api.FollowPause) error {
+	for {
+		if err := pausedKey.Set(c, p); err != nil {
+			return err
+		}
+		if encoded, err := json.Marshal(c); err != nil || len(encoded) < entry.MaxChange-1024 || p.Statement == "" {
+			return err
+		}
+		p.Statement, p.Truncated = rowdata.Value(strings.ToValidUTF8(string(p.Statement[:len(p.Statement)*3/4]), "")), true
+	}
 }
 
-// store sets one setting. It fails if the import has ended.
-func store[T any](ctx context.Context, change journal.ChangeFunc, key journal.Key[T], value T) error {
+// store makes the change of the settings that the function build fills in. It fails if the import has
+// ended.
+func store(ctx context.Context, change journal.ChangeFunc, build func(*entry.Change) error) error {
 	_, err := change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		if !stateKey.IsSet(now) {
 			return entry.Change{}, errStateChanged
 		}
-		return key.Change(systemAuthor, value)
+		c := entry.Change{By: systemAuthor}
+		err := build(&c)
+		return c, err
 	})
 	return err
 }

@@ -185,7 +185,7 @@ func (f *Replicator) leaderStep(ctx context.Context, st State, epoch uint64) tim
 func (f *Replicator) replicate(ctx context.Context, st State, epoch uint64) time.Duration {
 	err := f.read(ctx, st, epoch)
 	if refused := (*pauseError)(nil); errors.As(err, &refused) && !errors.Is(err, errStateChanged) {
-		err = f.pause(ctx, refused.FollowPause)
+		err = f.pause(ctx, refused.FollowPause, nil)
 	}
 	if err == nil || errors.Is(err, errStateChanged) || ctx.Err() != nil {
 		return checkInterval / 4
