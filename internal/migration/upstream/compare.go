@@ -31,8 +31,9 @@ const (
 	// position.
 	alignTimeout = 5 * time.Second
 	// minAlignBackoff is the initial delay between two attempts to align the snapshots. The delay
-	// doubles up to maxAlignBackoff, because each attempt can hold up replication.
-	minAlignBackoff, maxAlignBackoff = time.Second, time.Minute
+	// doubles up to maxAlignBackoff, because each attempt can hold up replication. While a cut-over
+	// waits for the comparison, the limit is awaitedAlignBackoff.
+	minAlignBackoff, maxAlignBackoff, awaitedAlignBackoff = time.Second, time.Minute, 2 * time.Second
 	// comparePollInterval is the interval at which the leader checks whether a comparison is due.
 	comparePollInterval = 200 * time.Millisecond
 	// recheckTimeout is how long a cut-over waits for known differences to be compared again.
@@ -54,6 +55,7 @@ type comparison struct {
 	began    time.Time // the start of the running pass; zero between passes
 	covered  time.Time // start time of the last complete pass over all rows
 	demanded time.Time // a complete comparison that starts after this time is required; set by the demand method
+	asked    time.Time // the last call of the demand method
 
 	// running and complete are the baselines of the running pass and of the last complete pass. They
 	// are nil if the source is a cluster, whose clients cannot turn off the binary log.
@@ -67,9 +69,20 @@ type comparison struct {
 func (c *comparison) demand(since time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if since.After(c.demanded) {
+	if c.asked = time.Now(); since.After(c.demanded) {
 		c.demanded = since
 	}
+}
+
+// backOff waits after a failed attempt. It shortens the delay if a cut-over waits for the comparison.
+func (c *comparison) backOff(ctx context.Context, delay time.Duration) {
+	began := time.Now()
+	_ = retry.Until(ctx, comparePollInterval, func() bool {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		awaited := time.Since(c.asked) < readyTimeout || c.recheckRequested()
+		return time.Since(began) >= delay || awaited && time.Since(began) >= awaitedAlignBackoff
+	})
 }
 
 // coveredFrom returns the start time of the last complete pass over all rows, or zero if no pass
@@ -256,7 +269,7 @@ func (c *comparer) run(ctx context.Context, creds login) {
 		if err != nil && ctx.Err() == nil {
 			c.f.o.Logger.Debug("rows not compared with the source server", telemetry.KeyError, err)
 			c.publish(false, err)
-			_ = retry.Sleep(ctx, backoff.Next())
+			c.backOff(ctx, backoff.Next())
 			continue
 		}
 		backoff.Reset()

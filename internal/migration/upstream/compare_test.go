@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -24,4 +25,25 @@ func TestOutdatedComparisonIsRestartedOnDemand(t *testing.T) {
 	if c.demand(since); c.urgent() || !c.coveredFrom(st).After(since) {
 		t.Fatal("a later pass does not meet the demand")
 	}
+}
+
+func TestWaitingCutOverShortensBackoff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var c comparison
+		waited := func() time.Duration {
+			began := time.Now()
+			c.backOff(t.Context(), maxAlignBackoff)
+			return time.Since(began)
+		}
+		time.AfterFunc(20*time.Second, func() { c.demand(time.Now()) })
+		if d := waited(); d < 20*time.Second || d > 21*time.Second {
+			t.Errorf("a request after 20s ends the delay after %v", d)
+		}
+		if d := waited(); d < awaitedAlignBackoff || d > awaitedAlignBackoff+time.Second {
+			t.Errorf("the delay during a request is %v", d)
+		}
+		if time.Sleep(readyTimeout); waited() < maxAlignBackoff {
+			t.Error("the delay stays short after the operator has given up")
+		}
+	})
 }
